@@ -29,11 +29,11 @@ lint: .venv/ready ## style, types, who may import whom, diagrams and schemas tha
 
 audit: .venv/ready ## known vulnerabilities of what we depend on; skipped where nobody can be asked
 	@echo "== Known vulnerabilities"
-	@.venv/bin/python -m tests.security.audit
+	@.venv/bin/python -m tests.integration.security.audit
 
 fuzz: .venv/ready ## any messages for the decoder and for the loop, ten minutes each; MINUTES=n
-	@.venv/bin/python -m tests.fuzz decoder --minutes $(or $(MINUTES),10)
-	@.venv/bin/python -m tests.fuzz loop --minutes $(or $(MINUTES),10)
+	@.venv/bin/python -m tests.property.fuzz decoder --minutes $(or $(MINUTES),10)
+	@.venv/bin/python -m tests.property.fuzz loop --minutes $(or $(MINUTES),10)
 
 lock: .venv/ready ## requirements.lock with the newest releases that pyproject.toml allows
 	@echo "== Writing requirements.lock"
@@ -58,10 +58,10 @@ sim: .venv/ready ## many more simulated runs than CI has time for; SEEDS=n, FROM
 	@.venv/bin/python -m tests.simulation --seeds $(or $(SEEDS),20000) --from $(or $(FROM),100000)
 
 chaos: .venv/ready ## the long disturbances, measured: half an hour
-	@.venv/bin/python -m tests.chaos scenes
-	@.venv/bin/python -m tests.chaos outages
-	@.venv/bin/python -m tests.chaos takeover
-	@.venv/bin/python -m tests.chaos restore
+	@.venv/bin/python -m tests.system.chaos scenes
+	@.venv/bin/python -m tests.system.chaos outages
+	@.venv/bin/python -m tests.system.chaos takeover
+	@.venv/bin/python -m tests.system.chaos restore
 
 clean: ## remove the environment and all caches
 	@echo "== Removing .venv and caches"

@@ -5,7 +5,7 @@ from __future__ import annotations
 import signal
 import sys
 
-from actors.service import hangups
+from actors.cli import hangups
 
 
 def main() -> None:
@@ -20,7 +20,8 @@ def main() -> None:
     is_usual = signal.getsignal(signal.SIGINT) is signal.default_int_handler
     if is_usual:
         signal.signal(signal.SIGINT, signal.SIG_DFL)
-    from actors import cli, writing_out  # noqa: PLC0415 - the signals come first
+    from actors.cli import app as cli  # noqa: PLC0415 - the signals come first
+    from actors.cli import output as writing_out  # noqa: PLC0415 - the signals come first
 
     command = cli.asked()
     if is_usual:

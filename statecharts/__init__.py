@@ -3,19 +3,19 @@
 These names are what an embedding backend may rely on: see `README.md` beside this file.
 """
 
-from statecharts.decisions import DecisionMade, Output, SeatChanged, TurnUncovered
-from statecharts.events import Event, decode
-from statecharts.instants import from_rfc3339, from_seconds, to_rfc3339
-from statecharts.kernel import Outcome, step
-from statecharts.ladder import GraceStep
-from statecharts.lines import State
-from statecharts.policy import Policy
-from statecharts.refusals import Code, Refusal
-from statecharts.rules import Action, Rule
-from statecharts.seat import Seat, SnapshotError, dump, load
-from statecharts.step import Interrupted, WakeUp
-from statecharts.surroundings import Interruption, Surroundings
-from statecharts.tables import learned
+from statecharts.base.time import from_rfc3339, from_seconds, to_rfc3339
+from statecharts.machine import Outcome, step
+from statecharts.messages.errors import Code, Refusal
+from statecharts.messages.events import Event, decode
+from statecharts.messages.outputs import DecisionMade, Output, SeatChanged, TurnUncovered
+from statecharts.model.context import Interruption, Surroundings
+from statecharts.model.seat import Seat, SnapshotError, dump, load
+from statecharts.model.step import Interrupted, WakeUp
+from statecharts.model.table import learned
+from statecharts.model.transitions import State
+from statecharts.policies.grace_tiers import GraceStep
+from statecharts.policies.policy import Policy
+from statecharts.policies.rules import Action, Rule
 
 __all__ = [
     "Action",

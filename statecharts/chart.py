@@ -13,8 +13,19 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
-from statecharts.lines import Line, Link, Row, State, Trigger, When, go, ignore, note, refuse
-from statecharts.rules import Action, Rule
+from statecharts.model.transitions import (
+    Line,
+    Link,
+    Row,
+    State,
+    Trigger,
+    When,
+    go,
+    ignore,
+    note,
+    refuse,
+)
+from statecharts.policies.rules import Action, Rule
 
 IDLE, ACTING, TIME_BANK, BUFFER = State.IDLE, State.ACTING, State.TIME_BANK, State.BUFFER
 GRACE, RETURNED = State.DISCONNECTION_GRACE, State.RETURNED

@@ -6,9 +6,9 @@ from dataclasses import dataclass
 
 import pytest
 
-from tests.broker.cluster import Cluster, clustered
-from tests.broker.installation import FLAVOURS, BrokerMissingError, Installation, find
-from tests.broker.nodes import Node, running
+from tests.support.rabbitmq.cluster import Cluster, clustered
+from tests.support.rabbitmq.installation import FLAVOURS, BrokerMissingError, Installation, find
+from tests.support.rabbitmq.nodes import Node, running
 
 
 @dataclass(frozen=True)

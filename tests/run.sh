@@ -6,7 +6,7 @@
 set -u
 
 pytest=".venv/bin/pytest -p no:cacheprovider"
-computing="tests/simulation tests/property tests/chart"
+computing="tests/simulation tests/property tests/unit/statecharts"
 told=$(mktemp -d)
 running=
 tools=
@@ -48,14 +48,14 @@ all_ended() {
 
     echo "== Tests"
     beside "without a broker" $pytest -m "not broker" $(printf -- "--ignore %s " $computing)
-    beside "RabbitMQ 3.10" $pytest -m broker -k "not 4.x" --ignore tests/chaos
+    beside "RabbitMQ 3.10" $pytest -m broker -k "not 4.x" --ignore tests/system/chaos
     echo "-- RabbitMQ 4.x"
-    $pytest -m broker -k "4.x" --ignore tests/chaos || failed=yes
+    $pytest -m broker -k "4.x" --ignore tests/system/chaos || failed=yes
     all_ended
 
-    beside "chaos, RabbitMQ 3.10" $pytest -m broker -k "3.10" tests/chaos
+    beside "chaos, RabbitMQ 3.10" $pytest -m broker -k "3.10" tests/system/chaos
     echo "-- chaos, RabbitMQ 4.x"
-    $pytest -m broker -k "4.x" tests/chaos || failed=yes
+    $pytest -m broker -k "4.x" tests/system/chaos || failed=yes
     all_ended
 }
 

@@ -2,7 +2,7 @@
 # Brings the programs that some tests need beside Python, with Debian's own packages:
 #
 #   RabbitMQ 3.10   package rabbitmq-server of Debian 12
-#   RabbitMQ 4.x    Debian 13's, in a folder of its own (see tests/broker/nodes.py)
+#   RabbitMQ 4.x    Debian 13's, in a folder of its own (see tests/support/rabbitmq/nodes.py)
 #   Graphviz, Node.js with npm, promtool (package prometheus), systemd-analyze (package systemd),
 #   Chromium and a font as wide as Arial, Valgrind
 #

@@ -15,8 +15,8 @@ from itertools import islice
 from actors.bench.mix import Said
 from actors.broker.slots import routing_key, slot_of
 from actors.broker.topology import EVENTS, Layout
-from actors.transport import Connection, Message, Published
-from actors.work.ticks import EVERY, Tick
+from actors.broker.transport import Connection, Message, Published
+from actors.worker.ticks import EVERY, Tick
 
 AT_ONCE = 500
 BATCH = "application/cloudevents-batch+json"

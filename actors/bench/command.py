@@ -31,10 +31,10 @@ from actors.bench.lateness import (
 from actors.bench.mix import Mix
 from actors.bench.process import WorkerFailed
 from actors.broker.topology import Layout, common
-from actors.commands import stop
-from actors.operating.running import AmqpOption, on_broker, settings_of
-from actors.settings import Settings
-from actors.transport import Connection
+from actors.broker.transport import Connection
+from actors.cli.common import stop
+from actors.cli.connection import AmqpOption, on_broker, settings_of
+from actors.cli.settings import Settings
 
 PARTS = 5
 """Of the draining, for a median with least and most."""

@@ -17,13 +17,13 @@ from actors.bench.backlog import backlog, fill
 from actors.bench.mix import Mix, answer, decisions, said
 from actors.bench.observed import Mark
 from actors.bench.process import Order, Report, Running, running
-from actors.broker import layout
+from actors.broker.clock import SystemClock
 from actors.broker.topology import DECISIONS, FIVE_YEARS, common
-from actors.clock import SystemClock
-from actors.service import loops
-from actors.transport import Binding, Connection, Delivery, Message, Queue, Topology
-from statecharts.decisions import DecisionMade
-from statecharts.instants import from_seconds
+from actors.broker.transport import Binding, Connection, Delivery, Message, Queue, Topology
+from actors.cli import loops
+from actors.worker import layout
+from statecharts.base.time import from_seconds
+from statecharts.messages.outputs import DecisionMade
 
 Fill = Callable[[Connection, Iterable[Message]], Awaitable[None]]
 

@@ -14,12 +14,12 @@ from typing import Any
 
 from actors.bench.backlog import NotTaken
 from actors.bench.mix import Mix, Said, Storm, said, storm
+from actors.broker.clock import SystemClock
 from actors.broker.slots import routing_key
 from actors.broker.topology import EVENTS
-from actors.clock import SystemClock
-from actors.service import loops
-from actors.transport import Connection, Message, Published
-from statecharts.instants import MILLISECOND, SECOND
+from actors.broker.transport import Connection, Message, Published
+from actors.cli import loops
+from statecharts.base.time import MILLISECOND, SECOND
 
 PAUSE = 0.002
 """Seconds; who slept shorter would do little else."""
@@ -54,7 +54,7 @@ class Fed:
 
 
 async def _feed(order: Order) -> Fed:
-    from actors.rabbit import RabbitTransport  # noqa: PLC0415 - AMQP is needed here alone
+    from actors.broker.rabbitmq import RabbitTransport  # noqa: PLC0415 - AMQP is needed here alone
 
     events = order.events
     connection = await RabbitTransport(order.url, name="seatwarden bench feeder").connect()

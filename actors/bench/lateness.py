@@ -13,10 +13,10 @@ from actors.bench.draining import PATIENCE, WrongAnswers, heard
 from actors.bench.feeding import READY_AFTER, Fed, feed
 from actors.bench.mix import Mix, Storm, decisions
 from actors.bench.process import Order, running
-from actors.clock import SystemClock
-from actors.service import loops
-from actors.transport import Connection, Message, Published, Queue, Topology
-from statecharts.instants import from_seconds
+from actors.broker.clock import SystemClock
+from actors.broker.transport import Connection, Message, Published, Queue, Topology
+from actors.cli import loops
+from statecharts.base.time import from_seconds
 
 Feed = Callable[[feeding.Order], Awaitable[Fed]]
 

@@ -13,12 +13,12 @@ from itertools import chain, count
 from random import Random
 from typing import Any, NamedTuple
 
-from actors import policies
+from actors import policy as policies
 from actors.broker.slots import SLOTS, slot_of
-from actors.shards.shard import Shard
-from actors.simulating import simulate
-from statecharts.decisions import DecisionMade
-from statecharts.instants import SECOND, from_seconds, to_rfc3339
+from actors.policy import simulate
+from actors.shard.shard import Shard
+from statecharts.base.time import SECOND, from_seconds, to_rfc3339
+from statecharts.messages.outputs import DecisionMade
 
 SEATS = 6
 TURNS_OF_A_HAND = 12

@@ -12,11 +12,11 @@ from collections.abc import Callable
 from dataclasses import dataclass, field
 from typing import Any, NamedTuple, cast
 
+from actors.broker.clock import Clock
 from actors.broker.topology import DECISIONS
-from actors.clock import Clock
-from actors.transport import Connection, Consumer, Delivery, Message, Published, Transport
-from statecharts.decisions import DecisionMade
-from statecharts.instants import MILLISECOND, from_rfc3339
+from actors.broker.transport import Connection, Consumer, Delivery, Message, Published, Transport
+from statecharts.base.time import MILLISECOND, from_rfc3339
+from statecharts.messages.outputs import DecisionMade
 
 
 class Mark(NamedTuple):

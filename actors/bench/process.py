@@ -16,14 +16,14 @@ from contextlib import asynccontextmanager
 from dataclasses import asdict, dataclass
 from typing import Any
 
-from actors import policies
+from actors import policy as policies
 from actors.bench.observed import Mark, Observed, Seen
-from actors.clock import SystemClock
-from actors.logs import make_log
-from actors.observing.figures import Total
-from actors.service import loops
-from actors.work.options import GATHER_SECONDS, STANDSTILL_SECONDS, Options
-from actors.work.worker import Worker
+from actors.broker.clock import SystemClock
+from actors.cli import loops
+from actors.worker.options import GATHER_SECONDS, STANDSTILL_SECONDS, Options
+from actors.worker.telemetry.logs import make_log
+from actors.worker.telemetry.metrics import Total
+from actors.worker.worker import Worker
 
 TELL_EVERY = 0.1
 READY = "ready"
@@ -62,7 +62,7 @@ class Report:
 
 
 async def _work(order: Order) -> Report:
-    from actors.rabbit import RabbitTransport  # noqa: PLC0415 - AMQP is needed here alone
+    from actors.broker.rabbitmq import RabbitTransport  # noqa: PLC0415 - AMQP is needed here alone
 
     loop, ended = asyncio.get_running_loop(), asyncio.Event()
     loop.add_reader(sys.stdin.fileno(), ended.set)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 
-from actors.transport import ConnectionLost, Consumer
+from actors.broker.transport import ConnectionLost, Consumer
 
 SECONDS = 2.0
 

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Any
 from uuid import uuid4
 
 from actors.broker.closing import close
-from actors.transport import (
+from actors.broker.transport import (
     Connection,
     ConnectionLost,
     Delivery,

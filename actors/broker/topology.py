@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import NamedTuple
 
 from actors.broker.slots import SLOTS, TO_ALL, slot_of
-from actors.transport import Binding, Exchange, Queue, Topology
+from actors.broker.transport import Binding, Exchange, Queue, Topology
 
 EVENTS = "seatwarden.events"
 DECISIONS = "seatwarden.decisions"

@@ -7,7 +7,7 @@ anew when it is lost.  The payloads are the contract's own models.
 from actors.client.decisions import Decision, Decisions, MemoryOfIds, NoQueue, Store, Word
 from actors.client.publisher import BufferFull, NotSent, Publisher
 from actors.client.says import InvalidEvent
-from statecharts.payloads import (
+from statecharts.messages.payloads import (
     BettingTurn,
     BringInTurn,
     CardChosen,

@@ -8,8 +8,8 @@ import random
 import re
 from contextlib import suppress
 
-from actors.address import fault_in
-from actors.transport import Connection, Transport, TransportError
+from actors.broker.address import fault_in
+from actors.broker.transport import Connection, Transport, TransportError
 
 _MISSING = re.compile(r"NOT_FOUND - no exchange '(seatwarden\.[a-z]+)'")
 FIRST_PAUSE, LONGEST_PAUSE = 0.1, 5.0
@@ -122,6 +122,6 @@ def way_to(url: str | Transport, name: str) -> Transport:
         return url
     if fault := fault_in(url):
         raise ValueError(f"the broker's address is wrong, {fault}")
-    from actors.rabbit import RabbitTransport  # noqa: PLC0415 - not for who brings his own way
+    from actors.broker.rabbitmq import RabbitTransport  # noqa: PLC0415 - not for who brings his own way
 
     return RabbitTransport(url, name=name)

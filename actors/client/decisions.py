@@ -15,8 +15,7 @@ from typing import Any, NamedTuple, Protocol
 from pydantic import BaseModel, ConfigDict, ValidationError
 
 from actors.broker.topology import DECISIONS
-from actors.client.connecting import Pause, Reconnecting, missing_exchange, way_to
-from actors.transport import (
+from actors.broker.transport import (
     Binding,
     Connection,
     ConnectionLost,
@@ -27,6 +26,7 @@ from actors.transport import (
     Transport,
     TransportError,
 )
+from actors.client.connecting import Pause, Reconnecting, missing_exchange, way_to
 
 REMEMBERED = 100_000
 PREFETCH = 100

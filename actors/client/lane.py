@@ -7,7 +7,7 @@ from collections import deque
 from dataclasses import dataclass, field
 
 from actors.client.says import Said
-from statecharts import batches
+from statecharts.messages import batches
 
 _BRACKETS = 2
 

@@ -12,10 +12,7 @@ from typing import Self
 
 from actors.broker.slots import TO_ALL, slot_of
 from actors.broker.topology import EVENTS
-from actors.client.connecting import Pause, Reconnecting, way_to
-from actors.client.lane import Lane, Waiting
-from actors.client.says import Said, Says
-from actors.transport import (
+from actors.broker.transport import (
     Connection,
     ConnectionLost,
     Message,
@@ -23,6 +20,9 @@ from actors.transport import (
     Transport,
     TransportError,
 )
+from actors.client.connecting import Pause, Reconnecting, way_to
+from actors.client.lane import Lane, Waiting
+from actors.client.says import Said, Says
 
 ROOM = 10_000
 CLOSING_SECONDS = 10.0

@@ -10,10 +10,10 @@ from dataclasses import dataclass
 from datetime import datetime, timedelta
 from typing import Any
 
-from statecharts import events
-from statecharts.instants import to_datetime, to_rfc3339
-from statecharts.lines import Trigger
-from statecharts.payloads import (
+from statecharts.base.time import to_datetime, to_rfc3339
+from statecharts.messages import events
+from statecharts.messages.errors import Refusal
+from statecharts.messages.payloads import (
     CardChosen,
     Data,
     GatewayReset,
@@ -32,7 +32,7 @@ from statecharts.payloads import (
     TurnExtended,
     TurnStarted,
 )
-from statecharts.refusals import Refusal
+from statecharts.model.transitions import Trigger
 
 
 class InvalidEvent(ValueError):

@@ -13,15 +13,15 @@ from starlette.routing import Route
 
 from actors.console.access import Access
 from actors.console.answers import PROOF, Fault, body_of
-from actors.console.following.search import Place
-from actors.console.following.view import View
-from actors.console.following.watch import Watch
 from actors.console.letters import Letters
 from actors.console.live import Live
+from actors.console.projections.search import Place
+from actors.console.projections.view import View
+from actors.console.projections.watch import Watch
 from actors.console.trying import Trying
 from actors.console.turns import Turns
-from actors.schemas.described import contract
-from statecharts.lines import State
+from actors.contract.described import contract
+from statecharts.model.transitions import State
 
 Answer = Callable[[Request], Awaitable[Any]]
 

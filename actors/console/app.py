@@ -14,10 +14,10 @@ from starlette.types import ASGIApp
 from actors.console.access import Access
 from actors.console.answers import Fault
 from actors.console.api import Api
-from actors.console.following.watch import Watch
 from actors.console.gate import Gate
 from actors.console.guard import Guard
 from actors.console.pages import WEB, pages
+from actors.console.projections.watch import Watch
 from actors.console.signing_in import signing_in
 
 

@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any
 
-from actors import policies
-from statecharts.digests import short
-from statecharts.rules import Basis
+from actors import policy as policies
+from statecharts.base.digests import short
+from statecharts.policies.rules import Basis
 
 Entry = Mapping[str, Any]
 Told = dict[str, Any]

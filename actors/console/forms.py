@@ -6,7 +6,7 @@ from typing import Annotated, Any, Literal
 
 from pydantic import BaseModel, ConfigDict, Field
 
-from statecharts.lines import Trigger
+from statecharts.model.transitions import Trigger
 
 CARDS = ["As", "Kd", "7c"]
 EXTENSION = 10

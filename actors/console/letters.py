@@ -9,17 +9,23 @@ from typing import Annotated, Any, TypeVar
 
 from pydantic import BaseModel, ConfigDict, Field, ValidationError, model_validator
 
+from actors.admin.dead_letters.holding import CannotHold, hold
+from actors.admin.dead_letters.letter import Letter
+from actors.admin.dead_letters.redriving import (
+    MAY_GET_BETTER,
+    Stopped,
+    planned,
+    redrive,
+    refused_again,
+)
+from actors.admin.dead_letters.wanted import Wanted
+from actors.admin.dead_letters.words import groups
 from actors.broker.topology import DEAD_LETTERS
+from actors.broker.transport import Connection, ConnectionLost, TransportError
 from actors.console.answers import Fault
-from actors.console.following.watch import Away, Watch
+from actors.console.projections.watch import Away, Watch
 from actors.console.turns import away
-from actors.letters.holding import CannotHold, hold
-from actors.letters.letter import Letter
-from actors.letters.redriving import MAY_GET_BETTER, Stopped, planned, redrive, refused_again
-from actors.letters.wanted import Wanted
-from actors.letters.words import groups
-from actors.transport import Connection, ConnectionLost, TransportError
-from statecharts.wording import faults
+from statecharts.messages.validation import faults
 
 Told = dict[str, Any]
 T = TypeVar("T")

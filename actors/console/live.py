@@ -11,8 +11,8 @@ from starlette.requests import Request
 from starlette.responses import Response, StreamingResponse
 
 from actors.console.answers import Fault
-from actors.console.following.view import View
-from actors.console.following.watch import Watch
+from actors.console.projections.view import View
+from actors.console.projections.watch import Watch
 
 EVERY = 1.0
 TYPE = "text/event-stream"

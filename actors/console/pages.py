@@ -12,7 +12,7 @@ from starlette.routing import Route
 import statecharts.diagrams
 from actors.console import runbook
 from actors.console.answers import Fault
-from actors.schemas import files
+from actors.contract import files
 
 WEB = Path(__file__).parent / "web"
 PAGES = ("now", "chart", "turn", "try", "letters", "contract", "help")

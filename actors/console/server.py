@@ -8,13 +8,13 @@ from contextlib import asynccontextmanager
 
 from structlog.typing import FilteringBoundLogger
 
-from actors.clock import Clock
+from actors.broker.clock import Clock
+from actors.broker.transport import Transport
 from actors.console.access import Access
 from actors.console.app import console
-from actors.console.following.watch import Watch
-from actors.health.serving import served
-from actors.transport import Transport
-from statecharts.policy import Policies
+from actors.console.projections.watch import Watch
+from actors.worker.telemetry.serving import served
+from statecharts.policies.policy import Policies
 
 
 @asynccontextmanager

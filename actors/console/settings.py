@@ -6,7 +6,7 @@ from pathlib import Path
 from urllib.parse import urlsplit
 
 from actors.console.access import is_loopback
-from actors.health.endpoint import endpoint
+from actors.worker.telemetry.endpoint import endpoint
 
 SHORTEST = 16
 """Characters of a token; who guesses would need for ever."""

@@ -8,13 +8,13 @@ from contextlib import AbstractAsyncContextManager
 
 from structlog.typing import FilteringBoundLogger
 
-from actors.clock import SystemClock
+from actors.broker.clock import SystemClock
+from actors.broker.transport import Transport
+from actors.cli.settings import Settings
 from actors.console.access import Access
 from actors.console.settings import origins_in
-from actors.health import endpoint
-from actors.settings import Settings
-from actors.transport import Transport
-from statecharts.policy import Policies
+from actors.worker.telemetry import endpoint
+from statecharts.policies.policy import Policies
 
 SETTING = "SEATWARDEN_CONSOLE"
 

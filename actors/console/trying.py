@@ -16,15 +16,14 @@ from actors.console.answers import Fault
 from actors.console.forms import Form
 from actors.console.turns import NOTHING, told
 from actors.console.writing import written
-from actors.policies import PolicyError
-from actors.shards.shard import Shard
-from actors.simulating import scenarios
-from actors.simulating.scenarios import Scenario, ScenarioError
-from actors.stories.timeline import Timeline, fullness
-from statecharts.decisions import DecisionMade, EventRefused, Output
-from statecharts.instants import SECOND
-from statecharts.policy import Policies, Policy
-from statecharts.wording import faults
+from actors.policy import PolicyError, scenarios
+from actors.policy.scenarios import Scenario, ScenarioError
+from actors.shard.shard import Shard
+from actors.shard.timeline import Timeline, fullness
+from statecharts.base.time import SECOND
+from statecharts.messages.outputs import DecisionMade, EventRefused, Output
+from statecharts.messages.validation import faults
+from statecharts.policies.policy import Policies, Policy
 
 Told = dict[str, Any]
 

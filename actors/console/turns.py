@@ -5,11 +5,13 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import Any
 
+from actors.audit.answer import answer
 from actors.broker.streams import StreamMissing
+from actors.broker.transport import TransportError
 from actors.console.answers import Fault
 from actors.console.beside import is_published, sessions, whose
-from actors.console.following.paths import taken
-from actors.console.following.search import (
+from actors.console.projections.paths import taken
+from actors.console.projections.search import (
     Found,
     Kept,
     Place,
@@ -18,11 +20,9 @@ from actors.console.following.search import (
     search,
     the_turn,
 )
-from actors.console.following.view import View
-from actors.console.following.watch import Away, Watch
-from actors.explaining.answer import answer
-from actors.transport import TransportError
-from statecharts.instants import to_rfc3339
+from actors.console.projections.view import View
+from actors.console.projections.watch import Away, Watch
+from statecharts.base.time import to_rfc3339
 
 Told = dict[str, Any]
 NOTHING: Told = {

@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import time
 
-from statecharts.instants import SECOND
+from statecharts.base.time import SECOND
 
 _LEAP = SECOND // 10
 

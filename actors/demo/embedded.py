@@ -6,13 +6,13 @@ import asyncio
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 
-from actors.clock import Clock
-from actors.logs import make_log
-from actors.memory import MemoryBroker, MemoryTransport
-from actors.transport import Connection
-from actors.work.options import Options
-from actors.work.worker import Worker
-from statecharts.policy import Policies
+from actors.broker.clock import Clock
+from actors.broker.memory import MemoryBroker, MemoryTransport
+from actors.broker.transport import Connection
+from actors.worker.options import Options
+from actors.worker.telemetry.logs import make_log
+from actors.worker.worker import Worker
+from statecharts.policies.policy import Policies
 
 # The clock of the demo stands still when the process does: nothing ever interrupts it.
 OPTIONS = Options(broker_stamps=True, all_changes=True, settle_seconds=3600, shards=1)

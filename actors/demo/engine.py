@@ -9,8 +9,8 @@ from actors.demo.deals import Deals
 from actors.demo.pace import Pace
 from actors.demo.sent import Sent
 from actors.demo.table import Awaited, Decision, Table
-from statecharts.instants import from_seconds
-from statecharts.policy import Policy
+from statecharts.base.time import from_seconds
+from statecharts.policies.policy import Policy
 
 
 class Engine:

@@ -9,12 +9,9 @@ from collections.abc import Callable, Mapping, Sequence
 from typing import Any, Protocol
 from uuid import uuid4
 
+from actors.broker.clock import Clock
 from actors.broker.topology import DECISIONS, EVENTS, WORKERS
-from actors.clock import Clock
-from actors.demo.engine import Engine
-from actors.demo.sent import Sent
-from actors.demo.words import name_of
-from actors.transport import (
+from actors.broker.transport import (
     Binding,
     Connection,
     ConnectionLost,
@@ -25,7 +22,10 @@ from actors.transport import (
     Topology,
     TransportError,
 )
-from statecharts.decisions import DecisionMade
+from actors.demo.engine import Engine
+from actors.demo.sent import Sent
+from actors.demo.words import name_of
+from statecharts.messages.outputs import DecisionMade
 
 PREFETCH = 1000
 PAUSE_WHEN_NACKED = 0.2

@@ -9,8 +9,8 @@ from rich.console import Console
 
 from actors.demo.sent import Scene, Sent
 from actors.demo.words import BRIEFLY, action_of, clock_of, name_of
-from statecharts.decisions import DecisionMade
-from statecharts.rules import GROUNDS, Rule
+from statecharts.messages.outputs import DecisionMade
+from statecharts.policies.rules import GROUNDS, Rule
 
 
 class Plain:

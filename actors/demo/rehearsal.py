@@ -6,9 +6,9 @@ from collections.abc import Iterator
 
 from actors.demo.engine import Engine
 from actors.demo.sent import Sent
-from actors.shards.shard import Shard
-from statecharts.decisions import DecisionMade, Output
-from statecharts.events import decode
+from actors.shard.shard import Shard
+from statecharts.messages.events import decode
+from statecharts.messages.outputs import DecisionMade, Output
 
 
 def rehearse(engine: Engine, shard: Shard) -> Iterator[Sent | Output]:

@@ -11,7 +11,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from enum import StrEnum
 
-from statecharts.instants import MILLISECOND
+from statecharts.base.time import MILLISECOND
 
 
 class Do(StrEnum):

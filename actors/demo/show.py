@@ -14,8 +14,9 @@ from typing import BinaryIO
 from rich.console import Console
 from rich.live import Live as Screen
 
-from actors import policies
-from actors.clock import Clock, SystemClock
+from actors import policy as policies
+from actors.broker.clock import Clock, SystemClock
+from actors.broker.transport import Connection
 from actors.demo import deals, pace, records, summary
 from actors.demo.clock import PacedClock
 from actors.demo.deals import Deals
@@ -28,10 +29,9 @@ from actors.demo.rehearsal import rehearse
 from actors.demo.sent import Sent
 from actors.demo.tally import Tally
 from actors.demo.view import View
-from actors.shards.shard import Shard
-from actors.transport import Connection
-from statecharts.instants import MILLISECOND, SECOND, from_rfc3339
-from statecharts.policy import Policies
+from actors.shard.shard import Shard
+from statecharts.base.time import MILLISECOND, SECOND, from_rfc3339
+from statecharts.policies.policy import Policies
 
 START = from_rfc3339("2026-01-01T20:00:00Z")
 """When an accelerated run begins, so that a seed always gives the same events."""
@@ -150,7 +150,7 @@ async def _connection(amqp: str | None, known: Policies, clock: Clock) -> AsyncI
         async with embedded(known, clock) as connection:
             yield connection
         return
-    from actors.rabbit import RabbitTransport  # noqa: PLC0415 - AMQP is needed here alone
+    from actors.broker.rabbitmq import RabbitTransport  # noqa: PLC0415 - AMQP is needed here alone
 
     connection = await RabbitTransport(amqp, name="seatwarden demo").connect()
     try:

@@ -7,7 +7,7 @@ from rich.console import Console
 from rich.table import Table
 
 from actors.demo.tally import Comparison, Tally
-from statecharts.rules import GROUNDS
+from statecharts.policies.rules import GROUNDS
 
 MOST_SHOWN = 20
 

@@ -9,13 +9,13 @@ from typing import Any
 
 from actors.demo.sent import Sent
 from actors.demo.words import name_of
-from actors.shards.shard import Shard
-from actors.simulating import simulate
-from statecharts.decisions import DecisionMade, EventRefused
-from statecharts.instants import MILLISECOND, from_rfc3339
-from statecharts.lines import Trigger
-from statecharts.policy import Policies
-from statecharts.rules import Rule
+from actors.policy import simulate
+from actors.shard.shard import Shard
+from statecharts.base.time import MILLISECOND, from_rfc3339
+from statecharts.messages.outputs import DecisionMade, EventRefused
+from statecharts.model.transitions import Trigger
+from statecharts.policies.policy import Policies
+from statecharts.policies.rules import Rule
 
 _OWN = ("late_ms", "seq", "deadline")
 """What two services may differ in: how late they were, what they have said of a seat before, and,

@@ -13,13 +13,13 @@ from rich.progress_bar import ProgressBar
 from rich.table import Table
 from rich.text import Text
 
-from actors.clock import Clock
+from actors.broker.clock import Clock
 from actors.demo.sent import Scene, Sent
 from actors.demo.words import BRIEFLY, action_of, clock_of, name_of
-from statecharts.decisions import DecisionMade, SeatChanged
-from statecharts.instants import SECOND, from_rfc3339, from_seconds, to_rfc3339
-from statecharts.lines import State, Trigger
-from statecharts.rules import GROUNDS, Rule
+from statecharts.base.time import SECOND, from_rfc3339, from_seconds, to_rfc3339
+from statecharts.messages.outputs import DecisionMade, SeatChanged
+from statecharts.model.transitions import State, Trigger
+from statecharts.policies.rules import GROUNDS, Rule
 
 COLOURS = {
     State.ACTING: "green",

@@ -1,11 +1,11 @@
-"""The rules in a few words, for a line; whole sentences are in `statecharts.rules`."""
+"""The rules in a few words, for a line; whole sentences are in `statecharts.policies.rules`."""
 
 from __future__ import annotations
 
 from collections.abc import Mapping
 from typing import Any
 
-from statecharts.rules import Rule
+from statecharts.policies.rules import Rule
 
 BRIEFLY: Mapping[Rule, str] = {
     Rule.CHECK_AVAILABLE: "away, a check was free",

@@ -1,5 +1,5 @@
 # Alerts for seatwarden's workers.  What to do about each stands in deploy/README.md, under its name.
-# They take the scrape job to be called `seatwarden`; tests/deploy plays them with promtool.
+# They take the scrape job to be called `seatwarden`; tests/system/deployment plays them with promtool.
 groups:
   - name: seatwarden
     rules:

@@ -1,6 +1,6 @@
 """The statechart drawn, and written out: every format is made from the transition table alone.
 
-Pure: the texts are made here; `actors.diagrams` has Graphviz draw and keeps the committed files.
+Pure: the texts are made here; `actors.cli.diagram` has Graphviz draw and keeps the committed files.
 """
 
 from __future__ import annotations
@@ -12,7 +12,7 @@ from statecharts.chart import TABLE
 from statecharts.diagrams import dot, mermaid, scxml, table
 from statecharts.diagrams.picture import picture
 from statecharts.diagrams.sections import sections
-from statecharts.lines import Line, State
+from statecharts.model.transitions import Line, State
 
 
 class Format(StrEnum):
@@ -45,4 +45,4 @@ def render(format_: Format, highlight: State | None = None, lines: Iterable[Line
         case Format.TABLE:
             return table.render(sections(lines))
         case _:
-            raise ValueError(f"{format_} has to be drawn: use actors.diagrams.produce")
+            raise ValueError(f"{format_} has to be drawn: use actors.cli.diagram.produce")

@@ -26,7 +26,7 @@ from statecharts.diagrams.layout import (
     Box,
 )
 from statecharts.diagrams.picture import KINDS, OPEN_TURN, Case, Edge, Kind, Picture, Region
-from statecharts.lines import State
+from statecharts.model.transitions import State
 
 LINES: Mapping[Kind, tuple[str, str, str]] = {
     Kind.TURN: ("#1f2933", "solid", "penwidth=1.2 arrowhead=normal"),

@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 from dataclasses import dataclass, replace
 
-from statecharts.lines import Line, State, Trigger
+from statecharts.model.transitions import Line, State, Trigger
 
 
 @dataclass(frozen=True, slots=True)

@@ -11,7 +11,7 @@ from typing import NamedTuple
 
 from statecharts.diagrams.curve import Point
 from statecharts.diagrams.picture import OPEN_TURN, TURN_END, Kind
-from statecharts.lines import State
+from statecharts.model.transitions import State
 
 WIDTH, HEIGHT = 760, 1110
 

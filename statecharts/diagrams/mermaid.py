@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 
 from statecharts.diagrams.picture import KINDS, OPEN_TURN, Edge, Kind, Picture, Region
-from statecharts.lines import State
+from statecharts.model.transitions import State
 
 LINES: Mapping[Kind, tuple[str, str]] = {
     Kind.TURN: ("-->", "stroke:#1f2933"),

@@ -16,7 +16,7 @@ from enum import StrEnum
 
 from statecharts.chart import CONNECTION, CONNECTION_STATES, OPEN, STATES, TABLE
 from statecharts.diagrams.words import happening, told
-from statecharts.lines import Line, Row, State, Trigger, When
+from statecharts.model.transitions import Line, Row, State, Trigger, When
 
 OPEN_TURN = "open_turn"
 """The box around the states in which nothing is decided yet."""

@@ -14,7 +14,7 @@ from statecharts.chart import CONNECTION, CONNECTION_STATES, OPEN, TABLE
 from statecharts.diagrams.gather import Entry, gather
 from statecharts.diagrams.picture import OPEN_TURN
 from statecharts.guards import QUESTIONS
-from statecharts.lines import Ignored, Line, Refused, State, Trigger, When
+from statecharts.model.transitions import Ignored, Line, Refused, State, Trigger, When
 
 NAMESPACE = "http://www.w3.org/2005/07/scxml"
 COMMENT = """

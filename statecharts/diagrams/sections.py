@@ -12,8 +12,8 @@ from dataclasses import dataclass
 from statecharts.chart import CONNECTION, OPEN, STATES, TABLE
 from statecharts.diagrams.gather import Entry, gather
 from statecharts.diagrams.words import conditions
-from statecharts.lines import Ignored, Line, Refused, State, Trigger
-from statecharts.rules import GROUNDS
+from statecharts.model.transitions import Ignored, Line, Refused, State, Trigger
+from statecharts.policies.rules import GROUNDS
 
 TITLE = "What happens to a seat: every case"
 INTRODUCTION = (

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import re
 
-from statecharts.digests import long
+from statecharts.base.digests import long
 
 _STAMP = re.compile(r"<!-- dot ([0-9a-f]{32}), drawn ([0-9a-f]{32}) -->\n")
 _DRAWING = re.compile(r"<!-- dot [^\n]*\n<svg.*?</svg>\n", re.DOTALL)

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 
 from statecharts.guards import QUESTIONS
-from statecharts.lines import State, Trigger, When
+from statecharts.model.transitions import State, Trigger, When
 
 HAPPENINGS: Mapping[Trigger, str] = {
     Trigger.TURN_STARTED: "new turn",

@@ -43,8 +43,8 @@ from statecharts.effects.presence import (
     leave_for_good,
 )
 from statecharts.effects.status import act, act_elsewhere, answer_at_once, note_status
-from statecharts.lines import Row
-from statecharts.step import Step
+from statecharts.model.step import Step
+from statecharts.model.transitions import Row
 
 EFFECTS: Mapping[str, Callable[[Step, Row], None]] = {
     effect.__name__: effect

@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-from statecharts import graces
-from statecharts.accounts import MAX_PROTECTED
-from statecharts.decisions import PolicyName, SeatAdvice
-from statecharts.digests import short
+from statecharts.base.digests import short
 from statecharts.effects.shared import running, settle
-from statecharts.seat import Turn
-from statecharts.step import Step
+from statecharts.messages.outputs import PolicyName, SeatAdvice
+from statecharts.model import grace as graces
+from statecharts.model.accounts import MAX_PROTECTED
+from statecharts.model.seat import Turn
+from statecharts.model.step import Step
 
 
 def begin_grace(step: Step) -> Turn:

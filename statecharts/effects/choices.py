@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from statecharts.lines import Row
-from statecharts.seat import MAX_CHOICES
-from statecharts.step import Step
+from statecharts.model.seat import MAX_CHOICES
+from statecharts.model.step import Step
+from statecharts.model.transitions import Row
 
 
 def choose(step: Step, row: Row) -> None:

@@ -2,16 +2,16 @@
 
 from __future__ import annotations
 
-from statecharts import accounts, statuses
-from statecharts.digests import short
+from statecharts.base.digests import short
 from statecharts.effects.accounting import charge
 from statecharts.effects.moves import start_clock
 from statecharts.effects.shared import close
-from statecharts.lines import Row, Trigger
-from statecharts.presence import Session
-from statecharts.presence import forget as forgotten
-from statecharts.seat import MAX_SOURCES, Departure
-from statecharts.step import Step
+from statecharts.model import accounts, statuses
+from statecharts.model.presence import Session
+from statecharts.model.presence import forget as forgotten
+from statecharts.model.seat import MAX_SOURCES, Departure
+from statecharts.model.step import Step
+from statecharts.model.transitions import Row, Trigger
 
 
 def close_turn(step: Step, _row: Row) -> None:

@@ -2,9 +2,8 @@
 
 from __future__ import annotations
 
-from statecharts import graces
-from statecharts.cards import rightmost
-from statecharts.decisions import DecisionMade, PolicyName
+from statecharts.base.cards import rightmost
+from statecharts.base.time import MILLISECOND
 from statecharts.effects.accounting import (
     advise,
     begin_grace,
@@ -14,11 +13,12 @@ from statecharts.effects.accounting import (
 )
 from statecharts.effects.presence import come_back
 from statecharts.effects.shared import attendance, bank_used, close, ending, settle
-from statecharts.instants import MILLISECOND
-from statecharts.lines import Row, Trigger
-from statecharts.rules import GROUNDS, Action, Basis, Rule
-from statecharts.seat import Turn
-from statecharts.step import Step, WakeUp
+from statecharts.messages.outputs import DecisionMade, PolicyName
+from statecharts.model import grace as graces
+from statecharts.model.seat import Turn
+from statecharts.model.step import Step, WakeUp
+from statecharts.model.transitions import Row, Trigger
+from statecharts.policies.rules import GROUNDS, Action, Basis, Rule
 
 
 def start_bank(step: Step, _row: Row) -> None:

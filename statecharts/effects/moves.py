@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
+from statecharts.base.time import from_seconds
 from statecharts.effects.shared import ending, settle
-from statecharts.instants import from_seconds
-from statecharts.lines import Row, State, Trigger
-from statecharts.presence import Attendance
-from statecharts.seat import MAX_EXTENSIONS, MAX_PAUSES
-from statecharts.step import Interrupted, Step
-from statecharts.surroundings import settled
+from statecharts.model.context import settled
+from statecharts.model.presence import Attendance
+from statecharts.model.seat import MAX_EXTENSIONS, MAX_PAUSES
+from statecharts.model.step import Interrupted, Step
+from statecharts.model.transitions import Row, State, Trigger
 
 
 def extend_turn(step: Step, row: Row) -> None:

@@ -2,16 +2,16 @@
 
 from __future__ import annotations
 
-from statecharts import statuses
-from statecharts.decisions import PolicyName, TurnUncovered
-from statecharts.digests import short
+from statecharts.base.digests import short
+from statecharts.base.time import from_seconds
 from statecharts.effects.shared import close, ending, settle
-from statecharts.instants import from_seconds
-from statecharts.lines import Row
-from statecharts.payloads import Amounts, BettingTurn, DiscardTurn
-from statecharts.policy import Policy
-from statecharts.seat import MAX_SOURCES, Choice, Turn
-from statecharts.step import Step
+from statecharts.messages.outputs import PolicyName, TurnUncovered
+from statecharts.messages.payloads import Amounts, BettingTurn, DiscardTurn
+from statecharts.model import statuses
+from statecharts.model.seat import MAX_SOURCES, Choice, Turn
+from statecharts.model.step import Step
+from statecharts.model.transitions import Row
+from statecharts.policies.policy import Policy
 
 
 def open_turn(step: Step, _row: Row) -> None:

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from statecharts.effects.accounting import begin_grace
 from statecharts.effects.shared import running, settle
-from statecharts.lines import Row
-from statecharts.step import Step
+from statecharts.model.step import Step
+from statecharts.model.transitions import Row
 
 
 def keep(step: Step, row: Row) -> None:

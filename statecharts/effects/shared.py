@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-from statecharts.digests import short
-from statecharts.lines import Row, State, Trigger
-from statecharts.presence import Attendance, as_of
-from statecharts.seat import MAX_TURNS, Turn
-from statecharts.step import Step
-from statecharts.surroundings import settled
+from statecharts.base.digests import short
+from statecharts.model.context import settled
+from statecharts.model.presence import Attendance, as_of
+from statecharts.model.seat import MAX_TURNS, Turn
+from statecharts.model.step import Step
+from statecharts.model.transitions import Row, State, Trigger
 
 
 def bank_used(step: Step, row: Row, turn: Turn) -> int:

@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-from statecharts import accounts, statuses
-from statecharts.digests import short
+from statecharts.base.digests import short
 from statecharts.effects.closing import close_turn, remember_turn
 from statecharts.effects.shared import settle
-from statecharts.lines import Row, Trigger
-from statecharts.step import Step
+from statecharts.model import accounts, statuses
+from statecharts.model.step import Step
+from statecharts.model.transitions import Row, Trigger
 
 
 def note_status(step: Step, _row: Row) -> None:

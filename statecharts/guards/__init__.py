@@ -20,8 +20,8 @@ from statecharts.guards import (
     status,
     subjects,
 )
-from statecharts.lines import State, Trigger, When
-from statecharts.step import Step
+from statecharts.model.step import Step
+from statecharts.model.transitions import State, Trigger, When
 
 
 @dataclass(frozen=True, slots=True)

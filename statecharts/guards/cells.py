@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from statecharts.chart import ACTING, DISCARDING, GRACE, OPEN, RETURNED, TIME_BANK, WITH_TURN
-from statecharts.lines import State, Trigger
+from statecharts.model.transitions import State, Trigger
 
 
 def with_turn(state: State, _: Trigger) -> bool:

@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
+from statecharts.base.digests import short
 from statecharts.chart import DISCARDING
-from statecharts.digests import short
-from statecharts.seat import Turn
-from statecharts.step import Step
+from statecharts.model.seat import Turn
+from statecharts.model.step import Step
 
 
 def card(step: Step) -> str:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from statecharts.step import Interrupted, Step, WakeUp
+from statecharts.model.step import Interrupted, Step, WakeUp
 
 
 def deadline(step: Step) -> str:

@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-from statecharts.digests import short
-from statecharts.graces import grace_follows, is_used_up, protection_left
+from statecharts.base.digests import short
 from statecharts.guards.presence import was_there
-from statecharts.presence import Status, latest_loss
-from statecharts.step import Step
+from statecharts.model.grace import grace_follows, is_used_up, protection_left
+from statecharts.model.presence import Status, latest_loss
+from statecharts.model.step import Step
 
 
 def kind(step: Step) -> str:

@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-from statecharts import money
-from statecharts.digests import short
+from statecharts.base import money
+from statecharts.base.digests import short
 from statecharts.guards.subjects import turn_named
-from statecharts.payloads import DiscardTurn
-from statecharts.refusals import STALE_AFTER
-from statecharts.step import Step
+from statecharts.messages.errors import STALE_AFTER
+from statecharts.messages.payloads import DiscardTurn
+from statecharts.model.step import Step
 
 
 def start(step: Step) -> str:  # noqa: PLR0911 - one return for each answer, in the order asked

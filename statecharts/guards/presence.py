@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
+from statecharts.base.digests import short
 from statecharts.chart import BUFFER
-from statecharts.digests import short
-from statecharts.graces import grace_follows
-from statecharts.presence import Attendance, is_connected
-from statecharts.seat import Turn
-from statecharts.step import Step
+from statecharts.model.grace import grace_follows
+from statecharts.model.presence import Attendance, is_connected
+from statecharts.model.seat import Turn
+from statecharts.model.step import Step
 
 
 def word(step: Step) -> str:

@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-from statecharts import accounts, statuses
+from statecharts.base.digests import short
 from statecharts.chart import OPEN
-from statecharts.digests import short
-from statecharts.lines import Trigger
-from statecharts.step import Step
+from statecharts.model import accounts, statuses
+from statecharts.model.step import Step
+from statecharts.model.transitions import Trigger
 
 
 def status(step: Step) -> str:

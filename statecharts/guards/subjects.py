@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from statecharts.digests import short
-from statecharts.step import Step
+from statecharts.base.digests import short
+from statecharts.model.step import Step
 
 
 def turn(step: Step) -> str:

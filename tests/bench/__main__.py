@@ -33,8 +33,8 @@ from tests.bench import (
 )
 from tests.bench.overload import part as overload
 from tests.bench.tables import Table
-from tests.broker.installation import FLAVOURS, find
-from tests.broker.nodes import Node, running
+from tests.support.rabbitmq.installation import FLAVOURS, find
+from tests.support.rabbitmq.nodes import Node, running
 
 
 @dataclass

@@ -13,7 +13,7 @@ from actors.bench.draining import Drained, drain
 from actors.bench.mix import Mix
 from tests.bench.rates import filling, virtual_host
 from tests.bench.tables import Table, table
-from tests.broker.nodes import Node
+from tests.support.rabbitmq.nodes import Node
 
 FLOOR = "no decisions, 8 shards"
 DECIDING = "each turn to a decision"

@@ -21,25 +21,25 @@ from pamqp.commands import Basic
 from pamqp.header import ContentHeader
 from transitions import Machine
 
-from actors import policies
+from actors import policy as policies
+from actors.broker.clock import VirtualClock
+from actors.broker.memory import MemoryBroker, MemoryTransport
+from actors.broker.rabbitmq.shortcut import Reader, Shortcut
 from actors.broker.slots import routing_key
 from actors.broker.topology import EVENTS as EXCHANGE
-from actors.clock import VirtualClock
-from actors.journal import Record
-from actors.journal.records import encoded
-from actors.memory import MemoryBroker, MemoryTransport
-from actors.observing.figures import Figures
-from actors.rabbit.shortcut import Reader, Shortcut
-from actors.shards.pictures import Picture
-from actors.shards.shard import Shard
-from actors.transport import Delivery, Message
-from actors.work.intake import Intake
-from actors.work.mailbox import Received
-from actors.work.options import Options
-from actors.work.pace import LEAST
-from actors.work.ticks import Ticker
-from actors.work.worker import Worker
-from statecharts.events import Event, decode
+from actors.broker.transport import Delivery, Message
+from actors.shard.shard import Shard
+from actors.shard.snapshots import Picture
+from actors.worker.batching import LEAST
+from actors.worker.journal import Record
+from actors.worker.journal.records import encoded
+from actors.worker.mailbox import Received
+from actors.worker.options import Options
+from actors.worker.processor import Intake
+from actors.worker.telemetry.metrics import Figures
+from actors.worker.ticks import Ticker
+from actors.worker.worker import Worker
+from statecharts.messages.events import Event, decode
 from tests.bench import simulation, steps
 from tests.bench.machines import Ours
 

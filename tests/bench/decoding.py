@@ -7,9 +7,9 @@ from collections.abc import Callable, Iterable
 from functools import partial
 from itertools import islice
 
-from statecharts.batches import Batch, is_batch
-from statecharts.events import decode
-from statecharts.refusals import Refusal
+from statecharts.messages.batches import Batch, is_batch
+from statecharts.messages.errors import Refusal
+from statecharts.messages.events import decode
 from tests.bench import simulation
 from tests.bench.rounds import Rounds
 from tests.bench.tables import Table, table

@@ -14,10 +14,10 @@ from pathlib import Path
 from statistics import median
 from tempfile import TemporaryDirectory
 
-from statecharts import kernel
+from statecharts import machine as kernel
 from statecharts.chart import TABLE
-from statecharts.lines import Line
-from statecharts.seat import Seat
+from statecharts.model.seat import Seat
+from statecharts.model.transitions import Line
 from tests.bench.machines import Recorded, target_of
 from tests.bench.tables import Table, table
 

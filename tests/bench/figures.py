@@ -14,26 +14,26 @@ from time import process_time
 
 import structlog
 
-from actors import policies
+from actors import policy as policies
+from actors.broker.clock import VirtualClock
+from actors.broker.memory import MemoryBroker, MemoryTransport
 from actors.broker.slots import routing_key
 from actors.broker.topology import EVENTS as EXCHANGE
-from actors.clock import VirtualClock
-from actors.health.backlogs import Backlogs
-from actors.health.exposition import Exposition
-from actors.journal import Record
-from actors.memory import MemoryBroker, MemoryTransport
-from actors.observing.figures import Figures
-from actors.shards.pictures import Picture
-from actors.shards.shard import Shard, Verdict
-from actors.transport import Delivery
-from actors.work.intake import Intake
-from actors.work.mailbox import Received
-from actors.work.options import Options
-from actors.work.ticks import Ticker
-from actors.work.worker import Worker
-from statecharts.events import Event, decode
-from statecharts.lines import Trigger
-from statecharts.rules import Action, Rule
+from actors.broker.transport import Delivery
+from actors.shard.shard import Shard, Verdict
+from actors.shard.snapshots import Picture
+from actors.worker.journal import Record
+from actors.worker.mailbox import Received
+from actors.worker.options import Options
+from actors.worker.processor import Intake
+from actors.worker.telemetry.backlogs import Backlogs
+from actors.worker.telemetry.exposition import Exposition
+from actors.worker.telemetry.metrics import Figures
+from actors.worker.ticks import Ticker
+from actors.worker.worker import Worker
+from statecharts.messages.events import Event, decode
+from statecharts.model.transitions import Trigger
+from statecharts.policies.rules import Action, Rule
 from tests.bench import simulation
 from tests.bench.rounds import Prepare, Rounds, Run
 from tests.bench.tables import Table, table

@@ -12,10 +12,10 @@ from actors.bench.draining import hear
 from actors.bench.feeding import feed
 from actors.bench.lateness import LOADS, Late, at_rate, carried, lateness, percentile, round_trips
 from actors.bench.mix import Storm
-from actors.service import loops
+from actors.cli import loops
 from tests.bench.rates import virtual_host
 from tests.bench.tables import Table, table
-from tests.broker.nodes import Node
+from tests.support.rabbitmq.nodes import Node
 
 SHARDS = 8
 STORM = Storm(5_000)

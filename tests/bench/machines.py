@@ -16,21 +16,21 @@ from transitions import Machine
 from transitions.extensions import HierarchicalMachine
 from transitions.extensions.nesting import NestedState
 
-from actors.shards.deadlines import SeatKey
-from statecharts import kernel
+from actors.shard.deadlines import SeatKey
+from statecharts import machine as kernel
 from statecharts.chart import OPEN, PRESENCE, TABLE
-from statecharts.events import Event
 from statecharts.guards import holds
-from statecharts.kernel import Outcome
+from statecharts.machine import Outcome
 
 # What the kernel does around its machine, and when a line applies, is the same for all of them.
-from statecharts.kernel import _apply as applying
-from statecharts.kernel import _write_down as write_down
-from statecharts.lines import Line, Row, State, Trigger
-from statecharts.policy import Policy
-from statecharts.seat import Seat, dump
-from statecharts.step import Interrupted, Step, WakeUp
-from statecharts.surroundings import Surroundings
+from statecharts.machine import _apply as applying
+from statecharts.machine import _write_down as write_down
+from statecharts.messages.events import Event
+from statecharts.model.context import Surroundings
+from statecharts.model.seat import Seat, dump
+from statecharts.model.step import Interrupted, Step, WakeUp
+from statecharts.model.transitions import Line, Row, State, Trigger
+from statecharts.policies.policy import Policy
 
 METHODS = {trigger: trigger.value.replace(".", "_") for trigger in Trigger}
 LINES = sorted(TABLE, key=lambda line: not isinstance(line, Row))

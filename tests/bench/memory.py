@@ -17,10 +17,10 @@ from itertools import repeat
 from pathlib import Path
 from typing import Any
 
-from actors import policies
-from actors.shards.shard import Shard
-from statecharts.events import decode
-from statecharts.instants import SECOND, to_rfc3339
+from actors import policy as policies
+from actors.shard.shard import Shard
+from statecharts.base.time import SECOND, to_rfc3339
+from statecharts.messages.events import decode
 from tests.bench.tables import Table, table
 
 SEATS = (10_000, 100_000, 200_000)

@@ -16,13 +16,13 @@ from typing import NamedTuple
 
 from actors.bench.draining import Fill, drain
 from actors.bench.mix import Mix, Said, said
-from actors.rabbit import RabbitTransport
-from actors.service import loops
-from actors.transport import Connection, Message, Queue, Topology
+from actors.broker.rabbitmq import RabbitTransport
+from actors.broker.transport import Connection, Message, Queue, Topology
+from actors.cli import loops
 from tests.bench.floors import drained, selecting
 from tests.bench.floors.drained import Order
 from tests.bench.tables import Table, table
-from tests.broker.nodes import Node
+from tests.support.rabbitmq.nodes import Node
 
 SOURCE, ANSWERS = "floor", "floor.answers"
 IN_A_BATCH = 50

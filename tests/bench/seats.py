@@ -15,17 +15,17 @@ from dataclasses import dataclass
 from time import process_time
 from uuid import uuid4
 
-from actors import policies
+from actors import policy as policies
 from actors.bench.mix import SEATS as AT_A_TABLE
 from actors.bench.mix import Mix, Said, said
-from actors.clock import SystemClock
-from actors.journal import Journal, Record, begin
-from actors.memory import MemoryBroker, MemoryTransport
-from actors.shards.pictures import Picture
-from actors.shards.shard import Shard
-from actors.transport import Queue, Topology
-from statecharts.events import decode
-from statecharts.instants import SECOND, to_rfc3339
+from actors.broker.clock import SystemClock
+from actors.broker.memory import MemoryBroker, MemoryTransport
+from actors.broker.transport import Queue, Topology
+from actors.shard.shard import Shard
+from actors.shard.snapshots import Picture
+from actors.worker.journal import Journal, Record, begin
+from statecharts.base.time import SECOND, to_rfc3339
+from statecharts.messages.events import decode
 from tests.bench.rounds import no_collector
 from tests.bench.tables import Table, table
 

@@ -21,8 +21,8 @@ from random import Random
 from time import process_time
 from typing import Any, NamedTuple
 
-from actors import policies
-from statecharts.instants import MILLISECOND, SECOND, to_rfc3339
+from actors import policy as policies
+from statecharts.base.time import MILLISECOND, SECOND, to_rfc3339
 from tests.bench.tables import Table, table
 
 EVENTS = 50_000

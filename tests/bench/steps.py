@@ -12,17 +12,17 @@ from itertools import islice
 from time import process_time
 from unittest.mock import patch
 
-from actors import policies
-from actors.shards.shard import Shard
-from actors.simulating import simulate
-from statecharts import kernel
+from actors import policy as policies
+from actors.policy import simulate
+from actors.shard.shard import Shard
+from statecharts import machine as kernel
 from statecharts.chart import TABLE
-from statecharts.events import Event
-from statecharts.kernel import Outcome
-from statecharts.policy import Policy
-from statecharts.seat import Seat
-from statecharts.step import Interrupted, WakeUp
-from statecharts.surroundings import Surroundings
+from statecharts.machine import Outcome
+from statecharts.messages.events import Event
+from statecharts.model.context import Surroundings
+from statecharts.model.seat import Seat
+from statecharts.model.step import Interrupted, WakeUp
+from statecharts.policies.policy import Policy
 from tests.bench import erlang, simulation
 from tests.bench.machines import (
     Candidate,

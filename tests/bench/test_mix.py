@@ -10,9 +10,9 @@ from actors.bench.draining import WrongAnswers, check
 from actors.bench.mix import Mix, Storm, decisions, said, storm
 from actors.broker.slots import slot_of
 from actors.broker.topology import Layout
-from actors.transport import Delivery
-from actors.work.ticks import KIND, read
-from statecharts.instants import SECOND, from_seconds
+from actors.broker.transport import Delivery
+from actors.worker.ticks import KIND, read
+from statecharts.base.time import SECOND, from_seconds
 
 BEGAN = 1_767_225_600 * SECOND
 MIX = Mix(400, seconds=60, lost=0.1, decided=0.1)

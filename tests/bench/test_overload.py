@@ -8,15 +8,15 @@ from typing import Any
 
 import pytest
 
-from actors import policies
+from actors import policy as policies
 from actors.bench.draining import WrongAnswers
 from actors.bench.mix import Said, decisions
 from actors.broker.slots import routing_key
 from actors.broker.topology import Layout, common
-from actors.shards.shard import Shard, Verdict
-from actors.transport import Delivery
-from statecharts.events import decode
-from statecharts.instants import SECOND, to_rfc3339
+from actors.broker.transport import Delivery
+from actors.shard.shard import Shard, Verdict
+from statecharts.base.time import SECOND, to_rfc3339
+from statecharts.messages.events import decode
 from tests.bench.overload import part
 from tests.bench.overload.measuring import WATCHED, Run, Size
 from tests.bench.overload.said import LAG, Kind, Order, Phase, Word, played, words
@@ -25,7 +25,7 @@ from tests.bench.overload.watching import PREFETCH, Decided, Look, Seen, Verdict
 from tests.bench.overload.wire import NotPublished, Publisher
 from tests.bench.rates import virtual_host
 from tests.bench.tables import Table
-from tests.broker.nodes import Node
+from tests.support.rabbitmq.nodes import Node
 
 BEGAN = 1_767_225_600 * SECOND
 KINDS: tuple[Kind, ...] = ("turns", "presence")

@@ -18,15 +18,15 @@ from actors.bench.backlog import fill
 from actors.bench.draining import WrongAnswers, drain
 from actors.bench.mix import Mix, Storm
 from actors.bench.process import Order, running
-from actors.observing.figures import Total
-from actors.service import loops
-from actors.transport import Connection, Message
+from actors.broker.transport import Connection, Message
+from actors.cli import loops
+from actors.worker.telemetry.metrics import Total
 from tests.bench import costs, erlang, late, memory, rates, seats, simulation, steps, times
 from tests.bench.rates import virtual_host
 from tests.bench.tables import table
-from tests.broker.nodes import Node
-from tests.commands import app
 from tests.conftest import Broker
+from tests.support.cli import app
+from tests.support.rabbitmq.nodes import Node
 
 TURNS = 40
 STANDSTILL = 3.5

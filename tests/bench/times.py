@@ -9,9 +9,9 @@ from time import monotonic
 
 from tests.bench.rates import virtual_host
 from tests.bench.tables import Table, table
-from tests.broker.nodes import Node
-from tests.broker.service import Service
-from tests.chaos import restoring
+from tests.support.rabbitmq.nodes import Node
+from tests.support.service import Service
+from tests.system.chaos import restoring
 
 FIRST = "the first on a broker, which makes what is missing"
 NEXT = "any other"
@@ -44,6 +44,6 @@ async def measure(node: Node, size: Size) -> Table:
             (name, *(f"{one:.2f}" for one in (median(its), min(its), max(its))))
             for name, its in taken.items()
         ),
-        f"Restoring: RabbitMQ {restored.strip()}\nWith 100,000 seats: `python -m tests.chaos"
-        " restore`; from a worker's death until another decides: `python -m tests.chaos takeover`.",
+        f"Restoring: RabbitMQ {restored.strip()}\nWith 100,000 seats: `python -m tests.system.chaos"
+        " restore`; from a worker's death until another decides: `python -m tests.system.chaos takeover`.",
     )

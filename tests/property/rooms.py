@@ -9,7 +9,7 @@ from typing import Any
 from hypothesis import strategies as st
 from pydantic import ValidationError
 
-from statecharts.policy import Policy
+from statecharts.policies.policy import Policy
 from tests.property.world import keys_of
 
 ADDA52_LADDER = [{"pot_below_big_blinds": 5, "seconds": 15}, {"seconds": 25}]

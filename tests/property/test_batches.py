@@ -14,19 +14,19 @@ from hypothesis import strategies as st
 
 from actors.broker.slots import TO_ALL, routing_key
 from actors.broker.topology import EVENTS
-from actors.journal import Record
-from actors.observing.figures import Figures, Total
-from actors.shards.pictures import Picture, dump, load
-from actors.shards.shard import Shard
-from actors.transport import Delivery, Message
-from actors.work.intake import Intake
-from actors.work.mailbox import Received
-from actors.work.options import Options
-from actors.work.ticks import Ticker
-from statecharts.batches import Batch, is_batch, split
-from statecharts.events import decode
-from statecharts.instants import MILLISECOND, SECOND
-from statecharts.refusals import Refusal
+from actors.broker.transport import Delivery, Message
+from actors.shard.shard import Shard
+from actors.shard.snapshots import Picture, dump, load
+from actors.worker.journal import Record
+from actors.worker.mailbox import Received
+from actors.worker.options import Options
+from actors.worker.processor import Intake
+from actors.worker.telemetry.metrics import Figures, Total
+from actors.worker.ticks import Ticker
+from statecharts.base.time import MILLISECOND, SECOND
+from statecharts.messages.batches import Batch, is_batch, split
+from statecharts.messages.errors import Refusal
+from statecharts.messages.events import decode
 from tests.property.model import Told
 from tests.property.test_fuzz import ANYTHING, BODIES
 from tests.property.test_stories import EVENTS as LIFE

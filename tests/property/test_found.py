@@ -4,9 +4,9 @@ from pathlib import Path
 
 import pytest
 
-from actors.simulating import scenarios
-from actors.simulating.scenarios import Scenario
-from statecharts.policy import Policies
+from actors.policy import scenarios
+from actors.policy.scenarios import Scenario
+from statecharts.policies.policy import Policies
 
 FILES = sorted(Path(__file__).parent.glob("test_found*.yaml"))
 FOUND = [(known, case) for known, cases in map(scenarios.load, FILES) for case in cases]

@@ -9,11 +9,11 @@ import pytest
 from hypothesis import example, given
 from hypothesis import strategies as st
 
-from actors.shards.shard import Shard, Verdict, refused
-from actors.simulating import simulate
-from statecharts.decisions import EventRefused, Output
-from statecharts.events import MAX_BYTES, MAX_DEPTH, MAX_DIGITS, Event, decode
-from statecharts.refusals import Code, Refusal
+from actors.policy import simulate
+from actors.shard.shard import Shard, Verdict, refused
+from statecharts.messages.errors import Code, Refusal
+from statecharts.messages.events import MAX_BYTES, MAX_DEPTH, MAX_DIGITS, Event, decode
+from statecharts.messages.outputs import EventRefused, Output
 from tests.property.model import SECOND, Told
 from tests.property.world import FOR_EVER, POLICIES, START, cloudevent, encoded, rfc3339, tell
 

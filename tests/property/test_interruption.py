@@ -7,12 +7,12 @@ import pytest
 from hypothesis import example, given
 from hypothesis import strategies as st
 
-from actors.shards.pictures import dump, load
-from actors.shards.shard import Shard
-from statecharts.decisions import DecisionMade, Output, SeatChanged
-from statecharts.lines import State
-from statecharts.policy import WITHOUT_GRACE, Policies, Policy
-from statecharts.surroundings import Interruption
+from actors.shard.shard import Shard
+from actors.shard.snapshots import dump, load
+from statecharts.messages.outputs import DecisionMade, Output, SeatChanged
+from statecharts.model.context import Interruption
+from statecharts.model.transitions import State
+from statecharts.policies.policy import WITHOUT_GRACE, Policies, Policy
 from tests.property.model import SECOND, Told
 from tests.property.world import FOR_EVER, START, scenario, tell
 from tests.property.world import POLICIES as BUNDLED

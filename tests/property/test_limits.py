@@ -8,9 +8,9 @@ from typing import Any
 from hypothesis import example, given
 from hypothesis import strategies as st
 
-from actors.shards.pictures import dump, load
-from actors.shards.shard import Shard
-from statecharts.decisions import DecisionMade, Output, SeatAdvice, SeatChanged
+from actors.shard.shard import Shard
+from actors.shard.snapshots import dump, load
+from statecharts.messages.outputs import DecisionMade, Output, SeatAdvice, SeatChanged
 from tests.property.model import SECOND, Heard, Model, Room, Told, presence, seconds, turns
 from tests.property.rooms import asks_for_the_loss, rooms
 from tests.property.test_seat import is_left_out

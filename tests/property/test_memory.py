@@ -5,8 +5,8 @@ from dataclasses import replace
 from hypothesis import given
 from hypothesis import strategies as st
 
-from actors.shards.shard import Shard
-from statecharts.decisions import DecisionMade, Output
+from actors.shard.shard import Shard
+from statecharts.messages.outputs import DecisionMade, Output
 from tests.property.model import SECOND, Told
 from tests.property.world import FOR_EVER, POLICIES, START, World, tell
 

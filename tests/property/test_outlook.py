@@ -9,13 +9,13 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 from hypothesis.stateful import invariant
 
-from actors.shards.pictures import dump, load, surroundings
-from actors.shards.shard import Shard
-from statecharts.decisions import DecisionMade
-from statecharts.lines import State
-from statecharts.outlook import outlook
-from statecharts.policy import Policies
-from statecharts.surroundings import Interruption
+from actors.shard.shard import Shard
+from actors.shard.snapshots import dump, load, surroundings
+from statecharts.forecast import outlook
+from statecharts.messages.outputs import DecisionMade
+from statecharts.model.context import Interruption
+from statecharts.model.transitions import State
+from statecharts.policies.policy import Policies
 from tests.property.test_seat import SeatMachine
 from tests.property.test_storms import EVENTS, KEYS, Event, _known, _told
 from tests.property.world import FOR_EVER, tell

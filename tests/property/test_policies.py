@@ -19,15 +19,15 @@ from hypothesis import example, given
 from hypothesis import strategies as st
 
 import statecharts
-from actors import policies
-from actors.policies import reading
-from actors.policies.comparing import differences
-from actors.policies.comparing import given as given_by
-from actors.policies.sentences import HEADINGS, explained, under
-from actors.simulating import scenarios
-from actors.simulating.scenarios import Scenario
-from statecharts.policy import Policy
-from statecharts.rules import Rule
+from actors import policy as policies
+from actors.policy import scenarios
+from actors.policy import validation as reading
+from actors.policy.diff import differences
+from actors.policy.diff import given as given_by
+from actors.policy.scenarios import Scenario
+from actors.policy.sentences import HEADINGS, explained, under
+from statecharts.policies.policy import Policy
+from statecharts.policies.rules import Rule
 from tests.property.rooms import ADDA52_LADDER, VALUES, nested
 
 DRAWN = 1000

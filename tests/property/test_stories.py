@@ -8,19 +8,19 @@ from typing import Any
 from hypothesis import given
 from hypothesis import strategies as st
 
-from actors.explaining.words import told
-from actors.shards.shard import Shard
-from actors.stories.story import MAX_ENTRIES
-from actors.stories.timeline import Timeline
+from actors.audit.words import told
+from actors.shard.history import MAX_ENTRIES
+from actors.shard.shard import Shard
+from actors.shard.timeline import Timeline
+from statecharts.base.time import SECOND
 from statecharts.chart import OPEN
-from statecharts.decisions import SeatChanged, TurnUncovered
-from statecharts.instants import SECOND
-from statecharts.lines import State
-from statecharts.surroundings import Interruption
+from statecharts.messages.outputs import SeatChanged, TurnUncovered
+from statecharts.model.context import Interruption
+from statecharts.model.transitions import State
 from tests.property.model import Told as ModelTold
 from tests.property.world import FOR_EVER, POLICIES, START
 from tests.property.world import tell as tell_shard
-from tests.stories import DISCARD, TURN, taken_over
+from tests.support.histories import DISCARD, TURN, taken_over
 
 TURNS = st.builds(
     lambda base, turn, **changed: {**base, **changed, "turn_id": turn, "hand_id": turn[:2]},

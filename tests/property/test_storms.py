@@ -7,11 +7,11 @@ from typing import Any
 from hypothesis import example, given
 from hypothesis import strategies as st
 
-from actors.shards.pictures import dump, load
-from actors.shards.shard import Shard
-from statecharts.decisions import ConnectionStorm, DecisionMade, Output
-from statecharts.policy import Policies, Policy
-from statecharts.surroundings import Interruption
+from actors.shard.shard import Shard
+from actors.shard.snapshots import dump, load
+from statecharts.messages.outputs import ConnectionStorm, DecisionMade, Output
+from statecharts.model.context import Interruption
+from statecharts.policies.policy import Policies, Policy
 from tests.property.model import Told, seconds
 from tests.property.world import FOR_EVER, START, tell
 

@@ -13,13 +13,13 @@ from typing import Any
 
 from hypothesis import note
 
-from actors.policies import bundled
-from actors.policies.comparing import given
-from actors.shards.pictures import dump, load
-from actors.shards.shard import Applied, Shard, Verdict
-from statecharts.decisions import DecisionMade, OfATurn, Output, SeatAdvice, SeatChanged
-from statecharts.events import decode
-from statecharts.policy import Policies, Policy
+from actors.policy import bundled
+from actors.policy.diff import given
+from actors.shard.shard import Applied, Shard, Verdict
+from actors.shard.snapshots import dump, load
+from statecharts.messages.events import decode
+from statecharts.messages.outputs import DecisionMade, OfATurn, Output, SeatAdvice, SeatChanged
+from statecharts.policies.policy import Policies, Policy
 from tests.property.model import (
     MILLISECOND,
     SECOND,

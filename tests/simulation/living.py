@@ -16,7 +16,7 @@ from dataclasses import dataclass, field
 from unittest import mock
 
 from actors.broker.topology import DECISIONS, EVENTS, Layout, common
-from actors.transport import Binding, Message, Queue, Topology
+from actors.broker.transport import Binding, Message, Queue, Topology
 from tests.simulation.faults import go_wrong
 from tests.simulation.loop import SimLoop, Stuck
 from tests.simulation.network import SimBroker
@@ -51,7 +51,11 @@ def run(plan: Plan, *, verbose: bool = False) -> Ran:
     loop = SimLoop(random.Random(f"loop {plan.seed}"), in_order=plan.in_order, max_steps=MAX_STEPS)
     with ExitStack() as stack:
         traces = stack.enter_context(traced())
-        for module in ("actors.work.station", "actors.broker.streams", "actors.journal.journal"):
+        for module in (
+            "actors.worker.supervisor",
+            "actors.broker.streams",
+            "actors.worker.journal.journal",
+        ):
             stack.enter_context(mock.patch(f"{module}.uuid4", side_effect=lambda: _a_uuid(ids)))
         for name, size in plan.sizes.items():
             stack.enter_context(mock.patch(name, size))

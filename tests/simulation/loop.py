@@ -17,7 +17,7 @@ from collections.abc import Callable, Coroutine
 from contextvars import Context, ContextVar, copy_context
 from typing import Any
 
-from actors.clock import Clock
+from actors.broker.clock import Clock
 
 PROCESS: ContextVar[str] = ContextVar("process", default="")
 """The process that a callback belongs to; "" is the world, which never stops."""

@@ -14,19 +14,19 @@ from typing import Any, NamedTuple
 from unittest import mock
 from weakref import WeakKeyDictionary
 
-from actors.journal import Journal
-from actors.journal.records import RECORD
-from actors.memory import MemoryConsumer
-from actors.memory.streams import Reader
-from actors.transport import Delivery, Message
-from actors.work.intake import Intake, _element
-from actors.work.lease import Lease
-from actors.work.mailbox import Received
-from statecharts import seat
-from statecharts.batches import Batch
-from statecharts.events import Event
-from statecharts.refusals import Refusal
-from statecharts.seat import Turn
+from actors.broker.memory import MemoryConsumer
+from actors.broker.memory.streams import Reader
+from actors.broker.transport import Delivery, Message
+from actors.worker.journal import Journal
+from actors.worker.journal.records import RECORD
+from actors.worker.lease import Lease
+from actors.worker.mailbox import Received
+from actors.worker.processor import Intake, _element
+from statecharts.messages.batches import Batch
+from statecharts.messages.errors import Refusal
+from statecharts.messages.events import Event
+from statecharts.model import seat
+from statecharts.model.seat import Turn
 from tests.simulation import runs
 
 ENOUGH = 300

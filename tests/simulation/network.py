@@ -14,13 +14,13 @@ from dataclasses import dataclass, replace
 from functools import partial
 from typing import Any
 
-from actors.clock import Clock
-from actors.memory import MemoryBroker, MemoryConnection, MemoryTransport
-from actors.memory.broker import Consumer, Peer
-from actors.memory.directory import Store
-from actors.memory.pipes import Pipe
-from actors.memory.streams import Stream
-from actors.transport import CannotConnect, Delivery, Message, Published, Since
+from actors.broker.clock import Clock
+from actors.broker.memory import MemoryBroker, MemoryConnection, MemoryTransport
+from actors.broker.memory.broker import Consumer, Peer
+from actors.broker.memory.directory import Store
+from actors.broker.memory.pipes import Pipe
+from actors.broker.memory.streams import Stream
+from actors.broker.transport import CannotConnect, Delivery, Message, Published, Since
 from tests.simulation.loop import context_of
 
 

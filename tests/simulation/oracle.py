@@ -12,21 +12,21 @@ from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, field, replace
 from typing import Any
 
+from actors.broker.memory.streams import Stream
 from actors.broker.slots import is_addressed_right
 from actors.broker.topology import DEAD, DEAD_LETTERS, DECISIONS
-from actors.journal import records
-from actors.journal.reading import Counting
-from actors.memory.streams import Stream
-from actors.transport import Delivery, Message
-from actors.work import messages
-from actors.work.intake import key_of
-from actors.work.ticks import KIND, PROBE
+from actors.broker.transport import Delivery, Message
+from actors.worker import messages
+from actors.worker.journal import records
+from actors.worker.journal.reading import Counting
+from actors.worker.processor import key_of
+from actors.worker.ticks import KIND, PROBE
+from statecharts.base.time import MILLISECOND, from_rfc3339, from_seconds, to_rfc3339
 from statecharts.chart import GRACE
-from statecharts.decisions import ConnectionStorm, Output, SeatChanged
-from statecharts.events import decode
-from statecharts.instants import MILLISECOND, from_rfc3339, from_seconds, to_rfc3339
-from statecharts.refusals import Refusal
-from statecharts.surroundings import Interruption
+from statecharts.messages.errors import Refusal
+from statecharts.messages.events import decode
+from statecharts.messages.outputs import ConnectionStorm, Output, SeatChanged
+from statecharts.model.context import Interruption
 from tests.simulation.living import BACKEND, Ran
 from tests.simulation.plan import START
 from tests.simulation.replay import Arrived, Replay
@@ -137,7 +137,7 @@ class Oracle:
         stream = self._ran.broker._names[journal]
         assert isinstance(stream, Stream)
         counting, book = Counting(proven=True), Book()
-        part = self._ran.plan.sizes.get("actors.journal.records.PART", records.PART)
+        part = self._ran.plan.sizes.get("actors.worker.journal.records.PART", records.PART)
         for offset, message in stream._messages.items():
             delivery = Delivery(
                 0, message.exchange, message.routing_key, message.body,

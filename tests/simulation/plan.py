@@ -9,11 +9,11 @@ from dataclasses import dataclass
 from typing import Any
 
 from actors.broker.slots import TO_ALL, routing_key
-from actors.work.options import Options
-from statecharts.digests import long
-from statecharts.instants import MILLISECOND, SECOND, from_rfc3339, to_rfc3339
-from statecharts.ladder import GraceStep
-from statecharts.policy import Policies, Policy
+from actors.worker.options import Options
+from statecharts.base.digests import long
+from statecharts.base.time import MILLISECOND, SECOND, from_rfc3339, to_rfc3339
+from statecharts.policies.grace_tiers import GraceStep
+from statecharts.policies.policy import Policies, Policy
 
 START = from_rfc3339("2026-03-01T12:00:00Z")
 HORIZON = 16.0
@@ -23,17 +23,17 @@ KINDS = (
     "return unnoticed", "lag", "hold confirms", "lose confirms", "block", "stop the broker",
 )  # fmt: skip
 SIZES = {
-    "actors.journal.records.PART": 1500,
-    "actors.journal.reading.FIRST_WINDOW": 3,
-    "actors.journal.checkpoint.KEYS_EVERY": 4,
-    "actors.journal.checkpoint.AT_LEAST": 1,
-    "actors.journal.journal.READ_AHEAD": 40,
+    "actors.worker.journal.records.PART": 1500,
+    "actors.worker.journal.reading.FIRST_WINDOW": 3,
+    "actors.worker.journal.checkpoint.KEYS_EVERY": 4,
+    "actors.worker.journal.checkpoint.AT_LEAST": 1,
+    "actors.worker.journal.journal.READ_AHEAD": 40,
     "actors.broker.topology.SEGMENT": 2000,
     "actors.broker.streams.PREFETCH": 4,
-    "actors.work.outbox.MAX_UNSENT": 3,
-    "actors.work.outbox.AT_ONCE": 2,
+    "actors.worker.outbox.MAX_UNSENT": 3,
+    "actors.worker.outbox.AT_ONCE": 2,
 }
-NEED_ORDER = {"actors.journal.records.PART"}
+NEED_ORDER = {"actors.worker.journal.records.PART"}
 """The parts of a record go out in order as tasks begin in the order in which they are made."""
 OF_A_SHARD = frozenset({"usurp", "overtake", "return unnoticed"})
 GARBAGE = (b"", b"\xff{", b"[]", b'{"specversion": "1.0"}')

@@ -6,12 +6,12 @@ from collections import Counter
 from collections.abc import Iterable
 from dataclasses import dataclass
 
-from actors.shards.shard import Shard, Verdict
-from actors.transport import Message
-from actors.work import messages
-from statecharts.decisions import EventRefused, Output
-from statecharts.events import Event
-from statecharts.instants import MILLISECOND, from_seconds
+from actors.broker.transport import Message
+from actors.shard.shard import Shard, Verdict
+from actors.worker import messages
+from statecharts.base.time import MILLISECOND, from_seconds
+from statecharts.messages.events import Event
+from statecharts.messages.outputs import EventRefused, Output
 from tests.simulation.plan import Plan
 from tests.simulation.traces import Act, Fired, Noticed, Took
 

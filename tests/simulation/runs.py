@@ -9,7 +9,7 @@ from concurrent.futures import ProcessPoolExecutor
 from dataclasses import dataclass, field
 from unittest import mock
 
-from actors.shards import holdings
+from actors.shard import store as holdings
 from tests.simulation import living, plan
 from tests.simulation.oracle import Oracle
 

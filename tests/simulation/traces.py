@@ -11,12 +11,12 @@ from dataclasses import dataclass, field
 from typing import Any
 from unittest import mock
 
-from actors.shards.shard import Applied, Shard
-from actors.transport import Message
-from actors.work.lease import Lease
-from statecharts.decisions import Output
-from statecharts.events import Event
-from statecharts.surroundings import Interruption
+from actors.broker.transport import Message
+from actors.shard.shard import Applied, Shard
+from actors.worker.lease import Lease
+from statecharts.messages.events import Event
+from statecharts.messages.outputs import Output
+from statecharts.model.context import Interruption
 from tests.simulation.loop import PROCESS
 
 
@@ -107,7 +107,7 @@ def traced() -> Iterator[Traces]:
         await commit(lease, messages)
 
     with (
-        mock.patch("actors.work.lease.Shard", TracedShard),
+        mock.patch("actors.worker.lease.Shard", TracedShard),
         mock.patch.object(Lease, "_begin", begins),
         mock.patch.object(Lease, "_commit", commits),
     ):

@@ -12,14 +12,14 @@ from typing import Any, cast
 
 from structlog.typing import FilteringBoundLogger
 
+from actors.broker.memory import MemoryConnection
 from actors.broker.topology import Layout
-from actors.memory import MemoryConnection
-from actors.tracing.spans import Commit
-from actors.tracing.spans import Made as Making
-from actors.transport import ConnectionLost, Message
-from actors.work.lease import Lease
-from actors.work.ticks import KIND, PROBE
-from actors.work.worker import GivenUp, Worker
+from actors.broker.transport import ConnectionLost, Message
+from actors.shard.spans import Commit
+from actors.shard.spans import Made as Making
+from actors.worker.lease import Lease
+from actors.worker.ticks import KIND, PROBE
+from actors.worker.worker import GivenUp, Worker
 from tests.simulation.loop import LoopClock, SimLoop, SimTask, context_of
 from tests.simulation.network import SimBroker, SimConnection, SimTransport
 from tests.simulation.plan import START, Plan

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from actors.settings import PREFIX, Settings
+from actors.cli.settings import PREFIX, Settings
 
 ROOT = Path(__file__).parents[2]
 FOLDERS = ("actors", "deploy", "statecharts", "tests")

@@ -13,7 +13,7 @@ from collections.abc import Awaitable, Callable, Mapping
 from dataclasses import asdict, dataclass
 from typing import NamedTuple
 
-from actors.service import loops
+from actors.cli import loops
 from tests.bench.floors import libraries, selecting, timers
 from tests.bench.floors.watch import Watch
 

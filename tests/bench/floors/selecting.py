@@ -19,11 +19,11 @@ import pika
 
 from actors.bench.feeding import PAUSE, Fed, read
 from actors.bench.mix import Said
+from actors.broker.clock import SystemClock
 from actors.broker.slots import routing_key
 from actors.broker.topology import EVENTS
-from actors.clock import SystemClock
-from actors.transport import Message
-from statecharts.instants import MILLISECOND, SECOND
+from actors.broker.transport import Message
+from statecharts.base.time import MILLISECOND, SECOND
 from tests.bench.floors.libraries import ACKNOWLEDGED, PREFETCH, Queues
 from tests.bench.floors.watch import Watch
 

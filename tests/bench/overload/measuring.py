@@ -15,20 +15,20 @@ from actors.bench.backlog import NotTaken
 from actors.bench.draining import HEARD, WrongAnswers, hear
 from actors.bench.feeding import READY_AFTER
 from actors.bench.mix import Mix, Said, decisions
-from actors.broker import layout
+from actors.broker.clock import SystemClock
 from actors.broker.slots import routing_key
 from actors.broker.topology import EVENTS, FIVE_YEARS, Layout
-from actors.clock import SystemClock
-from actors.transport import Connection, Delivery, Message, Published
-from statecharts.instants import SECOND, from_rfc3339, from_seconds
+from actors.broker.transport import Connection, Delivery, Message, Published
+from actors.worker import layout
+from statecharts.base.time import SECOND, from_rfc3339, from_seconds
 from tests.bench.memory import resident_of
 from tests.bench.overload.said import Kind, Order, Phase, played
 from tests.bench.overload.saying import SHARDS, Account, Running, saying
 from tests.bench.overload.watching import Decided, Look, Seen, Verdicts, judge
 from tests.bench.rates import virtual_host
-from tests.broker.nodes import Node
-from tests.broker.ports import LOCALHOST, free_ports
-from tests.broker.service import Service
+from tests.support.rabbitmq.nodes import Node
+from tests.support.rabbitmq.ports import LOCALHOST, free_ports
+from tests.support.service import Service
 
 BEFORE, OVER, AFTER = 0.5, 1.5, 0.5
 """Shares of the highest rate, one phase after another."""

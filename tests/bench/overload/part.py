@@ -5,7 +5,7 @@ from __future__ import annotations
 from tests.bench.overload.measuring import Size, overload
 from tests.bench.overload.telling import in_all, over_time
 from tests.bench.tables import Table
-from tests.broker.nodes import Node
+from tests.support.rabbitmq.nodes import Node
 
 FULL = Size({"turns": 120.0, "presence": 15.0}, before=5.0, recovery=30.0)
 BRIEF = Size({"turns": 8.0, "presence": 5.0}, before=3.0, recovery=10.0, every=5.0)

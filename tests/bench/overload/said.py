@@ -17,7 +17,7 @@ from operator import itemgetter
 from typing import Literal, NamedTuple
 
 from actors.bench.mix import SEATS, TURNS_OF_A_HAND, Mix, Said, turns
-from statecharts.instants import SECOND, from_seconds, to_rfc3339
+from statecharts.base.time import SECOND, from_seconds, to_rfc3339
 
 Kind = Literal["turns", "presence"]
 

@@ -19,9 +19,9 @@ from dataclasses import asdict, dataclass
 from typing import Any
 
 from actors.bench.mix import Mix, Said
+from actors.broker.clock import SystemClock
 from actors.broker.slots import SLOTS, routing_key, slot_of
-from actors.clock import SystemClock
-from statecharts.instants import SECOND, to_rfc3339
+from statecharts.base.time import SECOND, to_rfc3339
 from tests.bench.overload.said import Order, Phase, Word, words
 from tests.bench.overload.wire import ON_THE_WAY, NotPublished, Publisher
 

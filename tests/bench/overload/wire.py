@@ -21,7 +21,7 @@ from pamqp.constants import FRAME_END_CHAR
 from pamqp.header import ContentHeader, ProtocolHeader
 
 from actors.broker.topology import EVENTS
-from statecharts.events import CONTENT_TYPE
+from statecharts.messages.events import CONTENT_TYPE
 
 CHANNEL = 1
 PERSISTENT = 2

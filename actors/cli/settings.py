@@ -1,0 +1,309 @@
+"""The settings: environment variables `SEATWARDEN_...`, overridden by the flags of a command."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Iterable
+from difflib import get_close_matches
+from pathlib import Path
+from typing import Any, Literal, Self
+from urllib.parse import urlsplit
+
+from pydantic import (
+    Field,
+    SecretStr,
+    ValidationError,
+    ValidationInfo,
+    field_validator,
+    model_validator,
+)
+from pydantic_settings import BaseSettings, SettingsConfigDict
+
+from actors.broker.address import (
+    fault_in,
+    redacted,
+    tls_files,
+    user_of,
+    with_options,
+    with_password,
+)
+from actors.broker.slots import SLOTS
+from actors.broker.tls import SETTINGS, context
+from actors.broker.topology import FIVE_YEARS, Retention
+from actors.cli.loops import Wanted
+from actors.console.settings import KEYS, check_open, check_token, origins_in, token_in
+from actors.policy import DEFAULT
+from actors.worker.options import GATHER_SECONDS, STANDSTILL_SECONDS, Options
+from actors.worker.permissions import Publishers, publishers_in
+from actors.worker.telemetry.endpoint import endpoint
+from statecharts.messages.validation import faults
+
+PREFIX = "SEATWARDEN_"
+
+
+class SettingsError(Exception):
+    """Settings that cannot be used; the message names each key and the reason."""
+
+
+class Settings(BaseSettings):
+    """Durations are in seconds."""
+
+    model_config = SettingsConfigDict(env_prefix=PREFIX, extra="ignore", frozen=True)
+
+    amqp_password_file: Path | None = None
+    """A file with the password that is left out of `amqp_url`, as secrets are handed to services;
+    read once."""
+    amqp_ca_file: Path | None = None
+    """Whose certificates are trusted, in PEM; without it, those whom the system trusts."""
+    amqp_cert_file: Path | None = None
+    """The certificate that is shown to the broker, in PEM, if it wants one."""
+    amqp_key_file: Path | None = None
+    """The key of that, unless it stands in the same file."""
+    amqp_key_password_file: Path | None = None
+    """A file with the password of the key."""
+    amqp_url: str = Field("amqp://guest:guest@127.0.0.1:5672/", validate_default=True, repr=False)
+    """The broker: amqp:// or amqps://, with user, password and virtual host."""
+    publishers: str | None = None
+    """Which users of the broker may say what, like engine:turns,gateway:sessions."""
+    policy: str = DEFAULT
+    """The policy of turns that name none: one of those at hand, or a policy file."""
+    policies: Path | None = None
+    """A folder of policy files, which are at hand beside the bundled ones."""
+    prefetch: int = Field(1000, ge=2, le=65_535)
+    """How many messages the broker gives unacknowledged; one of them an owner always holds."""
+    group: int = Field(256, ge=1, le=4096)
+    """How many messages are taken, written and confirmed together at the most."""
+    gather_seconds: float = Field(GATHER_SECONDS, ge=0, le=0.5, allow_inf_nan=False)
+    """A shard that has just taken messages takes the next ones so much later, all together: one
+    commit for many.  What comes to a shard at rest is taken at once."""
+    broker_stamps: bool = False
+    """The broker stamps each message and overwrites what a publisher put there (RabbitMQ 3.12 and
+    later, message_interceptors.incoming.set_header_timestamp.overwrite = true).  Believed only if
+    set."""
+    max_clock_lag: float = Field(2.0, ge=0, le=600, allow_inf_nan=False)
+    """How far before its arrival a turn's start may count, at most."""
+    settle_seconds: float = Field(3.0, ge=0.5, le=60, allow_inf_nan=False)
+    """A silence longer than this is an interruption; deadlines in it move to this long after it."""
+    lease_seconds: float = Field(5.0, ge=1, le=60, allow_inf_nan=False)
+    """A shard is given up after so long without a committed record."""
+    shards: int = Field(8, ge=1, le=SLOTS)
+    """How many shards there are to be; `seatwarden reshard` changes it later."""
+    audit_days: int = Field(FIVE_YEARS.days, ge=1, le=36_500)
+    """For how long the audit stream keeps what was decided, and why; see `audit_gib`."""
+    audit_gib: int = Field(FIVE_YEARS.gib, ge=1, le=1_000_000)
+    """How much the audit stream keeps at the most, in GiB; a closed turn takes about 2 KB."""
+    all_changes: bool = False
+    """Publish the changes between idle and acting or discarding too."""
+    give_up_seconds: float = Field(300.0, ge=0, le=86_400, allow_inf_nan=False)
+    """Exit when the broker cannot be reached for so long."""
+    ready_file: Path | None = None
+    """A file that exists while the worker is ready."""
+    health: str | None = None
+    """host:port on which the worker answers /live, /ready and /metrics; needs the extra `http`."""
+    traces: Literal["otlp"] | None = None
+    """`otlp`: export spans of what is traced; needs the extra `traces`.  OTEL_EXPORTER_OTLP_... say
+    where to."""
+    console: str | None = None
+    """host:port on which the worker shows the console; needs the extra `http`."""
+    console_token: SecretStr | None = None
+    """Without which nothing of the console is shown."""
+    console_token_file: Path | None = None
+    """A file that holds the token."""
+    console_origin: str | None = None
+    """Origins under which the console is reached as well, such as a proxy's, parted by commas."""
+    loop: Wanted = "auto"
+    """The event loop: uvloop's, asyncio's, or (`auto`) uvloop's where that is installed."""
+    log_format: Literal["auto", "console", "json"] = "auto"
+    """`auto`: for people on a terminal, JSON otherwise."""
+    log_level: Literal["debug", "info", "warning", "error"] = "info"
+
+    @field_validator("amqp_password_file", *SETTINGS.values(), "publishers", mode="before")
+    @classmethod
+    def _is_not_named(cls, file: object) -> object:
+        return None if file == "" else file
+
+    @field_validator("amqp_password_file")
+    @classmethod
+    def _has_a_password(cls, file: Path | None) -> Path | None:
+        if file is not None:
+            _password_in(file)
+        return file
+
+    @field_validator("amqp_url")
+    @classmethod
+    def _is_amqp(cls, url: str, others: ValidationInfo) -> str:
+        if fault := fault_in(url):
+            raise ValueError(f"{fault}; like amqp://user:password@host:5672/virtual-host")
+        file = others.data.get("amqp_password_file")
+        if file is not None:
+            url = with_password(url, _password_in(file))
+        for option, setting in SETTINGS.items():
+            named = others.data.get(setting)
+            if named is not None and option in tls_files(url):
+                raise ValueError(f"names a {option} although there is {setting}: leave one out")
+            if named is not None:
+                url = with_options(url, **{option: str(named)})
+        if fault := fault_in(url):
+            raise ValueError(fault)
+        return url
+
+    @field_validator("publishers")
+    @classmethod
+    def _are_publishers(cls, text: str | None, others: ValidationInfo) -> str | None:
+        if text is None or "amqp_url" not in others.data:
+            return text
+        return str(publishers_in(text, user_of(others.data["amqp_url"])))
+
+    @field_validator("policies", mode="before")
+    @classmethod
+    def _is_left_out(cls, folder: object) -> object:
+        return None if folder == "" else folder  # else it would be the one that we run in
+
+    @field_validator("policies")
+    @classmethod
+    def _can_be_read(cls, folder: Path | None) -> Path | None:
+        if folder is not None and not (folder.is_dir() and os.access(folder, os.R_OK | os.X_OK)):
+            raise ValueError(f"{folder} is no folder that can be read")
+        return folder
+
+    @field_validator("traces", mode="before")
+    @classmethod
+    def _is_off(cls, traces: object) -> object:
+        return None if traces == "" else traces
+
+    @field_validator("ready_file")
+    @classmethod
+    def _can_be_made(cls, file: Path | None) -> Path | None:
+        if file is not None and not os.access(file.parent, os.W_OK):
+            raise ValueError(f"{file.parent} is no folder that can be written to")
+        return file
+
+    @field_validator("health", "console")
+    @classmethod
+    def _is_endpoint(cls, text: str | None) -> str | None:
+        if not text:
+            return None
+        endpoint(text)
+        return text
+
+    @field_validator("console_token", "console_token_file", "console_origin", mode="before")
+    @classmethod
+    def _is_not_given(cls, text: object) -> object:
+        return None if text == "" else text
+
+    @field_validator("console_token")
+    @classmethod
+    def _is_token(cls, token: SecretStr | None) -> SecretStr | None:
+        return None if token is None else SecretStr(check_token(token.get_secret_value()))
+
+    @field_validator("console_token_file")
+    @classmethod
+    def _holds_token(cls, file: Path | None) -> Path | None:
+        if file is not None:
+            token_in(file)
+        return file
+
+    @field_validator("console_origin")
+    @classmethod
+    def _are_origins(cls, text: str | None) -> str | None:
+        return None if text is None else ",".join(origins_in(text))
+
+    @model_validator(mode="after")
+    def _can_be_opened(self) -> Self:
+        if urlsplit(self.amqp_url).scheme == "amqps":
+            context(self.amqp_url)
+        return self
+
+    @model_validator(mode="after")
+    def _is_closed(self) -> Self:
+        if self.console_token is not None and self.console_token_file is not None:
+            raise ValueError(f"console_token: give either {KEYS}, not both")
+        if self.console is not None:
+            try:
+                check_open(self.console, has_token=self.token is not None)
+            except ValueError as error:
+                raise ValueError(f"console: {error}") from None
+        return self
+
+    @property
+    def token(self) -> str | None:
+        """The console's token; raises ValueError if its file cannot be read any more."""
+        if self.console_token_file is not None:
+            return token_in(self.console_token_file)
+        return None if self.console_token is None else self.console_token.get_secret_value()
+
+    @property
+    def audit(self) -> Retention:
+        """How much the audit stream keeps."""
+        return Retention(self.audit_days, self.audit_gib)
+
+    @property
+    def options(self) -> Options:
+        """What of it is for the worker."""
+        return Options(
+            prefetch=self.prefetch,
+            group=self.group,
+            gather_seconds=self.gather_seconds,
+            broker_stamps=self.broker_stamps,
+            max_clock_lag=self.max_clock_lag,
+            lease_seconds=self.lease_seconds,
+            shards=self.shards,
+            audit=self.audit,
+            settle_seconds=self.settle_seconds,
+            all_changes=self.all_changes,
+            give_up_seconds=self.give_up_seconds,
+            publishers=None if self.publishers is None else self._publishers(self.publishers),
+            standstill_seconds=STANDSTILL_SECONDS,
+        )
+
+    def _publishers(self, text: str) -> Publishers:
+        return publishers_in(text, user_of(self.amqp_url))
+
+    def without_secrets(self) -> dict[str, Any]:
+        """Return the effective settings, fit to be shown."""
+        token = None if self.console_token is None else "***"
+        return {
+            **self.model_dump(),
+            "amqp_url": redacted(self.amqp_url),
+            "console_token": token,
+        }
+
+
+def _password_in(file: Path) -> str:
+    """Return the first line of a file; raises ValueError, which quotes none of it."""
+    try:
+        lines = file.read_text().splitlines()
+    except OSError as error:
+        raise ValueError(f"{file} cannot be read: {error.strerror}") from None
+    except UnicodeDecodeError:
+        raise ValueError(f"{file} is no text") from None
+    if len(lines) != 1 or not lines[0]:
+        raise ValueError(f"{file} must have one line, the password")
+    return lines[0]
+
+
+def unknown(environment: Iterable[str]) -> list[str]:
+    """Return what is called like a setting and is none, with what may have been meant.
+
+    >>> unknown(["SEATWARDEN_SETLE_SECONDS", "SEATWARDEN_SHARDS", "HOME"])
+    ['SEATWARDEN_SETLE_SECONDS is no setting; there is SEATWARDEN_SETTLE_SECONDS']
+    """
+    known = {f"{PREFIX}{name.upper()}" for name in Settings.model_fields}
+    told = []
+    for name in sorted(set(environment) - known):
+        if name.startswith(PREFIX):
+            near = get_close_matches(name, known, 1)
+            told.append(f"{name} is no setting{f'; there is {near[0]}' if near else ''}")
+    return told
+
+
+def effective(**flags: Any) -> Settings:  # noqa: ANN401 - the flags' types are those of the settings
+    """Return the settings, flags first where they are not None; raises SettingsError."""
+    try:
+        return Settings(**{name: value for name, value in flags.items() if value is not None})
+    except ValidationError as error:
+        # Of what is about several keys, the first word says which: see `_is_closed`.
+        found = [fault.removeprefix("settings: ") for fault in faults(error, "settings")]
+        told = [fault.partition(":") for fault in found]
+        lines = [f"{PREFIX}{name.upper()}:{reason}" for name, _, reason in told]
+        raise SettingsError("\n".join(lines)) from None

@@ -1,1 +1,0 @@
-"""What a worker counts of itself, without knowing who asks."""

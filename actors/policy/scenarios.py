@@ -1,0 +1,395 @@
+"""Scenario files: an operator's tests of his policy, played in virtual time.
+
+What is in one: (statecharts/policies/README.md, "Test a policy").
+
+`load` reads a file, `play` runs one scenario through the same decoding, shard and chart as the
+service and says what differs from what was expected.
+"""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Callable, Iterator, Mapping
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Annotated, Any
+
+from pydantic import BaseModel, ConfigDict, Field, TypeAdapter, ValidationError, field_validator
+
+from actors import policy as policies
+from actors.policy import documents, texts
+from actors.policy.documents import Document
+from actors.shard.shard import Shard, refused
+from statecharts.base.time import SECOND, from_rfc3339, from_seconds, to_rfc3339
+from statecharts.messages.errors import Refusal
+from statecharts.messages.events import decode
+from statecharts.messages.outputs import (
+    ConnectionStorm,
+    DecisionMade,
+    EventRefused,
+    Output,
+    SeatAdvice,
+    SeatChanged,
+    TurnUncovered,
+)
+from statecharts.messages.payloads import OF_A_TABLE
+from statecharts.messages.validation import placed
+from statecharts.model.transitions import Trigger
+from statecharts.policies.policy import Policies, Policy
+
+START = from_rfc3339("2026-01-01T00:00:00Z")
+_FOR_EVER = 1 << 62
+
+
+class ScenarioError(Exception):
+    """A scenario file that cannot be played; the message names file, place and reason."""
+
+
+Seconds = Annotated[float, Field(allow_inf_nan=False, ge=-31_536_000, le=31_536_000)]
+
+
+_INSTANT = TypeAdapter(Seconds)
+Given = tuple[Seconds, str, dict[str, Any]]
+
+
+class Scenario(BaseModel):
+    """One scenario.  Expectations left out are not compared."""
+
+    model_config = ConfigDict(extra="forbid")
+
+    name: str
+    events: tuple[Given, ...]
+    decisions: tuple[tuple[Any, ...], ...] | None = None
+    states: tuple[tuple[Any, ...], ...] | None = None
+    uncovered: tuple[tuple[Seconds, str], ...] | None = None
+    refused: tuple[tuple[Seconds, str], ...] | None = None
+    time_bank_used: tuple[tuple[Seconds, Seconds], ...] | None = None
+    advice: tuple[tuple[Any, ...], ...] | None = None
+    storms: tuple[tuple[Any, ...], ...] | None = None
+
+    @property
+    def expects(self) -> bool:
+        """Whether anything is expected."""
+        return any(getattr(self, kind) is not None for kind in _KINDS)
+
+    @field_validator("events", mode="before")
+    @classmethod
+    def _data_may_be_left_out(cls, events: object) -> object:
+        if not isinstance(events, list):
+            return events
+        return [
+            [*event[:2], {}]
+            if isinstance(event, list) and event[1:] and event[2:] in ([], [None])
+            else event
+            for event in events
+        ]
+
+    @field_validator("events")
+    @classmethod
+    def _arrive(cls, events: tuple[Given, ...]) -> tuple[Given, ...]:
+        for number, (_, _, data) in enumerate(events):
+            try:
+                _INSTANT.validate_python(data.get("arrives", 0), strict=True)
+            except ValidationError:
+                limit = "a number of seconds since the start, at most a year from it"
+                raise ValueError(f"event {number}: arrives must be {limit}") from None
+            try:
+                json.dumps(data)
+            except (TypeError, ValueError):
+                msg = f"event {number}: its data are not those of a message (a date needs quotes)"
+                raise ValueError(msg) from None
+        return events
+
+
+class _File(BaseModel):
+    model_config = ConfigDict(extra="forbid")
+
+    policy: Any = policies.DEFAULT
+    scenarios: Annotated[tuple[Scenario, ...], Field(min_length=1)]
+
+    @field_validator("policy")
+    @classmethod
+    def _names_or_tells(cls, policy: object) -> object:
+        if not isinstance(policy, str | dict):
+            msg = "must be a policy's name, a path, or a mapping of keys"
+            raise ValueError(msg)  # noqa: TRY004 - told as a fault of the file
+        return policy
+
+
+@dataclass(frozen=True, slots=True)
+class Difference:
+    """What a scenario expected of one kind of output, and what came."""
+
+    what: str
+    expected: list[Any]
+    came: list[Any]
+
+
+def load(path: Path, folder: Path | None = None) -> tuple[Policies, tuple[Scenario, ...]]:
+    """Read a file, which may name the policies of a folder; raises ScenarioError, PolicyError."""
+
+    def choose(policy: str | Policy) -> Policies:
+        if isinstance(policy, str):
+            return policies.find(policy, folder, beside=path.parent)
+        return policies.with_default(policy, folder)
+
+    try:
+        text = texts.read(path)
+    except texts.TextError as error:
+        raise ScenarioError(f"{path}: {error}") from None
+    known, found = read(document_of(text, str(path)), str(path), choose)
+    for scenario in found:
+        if not scenario.expects:
+            kinds = ", ".join(_KINDS)
+            raise ScenarioError(f"{path}: {scenario.name!r} expects nothing: give one of {kinds}")
+    return known, found
+
+
+def document_of(text: str, name: str) -> Document:
+    """Read the text of a file (see `documents.load`); raises ScenarioError."""
+    try:
+        document = documents.load(text)
+    except documents.DocumentError as error:
+        raise ScenarioError(f"{name}:{error.line}: cannot be read: {error.reason}") from None
+    for line, key, reason in document.given_twice():
+        raise ScenarioError(f"{name}:{line}: {key}: {reason}")
+    return document
+
+
+def read(
+    document: Document, name: str, choose: Callable[[str | Policy], Policies]
+) -> tuple[Policies, tuple[Scenario, ...]]:
+    """Read a file; raises ScenarioError, PolicyError, which begin with its `name`.
+
+    `choose` gives the policies at hand with one as the default: that of a name, or one written out.
+    """
+    try:
+        file = _File.model_validate(document.value)
+    except ValidationError as error:
+        told = [
+            f"{name}:{document.line_of(place)}: {what}" for place, what in placed(error, "file")
+        ]
+        raise ScenarioError("\n".join(told)) from None
+    if isinstance(file.policy, str):
+        return choose(file.policy), file.scenarios
+    return choose(policies.written_in(document, ("policy",), name)), file.scenarios
+
+
+def play(scenario: Scenario, known: Policies) -> list[Difference]:
+    """Play one scenario; an empty list means that all came as expected."""
+    outputs = [output for outputs in played(scenario, Shard(known)) for output in outputs]
+    return differences(scenario, outputs)
+
+
+def differences(scenario: Scenario, outputs: list[Output]) -> list[Difference]:
+    """Say what came otherwise than was expected.
+
+    What was refused is told with any other difference: it is often the reason for it.
+    """
+    found = []
+    for kind, collect in _KINDS.items():
+        expected = getattr(scenario, kind)
+        if expected is None:
+            continue
+        came = collect(outputs)
+        if len(expected) != len(came) or not all(map(_agrees, expected, came)):
+            found.append(Difference(kind, [list(one) for one in expected], came))
+    refusals = [one for one in outputs if isinstance(one, EventRefused)]
+    if found and refusals:
+        told = [[_seconds(one.at), one.code.value, one.detail] for one in refusals]
+        found.append(Difference("refusals", [], told))
+    return found
+
+
+def expectations(outputs: list[Output]) -> dict[str, list[Any]]:
+    """Return what came as a file expects it, without what goes without saying."""
+    came = {kind: collect(outputs) for kind, collect in _KINDS.items()}
+    if not any(used for _, used, _ in came["time_bank_used"]):
+        del came["time_bank_used"]
+    told = {kind: [_shortened(one) for one in entries] for kind, entries in came.items() if entries}
+    return told or {"decisions": []}
+
+
+def played(scenario: Scenario, shard: Shard) -> Iterator[list[Output]]:
+    """Play the events in order of arrival, then all the deadlines that are left.
+
+    Yields what each event, and at last the end, has brought.
+    """
+    arrivals = []
+    for number, (seconds, name, data) in enumerate(scenario.events):
+        arrival = START + from_seconds(data.get("arrives", seconds))
+        arrivals.append((arrival, _message(str(number), START + from_seconds(seconds), name, data)))
+    for arrival, message in sorted(arrivals, key=lambda pair: pair[0]):
+        fired = shard.fire(arrival)
+        try:
+            event = decode(message)
+        except Refusal as refusal:
+            yield [*fired, refused(refusal, arrival)]
+        else:
+            yield [*fired, *shard.apply(event, arrival).outputs]
+    yield shard.fire(_FOR_EVER)
+    if shard.faults:
+        raise shard.faults[0]
+
+
+def _message(id_: str, stamp: int, name: str, given: Mapping[str, Any]) -> bytes:
+    """Write an event as the CloudEvent that a publisher would send, what was left out filled in."""
+    data = {key: value for key, value in given.items() if key not in ("arrives", "source")}
+    table, seat = data.pop("table", "t1"), data.pop("seat", 1)
+    envelope = {
+        "specversion": "1.0",
+        "id": id_,
+        "source": given.get("source", "/scenario"),
+        "type": f"seatwarden.{name}.v1",
+        "time": to_rfc3339(stamp),
+        "subject": f"{table}" if name in OF_A_TABLE else f"{table}/{seat}",
+        "data": {**_left_out(name, data, seat), **data},
+    }
+    return json.dumps(envelope).encode()
+
+
+def _left_out(name: str, data: Mapping[str, Any], seat: object) -> dict[str, Any]:
+    hand = data.get("hand_id", "h1")
+    turn = {"hand_id": hand, "turn_id": f"{hand}-1"}
+    player = {"player_id": f"p{seat}"}
+    if name == Trigger.TURN_STARTED:
+        amounts = {"to_call": 0, "contributed": 0, "pots": [0], "big_blind": 100}
+        betting = data.get("kind", "betting") == "betting"
+        defaults = {"turn_seconds": 20, "format": "cash", **(amounts if betting else {})}
+        return {**turn, **player, **defaults}
+    others: dict[str, dict[str, Any]] = {
+        Trigger.TURN_ACTED: turn,
+        Trigger.TURN_CANCELLED: turn,
+        Trigger.TURN_EXTENDED: turn,
+        Trigger.CARD_CHOSEN: {"hand_id": hand},
+        Trigger.HAND_ENDED: {"hand_id": hand},
+        Trigger.PLAYER_CONNECTED: {**player, "session_id": "s1"},
+        Trigger.PLAYER_DISCONNECTED: {**player, "session_id": "s1"},
+        Trigger.PLAYER_AWAY: player,
+        Trigger.PLAYER_BACK: player,
+        Trigger.SEAT_VACATED: player,
+        Trigger.PROTECTION_RESET: player,
+    }
+    return others.get(name, {})
+
+
+# Each kind of output, as entries of a file: places in order, then attributes by name.
+
+Entry = list[Any]
+
+
+def _agrees(expected: tuple[Any, ...], came: Entry) -> bool:
+    """Say whether what came is what was expected; what an expectation leaves out is free."""
+    *came_places, came_attributes = came
+    *places, last = expected
+    attributes = last
+    if not isinstance(last, dict):
+        places, attributes = list(expected), {}
+    if came_attributes.keys() == _SEAT_1.keys():
+        attributes = {**_SEAT_1, **attributes}
+    return came_places[: len(places)] == places and attributes.items() <= came_attributes.items()
+
+
+def _shortened(came: Entry) -> Entry:
+    """Return an entry without the attributes that a file's events have by themselves."""
+    *places, attributes = came
+    if _SEAT_1.items() <= attributes.items():
+        usual = _SEAT_1.keys() | ({"turn_id"} if attributes.get("turn_id") == "h1-1" else set())
+        attributes = {name: value for name, value in attributes.items() if name not in usual}
+    plain = [int(one) if isinstance(one, float) and one.is_integer() else one for one in places]
+    return [*plain, attributes] if attributes else plain
+
+
+def _seconds(instant: int) -> float:
+    return (instant - START) / SECOND
+
+
+def _decisions(outputs: list[Output]) -> list[Entry]:
+    return [
+        [
+            _seconds(one.at),
+            one.action.value,
+            {
+                "rule": one.rule.value,
+                **({"card": one.card} if one.card else {}),
+                "turn_id": one.turn_id,
+                "seat": one.seat,
+                "table": one.table_id,
+            },
+        ]
+        for one in outputs
+        if isinstance(one, DecisionMade)
+    ]
+
+
+def _states(outputs: list[Output]) -> list[Entry]:
+    return [
+        [
+            _seconds(one.at),
+            one.to.value,
+            None if one.until is None else _seconds(one.until),
+            {"seat": one.seat, "table": one.table_id},
+        ]
+        for one in outputs
+        if isinstance(one, SeatChanged)
+    ]
+
+
+def _uncovered(outputs: list[Output]) -> list[Entry]:
+    return [
+        [_seconds(one.at), one.turn_id, {}] for one in outputs if isinstance(one, TurnUncovered)
+    ]
+
+
+def _storms(outputs: list[Output]) -> list[Entry]:
+    return [
+        [
+            _seconds(one.at),
+            one.lost,
+            one.open_turns,
+            {
+                "gateway": one.gateway,
+                "held_until": None if one.held_until is None else _seconds(one.held_until),
+            },
+        ]
+        for one in outputs
+        if isinstance(one, ConnectionStorm)
+    ]
+
+
+def _how(one: SeatAdvice) -> dict[str, Any]:
+    most = {} if one.at_most_seconds is None else {"at_most_seconds": one.at_most_seconds}
+    return {"when": one.when, **most, "seat": one.seat, "table": one.table_id}
+
+
+def _advice(outputs: list[Output]) -> list[Entry]:
+    return [
+        [_seconds(one.at), one.advice, _how(one)] for one in outputs if isinstance(one, SeatAdvice)
+    ]
+
+
+def _refused(outputs: list[Output]) -> list[Entry]:
+    return [
+        [_seconds(one.at), one.code.value, {}] for one in outputs if isinstance(one, EventRefused)
+    ]
+
+
+def _time_bank_used(outputs: list[Output]) -> list[Entry]:
+    return [
+        [_seconds(one.at), one.time_bank_used_ms / 1000, {}]
+        for one in outputs
+        if isinstance(one, SeatChanged) and one.time_bank_used_ms is not None
+    ]
+
+
+_SEAT_1 = {"seat": 1, "table": "t1"}
+"""Whom an entry of `states` is about unless it says so itself."""
+_KINDS: Mapping[str, Callable[[list[Output]], list[Entry]]] = {
+    "decisions": _decisions,
+    "states": _states,
+    "uncovered": _uncovered,
+    "refused": _refused,
+    "time_bank_used": _time_bank_used,
+    "advice": _advice,
+    "storms": _storms,
+}

@@ -1,1 +1,0 @@
-"""The service as a program: how it starts, reads its policies again, and stops."""

@@ -1,0 +1,118 @@
+"""Who may say what, by the name under which the broker let a publisher in.
+
+What publishers and operators are told of it: (actors/client/README.md, "Who may say what").
+
+The broker takes the property `user_id` only if it is the name of the connection's own user, so it
+can be believed.  What we publish again for somebody (an event of another slot, or of a batch that
+is taken apart, a dead letter that is redriven) comes with our own name, and with his in a header:
+that is believed of those alone who may pass on, so nothing gains or loses authority on the way.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import dataclass
+from enum import StrEnum
+
+from actors.broker.transport import PASSED_ON_FOR, Delivery
+from statecharts.messages.errors import Code, Refusal
+from statecharts.messages.events import Event
+from statecharts.model.transitions import Trigger
+
+LIKE = "like engine:turns,gateway:sessions,operator:relays"
+
+
+class Say(StrEnum):
+    """What a user may be allowed."""
+
+    TURNS = "turns"
+    """Everything about turns, hands, seats and tables."""
+    SESSIONS = "sessions"
+    """Which connections live and which are dead."""
+    RELAYS = "relays"
+    """To pass on what others have said, as `dead-letters redrive` and `reshard` do."""
+
+
+_PLAYERS_WORDS = frozenset({Trigger.PLAYER_AWAY, Trigger.PLAYER_BACK, Trigger.CARD_CHOSEN})
+"""What a player has said: by whichever way, a gateway or an engine passes it on."""
+_SESSIONS = frozenset(
+    {Trigger.PLAYER_CONNECTED, Trigger.PLAYER_DISCONNECTED, Trigger.GATEWAY_RESET}
+)
+
+
+@dataclass(frozen=True)
+class Publishers:
+    """The list: each user with what he may say."""
+
+    allowed: Mapping[str, frozenset[Say]]
+    own: str
+    """The user of this worker's own connection, which passes on too."""
+
+    def speaker(self, delivery: Delivery) -> str | None:
+        """Return who has said it first, by the broker's word; None if nobody vouches for it."""
+        user = delivery.user
+        if user is None or not (user == self.own or Say.RELAYS in self.allowed.get(user, ())):
+            return user
+        said = delivery.headers.get(PASSED_ON_FOR)
+        return user if said is None else str(said)
+
+    def check(self, event: Event, delivery: Delivery) -> None:
+        """Raise Refusal for an event that its publisher may not say."""
+        speaker = self.speaker(delivery)
+        needed = _needed(event.name)
+        if speaker is not None and needed & self.allowed.get(speaker, frozenset()):
+            return
+        what = f"{event.name} may be said by users for {' or '.join(sorted(needed))}"
+        if speaker is None:
+            told = "the message has no user_id: publish it with the name of your broker user there"
+        elif speaker in self.allowed:
+            told = f"user {speaker!r} is for {' and '.join(sorted(self.allowed[speaker]))} alone"
+        else:
+            told = f"user {speaker!r} is not among them"
+        raise Refusal(Code.FORBIDDEN_PUBLISHER, f"{told}; {what}", event.identity)
+
+    def __str__(self) -> str:
+        """Return the list as it is written in the setting."""
+        return ",".join(f"{user}:{'+'.join(sorted(may))}" for user, may in self.allowed.items())
+
+
+def publishers_in(text: str, own: str) -> Publishers:
+    """Read the setting; `own` is the user of the broker's address.  Raises ValueError.
+
+    >>> str(publishers_in("engine:turns, gateway:sessions, backend:turns+sessions", "seatwarden"))
+    'engine:turns,gateway:sessions,backend:sessions+turns'
+    """
+    allowed: dict[str, frozenset[Say]] = {}
+    for entry in text.split(","):
+        user, colon, words = entry.strip().rpartition(":")
+        user = user.rstrip()
+        if not colon or not user:
+            raise ValueError(f"{entry.strip()!r} is no user with what he may say, {LIKE}")
+        if user in allowed:
+            raise ValueError(f"user {user!r} stands there twice: write {user}:turns+sessions")
+        allowed[user] = frozenset(_say(user, word) for word in words.split("+"))
+    if said := allowed.get(own, frozenset()) - {Say.RELAYS}:
+        raise ValueError(
+            f"user {own!r} is the service's own (it stands in SEATWARDEN_AMQP_URL), and passes on"
+            f" what others have said: it cannot be for {' and '.join(sorted(said))} too. Give"
+            " engines and gateways users of their own"
+        )
+    for say in (Say.TURNS, Say.SESSIONS):
+        if not any(say in may for may in allowed.values()):
+            raise ValueError(f"nobody may say anything of {say}: all of that would be refused")
+    return Publishers(allowed, own)
+
+
+def _say(user: str, word: str) -> Say:
+    try:
+        return Say(word.strip())
+    except ValueError:
+        known = ", ".join(Say)
+        raise ValueError(f"user {user!r} is for {word.strip()!r}; there are: {known}") from None
+
+
+def _needed(name: Trigger) -> frozenset[Say]:
+    """Return what a publisher must be for, one of these, to say something."""
+    if name in _PLAYERS_WORDS:
+        return frozenset({Say.TURNS, Say.SESSIONS})
+    return frozenset({Say.SESSIONS if name in _SESSIONS else Say.TURNS})

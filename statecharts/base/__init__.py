@@ -1,0 +1,1 @@
+"""Value types: money, time, cards and digests."""

@@ -1,0 +1,1 @@
+"""Input events, output messages and their validation."""

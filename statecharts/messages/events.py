@@ -1,0 +1,250 @@
+"""What gateways and engines publish: CloudEvents 1.0 in structured JSON mode.
+
+`decode` takes the bytes of one message to an `Event`, or raises a `Refusal` with its
+code: `too-large` for a limit, `malformed` for what is no CloudEvent, `unknown-type`, and `invalid`
+for an attribute or field that is missing or of the wrong type.  Unknown ones are ignored.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Mapping
+from dataclasses import dataclass
+from typing import Any
+
+import pydantic_core
+from pydantic import ValidationError
+
+from statecharts.base import time as instants
+from statecharts.messages import traces
+from statecharts.messages.errors import Code, Identity, Refusal
+from statecharts.messages.payloads import MAX_STRING, OF_A_TABLE, PAYLOADS, TURNS, Data
+from statecharts.messages.traces import Trace
+from statecharts.messages.validation import faults
+from statecharts.model.transitions import Trigger
+
+MAX_BYTES = 64 * 1024
+MAX_DEPTH = 16
+MAX_DIGITS = 4300
+"""Of a number; the parser's own limit, and Python's."""
+MAX_ERRORS_TOLD = 3
+_COMPRESSED = (
+    (b"\x1f\x8b", "gzip"),
+    (b"\x28\xb5\x2f\xfd", "zstd"),
+    (b"BZh", "bzip2"),
+    (b"\xfd7zXZ\x00", "xz"),
+    (b"\x04\x22\x4d\x18", "lz4"),
+    (b"\x78\x01", "deflate"),
+    (b"\x78\x5e", "deflate"),
+    (b"\x78\x9c", "deflate"),
+    (b"\x78\xda", "deflate"),
+    (b"PK\x03\x04", "zip"),
+)
+"""How what people compress with begins; JSON begins with none of these."""
+_NESTED = (dict, list)
+CONTENT_TYPE = "application/cloudevents+json"
+
+TABLE = r"[A-Za-z0-9_.:-]{1,64}"
+"""What a table_id may be."""
+_SUBJECT_SEAT = re.compile(rf"({TABLE})/(10|[1-9])", re.ASCII)
+_SUBJECT_TABLE = re.compile(rf"({TABLE})", re.ASCII)
+
+
+@dataclass(frozen=True, slots=True)
+class Event:
+    """One event: its envelope, read, and its payload (of `payloads`)."""
+
+    id: str
+    source: str
+    name: Trigger
+    stamp: int
+    """`time`, in microseconds since 1970, by the source's clock."""
+    table_id: str
+    """Empty for `gateway.reset`."""
+    seat: int | None
+    """None for what concerns a whole table or more."""
+    data: Any
+    arrival: int | None = None
+    """The extension attribute `arrival`, which only the simulator believes."""
+    trace: Trace | None = None
+    """The extension attributes `traceparent` and `tracestate`."""
+
+    @property
+    def identity(self) -> Identity:
+        """Whom the event concerns."""
+        names = ("hand_id", "turn_id", "player_id")
+        ids = {name: getattr(self.data, name, None) for name in names}
+        return Identity(
+            self.source, self.id, self.table_id or None, self.seat, **ids, trace=self.trace
+        )
+
+
+def decode(body: bytes) -> Event:
+    """Read one message; raises Refusal."""
+    check_size(body)
+    try:
+        raw = pydantic_core.from_json(body, allow_inf_nan=False)
+    except ValueError as error:
+        raise _not_json(body, str(error)) from None
+    return read(raw)
+
+
+def check_size(body: bytes) -> None:
+    """Raise Refusal for an event of too many bytes."""
+    if len(body) > MAX_BYTES:
+        raise Refusal(Code.TOO_LARGE, f"{len(body)} bytes, at most {MAX_BYTES} are taken")
+
+
+def read(raw: object) -> Event:
+    """Read the JSON of one event, which is used up by that; raises Refusal."""
+    if not isinstance(raw, dict):
+        raise Refusal(Code.MALFORMED, "not a JSON object: a CloudEvent in structured mode is one")
+    trace = _trace(raw)
+    try:
+        _check_limits(raw, 1)
+        return _event(raw, trace)
+    except Refusal as refusal:
+        refusal.identity = _identity(raw, trace)
+        raise
+
+
+def _trace(raw: dict[str, Any]) -> Trace | None:
+    """Take out what the tracing extension says: no limit of ours is for it."""
+    traceparent, tracestate = raw.pop("traceparent", None), raw.pop("tracestate", None)
+    return None if traceparent is None else traces.read(traceparent, tracestate)
+
+
+def _event(raw: dict[str, Any], trace: Trace | None) -> Event:
+    if raw.get("specversion") != "1.0":
+        raise Refusal(Code.MALFORMED, 'specversion: must be "1.0" (CloudEvents)')
+    for attribute in ("id", "source", "type"):
+        if not isinstance(raw.get(attribute), str) or not raw[attribute]:
+            raise Refusal(Code.MALFORMED, f"{attribute}: must be a string, not empty")
+    name = _NAMES.get(raw["type"])
+    if name is None:
+        raise Refusal(Code.UNKNOWN_TYPE, f"type {raw['type']!r}: known are {', '.join(_NAMES)}")
+    table_id, seat = _subject(raw, name)
+    return Event(
+        id=raw["id"],
+        source=raw["source"],
+        name=name,
+        stamp=_stamp(raw, "time"),
+        table_id=table_id,
+        seat=seat,
+        data=_payload(raw, name),
+        arrival=_stamp(raw, "arrival") if "arrival" in raw else None,
+        trace=trace,
+    )
+
+
+def _subject(raw: dict[str, Any], name: Trigger) -> tuple[str, int | None]:
+    if name is Trigger.GATEWAY_RESET:
+        return "", None
+    subject = raw.get("subject")
+    text = subject if isinstance(subject, str) else ""
+    if name in OF_A_TABLE:
+        if match := _SUBJECT_TABLE.fullmatch(text):
+            return match[1], None
+        wanted = "<table_id>"
+    else:
+        if match := _SUBJECT_SEAT.fullmatch(text):
+            return match[1], int(match[2])
+        wanted = "<table_id>/<seat>, seats 1 to 10"
+    detail = f"subject: {name} wants {wanted}; a table_id has 1 to 64 of letters, digits, _ . : -"
+    raise Refusal(Code.INVALID, detail)
+
+
+def _stamp(raw: dict[str, Any], attribute: str) -> int:
+    text = raw.get(attribute)
+    try:
+        return instants.from_rfc3339(text if isinstance(text, str) else "")
+    except ValueError as error:
+        raise Refusal(Code.INVALID, f"{attribute}: {error}") from None
+
+
+def _payload(raw: dict[str, Any], name: Trigger) -> Data:
+    data = raw.get("data")
+    if data is None:  # optional in CloudEvents; what is required is told field by field
+        data = {}
+    if not isinstance(data, dict):
+        raise Refusal(Code.INVALID, "data: must be a JSON object")
+    kind = data.get("kind", "betting")
+    if name is Trigger.TURN_STARTED and (not isinstance(kind, str) or kind not in TURNS):
+        raise Refusal(Code.INVALID, f"data.kind: must be one of {', '.join(TURNS)}")
+    model: type[Data] = TURNS[kind] if name is Trigger.TURN_STARTED else PAYLOADS[name]
+    try:
+        return model.model_validate(data)
+    except ValidationError as error:
+        raise Refusal(Code.INVALID, _told(error)) from None
+
+
+def _told(error: ValidationError) -> str:
+    """Say which fields are wrong and how: the first few."""
+    found = faults(error, "amounts")
+    told = "; ".join(f"data.{fault}" for fault in found[:MAX_ERRORS_TOLD])
+    more = len(found) - MAX_ERRORS_TOLD
+    return f"{told}; and {more} more" if more > 0 else told
+
+
+def _identity(raw: Mapping[str, Any], trace: Trace | None) -> Identity:
+    """Read what can be read of a message that may be refused."""
+    data = raw.get("data")
+    fields: Mapping[str, Any] = data if isinstance(data, dict) else {}
+    subject = raw.get("subject")
+    match = _SUBJECT_SEAT.fullmatch(subject) if isinstance(subject, str) else None
+    table = _SUBJECT_TABLE.fullmatch(subject) if isinstance(subject, str) else None
+    return Identity(
+        source=_text(raw.get("source")),
+        id=_text(raw.get("id")),
+        table_id=match[1] if match else table[1] if table else None,
+        seat=int(match[2]) if match else None,
+        hand_id=_text(fields.get("hand_id")),
+        turn_id=_text(fields.get("turn_id")),
+        player_id=_text(fields.get("player_id")),
+        trace=trace,
+    )
+
+
+def _text(value: object) -> str | None:
+    return value if isinstance(value, str) and 0 < len(value) <= MAX_STRING else None
+
+
+def _check_limits(value: dict[str, Any] | list[Any], depth: int) -> None:
+    """Raise Refusal for what is too deep or too long; as each event pays for it, in few words."""
+    if depth > MAX_DEPTH:
+        raise _too_deep()
+    if type(value) is dict:
+        for name in value:
+            if len(name) > MAX_STRING:
+                raise _too_long(name)
+    for inner in value.values() if type(value) is dict else value:
+        if type(inner) is str:
+            if len(inner) > MAX_STRING:
+                raise _too_long(inner)
+        elif isinstance(inner, _NESTED):
+            _check_limits(inner, depth + 1)
+
+
+def _too_long(text: str) -> Refusal:
+    detail = f"a string of {len(text)} characters, at most {MAX_STRING} are taken"
+    return Refusal(Code.TOO_LARGE, detail)
+
+
+def _not_json(body: bytes, told: str) -> Refusal:
+    """Return the refusal of what the parser has not taken; its own limits bound what that costs."""
+    if "recursion limit" in told:
+        return _too_deep()
+    if "number out of range" in told:
+        return Refusal(Code.TOO_LARGE, f"a number of more than {MAX_DIGITS} digits")
+    for beginning, name in _COMPRESSED:
+        if body.startswith(beginning):
+            detail = f"compressed ({name}): nothing is decompressed here, send plain JSON in UTF-8"
+            return Refusal(Code.MALFORMED, detail)
+    return Refusal(Code.MALFORMED, f"not JSON in UTF-8: {told}")
+
+
+def _too_deep() -> Refusal:
+    return Refusal(Code.TOO_LARGE, f"nested deeper than {MAX_DEPTH} levels")
+
+
+_NAMES = {f"seatwarden.{name}.v1": name for name in (Trigger.TURN_STARTED, *PAYLOADS)}

@@ -1,0 +1,1 @@
+"""The policy model and the bundled policies."""

@@ -1,0 +1,122 @@
+"""The decoder under any bytes: an event or a refusal, soon, and nothing lost on the way."""
+
+from __future__ import annotations
+
+import json
+import time
+from typing import Any
+
+import pydantic_core
+
+from actors.shard.shard import refused
+from actors.worker.journal.collector import collector
+from statecharts.base.time import from_rfc3339
+from statecharts.messages.batches import MAX_EVENTS, Batch, is_batch
+from statecharts.messages.errors import Code, Refusal
+from statecharts.messages.events import Event, decode
+
+MOST_MS = 500.0
+"""Processor time that a message may take; the largest take a tenth on an idle machine."""
+
+
+class FoundError(AssertionError):
+    """Something that must not be."""
+
+
+def check(body: bytes) -> str:
+    """Decode a message, and return what came of it; raises FoundError, or what it has found."""
+    with collector.rests():  # what else the process holds is not the message's affair
+        began = time.thread_time()
+        told = _of_batch(body) if is_batch(body) else _of_event(body)
+        took = (time.thread_time() - began) * 1000
+    if took > MOST_MS:
+        raise FoundError(f"{took:.0f} ms for {len(body)} bytes")
+    return told
+
+
+def _of_event(body: bytes) -> str:
+    try:
+        event = decode(body)
+    except Refusal as refusal:
+        return _refused(refusal)
+    _check_lossless(event, body)
+    return event.name.value
+
+
+def _of_batch(body: bytes) -> str:
+    try:
+        batch = Batch(body)
+    except Refusal as refusal:
+        return f"batch {_refused(refusal)}"
+    if not 1 <= len(batch) <= MAX_EVENTS:
+        raise FoundError(f"{len(batch)} events")
+    elements = [batch.element(place) for place in range(len(batch))]
+    _check_elements(body, elements)
+    for place, element in enumerate(elements):
+        alone = _verdict(lambda element=element: decode(element))
+        together = _verdict(lambda place=place: batch.event(place))
+        if alone != together:
+            raise FoundError(f"alone {alone}, in its batch {together}")
+        if isinstance(together, Event):
+            _check_lossless(together, element)
+    return "batch"
+
+
+def _verdict(read: Any) -> Event | Code:
+    try:
+        event: Event = read()
+    except Refusal as refusal:
+        _refused(refusal)
+        return refusal.code
+    return event
+
+
+def _check_elements(body: bytes, elements: list[bytes]) -> None:
+    """What is JSON is cut into what it holds; what is none is cut so that nothing is left out."""
+    try:
+        whole = pydantic_core.from_json(body, allow_inf_nan=False)
+    except ValueError:
+        left = body
+        for element in elements:
+            at = left.find(element)
+            if not element or at < 0 or left[:at].strip(b" \t\n\r[,"):
+                raise FoundError(f"lost before {element[:40]!r}") from None
+            left = left[at + len(element) :]
+        if left.strip(b" \t\n\r]"):
+            raise FoundError(f"lost at the end: {left[:40]!r}") from None
+        return
+    if [pydantic_core.from_json(element) for element in elements] != whole:
+        raise FoundError("the elements are not those of the array")
+
+
+def _refused(refusal: Refusal) -> str:
+    """Check that whoever has sent it can be told."""
+    if refusal.code not in set(Code) or refusal.code is Code.FAILED or not refusal.detail:
+        raise FoundError(f"refused with {refusal.code!r}, {refusal.detail!r}")
+    told = json.loads(refused(refusal, 0, "digest").encoded())["data"]
+    if (told["code"], told["detail"]) != (refusal.code, refusal.detail):
+        raise FoundError(f"told is {told}")
+    return refusal.code.value
+
+
+def _check_lossless(event: Event, body: bytes) -> None:
+    """Compare an event with what another parser reads."""
+    said = json.loads(body)
+    envelope = (said["id"], said["source"], said["type"])
+    if envelope != (event.id, event.source, f"seatwarden.{event.name}.v1"):
+        raise FoundError(f"{envelope} became {event}")
+    if from_rfc3339(said["time"]) != event.stamp:
+        raise FoundError(f"{said['time']} became {event.stamp}")
+    place = event.table_id if event.seat is None else f"{event.table_id}/{event.seat}"
+    if event.table_id and said["subject"] != place:
+        raise FoundError(f"{said['subject']!r} became {place!r}")
+    data = said.get("data") or {}
+    for name in type(event.data).model_fields:
+        if name in data and _plain(data[name]) != (kept := getattr(event.data, name)):
+            raise FoundError(f"{name}: {data[name]!r} became {kept!r}")
+    if decode(body) != event:
+        raise FoundError("the same bytes are another event the second time")
+
+
+def _plain(value: Any) -> Any:
+    return tuple(value) if isinstance(value, list) else value

@@ -1,0 +1,131 @@
+"""A private node with the configuration, the definitions and the passwords of a deployment."""
+
+from __future__ import annotations
+
+import shutil
+import subprocess
+import sys
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
+from contextlib import asynccontextmanager, contextmanager
+from dataclasses import dataclass
+from pathlib import Path
+from urllib.parse import quote
+
+import aio_pika
+from aio_pika.abc import AbstractChannel, AbstractConnection
+from aio_pika.exceptions import AMQPError
+
+from tests.support.rabbitmq.home import home
+from tests.support.rabbitmq.installation import Installation
+from tests.support.rabbitmq.nodes import Node
+from tests.support.rabbitmq.ports import LOCALHOST, free_ports
+
+RABBITMQ = Path(__file__).parents[3] / "deploy" / "rabbitmq"
+STAMPING = "message_interceptors.incoming.set_header_timestamp.overwrite = true\n"
+VHOST = "seatwarden"
+DEFINITIONS = "definitions.json"
+# Where the node listens is told by its environment, and what it logs a test reads.  A machine for
+# tests need not have so much free disk.
+_FOR_TESTS = """
+log.file = false
+log.console = true
+log.console.level = warning
+prometheus.tcp.ip = 127.0.0.1
+prometheus.tcp.port = {port}
+"""
+_DISK = ("disk_free_limit.absolute = 4GB", "disk_free_limit.absolute = 50MB")
+_NAME = "rabbit"
+_PATH = "/etc/rabbitmq/definitions.json"
+
+
+class NotAllowed(Exception):
+    """The broker has refused something; the message has its words."""
+
+
+Act = Callable[[AbstractChannel], Awaitable[object]]
+"""Something that is tried on a channel."""
+
+
+@dataclass(frozen=True)
+class User:
+    """Somebody who is connected, and tries things."""
+
+    name: str
+    connection: AbstractConnection
+
+    async def attempt(self, act: Act) -> None:
+        """Do something, on a channel of its own; raises NotAllowed."""
+        channel = await self.connection.channel(publisher_confirms=True, on_return_raises=True)
+        try:
+            await act(channel)
+        except AMQPError as error:
+            raise NotAllowed(str(error)) from None
+        await channel.close()
+
+
+@dataclass(frozen=True)
+class Deployed:
+    """A node as operators have it, and the folder with the passwords."""
+
+    node: Node
+    folder: Path
+    inside: str
+    """The path by which the node knows that folder."""
+    figures: str
+    """Where the node tells its figures to Prometheus."""
+
+    def url(self, user: str, password: str | None = None) -> str:
+        """Return the address with which a user connects."""
+        known = (self.folder / user).read_text().strip() if password is None else password
+        return f"amqp://{user}:{quote(known, safe='')}@{LOCALHOST}:{self.node.port}/{VHOST}"
+
+    def imported(self, name: str) -> str:
+        """Import definitions from the folder into the running node; returns Erlang's answer."""
+        file = f"{self.inside}/{name}"
+        read = f'element(2, file:read_file("{file}"))'
+        return self.node.eval(f"rabbit_definitions:import_raw({read})")
+
+    @asynccontextmanager
+    async def as_user(self, name: str) -> AsyncIterator[User]:
+        """Give a connection of a user."""
+        connection = await aio_pika.connect(self.url(name))
+        async with connection:
+            yield User(name, connection)
+
+
+def make_passwords(folder: Path) -> str:
+    """Run passwords.py, and return what it says."""
+    done = subprocess.run(
+        [sys.executable, RABBITMQ / "passwords.py", folder],
+        capture_output=True,
+        text=True,
+        check=True,
+    )
+    return done.stdout
+
+
+def configuration(definitions: str, *, stamping: bool) -> str:
+    """Return rabbitmq.conf as it is for a version that stamps, or does not, for the tests' node."""
+    text = (RABBITMQ / "rabbitmq.conf").read_text()
+    for known, other in ((_PATH, definitions), _DISK, *([] if stamping else [(STAMPING, "")])):
+        assert text.count(known) == 1, known
+        text = text.replace(known, other)
+    return text
+
+
+@contextmanager
+def prepared(installation: Installation, *, stamping: bool) -> Iterator[Deployed]:
+    """Give a node that has not been started."""
+    with home(installation) as place:
+        node = Node(place, _NAME)
+        kept = place.data / _NAME
+        make_passwords(kept / "secrets")
+        inside = f"{place.inside}/{_NAME}/secrets"
+        text = configuration(f"{inside}/{DEFINITIONS}", stamping=stamping)
+        (port,) = free_ports(1)
+        (kept / "rabbitmq.conf").write_text(_FOR_TESTS.format(port=port) + text)
+        shutil.copy(RABBITMQ / "enabled_plugins", kept)
+        try:
+            yield Deployed(node, kept / "secrets", inside, f"http://{LOCALHOST}:{port}")
+        finally:
+            node.kill()

@@ -1,0 +1,147 @@
+"""The image, as far as it can be made without Docker: its steps, done here."""
+
+from __future__ import annotations
+
+import http.server
+import json
+import os
+import shutil
+import subprocess
+import sys
+import threading
+import venv
+from collections.abc import Iterator
+from contextlib import contextmanager
+from pathlib import Path
+
+import pytest
+
+from tests.system.deployment.files import ROOT, dockerfile, final_stage
+
+STEP_SECONDS = 180
+
+
+def run(*command: str | Path, cwd: Path | None = None) -> str:
+    """Run a step as a stranger would: with no setting of ours, and not among the sources."""
+    clean = {
+        name: value
+        for name, value in os.environ.items()
+        if not name.startswith("SEATWARDEN_") and name not in {"PYTHONPATH", "VIRTUAL_ENV"}
+    }
+    done = subprocess.run(
+        command,
+        cwd=cwd,
+        env=clean,
+        capture_output=True,
+        text=True,
+        timeout=STEP_SECONDS,
+        check=False,
+    )
+    assert done.returncode == 0, f"{command}: {done.stdout}{done.stderr}"
+    return done.stdout
+
+
+@pytest.fixture(scope="module")
+def installed(tmp_path_factory: pytest.TempPathFactory) -> Path:
+    """Do what the first two stages do; gives the folder with the commands."""
+    source, wheels, target = (tmp_path_factory.mktemp(name) for name in ("src", "wheels", "venv"))
+    for instruction, argument in dockerfile():
+        if instruction == "COPY" and "--from" not in argument:
+            for name in argument.split()[:-1]:
+                held, copy = ROOT / name, source / name
+                copy.parent.mkdir(exist_ok=True)
+                if held.is_dir():
+                    shutil.copytree(held, copy, ignore=shutil.ignore_patterns("__pycache__"))
+                else:
+                    shutil.copy(held, copy)
+    pip = (sys.executable, "-m", "pip", "--disable-pip-version-check", "--quiet")
+    build = ("--no-deps", "--no-build-isolation", "--wheel-dir", wheels)
+    run(*pip, "wheel", *build, ".", cwd=source)
+    (wheel,) = wheels.glob("*.whl")
+    venv.create(target, symlinks=True)
+    into = (*pip, "--python", target / "bin" / "python", "install", "--no-compile")
+    run(*into, "--no-deps", "--require-hashes", "-r", source / "deploy" / "requirements.lock")
+    run(*into, "--no-deps", "--no-index", wheel)
+    return target / "bin"
+
+
+def test_the_program_works_with_what_the_image_has(installed: Path) -> None:
+    assert "seatwarden 0." in run(installed / "seatwarden", "--version", cwd=installed)
+    assert "Run the service" in run(installed / "seatwarden", "--help", cwd=installed)
+    assert "adda52" in run(installed / "seatwarden", "policy", "list", cwd=installed)
+
+
+def test_it_has_what_health_and_amqp_need_and_no_tools_of_ours(installed: Path) -> None:
+    run(
+        installed / "python",
+        "-c",
+        "import actors.worker.telemetry.server, actors.broker.rabbitmq",
+        cwd=installed,
+    )
+    there = "import importlib.util as u; print([n for n in ('pytest', 'mypy') if u.find_spec(n)])"
+    assert run(installed / "python", "-c", there, cwd=installed) == "[]\n"
+
+
+def test_it_has_the_runbook_that_the_console_shows(installed: Path) -> None:
+    ask = "from actors.console import runbook; print(runbook.PACKED.is_file(), runbook.source())"
+    told = run(installed / "python", "-c", ask, cwd=installed)
+    assert told == f"True {(ROOT / 'deploy' / 'README.md').read_text()}\n"
+
+
+def test_it_runs_as_nobody_in_particular() -> None:
+    instructions = dict(final_stage())
+    user, _, group = instructions["USER"].partition(":")
+    assert int(user) > 0
+    assert int(group) > 0
+    assert json.loads(instructions["ENTRYPOINT"]) == ["seatwarden"]
+    assert json.loads(instructions["CMD"]) == ["run"]
+    # What comes behind USER could write to the image no more.
+    order = [instruction for instruction, _ in final_stage()]
+    assert not {"RUN", "COPY"} & set(order[order.index("USER") :])
+
+
+def test_each_stage_begins_with_one_release_of_python() -> None:
+    (base,) = [argument for instruction, argument in dockerfile() if instruction == "ARG"]
+    assert base.startswith("PYTHON=python:3.11.")
+    stages = [
+        argument.split()[0] for instruction, argument in dockerfile() if instruction == "FROM"
+    ]
+    assert stages == ["${PYTHON}"] * 3
+
+
+def test_nothing_is_installed_without_a_hash() -> None:
+    for instruction, argument in dockerfile():
+        for command in argument.split("&&") if instruction == "RUN" else ():
+            if "pip install" in command or "pip wheel" in command:
+                assert "--require-hashes" in command or "--no-deps" in command
+
+
+@contextmanager
+def answering(status: int) -> Iterator[int]:
+    class Handler(http.server.BaseHTTPRequestHandler):
+        def do_GET(self) -> None:
+            self.send_response(status if self.path == "/live" else 404)
+            self.end_headers()
+
+        def log_message(self, *_: object) -> None:
+            pass
+
+    with http.server.HTTPServer(("127.0.0.1", 0), Handler) as server:
+        thread = threading.Thread(target=server.serve_forever, kwargs={"poll_interval": 0.01})
+        thread.start()
+        yield server.server_port
+        server.shutdown()
+        thread.join()
+
+
+@pytest.mark.parametrize(("status", "well"), [(200, True), (503, False)])
+def test_the_health_check_asks_live(status: int, well: bool) -> None:
+    (check,) = [argument for instruction, argument in final_stage() if instruction == "HEALTHCHECK"]
+    program, *arguments = json.loads(check.partition("CMD ")[2])
+    assert program == "python"
+    with answering(status) as port:
+        environment = {"SEATWARDEN_HEALTH": f"0.0.0.0:{port}"}
+        done = subprocess.run(
+            [sys.executable, *arguments], env=environment, capture_output=True, check=False
+        )
+    assert (done.returncode == 0) == well

@@ -1,0 +1,159 @@
+"""What the doctor reads from the audit; here on the embedded broker."""
+
+from __future__ import annotations
+
+import json
+
+import pytest
+
+from actors import policy as policies
+from actors.admin.doctor import told
+from actors.admin.doctor.finding import Finding, Level, Patient
+from actors.admin.doctor.told import check_decisions, check_policies
+from actors.broker.clock import SystemClock
+from actors.broker.memory import MemoryBroker, MemoryConnection, MemoryTransport
+from actors.broker.topology import AUDIT, common
+from actors.broker.transport import Message
+from actors.cli.settings import Settings
+from actors.shard.audit import KIND
+from actors.shard.shard import Shard
+from actors.worker.outbox import BATCH, OUTPUTS
+from statecharts.base.time import SECOND
+from statecharts.policies.policy import Policies
+from tests.support.histories import FOLDED, FREE, PLAYED, START, Played, Told, play
+
+
+class Clock(SystemClock):
+    """A clock that stands, so many seconds after the turns' start."""
+
+    def __init__(self, seconds: float) -> None:
+        super().__init__()
+        self._seconds = seconds
+
+    def now(self) -> int:
+        return START + round(self._seconds * SECOND)
+
+
+def patient(seconds: float = 120, known: Policies | None = None) -> Patient:
+    return Patient(Settings(), known or policies.bundled(), Clock(seconds))
+
+
+async def connected(*played: Played) -> MemoryConnection:
+    """Return a connection to a broker whose audit has this."""
+    connection = await MemoryTransport(MemoryBroker()).connect()
+    await connection.declare(common())
+    for one in played:
+        outputs = b"[" + b",".join(output.encoded() for output in one.outputs) + b"]"
+        await connection.publish(Message("", AUDIT, outputs, BATCH, OUTPUTS))
+        await connection.publish(Message("", AUDIT, json.dumps(one.records).encode(), BATCH, KIND))
+    return connection
+
+
+def unplayed(turn: str) -> Played:
+    return play(Told("turn.started", 0, {**FREE, "turn_id": turn}))
+
+
+def own(name: str = "night") -> Policies:
+    policy = policies.parse(f"name: {name}\ngrace: [{{seconds: 9}}]\n", "own.yaml")
+    return Policies({**policies.bundled().by_name, policy.name: policy}, policy.name)
+
+
+async def decisions(*played: Played, seconds: float = 120) -> Finding:
+    [finding] = await check_decisions(await connected(*played), patient(seconds))
+    return finding
+
+
+async def test_decisions_that_were_played_are_well() -> None:
+    finding = await decisions(play(*FOLDED))
+    assert (finding.level, "the turns of all 1 of the last 10" in finding.told) == (Level.OK, True)
+
+
+async def test_decisions_of_which_no_engine_says_a_word_are_a_fault() -> None:
+    finding = await decisions(*(unplayed(f"u{number}") for number in range(4)))
+    assert finding.level is Level.FAULT
+    assert finding.told == (
+        "no engine has said that it has played 4 of the 4 decisions of the last 10 minutes,"
+        " from 2026-03-01T20:15:20.000000Z to 2026-03-01T20:15:20.000000Z"
+    )
+    assert "bound to seatwarden.decisions (`decision.made.#`" in finding.to_do
+    assert "`seatwarden explain --unplayed --since 2026-03-01T20:15:20" in finding.to_do
+
+
+async def test_a_few_of_them_are_a_warning() -> None:
+    some = await decisions(play(*FOLDED), unplayed("u"))
+    assert (some.level, "played 1 of the 2" in some.told) == (Level.WARNING, True)
+    only = await decisions(unplayed("u"))
+    assert only.level is Level.WARNING
+
+
+async def test_an_engine_has_time_to_say_so_and_old_ones_are_nobodys_affair() -> None:
+    ones = [unplayed(f"u{number}") for number in range(4)]
+    for seconds in (20 + 29, 20 + 601):
+        finding = await decisions(*ones, seconds=seconds)
+        assert finding.level is Level.OK
+        assert "none in the last 10 minutes that is older than 30 s" in finding.told
+        assert "cannot be seen" in finding.told
+
+
+async def test_what_was_not_read_counts_for_nothing(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(told, "MOST", 2)
+    ones = [unplayed(f"u{number}") for number in range(4)]
+    assert (await decisions(*ones)).level is Level.OK
+
+
+async def test_a_policy_that_these_settings_do_not_have_is_a_warning() -> None:
+    known = own()
+    house = Played(Shard(known, timelines=True), Shard(known))
+    connection = await connected(house.tell(Told("turn.started", 0, FREE)).end())
+    [finding] = await check_policies(connection, patient())
+    assert finding.level is Level.WARNING
+    assert f"the workers play by night ({known.default.digest}), which these" in finding.told
+    assert "with the workers' settings (SEATWARDEN_POLICY" in finding.to_do
+    [well] = await check_policies(connection, patient(known=known))
+    assert well.level is Level.OK
+
+
+async def test_another_default_than_all_turns_were_played_by_is_a_warning() -> None:
+    connection = await connected(play(*FOLDED))
+    [finding] = await check_policies(connection, patient(known=own()))
+    assert finding.level is Level.WARNING
+    assert "turns that name no policy were played by adda52 (" in finding.told
+    assert "where the default here is night (" in finding.told
+    [well] = await check_policies(connection, patient())
+    assert well.level is Level.OK
+
+
+async def test_one_worker_with_another_default_is_a_warning() -> None:
+    known = own()
+    house = Played(Shard(known, timelines=True), Shard(known))
+    both = known.by_name.values()
+    everyone = Policies({one.name: one for one in both}, "adda52")
+    connection = await connected(
+        play(*FOLDED), house.tell(Told("turn.started", 0, {**FREE, "turn_id": "other"})).end()
+    )
+    [finding] = await check_policies(connection, patient(known=everyone))
+    assert finding.level is Level.WARNING
+    assert f"played by night ({known.default.digest}) in the last" in finding.told
+
+
+async def test_a_policy_that_a_turn_names_is_no_other_default() -> None:
+    known = own()
+    house = Played(Shard(known, timelines=True), Shard(known))
+    named = {**FREE, "turn_id": "other", "policy": "adda52"}
+    connection = await connected(house.tell(Told("turn.started", 0, named)).end())
+    [well] = await check_policies(connection, patient(known=known))
+    assert well.level is Level.OK
+
+
+async def test_without_turns_or_an_audit_nothing_is_said_of_policies() -> None:
+    [nothing] = await check_policies(await connected(), patient())
+    assert (nothing.level, "no turn has closed" in nothing.told) == (Level.OK, True)
+    connection = await MemoryTransport(MemoryBroker()).connect()
+    assert not await check_policies(connection, patient())
+    assert not await check_decisions(connection, patient())
+
+
+async def test_an_engine_that_closes_turns_by_itself_is_heard() -> None:
+    acted = Told("turn.acted", 22, {**PLAYED, "by": "engine"})
+    finding = await decisions(play(Told("turn.started", 0, FREE), acted))
+    assert finding.level is Level.OK

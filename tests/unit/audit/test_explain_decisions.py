@@ -1,0 +1,276 @@
+"""`seatwarden explain --since ... --until ...`: all decisions of a time, for what was missed."""
+
+from __future__ import annotations
+
+import json
+from typing import Any
+
+import pytest
+from typer.testing import CliRunner, Result
+
+from actors.audit import moved
+from actors.audit.decisions import Heard, Span, counted, heard, line
+from actors.broker.memory import MemoryBroker, MemoryTransport
+from actors.broker.topology import AUDIT, common
+from actors.broker.transport import Connection, Message
+from actors.cli import explain as explaining
+from actors.shard.audit import KIND
+from actors.worker.outbox import BATCH, OUTPUTS
+from statecharts.base.time import SECOND, to_rfc3339
+from statecharts.messages.outputs import DecisionMade
+from statecharts.model.context import Interruption
+from tests.support.cli import app
+from tests.support.histories import FOLDED, FREE, PLAYED, START, Played, Told, play
+
+OTHER = (
+    Told("turn.started", 100, {**FREE, "turn_id": "h78-1", "hand_id": "h78"}, subject="t2/5"),
+    Told("hand.ended", 130, {"hand_id": "h78"}, subject="t2"),
+)
+DEADLINE, LATER = START + 48 * SECOND + SECOND // 4, START + 120 * SECOND
+
+
+def published(played: Played) -> list[Message]:
+    """Return what the audit has of it: the outputs, and the timelines."""
+    outputs = b"[" + b",".join(one.encoded() for one in played.outputs) + b"]"
+    records = json.dumps(played.records).encode()
+    return [
+        Message("", AUDIT, outputs, BATCH, OUTPUTS),
+        Message("", AUDIT, records, BATCH, KIND),
+    ]
+
+
+async def connected(*messages: Message) -> Connection:
+    connection = await MemoryTransport(MemoryBroker()).connect()
+    await connection.declare(common())
+    for message in messages:
+        await connection.publish(message)
+    return connection
+
+
+async def lines(span: Span, *messages: Message) -> list[str]:
+    come = await heard(await connected(*messages), span)
+    return [line(one) for one in come.made()]
+
+
+FOLD = (
+    "2026-03-01 20:15:48.250  t1/4  fold  grace-expired  turn h77-12 of hand h77, player p9,"
+    " policy adda52; made 3 ms late; played, said at 20:15:49.300"
+)
+CHECK = (
+    "2026-03-01 20:17:00.000  t2/5  check  turn-timeout  turn h78-1 of hand h78, player p9,"
+    " policy adda52; made 3 ms late; no word that it was played; the turn closed at 20:17:10.000"
+    " by hand.ended"
+)
+
+
+@pytest.mark.parametrize(
+    ("span", "expected"),
+    [
+        (Span(START), [FOLD, CHECK]),
+        (Span(None, LATER), [FOLD]),
+        (Span(DEADLINE, DEADLINE + 1), [FOLD]),
+        (Span(DEADLINE + 1, LATER + 1), [CHECK]),
+        (Span(LATER + 1), []),
+    ],
+)
+async def test_all_decisions_of_a_time_are_listed_each_once(
+    span: Span, expected: list[str]
+) -> None:
+    messages = published(play(*OTHER)) + published(play(*FOLDED))
+    assert await lines(span, *messages, *messages) == expected
+
+
+@pytest.mark.parametrize(
+    ("last", "became"),
+    [
+        ([], "no word that it was played"),
+        ([FOLDED[-1]], "played, said at 20:15:49.300"),
+        (
+            [Told("turn.acted", 49, {**PLAYED, "by": "engine"})],
+            "not played: the engine closed the turn by itself, said at 20:15:49.000",
+        ),
+        (
+            [Told("turn.acted", 49, {**PLAYED, "action": "call", "by": "player"})],
+            "not played: the engine closed the turn with his own action, said at 20:15:49.000",
+        ),
+    ],
+)
+async def test_what_became_of_a_decision_is_told(last: list[Told], became: str) -> None:
+    [told] = await lines(Span(START), *published(play(*FOLDED[:3], *last)))
+    assert told.endswith(f"; {became}")
+
+
+async def test_what_others_have_named_cannot_act_on_the_terminal() -> None:
+    turn = {**FREE, "player_id": "p\x1b[31m\u202e"}
+    [told] = await lines(Span(START), *published(play(Told("turn.started", 0, turn))))
+    assert r"player p\x1b[31m\u202e, " in told
+
+
+async def test_a_strange_message_of_the_audit_is_passed_over() -> None:
+    strange = [b"\xff seatwarden.decision.made.v1", b'{"type":"seatwarden.decision.made.v1"}',
+               b'[{"type":"seatwarden.decision.made.v1","data":{}},7]']  # fmt: skip
+    messages = [Message("", AUDIT, one, BATCH, OUTPUTS) for one in strange]
+    assert await lines(Span(START), *messages, *published(play(*FOLDED))) == [FOLD]
+
+
+async def test_reading_ends_an_hour_behind_the_time_asked_for() -> None:
+    messages = published(play(*FOLDED)) + published(play(*OTHER))
+    come = await heard(await connected(*messages), Span(None, START - 4000 * SECOND))
+    assert come.latest == DEADLINE
+    come = await heard(await connected(*messages), Span(None, START))
+    assert come.latest == START + 130 * SECOND
+
+
+async def test_no_more_is_read_than_is_wanted() -> None:
+    messages = published(play(*FOLDED)) + published(play(*OTHER))
+    come = await heard(await connected(*messages), Span(START), most=2)
+    assert [line(one) for one in come.made()] == [FOLD]
+
+
+def test_how_many_wait_for_a_word_is_counted() -> None:
+    told = Heard(Span())
+    assert counted(told.made()) == (
+        "0 decisions, of which 0 without a word of the engine on what became of it"
+    )
+
+
+# -- Deadlines that moved
+
+
+def interrupted(turn: str = "h77-12") -> Played:
+    """Play a turn whose deadline, at 20:15:20, an interruption moves to 20:15:40."""
+    played = Played().tell(Told("turn.started", 0, {**FREE, "turn_id": turn}))
+    for shard in (played.shard, played.silent):
+        came = shard.interrupt(
+            Interruption(START + 15 * SECOND, START + 40 * SECOND), START + 37 * SECOND
+        )
+    played.outputs += came
+    return played.end()
+
+
+MOVED = (
+    "2026-03-01 20:15:37.000  t1/4  acting  turn h77-12 of hand h77, player p9: moved to"
+    " 20:15:40.000"
+)
+
+
+@pytest.mark.parametrize(
+    ("span", "expected"),
+    [
+        (Span(START), [MOVED]),
+        (Span(START, START + 37 * SECOND), []),
+        (Span(START + 37 * SECOND, LATER), [MOVED]),
+        (Span(START + 38 * SECOND), []),
+    ],
+)
+async def test_the_deadlines_that_interruptions_moved_are_listed_each_once(
+    span: Span, expected: list[str]
+) -> None:
+    messages = published(interrupted()) + published(play(*FOLDED))
+    found = await moved.moved(await connected(*messages, *messages), span)
+    assert [moved.line(one) for one in found] == expected
+
+
+async def test_moved_deadlines_are_read_to_an_hour_behind_the_time_asked_for() -> None:
+    messages = published(play(*FOLDED)) + published(interrupted())
+    assert not await moved.moved(await connected(*messages), Span(None, START - 4000 * SECOND))
+
+
+# -- The command
+
+
+def call(*arguments: str) -> Result:
+    result = CliRunner().invoke(app, ["explain", *arguments])
+    assert result.exception is None or isinstance(result.exception, SystemExit)
+    return result
+
+
+SINCE = ("--since", to_rfc3339(START))
+
+
+@pytest.fixture
+def audit(monkeypatch: pytest.MonkeyPatch) -> list[DecisionMade]:
+    """Have the command find two decisions, one of them played, and return these."""
+    fold, check = play(*FOLDED), play(*OTHER)
+
+    async def connected_(_url: str, act: Any) -> Any:
+        return await act(await connected(*published(fold), *published(check)))
+
+    monkeypatch.setattr(explaining, "_connected", connected_)
+    return [one for one in fold.outputs + check.outputs if isinstance(one, DecisionMade)]
+
+
+@pytest.mark.usefixtures("audit")
+def test_a_time_alone_lists_its_decisions() -> None:
+    result = call(*SINCE)
+    assert result.exit_code == 0
+    assert result.stdout.splitlines() == [FOLD, CHECK]
+    assert result.stderr == (
+        "2 decisions, of which 1 without a word of the engine on what became of it\n"
+    )
+
+
+def test_json_has_each_as_it_was_published(audit: list[DecisionMade]) -> None:
+    result = call("--json", *SINCE)
+    assert [json.loads(one) for one in result.stdout.splitlines()] == [
+        json.loads(one.encoded()) for one in audit
+    ]
+
+
+def test_those_that_were_not_played_can_be_had_alone(audit: list[DecisionMade]) -> None:
+    result = call("--json", "--unplayed", *SINCE)
+    [told] = map(json.loads, result.stdout.splitlines())
+    assert told["id"] == audit[1].id()
+
+
+@pytest.mark.usefixtures("audit")
+def test_a_time_without_decisions_is_status_1_with_what_to_check() -> None:
+    result = call("--since", to_rfc3339(LATER + 1))
+    assert result.exit_code == 1
+    assert "no decisions of that time; to check: that the times have their offset" in result.stderr
+    played = call("--unplayed", *SINCE, "--until", to_rfc3339(LATER))
+    assert played.exit_code == 1
+    assert "no decisions of that time, and all 1 were played" in played.stderr
+
+
+@pytest.mark.usefixtures("audit")
+def test_turns_of_a_table_can_be_bounded_on_both_sides() -> None:
+    assert "h77-12" in call("--table", "t1", *SINCE, "--until", to_rfc3339(LATER)).stdout
+    assert call("--table", "t1", "--until", to_rfc3339(START)).exit_code == 1
+
+
+def test_moved_deadlines_are_told_with_the_number_of_tables(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    async def connected_(_url: str, act: Any) -> Any:
+        return await act(await connected(*published(interrupted()), *published(interrupted("u"))))
+
+    monkeypatch.setattr(explaining, "_connected", connected_)
+    result = call("--moved", *SINCE)
+    assert (result.exit_code, result.stdout.splitlines()[0]) == (0, MOVED)
+    assert result.stderr == "2 deadlines moved, at 1 table\n"
+    first = json.loads(call("--moved", "--json", *SINCE).stdout.splitlines()[0])
+    assert (first["type"], first["data"]["trigger"]) == (
+        "seatwarden.seat.changed.v1",
+        "interruption",
+    )
+    nothing = call("--moved", "--since", to_rfc3339(LATER))
+    assert nothing.exit_code == 1
+    assert "no deadline was moved by an interruption in that time; to check" in nothing.stderr
+
+
+@pytest.mark.parametrize(
+    ("arguments", "expected"),
+    [
+        (["--table", "t", "--moved"], "--moved lists all of a time: leave out --turn"),
+        ([*SINCE, "--moved", "--unplayed"], "one of the two"),
+        (["--hand", "h", *SINCE], "--table T with or without --hand H"),
+        (["--until", "tomorrow"], "--until: must be an RFC 3339 stamp"),
+        ([*SINCE, "--until", to_rfc3339(START)], "--until: must be later than --since"),
+        (["--turn", "u", "--unplayed"], "leave out --turn and --table"),
+    ],
+)
+def test_unusable_input_is_status_2(arguments: list[str], expected: str) -> None:
+    result = call(*arguments)
+    assert result.exit_code == 2
+    assert expected in result.stderr

@@ -1,0 +1,329 @@
+"""Batches on the embedded broker: one message, many verdicts, and nothing done twice or never."""
+
+from __future__ import annotations
+
+import asyncio
+import json
+from collections.abc import Iterable, Mapping
+from itertools import count, islice
+from typing import Any
+
+import pytest
+import structlog
+
+from actors import policy as policies
+from actors.admin.dead_letters.holding import hold
+from actors.admin.dead_letters.redriving import planned, redrive
+from actors.admin.dead_letters.wanted import Wanted
+from actors.broker.memory import MemoryTransport
+from actors.broker.slots import routing_key, slot_of
+from actors.broker.topology import DEAD, DEAD_LETTERS, EVENTS
+from actors.broker.transport import Delivery, Message
+from actors.shard.shard import Shard
+from actors.shard.snapshots import Picture
+from actors.worker.journal import Record, records
+from actors.worker.journal.records import RECORD
+from actors.worker.lease import MAX_TRIES
+from actors.worker.messages import REDRIVEN
+from actors.worker.options import Options
+from actors.worker.processor import SUSPICIOUS, Intake
+from actors.worker.telemetry.metrics import Figures, Total
+from statecharts.base.time import to_rfc3339
+from statecharts.messages import events
+from statecharts.messages.batches import CONTENT_TYPE, MAX_EVENTS
+from statecharts.messages.errors import Code
+from statecharts.messages.events import Event
+from tests.support.workers import JOURNAL, QUEUE, START, House, a_house, settle
+
+KEY = routing_key("t1")
+TURN = {
+    "hand_id": "h1", "player_id": "p1", "turn_seconds": 20, "format": "cash",
+    "to_call": 100, "contributed": 50, "pots": [150], "big_blind": 100,
+}  # fmt: skip
+LOST = {"player_id": "p1", "session_id": "s1"}
+
+
+def event(name: str, id_: str, data: Mapping[str, Any], table: str = "t1", seat: int = 1) -> bytes:
+    return json.dumps(
+        {
+            "specversion": "1.0",
+            "id": id_,
+            "source": "/engine",
+            "type": f"seatwarden.{name}.v1",
+            "time": to_rfc3339(START),
+            "subject": f"{table}/{seat}",
+            "data": data,
+        }
+    ).encode()
+
+
+def start(turn_id: str, table: str = "t1", seat: int = 1) -> bytes:
+    return event("turn.started", turn_id, {**TURN, "turn_id": turn_id}, table, seat)
+
+
+def batch(elements: Iterable[bytes]) -> bytes:
+    return b"[" + b",\n ".join(elements) + b"]"
+
+
+def letters(house: House) -> list[tuple[bytes, object]]:
+    return [(one.body, one.headers["code"]) for one in house.dead_letters()]
+
+
+def covered(house: House) -> list[int]:
+    """How many messages each record of the journal covers, those that cover none left out."""
+    found = [
+        records.plain(one.body) for one in house.broker.messages(JOURNAL) if one.kind == RECORD
+    ]
+    return [len(one["covered"]) for one in found if one["covered"] and not one["all_keys"]]
+
+
+async def test_one_bad_event_does_not_sink_the_others_and_is_a_dead_letter_alone() -> None:
+    async with a_house() as house:
+        bad = event("turn.acted", "bad", {})
+        lost = event("player.disconnected", "e2", LOST)
+        await house.publish_raw(batch([b"17", start("u1"), bad, lost]), KEY)
+        assert letters(house) == [(b"17", "malformed"), (bad, "invalid")]
+        assert [one.content_type for one in house.dead_letters()] == [events.CONTENT_TYPE] * 2
+        first, second = house.of_type("event.refused")
+        assert first["detail"].startswith("element 0 of the batch (from 0): not a JSON object")
+        assert (second["refused_id"], second["code"]) == ("bad", "invalid")
+        await house.pass_time(39)
+        assert house.decisions() == [("u1", "fold", "grace-expired", 38.0)]
+        figures = house.worker.figures
+        assert figures.totals[Total.BATCHES] == 1
+        assert figures.events == {
+            ("unread", "refused"): 2,
+            ("turn.started", "applied"): 1,
+            ("player.disconnected", "applied"): 1,
+        }
+
+
+async def test_a_batch_that_is_refused_as_a_whole_is_one_dead_letter() -> None:
+    async with a_house() as house:
+        many, cut = batch([b"{}"] * (MAX_EVENTS + 1)), batch([start("u1")])[:-1]
+        for body in (many, cut, b"[]"):
+            await house.publish_raw(body, KEY)
+        assert letters(house) == [(many, "too-large"), (cut, "malformed"), (b"[]", "malformed")]
+        assert {one.content_type for one in house.dead_letters()} == {CONTENT_TYPE}
+        assert len(house.of_type("event.refused")) == 3
+        assert house.worker.figures.totals[Total.BATCHES] == 0
+
+
+async def test_an_event_of_another_slot_is_moved_alone_and_the_others_are_taken_at_once() -> None:
+    async with a_house() as house:
+        await house.publish_raw(batch([start("u1"), start("u2", "t2"), start("u3", "t1", 2)]), KEY)
+        assert house.worker.counts["moved"] == 1
+        await house.pass_time(24)
+        assert [turn for turn, *_ in house.decisions()] == ["u1", "u3", "u2"]
+        assert house.dead_letters() == []
+
+
+@pytest.mark.parametrize("steps", range(0, 60, 3))
+async def test_a_worker_that_dies_at_a_batch_leaves_all_of_it_or_nothing(steps: int) -> None:
+    async with a_house(Options(all_changes=True)) as house:
+        await house.pass_time(1)
+        elements = [start(f"u{seat}", "t1", seat) for seat in range(1, 6)]
+        publishing = asyncio.create_task(house.publish_raw(batch([*elements, b"{}"]), KEY))
+        for _ in range(steps):
+            await asyncio.sleep(0)
+        await house.kill()
+        await publishing
+        house.begin()
+        await house.pass_time(24)
+        opened = [one["turn_id"] for one in house.of_type("seat.changed") if one["to"] == "acting"]
+        assert list(dict.fromkeys(opened)) == [f"u{seat}" for seat in range(1, 6)]
+        told = {one["id"] for one in house.told if one["type"].endswith("refused.v1")}
+        assert len(told) == 1
+        assert set(letters(house)) == {(b"{}", "malformed")}
+        assert len({turn for turn, *_ in house.decisions()}) == 5
+
+
+async def test_a_batch_that_comes_again_is_known_as_a_whole() -> None:
+    async with a_house() as house:
+        await house.publish_raw(batch([start("u1"), b"{}"]), KEY)
+        house.broker.return_unnoticed(QUEUE)
+        await house.pass_time(24)
+        assert house.worker.counts["known"] == 1
+        assert letters(house) == [(b"{}", "malformed")]
+        assert [turn for turn, *_ in house.decisions()] == ["u1"]
+
+
+async def test_no_more_is_taken_together_than_a_group_and_the_rest_of_a_batch() -> None:
+    same_slot = (f"t{n}" for n in count(1) if routing_key(f"t{n}").startswith(f"{slot_of('t1')}."))
+    async with a_house(Options(group=10)) as house:
+        await house.pass_time(1)
+        await house.stop()
+        for number, table in enumerate(islice(same_slot, 12)):
+            turns = [start(f"u{number}-{seat}", table, seat) for seat in (1, 2, 3, 4)]
+            await house.publish_raw(batch(turns) if number % 3 else turns[0], KEY)
+        earlier = len(covered(house))
+        house.restart()
+        await house.pass_time(1)
+        # Of 1, 4, 4, 1, 4, 4 ... events: until there are 10.
+        assert covered(house)[earlier:] == [4, 4, 4]
+        await house.pass_time(60)
+        assert len({turn for turn, *_ in house.decisions()}) == 8 * 4 + 4
+        assert house.worker.figures.groups.sum >= 36
+
+
+async def test_large_batches_are_not_taken_together(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("actors.worker.lease.GROUP_BYTES", 1000)
+    async with a_house() as house:
+        await house.pass_time(1)
+        await house.stop()
+        for number in range(6):
+            await house.publish_raw(batch([start(f"u{number}"), b"1" * 300]), KEY)
+        earlier = len(covered(house))
+        house.restart()
+        await house.pass_time(1)
+        assert max(covered(house)[earlier:]) == 2
+
+
+class DeathError(BaseException):
+    """What no worker survives."""
+
+
+def dies_of(monkeypatch: pytest.MonkeyPatch, id_: str) -> None:
+    """Have workers die when they read an event."""
+    read = events.read
+
+    def deadly(raw: Any) -> Event:
+        if isinstance(raw, dict) and raw.get("id") == id_:
+            raise DeathError
+        return read(raw)
+
+    monkeypatch.setattr(events, "read", deadly)
+
+
+async def survive(house: House) -> int:
+    """Start workers again and again until one lives; returns how many have died."""
+    deaths = 0
+    while house.running is not None and house.running.done():
+        assert isinstance(house.running.exception(), BaseExceptionGroup)
+        deaths += 1
+        house.restart()
+        await house.pass_time(4)
+    return deaths
+
+
+async def test_a_batch_that_ends_every_worker_is_taken_apart_and_only_the_one_event_parked(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    dies_of(monkeypatch, "deadly")
+    deadly = event("seat.vacated", "deadly", {"player_id": "p9"})
+    async with a_house() as house:
+        await house.pass_time(1)
+        await house.publish_raw(batch([start("u1"), deadly, start("u2", "t1", 2)]), KEY)
+        await house.publish_raw(batch([start("u3", "t1", 3), start("u4", "t1", 4)]), KEY)
+        deaths = await survive(house)
+        assert SUSPICIOUS + MAX_TRIES < deaths < 3 * (SUSPICIOUS + MAX_TRIES)
+        assert set(letters(house)) == {(deadly, "failed")}
+        await house.pass_time(60)
+        assert sorted(turn for turn, *_ in house.decisions()) == ["u1", "u2", "u3", "u4"]
+
+
+async def test_a_batch_that_cannot_even_be_taken_apart_is_parked_and_may_be_redriven(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    def deadly(_: bytes) -> list[bytes]:
+        raise DeathError
+
+    whole = batch([start("u1"), event("seat.vacated", "deadly", {"player_id": "p9"})])
+    async with a_house() as house:
+        with monkeypatch.context() as broken:
+            dies_of(broken, "deadly")
+            broken.setattr("actors.worker.processor.split", deadly)
+            await house.pass_time(1)
+            await house.publish_raw(whole, KEY)
+            await survive(house)
+            assert set(letters(house)) == {(whole, "failed")}
+        await house.pass_time(1)
+        assert await redriven(house, Wanted()) >= 1
+        assert house.broker.depth(DEAD_LETTERS) == 0
+        await house.pass_time(60)
+        assert [turn for turn, *_ in house.decisions()] == ["u1"]
+
+
+async def redriven(house: House, wanted: Wanted) -> int:
+    connection = await MemoryTransport(house.broker).connect()
+    async with hold(connection, wanted) as held:
+        for letter in held.letters:
+            assert letter.routing_key == KEY
+        plan = planned(held.letters, wanted, house.clock.now(), again=False)
+        done = await redrive(connection, held.consumer, plan.to_send)
+    await connection.close()
+    await settle()
+    return done
+
+
+async def test_the_letter_of_an_event_of_a_batch_is_redriven_as_one_event() -> None:
+    async with a_house() as house:
+        early = event("card.chosen", "early", {"hand_id": "h1", "card": "As"})
+        discard = {**TURN, "kind": "discard", "cards": ["Kd", "7c"], "turn_id": "u1"}
+        begin = event("turn.started", "u1", discard)
+        late = event("card.chosen", "late", {"hand_id": "h1", "card": "2h"})
+        await house.publish_raw(batch([early, begin, late]), KEY)
+        assert letters(house) == [(late, "unknown-card")]
+        assert await redriven(house, Wanted(codes=(Code.UNKNOWN_CARD,))) == 1
+        assert [(one.body, one.headers["seatwarden-redriven"]) for one in house.dead_letters()] == [
+            (late, 1)
+        ]
+
+
+async def test_a_fault_of_ours_over_one_event_leaves_the_others(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    read = events.read
+
+    def faulty(raw: Any) -> Event:
+        if raw["id"] == "u1":
+            raise ZeroDivisionError
+        return read(raw)
+
+    monkeypatch.setattr(events, "read", faulty)
+    async with a_house() as house:
+        await house.publish_raw(batch([start("u1"), start("u2", "t1", 2)]), KEY)
+        assert letters(house) == [(start("u1"), "failed")]
+        await house.pass_time(24)
+        assert [turn for turn, *_ in house.decisions()] == ["u2"]
+        assert house.worker.figures.totals[Total.FAULTS] == 1
+
+
+async def test_many_deaths_over_the_same_batches_cost_none_of_their_events() -> None:
+    async with a_house(Options(group=3)) as house:
+        await house.pass_time(1)
+        await house.stop()
+        for number in range(8):
+            turns = [start(f"u{number}-{seat}", f"t{number}", seat) for seat in (1, 2)]
+            key = routing_key(f"t{number}")
+            for body in [batch(turns)] if number % 2 else turns:
+                await house.publish_raw(body, key)
+        for _ in range(30):
+            house.restart()
+            for _ in range(100):
+                await asyncio.sleep(0)
+            await house.kill()
+            await house.pass_time(0.05)
+        house.restart()
+        await house.pass_time(60)
+        assert len({turn for turn, *_ in house.decisions()}) == 16
+        assert house.dead_letters() == []
+
+
+def test_a_batch_is_taken_apart_unread_and_refused_where_that_cannot_be() -> None:
+    log = structlog.wrap_logger(structlog.ReturnLogger())
+    figures = Figures()
+    intake = Intake(
+        Shard(policies.bundled()), Options(), log, figures, Record(Picture({}, {})), START
+    )
+    # Bytes that are no UTF-8 were replaced, each by three: as it is, the key fits into no message.
+    key = "55." + 250 * "\N{REPLACEMENT CHARACTER}"
+    whole = Delivery(1, EVENTS, key, b'[{"id": 1}, 2]', headers={REDRIVEN: 3})
+    assert intake.take_apart(whole, START) == [
+        Message(EVENTS, "55.apart", body, headers={REDRIVEN: 3}) for body in (b'{"id": 1}', b"2")
+    ]
+    *_, letter = intake.take_apart(Delivery(2, EVENTS, KEY, b"[1"), START)
+    assert (letter.exchange, letter.headers["code"], letter.body) == (DEAD, "malformed", b"[1")
+    assert len(intake.take_covered()) == 2
+    intake.committed()
+    assert figures.events == {("unread", "apart"): 1, ("unread", "refused"): 1}

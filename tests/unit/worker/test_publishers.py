@@ -1,0 +1,395 @@
+"""Who may say what: judged by the name that the broker vouches for, wherever a message has been."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager, suppress
+from dataclasses import replace
+from typing import Any
+
+import pytest
+import structlog
+
+from actors import policy as policies
+from actors.admin import resharding
+from actors.admin.dead_letters.holding import hold
+from actors.admin.dead_letters.redriving import planned, redrive
+from actors.admin.dead_letters.wanted import Wanted
+from actors.admin.resharding import Resharding
+from actors.broker.memory import MemoryTransport
+from actors.broker.slots import TO_ALL, routing_key
+from actors.broker.topology import DEAD_LETTERS, EVENTS
+from actors.broker.transport import PASSED_ON_FOR, Delivery, Message, Published
+from actors.shard.shard import Shard
+from actors.shard.snapshots import Picture
+from actors.worker.journal import Record
+from actors.worker.messages import MOVED
+from actors.worker.options import Options
+from actors.worker.permissions import publishers_in
+from actors.worker.processor import Intake, key_of
+from actors.worker.telemetry.metrics import Figures
+from statecharts.base.time import to_rfc3339
+from statecharts.messages.errors import Code, Refusal
+from statecharts.messages.events import decode
+from statecharts.messages.payloads import PAYLOADS
+from statecharts.model.transitions import Trigger
+from tests.support.workers import START, House, a_house, settle
+
+LIST = "engine:turns,gateway:sessions,operator:relays"
+OURS = "guest"
+"""The user of the worker of a house."""
+OPTIONS = Options(publishers=publishers_in(LIST, OURS))
+KEY = routing_key("t1")
+TURN = {
+    "hand_id": "h1", "player_id": "p1", "turn_seconds": 20, "format": "cash",
+    "to_call": 0, "contributed": 0, "pots": [0], "big_blind": 100,
+}  # fmt: skip
+
+
+def event(name: str, id_: str, data: dict[str, Any], subject: str = "t1/1") -> bytes:
+    return json.dumps(
+        {
+            "specversion": "1.0",
+            "id": id_,
+            "source": "/somebody",
+            "type": f"seatwarden.{name}.v1",
+            "time": to_rfc3339(START),
+            "subject": subject,
+            "data": data,
+        }
+    ).encode()
+
+
+def start(turn_id: str = "u1", subject: str = "t1/1") -> bytes:
+    return event("turn.started", turn_id, {**TURN, "turn_id": turn_id}, subject)
+
+
+LOST = event("player.disconnected", "e-lost", {"player_id": "p1", "session_id": "s1"})
+
+
+async def say(
+    house: House,
+    user: str,
+    body: bytes,
+    key: str = KEY,
+    *,
+    signed: bool = True,
+    moved: bool = False,
+) -> None:
+    """Publish as one of the broker's users, with his name in `user_id` if `signed`."""
+    connection = await MemoryTransport(house.broker, user=user).connect()
+    headers = {MOVED: 1} if moved else {}
+    message = Message(EVENTS, key, body, headers=headers, user=user if signed else None)
+    assert await connection.publish(message) is Published.CONFIRMED
+    await settle()
+    await connection.close()
+
+
+@asynccontextmanager
+async def guarded(options: Options = OPTIONS) -> AsyncIterator[House]:
+    async with a_house(options) as house:
+        yield house
+
+
+def letters(house: House) -> list[tuple[bytes, object, object]]:
+    return [
+        (one.body, one.headers["code"], one.headers.get("publisher"))
+        for one in house.dead_letters()
+    ]
+
+
+async def decided(house: House) -> set[str]:
+    await house.pass_time(45)
+    return {turn for turn, *_ in house.decisions()}
+
+
+# -- Each his own
+
+
+async def test_each_says_what_is_his_to_say() -> None:
+    async with guarded() as house:
+        await say(house, "engine", start())
+        await say(house, "gateway", LOST)
+        assert house.dead_letters() == []
+        await house.pass_time(20.2)
+        assert [(turn, rule) for turn, _, rule, _ in house.decisions()] == [
+            ("u1", "check-available")
+        ]
+
+
+async def test_what_is_not_his_to_say_is_a_dead_letter_and_changes_nothing() -> None:
+    async with guarded() as house:
+        await say(house, "gateway", start())
+        assert letters(house) == [(start(), "forbidden-publisher", "gateway")]
+        [told] = house.of_type("event.refused")
+        assert (told["code"], told["refused_id"]) == ("forbidden-publisher", "u1")
+        assert told["detail"] == (
+            "user 'gateway' is for sessions alone; turn.started may be said by users for turns"
+        )
+        await say(house, "engine", start("u2", "t1/2"))
+        assert await decided(house) == {"u2"}
+        assert +house.worker.figures.refusals == {"forbidden-publisher": 1}
+        assert house.worker.figures.events["turn.started", "refused"] == 1
+
+
+async def test_who_does_not_say_who_he_is_is_refused() -> None:
+    async with guarded() as house:
+        await say(house, "engine", start(), signed=False)
+        assert letters(house) == [(start(), "forbidden-publisher", None)]
+        assert "the message has no user_id" in house.of_type("event.refused")[0]["detail"]
+        assert await decided(house) == set()
+
+
+async def test_who_is_not_in_the_list_is_refused() -> None:
+    async with guarded() as house:
+        for user in ("stranger", OURS, "operator"):
+            await say(house, user, start())
+        assert [publisher for *_, publisher in letters(house)] == ["stranger", OURS, "operator"]
+        assert await decided(house) == set()
+
+
+async def test_without_the_setting_anybody_may_say_anything() -> None:
+    async with guarded(Options()) as house:
+        await say(house, "gateway", start())
+        await say(house, "stranger", LOST, signed=False)
+        assert house.dead_letters() == []
+        assert await decided(house) == {"u1"}
+
+
+async def test_the_broker_lets_nobody_take_another_name() -> None:
+    async with guarded() as house:
+        connection = await MemoryTransport(house.broker, user="gateway").connect()
+        publishing = connection.publish(Message(EVENTS, KEY, start(), user="engine"))
+        assert "user_id property set to 'engine'" in await _lost(connection, publishing)
+        assert await decided(house) == set()
+
+
+async def _lost(connection: Any, publishing: Any) -> str:
+    with pytest.raises(Exception, match="PRECONDITION_FAILED"):
+        await publishing
+    return str(await connection.lost)
+
+
+async def test_one_bad_event_of_a_batch_does_not_sink_the_others() -> None:
+    async with guarded() as house:
+        whole = b"[" + b",".join([start(), LOST, start("u2", "t1/2")]) + b"]"
+        await say(house, "engine", whole)
+        assert letters(house) == [(LOST, "forbidden-publisher", "engine")]
+        assert await decided(house) == {"u1", "u2"}
+
+
+async def test_a_whole_gateway_is_reset_by_gateways_alone() -> None:
+    async with guarded() as house:
+        reset = event("gateway.reset", "r", {"gateway": "/somebody"}, "-")
+        session = {"player_id": "p1", "session_id": "s1"}
+        await say(house, "gateway", event("player.connected", "c", session))
+        await say(house, "engine", start())
+        await say(house, "engine", reset, TO_ALL)
+        assert [code for _, code, _ in letters(house)] == ["forbidden-publisher"]
+        await say(house, "gateway", reset.replace(b'"r"', b'"r2"'), TO_ALL)
+        assert len(letters(house)) == 1
+
+
+# -- What we pass on
+
+
+async def test_an_event_of_another_slot_keeps_its_publisher() -> None:
+    async with guarded() as house:
+        await say(house, "engine", start(), routing_key("another"))
+        await say(house, "gateway", start("u2", "t1/2"), routing_key("another"))
+        assert house.worker.counts["moved"] == 1
+        assert letters(house) == [(start("u2", "t1/2"), "forbidden-publisher", "gateway")]
+        assert await decided(house) == {"u1"}
+
+
+@pytest.mark.parametrize("user", ["gateway", "stranger"])
+async def test_who_may_not_pass_on_says_it_himself_whatever_the_header_says(user: str) -> None:
+    async with guarded() as house:
+        await say(house, user, start(), moved=True)
+        connection = await MemoryTransport(house.broker, user=user).connect()
+        forged = Message(EVENTS, KEY, start("u2", "t1/2"), headers={PASSED_ON_FOR: "engine"})
+        assert await connection.publish(forged) is Published.CONFIRMED
+        await settle()
+        assert [publisher for *_, publisher in letters(house)] == [user, user]
+        assert await decided(house) == set()
+
+
+async def redriven(house: House, user: str = "operator") -> int:
+    connection = await MemoryTransport(house.broker, user=user).connect()
+    wanted = Wanted(codes=tuple(Code))
+    async with hold(connection, wanted) as held:
+        plan = planned(held.letters, wanted, house.clock.now(), again=True)
+        done = await redrive(connection, held.consumer, plan.to_send)
+    await connection.close()
+    await settle()
+    return done
+
+
+async def test_a_letter_that_is_redriven_gains_no_authority() -> None:
+    async with guarded() as house:
+        await say(house, "gateway", start())
+        await say(house, "engine", LOST, signed=False)
+        for _ in range(2):
+            assert await redriven(house) == 2
+            assert [publisher for *_, publisher in letters(house)] == ["gateway", None]
+        assert await decided(house) == set()
+
+
+async def test_a_letter_that_is_redriven_loses_no_authority(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    async with guarded() as house:
+        with monkeypatch.context() as broken:
+            broken.setattr(Shard, "apply", lambda *_: 1 / 0)
+            await say(house, "engine", start())
+            await say(house, "engine", start("u2", "t1/2"), routing_key("another"))
+        assert [one[1:] for one in letters(house)] == [("failed", "engine"), ("failed", "engine")]
+        assert await redriven(house) == 2
+        assert house.broker.depth(DEAD_LETTERS) == 0
+        assert await decided(house) == {"u1", "u2"}
+
+
+async def test_who_may_by_now_is_let_through_when_his_letter_is_redriven() -> None:
+    async with guarded() as house:
+        await say(house, "backend", start())
+        await house.stop()
+        more = publishers_in(f"{LIST},backend:turns+sessions", OURS)
+        house.options = replace(house.options, publishers=more)
+        house.restart()
+        await house.worker.ready.wait()
+        assert await redriven(house) == 1
+        assert await decided(house) == {"u1"}
+
+
+async def test_what_an_operator_redrives_who_may_not_is_refused() -> None:
+    async with guarded() as house:
+        await say(house, "gateway", start())
+        assert await redriven(house, "stranger") == 1
+        assert [publisher for *_, publisher in letters(house)] == ["stranger"]
+        assert await decided(house) == set()
+
+
+async def test_resharding_keeps_each_publisher(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(resharding, "WATCH_SECONDS", 0.1)
+    forbidden = start("u3", "t3/1")
+    work_off = Resharding._work_off  # noqa: SLF001 - the moment after it is what is tested
+
+    async def then_more_comes(self: Resharding, *arguments: Any) -> None:
+        await work_off(self, *arguments)
+        await say(house, "engine", start("u2", "t2/5"), routing_key("t2"))
+        await say(house, "gateway", forbidden, routing_key("t3"))
+
+    monkeypatch.setattr(Resharding, "_work_off", then_more_comes)
+    async with guarded() as house:
+        await say(house, "engine", start())
+        await house.pass_time(1)
+        await house.stop()
+        change = Resharding(
+            MemoryTransport(house.broker, user="operator"), policies.bundled(), house.clock,
+            house.options, house.log,
+        )  # fmt: skip
+        await change.run(3)
+        house.restart()
+        await house.worker.ready.wait()
+        await settle()
+        assert letters(house) == [(forbidden, "forbidden-publisher", "gateway")]
+        assert await decided(house) == {"u1", "u2"}
+
+
+def an_intake(options: Options = OPTIONS) -> Intake:
+    log = structlog.wrap_logger(structlog.ReturnLogger())
+    shard, record = Shard(policies.bundled()), Record(Picture({}, {}))
+    return Intake(shard, options, log, Figures(), record, START)
+
+
+def test_a_batch_that_is_taken_apart_keeps_its_publisher() -> None:
+    whole = Delivery(1, EVENTS, KEY, b"[1, 2]", user="gateway")
+    assert [one.headers for one in an_intake().take_apart(whole, START)] == [
+        {PASSED_ON_FOR: "gateway"}
+    ] * 2
+    ours = replace(whole, user=OURS, headers={PASSED_ON_FOR: "engine"})
+    assert [one.headers for one in an_intake().take_apart(ours, START)] == [
+        {PASSED_ON_FOR: "engine"}
+    ] * 2
+    assert all(one.headers == {} for one in an_intake(Options()).take_apart(whole, START))
+
+
+def test_a_parked_message_keeps_its_publisher() -> None:
+    *_, letter = an_intake().park(Delivery(1, EVENTS, KEY, b"{}", user="gateway"), START)
+    assert (letter.headers["code"], letter.headers["publisher"]) == ("failed", "gateway")
+
+
+# -- Replay
+
+
+async def test_a_verdict_that_is_in_the_journal_stays() -> None:
+    """Whoever takes over with another list: what was judged is not judged again."""
+    async with guarded() as house:
+        await say(house, "gateway", start())
+        await house.kill()
+        anybody = publishers_in("engine:turns,gateway:turns+sessions", OURS)
+        house.options = replace(house.options, publishers=anybody)
+        house.restart()
+        await house.worker.ready.wait()
+        assert letters(house)[0] == (start(), "forbidden-publisher", "gateway")
+        assert await decided(house) == set()
+
+
+def test_a_copy_of_what_somebody_was_forbidden_is_not_known() -> None:
+    """His copy came first; when the right one is delivered again, it must not pass for done."""
+    options = OPTIONS
+    forbidden = Delivery(1, EVENTS, KEY, start(), user="gateway")
+    allowed = replace(forbidden, tag=2, user="engine", redelivered=True)
+    publishers = options.publishers
+    assert publishers is not None
+    assert key_of(forbidden, publishers.speaker(forbidden)) != key_of(
+        allowed, publishers.speaker(allowed)
+    )
+    assert key_of(forbidden) == key_of(allowed)
+
+
+# -- The list
+
+
+OF_PLAYERS = {"player.away", "player.back", "card.chosen"}
+OF_SESSIONS = {"player.connected", "player.disconnected", "gateway.reset"}
+
+
+@pytest.mark.parametrize("name", [Trigger.TURN_STARTED, *PAYLOADS])
+def test_every_type_is_somebodys(name: Trigger) -> None:
+    told = replace(decode(start()), name=name)
+    publishers = publishers_in(LIST, OURS)
+    may = set()
+    for user in ("engine", "gateway", "operator", OURS):
+        with suppress(Refusal):
+            publishers.check(told, Delivery(1, EVENTS, KEY, b"", user=user))
+            may.add(user)
+    both, sessions = {"engine", "gateway"}, {"gateway"}
+    expected = both if name in OF_PLAYERS else sessions if name in OF_SESSIONS else {"engine"}
+    assert may == expected
+
+
+@pytest.mark.parametrize(
+    ("text", "told"),
+    [
+        ("engine", "'engine' is no user with what he may say, like engine:turns,"),
+        ("engine:", "user 'engine' is for ''; there are: turns, sessions, relays"),
+        (":turns", "is no user"),
+        ("engine:turns,,gateway:sessions", "'' is no user"),
+        ("engine:turn,gateway:sessions", "user 'engine' is for 'turn'; there are: turns, "),
+        ("engine:turns,engine:sessions", "user 'engine' stands there twice: write "),
+        ("engine:turns", "nobody may say anything of sessions"),
+        ("gateway:sessions,operator:relays", "nobody may say anything of turns"),
+        ("seatwarden:turns,gateway:sessions", "user 'seatwarden' is the service's own"),
+    ],
+)
+def test_a_list_that_cannot_be_meant_is_refused(text: str, told: str) -> None:
+    with pytest.raises(ValueError, match=r".") as caught:
+        publishers_in(text, "seatwarden")
+    assert told in str(caught.value)
+
+
+def test_names_may_have_colons_and_spaces_may_stand_around() -> None:
+    known = publishers_in(" a:b:turns , gw : sessions,seatwarden:relays", "seatwarden")
+    assert set(known.allowed) == {"a:b", "gw", "seatwarden"}
