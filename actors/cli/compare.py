@@ -190,7 +190,7 @@ def _made_up(
 ) -> list[Stimulus]:
     """Make events up around hands; raises RecordingError."""
     if find_spec("pokerkit") is None:
-        stop("reading hands needs PokerKit: pip install 'seatwarden[demo]'; --events does not")
+        stop("reading hands needs PokerKit: pip install '.[demo]'; --events does not")
     from actors.demo.records import RecordError  # noqa: PLC0415 - needs PokerKit
     from actors.policy.replay import hands  # noqa: PLC0415 - needs PokerKit
 

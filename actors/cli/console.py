@@ -17,7 +17,7 @@ from actors.worker.telemetry.endpoint import HealthError, is_installed
 from actors.worker.telemetry.logs import Foreign, make_log
 
 USUAL = "127.0.0.1:8642"
-NEEDS = "the console needs further packages: pip install 'seatwarden[http]'"
+NEEDS = "the console needs further packages: pip install '.[http]'"
 
 
 def console(

@@ -47,7 +47,7 @@ def demo(
     `seatwarden simulate` decides it.
     """
     if find_spec("pokerkit") is None:
-        stop("the demo needs PokerKit: pip install 'seatwarden[demo]'")
+        stop("the demo needs PokerKit: pip install '.[demo]'")
     if amqp and speed:
         stop("--speed is not for --amqp: a broker's time is real")
     if every_turn and tables:

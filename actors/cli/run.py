@@ -75,11 +75,11 @@ def _settings(**flags: Any) -> Settings:  # noqa: ANN401 - as the settings' own
         stop(str(error))
     for name, value in (("HEALTH", settings.health), ("CONSOLE", settings.console)):
         if value and not is_installed():
-            stop(f"SEATWARDEN_{name} needs further packages: pip install 'seatwarden[http]'")
+            stop(f"SEATWARDEN_{name} needs further packages: pip install '.[http]'")
     if settings.loop == "uvloop" and not loops.is_installed():
-        stop("SEATWARDEN_LOOP=uvloop needs a further package: pip install 'seatwarden[uvloop]'")
+        stop("SEATWARDEN_LOOP=uvloop needs a further package: pip install '.[uvloop]'")
     if settings.traces and not can_trace():
-        stop("SEATWARDEN_TRACES needs further packages: pip install 'seatwarden[traces]'")
+        stop("SEATWARDEN_TRACES needs further packages: pip install '.[traces]'")
     return settings
 
 

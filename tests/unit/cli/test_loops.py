@@ -32,7 +32,7 @@ def test_who_insists_on_what_is_not_there_is_told(monkeypatch: pytest.MonkeyPatc
     monkeypatch.setattr(loops, "find_spec", lambda _: None)
     done = CliRunner().invoke(app, ["run"], env={"SEATWARDEN_LOOP": "uvloop"})
     assert done.exit_code == 2
-    assert "pip install 'seatwarden[uvloop]'" in done.output
+    assert "pip install '.[uvloop]'" in done.output
 
 
 def test_another_loop_is_no_setting(tmp_path: Path) -> None:

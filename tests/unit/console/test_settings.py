@@ -106,7 +106,7 @@ def test_the_extra_that_is_missing_is_told(monkeypatch: pytest.MonkeyPatch) -> N
     for arguments in (["config"], ["console"]):
         result = call(*arguments, SEATWARDEN_CONSOLE="127.0.0.1:0")
         assert result.exit_code == 2
-        assert "pip install 'seatwarden[http]'" in result.stderr
+        assert "pip install '.[http]'" in result.stderr
 
 
 @pytest.mark.parametrize("command", ["run", "console"])

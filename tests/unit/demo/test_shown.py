@@ -197,4 +197,4 @@ def test_without_pokerkit_the_demo_says_what_to_install(monkeypatch: pytest.Monk
     monkeypatch.setitem(sys.modules, "pokerkit", None)
     result = call()
     assert result.exit_code == 2
-    assert "seatwarden[demo]" in result.stderr
+    assert ".[demo]" in result.stderr

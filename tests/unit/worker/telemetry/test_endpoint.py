@@ -79,5 +79,5 @@ def test_the_extra_that_is_missing_is_told(monkeypatch: pytest.MonkeyPatch) -> N
     )
     result = call("config", SEATWARDEN_HEALTH="127.0.0.1:8641")
     assert result.exit_code == 2
-    assert "pip install 'seatwarden[http]'" in result.stderr
+    assert "pip install '.[http]'" in result.stderr
     assert call("config").exit_code == 0

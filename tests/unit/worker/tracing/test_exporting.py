@@ -342,7 +342,7 @@ def test_the_extra_that_is_missing_is_told(monkeypatch: pytest.MonkeyPatch) -> N
     monkeypatch.setattr("actors.worker.telemetry.installed.NEEDS", ("seatwarden_without.sdk",))
     result = call("config", SEATWARDEN_TRACES="otlp")
     assert result.exit_code == 2
-    assert "pip install 'seatwarden[traces]'" in result.stderr
+    assert "pip install '.[traces]'" in result.stderr
     assert call("config").exit_code == 0
 
 
