@@ -25,7 +25,6 @@ WHERE = {
     "topology": "actors.cli.admin:topology",
     "dead-letters": "actors.cli.dead_letters:dead_letters",
     "console": "actors.cli.console:console",
-    "bench": "actors.bench.command:bench",
     "simulate": "actors.cli.simulate:simulate",
     "policy": "actors.cli.policy:policy",
     "conform": "actors.cli.conform:conform",

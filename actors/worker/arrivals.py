@@ -1,4 +1,4 @@
-"""When each message of a shard's queue reached the broker (actors/client/README.md, "Time").
+"""When each message of a shard's queue reached the broker (deploy/clients/README.md, "Time").
 
 With the broker's stamps it is the stamp.  Without them it is when the service received it; while it
 reads a backlog, it is the event's own `time`, but not before the service's ticks that stand before

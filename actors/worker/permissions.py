@@ -1,6 +1,6 @@
 """Who may say what, by the name under which the broker let a publisher in.
 
-What publishers and operators are told of it: (actors/client/README.md, "Who may say what").
+What publishers and operators are told of it: (deploy/clients/README.md, "Who may say what").
 
 The broker takes the property `user_id` only if it is the name of the connection's own user, so it
 can be believed.  What we publish again for somebody (an event of another slot, or of a batch that

@@ -83,7 +83,7 @@ class Intake:
     def notice_interruption(self, arrival: int, now: int) -> list[Message]:
         """Move the deadlines of a time without ticks, before what has arrived after it is applied.
 
-        What it promises: (actors/client/README.md, "Guarantees").  Told by the queue alone: while a
+        What it promises: (deploy/clients/README.md, "Guarantees").  Told by the queue alone: while a
         shard is served, a tick stands in it every second, however late it is read.
         """
         if self.sign_of_life is None:

@@ -13,7 +13,7 @@ STALE_AFTER = 600 * SECOND
 
 
 class Code(StrEnum):
-    """The refusal codes; `actors/client/README.md` says what to do about each."""
+    """The refusal codes; `deploy/clients/README.md` says what to do about each."""
 
     MALFORMED = "malformed"
     UNKNOWN_TYPE = "unknown-type"

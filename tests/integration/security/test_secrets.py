@@ -241,7 +241,6 @@ COMMANDS: dict[str, tuple[str, ...]] = {
     "dead-letters": ("dead-letters", "list"),
     "redrive": ("dead-letters", "redrive"),
     "reshard": ("reshard", "2"),
-    "bench": ("bench",),
     "run": ("run",),
 }
 ADDRESSES = {

@@ -1,6 +1,6 @@
 """A game backend with many tables: says what happens there, and hears what is decided.
 
-It does what `actors/client/README.md` asks of one: a durable queue of its own bound before the
+It does what `deploy/clients/README.md` asks of one: a durable queue of its own bound before the
 first event; the same bytes again until the broker has confirmed them and not returned them; the
 order kept at each table; a `turn.acted` for each decision.
 """

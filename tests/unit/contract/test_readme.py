@@ -12,7 +12,7 @@ from statecharts.messages.batches import Batch
 from statecharts.messages.events import decode
 from tests.unit.contract.validating import closed, name_of, of_message
 
-PAGE = (Path(__file__).parents[3] / "actors" / "client" / "README.md").read_text("utf-8")
+PAGE = (Path(__file__).parents[3] / "deploy" / "clients" / "README.md").read_text("utf-8")
 SHOWN: list[Any] = [
     found
     for block in re.findall(r"^```json\n(.*?)^```", PAGE, re.MULTILINE | re.DOTALL)

@@ -18,8 +18,8 @@ from actors.worker.telemetry.exposition import Exposition
 from actors.worker.telemetry.metrics import Total
 from statecharts.messages.events import decode
 from statecharts.model.transitions import State
-from tests.bench import simulation
 from tests.support.workers import JOURNAL, QUEUE, House, a_house, settle
+from tests.support.workload import Mix
 from tests.unit.worker.telemetry.asking import samples
 
 
@@ -149,7 +149,7 @@ def test_seats_are_counted_as_they_are_whatever_happens_to_them() -> None:
     shard = Shard(policies.bundled())
     chance = random.Random(7)
     seen = Counter[State]()
-    events = [decode(line) for line, _ in zip(simulation.lines(8), range(2_000), strict=False)]
+    events = [decode(event.body) for event in Mix(900, 900, timeout_share=0.3).events(10**15)]
     for event in events:
         shard.apply(event, event.stamp)
         if chance.random() < 0.02:
