@@ -3,6 +3,7 @@
 These names are what an embedding backend may rely on: see `README.md` beside this file.
 """
 
+from statecharts.base.states import State
 from statecharts.base.time import from_rfc3339, from_seconds, to_rfc3339
 from statecharts.machine import Outcome, step
 from statecharts.messages.errors import Code, Refusal
@@ -12,8 +13,7 @@ from statecharts.model.context import Interruption, Surroundings
 from statecharts.model.seat import Seat, SnapshotError, dump, load
 from statecharts.model.step import Interrupted, WakeUp
 from statecharts.model.table import learned
-from statecharts.model.transitions import State
-from statecharts.policies.grace_tiers import GraceStep
+from statecharts.policies.fields import GraceStep
 from statecharts.policies.policy import Policy
 from statecharts.policies.rules import Action, Rule
 

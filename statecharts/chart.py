@@ -13,18 +13,8 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
-from statecharts.model.transitions import (
-    Line,
-    Link,
-    Row,
-    State,
-    Trigger,
-    When,
-    go,
-    ignore,
-    note,
-    refuse,
-)
+from statecharts.base.states import State, Trigger
+from statecharts.model.transitions import Line, Link, Row, When, go, ignore, note, refuse
 from statecharts.policies.rules import Action, Rule
 
 IDLE, ACTING, TIME_BANK, BUFFER = State.IDLE, State.ACTING, State.TIME_BANK, State.BUFFER

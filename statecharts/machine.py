@@ -15,14 +15,22 @@ from typing import cast
 from transitions import EventData, Machine, Transition
 
 from statecharts.base.digests import short
+from statecharts.base.states import State, Trigger
 from statecharts.base.time import MILLISECOND
 from statecharts.chart import OPEN, PRESENCE, TABLE
 from statecharts.effects import EFFECTS
-from statecharts.effects.shared import bank_used, running
+from statecharts.effects.timers import bank_used, running
 from statecharts.guards import holds
 from statecharts.messages.errors import Code, Refusal
 from statecharts.messages.events import Event
-from statecharts.messages.outputs import OfATurn, Output, PolicyName, SeatChanged, TurnUncovered
+from statecharts.messages.outputs import (
+    DecisionMade,
+    OfATurn,
+    Output,
+    PolicyName,
+    SeatChanged,
+    TurnUncovered,
+)
 from statecharts.messages.traces import Trace
 from statecharts.model.context import Surroundings
 from statecharts.model.grace import budget_left
@@ -30,8 +38,8 @@ from statecharts.model.presence import Attendance, Reset, Resets, Sessions, Word
 from statecharts.model.seat import Seat, Turn
 from statecharts.model.step import Interrupted, Step, WakeUp
 from statecharts.model.table import Table
-from statecharts.model.transitions import Line, Refused, Row, State, Trigger
-from statecharts.policies.limits import REASONS
+from statecharts.model.transitions import Line, Refused, Row
+from statecharts.policies.fields import REASONS
 from statecharts.policies.policy import Policy
 
 
@@ -282,3 +290,30 @@ def _machine() -> Machine:
 
 MACHINE = _machine()
 _EVENTS = {trigger: MACHINE.events[trigger.value] for trigger in Trigger}
+
+MAX_STEPS = 32
+"""The longest way has turn time, bank, buffer, a storm's hold and the grace, some of them moved."""
+
+
+def outlook(seat: Seat, around: Surroundings) -> DecisionMade | None:
+    """Return the decision that the seat's deadlines lead to; its `at` is when it would be due.
+
+    None where none of ours would be: no turn is open, it is decided already, its clock stands still
+    while the table is paused, or the policy leaves it to the engine.  `around` is what is known now
+    of table and shard.  Other seats are left aside: no step of theirs changes what is decided here,
+    unless the same player sits in two seats of a table and both have a claim on one account.
+    """
+    for _ in range(MAX_STEPS):
+        turn, due = seat.turn, seat.deadline
+        if turn is None or due is None:
+            return None
+        outcome = step(seat, WakeUp(due, due, seat.wakes_for), due, due, turn.policy, around)
+        for output in outcome.outputs:
+            if isinstance(output, DecisionMade):
+                return output
+        if outcome.table is not None:
+            around = around._replace(table=outcome.table)
+        if outcome.seat.deadline == due and outcome.seat.wakes_for is seat.wakes_for:
+            return None  # it stands still
+        seat = outcome.seat
+    return None

@@ -17,9 +17,9 @@ from actors.broker.topology import AUDIT, Layout
 from actors.broker.transport import Connection
 from actors.worker import layout
 from statecharts.base.formatting import clock, shown
+from statecharts.base.states import State
 from statecharts.base.time import SECOND, to_datetime
 from statecharts.messages.outputs import SeatChanged
-from statecharts.model.transitions import State
 from statecharts.policies.policy import Policies
 
 BACK = 3600 * SECOND

@@ -15,7 +15,7 @@ from actors.audit.outputs import Event, outputs
 from actors.broker.streams import end_of, messages
 from actors.broker.topology import AUDIT
 from actors.broker.transport import Connection, Delivery, Since
-from actors.shard.audit import records
+from actors.shard.timeline import records
 from statecharts.base.formatting import clock, made_late, shown
 from statecharts.base.time import SECOND, from_rfc3339, to_datetime
 from statecharts.chart import TABLE

@@ -10,9 +10,9 @@ from actors.broker.streams import end_of, messages
 from actors.broker.topology import AUDIT
 from actors.broker.transport import Connection, Since
 from statecharts.base.formatting import clock, shown
+from statecharts.base.states import Trigger
 from statecharts.base.time import from_rfc3339, to_datetime
 from statecharts.messages.outputs import SeatChanged
-from statecharts.model.transitions import Trigger
 
 FIELDS = {"table_id", "seat", "hand_id", "turn_id", "player_id", "to", "trigger", "until"}
 

@@ -15,10 +15,11 @@ import typer
 
 import statecharts.diagrams
 from actors.cli.common import FAILED, stop
+from statecharts.base.states import State
 from statecharts.chart import TABLE
 from statecharts.diagrams import DRAWN, WITHOUT_PICTURE, Format, html, marks, render, stamp
 from statecharts.diagrams.sections import sections
-from statecharts.model.transitions import Line, State
+from statecharts.model.transitions import Line
 
 FOLDER = Path(statecharts.diagrams.__file__).parent
 FILES = {

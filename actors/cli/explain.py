@@ -26,7 +26,7 @@ from actors.broker.topology import AUDIT
 from actors.broker.transport import Connection, Since, TransportError
 from actors.cli.common import stop
 from actors.cli.settings import SettingsError, effective
-from actors.shard.audit import records
+from actors.shard.timeline import records
 from statecharts.base.time import from_rfc3339, to_datetime
 
 T = TypeVar("T")

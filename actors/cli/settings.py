@@ -36,7 +36,7 @@ from actors.policy import DEFAULT
 from actors.worker.options import GATHER_SECONDS, STANDSTILL_SECONDS, Options
 from actors.worker.permissions import Publishers, publishers_in
 from actors.worker.telemetry.endpoint import endpoint
-from statecharts.messages.validation import faults
+from statecharts.messages.errors import faults
 
 PREFIX = "SEATWARDEN_"
 

@@ -10,6 +10,7 @@ from dataclasses import dataclass
 from datetime import datetime, timedelta
 from typing import Any
 
+from statecharts.base.states import Trigger
 from statecharts.base.time import to_datetime, to_rfc3339
 from statecharts.messages import events
 from statecharts.messages.errors import Refusal
@@ -32,7 +33,6 @@ from statecharts.messages.payloads import (
     TurnExtended,
     TurnStarted,
 )
-from statecharts.model.transitions import Trigger
 
 
 class InvalidEvent(ValueError):

@@ -21,7 +21,7 @@ from actors.console.projections.watch import Watch
 from actors.console.trying import Trying
 from actors.console.turns import Turns
 from actors.contract.described import contract
-from statecharts.model.transitions import State
+from statecharts.base.states import State
 
 Answer = Callable[[Request], Awaitable[Any]]
 

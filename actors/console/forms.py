@@ -6,7 +6,7 @@ from typing import Annotated, Any, Literal
 
 from pydantic import BaseModel, ConfigDict, Field
 
-from statecharts.model.transitions import Trigger
+from statecharts.base.states import Trigger
 
 CARDS = ["As", "Kd", "7c"]
 EXTENSION = 10

@@ -25,7 +25,7 @@ from actors.broker.transport import Connection, ConnectionLost, TransportError
 from actors.console.answers import Fault
 from actors.console.projections.watch import Away, Watch
 from actors.console.turns import away
-from statecharts.messages.validation import faults
+from statecharts.messages.errors import faults
 
 Told = dict[str, Any]
 T = TypeVar("T")

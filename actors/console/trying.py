@@ -21,8 +21,8 @@ from actors.policy.scenarios import Scenario, ScenarioError
 from actors.shard.shard import Shard
 from actors.shard.timeline import Timeline, fullness
 from statecharts.base.time import SECOND
+from statecharts.messages.errors import faults
 from statecharts.messages.outputs import DecisionMade, EventRefused, Output
-from statecharts.messages.validation import faults
 from statecharts.policies.policy import Policies, Policy
 
 Told = dict[str, Any]

@@ -10,6 +10,7 @@ from collections.abc import Mapping
 from typing import Any
 
 from actors.contract.messages import full_type
+from statecharts.base.states import State, Trigger
 from statecharts.base.time import from_rfc3339
 from statecharts.messages.errors import Code
 from statecharts.messages.outputs import (
@@ -23,7 +24,6 @@ from statecharts.messages.outputs import (
     TurnUncovered,
 )
 from statecharts.messages.traces import Trace
-from statecharts.model.transitions import State, Trigger
 from statecharts.policies.rules import Action, Basis, Rule
 
 ENGINE, GATEWAY = "/engines/ring-3", "/gateways/eu-1"

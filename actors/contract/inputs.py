@@ -9,10 +9,10 @@ from __future__ import annotations
 from actors.contract import examples, shaping
 from actors.contract.messages import BATCH, INPUTS, About, Input, Schema, full_type, said_of
 from statecharts.base import time as instants
+from statecharts.base.states import Trigger
 from statecharts.messages.batches import MAX_EVENTS
 from statecharts.messages.events import MAX_BYTES, MAX_DEPTH, TABLE
 from statecharts.messages.payloads import MAX_STRING, TURNS
-from statecharts.model.transitions import Trigger
 
 NOT_SAID = (
     f"the bounds of a message ({MAX_BYTES // 1024} KiB, {MAX_DEPTH} levels)",

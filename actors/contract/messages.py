@@ -6,6 +6,7 @@ import inspect
 from collections.abc import Mapping
 from typing import Any, Literal, NamedTuple
 
+from statecharts.base.states import Trigger
 from statecharts.messages.outputs import (
     ConnectionStorm,
     DecisionMade,
@@ -16,7 +17,6 @@ from statecharts.messages.outputs import (
     TurnUncovered,
 )
 from statecharts.messages.payloads import OF_A_TABLE, PAYLOADS, Data, TurnStarted
-from statecharts.model.transitions import Trigger
 
 Schema = dict[str, Any]
 About = Literal["seat", "table", "all"]

@@ -13,7 +13,7 @@ from pathlib import Path
 
 from pokerkit import HandHistory
 
-from statecharts.base.cards import variant_name
+from statecharts.policies.fields import variant_name
 
 MAX_SEATS = 10
 CRAZY_PINEAPPLE = variant_name("Crazy Pineapple")

@@ -10,8 +10,8 @@ from typing import Any
 from actors.broker.slots import TO_ALL, routing_key
 from actors.broker.topology import EVENTS
 from actors.broker.transport import Message
+from statecharts.base.states import Trigger
 from statecharts.base.time import to_rfc3339
-from statecharts.model.transitions import Trigger
 
 
 @dataclass(frozen=True, slots=True)

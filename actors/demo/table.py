@@ -21,8 +21,8 @@ from actors.demo.players import Player, seated
 from actors.demo.script import MIDDLE, Do, Plan, Span, Step, Timeline
 from actors.demo.sent import Sent
 from actors.demo.voice import Voice, facts
+from statecharts.base.states import Trigger
 from statecharts.base.time import MILLISECOND, SECOND, from_rfc3339, from_seconds
-from statecharts.model.transitions import Trigger
 from statecharts.policies.policy import Policy
 
 _BEFORE_DISCARD = 2 * SECOND

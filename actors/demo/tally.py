@@ -11,9 +11,9 @@ from actors.demo.sent import Sent
 from actors.demo.words import name_of
 from actors.policy import simulate
 from actors.shard.shard import Shard
+from statecharts.base.states import Trigger
 from statecharts.base.time import MILLISECOND, from_rfc3339
 from statecharts.messages.outputs import DecisionMade, EventRefused
-from statecharts.model.transitions import Trigger
 from statecharts.policies.policy import Policies
 from statecharts.policies.rules import Rule
 

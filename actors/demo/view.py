@@ -16,9 +16,9 @@ from rich.text import Text
 from actors.broker.clock import Clock
 from actors.demo.sent import Scene, Sent
 from actors.demo.words import BRIEFLY, action_of, clock_of, name_of
+from statecharts.base.states import State, Trigger
 from statecharts.base.time import SECOND, from_rfc3339, from_seconds, to_rfc3339
 from statecharts.messages.outputs import DecisionMade, SeatChanged
-from statecharts.model.transitions import State, Trigger
 from statecharts.policies.rules import GROUNDS, Rule
 
 COLOURS = {

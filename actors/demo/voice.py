@@ -10,8 +10,8 @@ from typing import Any
 from actors.demo.game import BettingTurn, Game, Turn
 from actors.demo.players import Player
 from actors.demo.sent import Scene, Sent
+from statecharts.base.states import Trigger
 from statecharts.base.time import to_rfc3339
-from statecharts.model.transitions import Trigger
 
 ENGINE = "/engines/demo"
 

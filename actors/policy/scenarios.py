@@ -20,8 +20,9 @@ from actors import policy as policies
 from actors.policy import documents, texts
 from actors.policy.documents import Document
 from actors.shard.shard import Shard, refused
+from statecharts.base.states import Trigger
 from statecharts.base.time import SECOND, from_rfc3339, from_seconds, to_rfc3339
-from statecharts.messages.errors import Refusal
+from statecharts.messages.errors import Refusal, placed
 from statecharts.messages.events import decode
 from statecharts.messages.outputs import (
     ConnectionStorm,
@@ -33,8 +34,6 @@ from statecharts.messages.outputs import (
     TurnUncovered,
 )
 from statecharts.messages.payloads import OF_A_TABLE
-from statecharts.messages.validation import placed
-from statecharts.model.transitions import Trigger
 from statecharts.policies.policy import Policies, Policy
 
 START = from_rfc3339("2026-01-01T00:00:00Z")

@@ -10,12 +10,10 @@ from pydantic import ValidationError
 
 from actors.policy import documents
 from actors.policy.documents import Document, DocumentError, Place
-from statecharts.policies import assumptions
-from statecharts.policies import grace_tiers as ladder
-from statecharts.policies.consistency import Contradictions, contradictions
-from statecharts.policies.grace_tiers import GraceStep
-from statecharts.policies.placed import PlacedFaults
-from statecharts.policies.policy import Policy
+from statecharts.policies import fields as ladder
+from statecharts.policies import policy as assumptions
+from statecharts.policies.fields import GraceStep, PlacedFaults
+from statecharts.policies.policy import Contradictions, Policy, contradictions
 
 _MOST = 100
 """Faults that are told of one file."""

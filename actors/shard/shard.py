@@ -12,17 +12,16 @@ from dataclasses import dataclass
 from enum import StrEnum
 from functools import partial
 
-from actors.shard.deadlines import Deadlines, SeatKey
-from actors.shard.entries import Heard
 from actors.shard.history import of_turn
-from actors.shard.recorder import Teller
+from actors.shard.recorder import Heard, Teller
 from actors.shard.seat_actor import SeatActor
-from actors.shard.snapshots import Picture
+from actors.shard.snapshots import Picture, SeatKey
 from actors.shard.spans import Spans
-from actors.shard.store import Holdings, Seats, Tables
+from actors.shard.store import Deadlines, Holdings, Seats, Tables
 from actors.shard.storms import LOSSES, Storms
 from actors.shard.timeline import Timeline
 from statecharts.base.digests import short
+from statecharts.base.states import State, Trigger
 from statecharts.machine import Outcome
 from statecharts.messages.errors import Code, Refusal
 from statecharts.messages.events import Event
@@ -31,7 +30,7 @@ from statecharts.model.context import Interruption, Surroundings
 from statecharts.model.presence import Reset
 from statecharts.model.step import Interrupted, WakeUp
 from statecharts.model.table import learned
-from statecharts.model.transitions import Ignored, State, Trigger
+from statecharts.model.transitions import Ignored
 from statecharts.policies.policy import Policies, Policy
 
 MAX_GATEWAYS = 1024

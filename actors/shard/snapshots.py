@@ -11,16 +11,17 @@ from dataclasses import dataclass
 from typing import Any, Generic, NamedTuple, TypeVar
 
 from actors.shard import history as stories
-from actors.shard.deadlines import SeatKey
 from actors.shard.history import Story
 from statecharts.model import seat as seats
 from statecharts.model.accounts import Account
-from statecharts.model.context import Interruption, Surroundings
+from statecharts.model.context import Interruption, Storm, Surroundings
 from statecharts.model.presence import Reset
 from statecharts.model.seat import Seat
-from statecharts.model.storms import Storm
 from statecharts.model.table import HandEnds, Pause, ProtectionReset, Stop, Table
 from statecharts.policies.policy import Policy
+
+SeatKey = tuple[str, int]
+"""Table id and seat number: the order in which deadlines of one instant fire."""
 
 Value = TypeVar("Value")
 

@@ -10,7 +10,7 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from functools import partial
 from typing import NamedTuple, Protocol
 
-from actors.shard.entries import Heard
+from actors.shard.recorder import Heard
 from statecharts.base.digests import short
 from statecharts.base.time import MILLISECOND
 from statecharts.machine import Outcome

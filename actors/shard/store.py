@@ -6,21 +6,22 @@ been heard for long are dropped.
 
 from __future__ import annotations
 
+import heapq
+import math
 import sys
 from collections import Counter, OrderedDict
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass
 
-from actors.shard.deadlines import SeatKey
 from actors.shard.seat_actor import SeatActor
-from actors.shard.snapshots import Known, Picture
+from actors.shard.snapshots import Known, Picture, SeatKey
 from statecharts.base.digests import short
+from statecharts.base.states import State, Trigger
 from statecharts.base.time import SECOND
 from statecharts.chart import OPEN
 from statecharts.messages.events import Event
 from statecharts.model.seat import Seat
 from statecharts.model.table import Table
-from statecharts.model.transitions import State, Trigger
 
 SWEEP_EVERY = 60 * SECOND
 FORGET_AFTER = 3600 * SECOND
@@ -222,3 +223,57 @@ class Holdings:
 def _is_idle_since(seat: Seat, before: int) -> bool:
     """Say whether a seat has no turn, and no start is stamped later: one may be in the future."""
     return seat.state not in OPEN and all(stamp < before for _, stamp in seat.latest_starts)
+
+
+_SLACK = 64
+
+
+class Deadlines:
+    """At most one running deadline per seat, in order of instant, table id and seat."""
+
+    def __init__(self, running: Callable[[SeatKey], int | None]) -> None:
+        """Begin with none; `running` tells the deadline of a seat, None if it has none."""
+        self._running = running
+        self._number = 0
+        # Flat, with the table's own id: an entry is all that a deadline takes.
+        self._heap: list[tuple[int, str, int]] = []
+
+    def __len__(self) -> int:
+        return self._number
+
+    def move(self, seat: SeatKey, before: int | None, now: int | None) -> None:
+        """Take note that a seat's deadline was one instant and is another (None: there is none)."""
+        if before == now:
+            return
+        self._number += (now is not None) - (before is not None)
+        if now is not None:
+            heapq.heappush(self._heap, (now, *seat))
+        if len(self._heap) > 2 * self._number + _SLACK:
+            self._heap = sorted({entry for entry in self._heap if self._runs(entry)})
+
+    def next(self, before: float = math.inf) -> tuple[int, SeatKey] | None:
+        """Return the soonest deadline and whose it is, if there is one before an instant."""
+        while self._heap and self._heap[0][0] < before:
+            entry = self._heap[0]
+            if self._runs(entry):
+                return entry[0], entry[1:]
+            heapq.heappop(self._heap)
+        return None
+
+    def within(self, start: int, end: int) -> list[SeatKey]:
+        """Return the seats whose deadline lies in [start, end), soonest first.
+
+        Of the heap only what is before `end` is looked at.
+        """
+        found, places = set[tuple[int, str, int]](), [0]
+        while places:
+            place = places.pop()
+            if place < len(self._heap) and self._heap[place][0] < end:
+                places += (2 * place + 1, 2 * place + 2)
+                entry = self._heap[place]
+                if entry[0] >= start and self._runs(entry):
+                    found.add(entry)
+        return [entry[1:] for entry in sorted(found)]
+
+    def _runs(self, entry: tuple[int, str, int]) -> bool:
+        return self._running(entry[1:]) == entry[0]

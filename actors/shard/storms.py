@@ -13,15 +13,15 @@ from functools import lru_cache
 from heapq import heappop, heappush
 from typing import NamedTuple
 
-from actors.shard.deadlines import SeatKey
+from actors.shard.snapshots import SeatKey
 from statecharts.base.digests import short
+from statecharts.base.states import Trigger
 from statecharts.base.time import from_seconds
 from statecharts.messages.events import Event
 from statecharts.messages.outputs import ConnectionStorm, PolicyName
+from statecharts.model.context import ANY_GATEWAY, Storm
 from statecharts.model.presence import is_connected, latest_heard, latest_loss
 from statecharts.model.seat import Seat
-from statecharts.model.storms import ANY_GATEWAY, Storm
-from statecharts.model.transitions import Trigger
 from statecharts.policies.policy import Policy
 
 MAX_STORMS = 64

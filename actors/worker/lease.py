@@ -24,9 +24,9 @@ from actors.broker.transport import (
     Message,
     Published,
 )
-from actors.shard.audit import audit_messages
 from actors.shard.shard import Shard
 from actors.shard.spans import Commit, Exporter, Spans
+from actors.shard.timeline import audit_messages
 from actors.worker.batching import Pace
 from actors.worker.in_force import InForce
 from actors.worker.journal import Journal, LeaseLost, Loss, Owner, Record
@@ -39,10 +39,10 @@ from actors.worker.pulse import Pulse
 from actors.worker.tasks import only
 from actors.worker.telemetry.metrics import Figures, Total
 from actors.worker.ticks import Ticker, is_probe, is_tick
+from statecharts.base.states import State
 from statecharts.base.time import from_seconds
 from statecharts.messages import batches
 from statecharts.messages.batches import is_batch
-from statecharts.model.transitions import State
 
 MAX_TRIES = 5
 """What was tried alone in so many leases, each of which ended before its verdict, is parked."""

@@ -5,11 +5,11 @@ from __future__ import annotations
 from actors.broker.slots import TO_ALL, routing_key
 from actors.broker.topology import DEAD, DECISIONS, EVENTS
 from actors.broker.transport import PASSED_ON_FOR, Delivery, Headers, Message
+from statecharts.base.states import State, Trigger
 from statecharts.base.time import to_rfc3339
 from statecharts.messages import batches, events
 from statecharts.messages.errors import Refusal
 from statecharts.messages.outputs import Output, SeatChanged
-from statecharts.model.transitions import State, Trigger
 
 MOVED = "seatwarden-moved"
 """Header of an event that was moved: it is moved once."""

@@ -15,9 +15,9 @@ from dataclasses import dataclass
 from enum import StrEnum
 
 from actors.broker.transport import PASSED_ON_FOR, Delivery
+from statecharts.base.states import Trigger
 from statecharts.messages.errors import Code, Refusal
 from statecharts.messages.events import Event
-from statecharts.model.transitions import Trigger
 
 LIKE = "like engine:turns,gateway:sessions,operator:relays"
 

@@ -21,7 +21,7 @@ from actors.worker.readiness import WELL, Standing, Trouble
 from actors.worker.tasks import pause_for
 from actors.worker.telemetry.metrics import Reason
 from actors.worker.ticks import probe
-from statecharts.model.transitions import State
+from statecharts.base.states import State
 
 PROBE_EVERY = 10.0
 """Seconds between the probes of who stands by, should a wake-up have gone astray."""

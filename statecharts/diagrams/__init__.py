@@ -8,11 +8,12 @@ from __future__ import annotations
 from collections.abc import Iterable
 from enum import StrEnum
 
+from statecharts.base.states import State
 from statecharts.chart import TABLE
 from statecharts.diagrams import dot, mermaid, scxml, table
 from statecharts.diagrams.picture import picture
 from statecharts.diagrams.sections import sections
-from statecharts.model.transitions import Line, State
+from statecharts.model.transitions import Line
 
 
 class Format(StrEnum):

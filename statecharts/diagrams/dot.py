@@ -12,6 +12,7 @@ from html import escape
 from textwrap import wrap
 from typing import NamedTuple
 
+from statecharts.base.states import State
 from statecharts.diagrams import marks
 from statecharts.diagrams.curve import spline
 from statecharts.diagrams.layout import (
@@ -26,7 +27,6 @@ from statecharts.diagrams.layout import (
     Box,
 )
 from statecharts.diagrams.picture import KINDS, OPEN_TURN, Case, Edge, Kind, Picture, Region
-from statecharts.model.transitions import State
 
 LINES: Mapping[Kind, tuple[str, str, str]] = {
     Kind.TURN: ("#1f2933", "solid", "penwidth=1.2 arrowhead=normal"),

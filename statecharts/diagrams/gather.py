@@ -8,7 +8,8 @@ from __future__ import annotations
 from collections.abc import Iterable
 from dataclasses import dataclass, replace
 
-from statecharts.model.transitions import Line, State, Trigger
+from statecharts.base.states import State, Trigger
+from statecharts.model.transitions import Line
 
 
 @dataclass(frozen=True, slots=True)

@@ -9,9 +9,9 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import NamedTuple
 
+from statecharts.base.states import State
 from statecharts.diagrams.curve import Point
 from statecharts.diagrams.picture import OPEN_TURN, TURN_END, Kind
-from statecharts.model.transitions import State
 
 WIDTH, HEIGHT = 760, 1110
 

@@ -7,8 +7,8 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
 
+from statecharts.base.states import State
 from statecharts.diagrams.picture import KINDS, OPEN_TURN, Edge, Kind, Picture, Region
-from statecharts.model.transitions import State
 
 LINES: Mapping[Kind, tuple[str, str]] = {
     Kind.TURN: ("-->", "stroke:#1f2933"),

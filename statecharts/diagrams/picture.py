@@ -14,9 +14,10 @@ from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, field, replace
 from enum import StrEnum
 
+from statecharts.base.states import State, Trigger
 from statecharts.chart import CONNECTION, CONNECTION_STATES, OPEN, STATES, TABLE
 from statecharts.diagrams.words import happening, told
-from statecharts.model.transitions import Line, Row, State, Trigger, When
+from statecharts.model.transitions import Line, Row, When
 
 OPEN_TURN = "open_turn"
 """The box around the states in which nothing is decided yet."""

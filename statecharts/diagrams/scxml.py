@@ -10,11 +10,12 @@ import re
 from collections.abc import Iterable, Iterator
 from xml.etree import ElementTree as ET
 
+from statecharts.base.states import State, Trigger
 from statecharts.chart import CONNECTION, CONNECTION_STATES, OPEN, TABLE
 from statecharts.diagrams.gather import Entry, gather
 from statecharts.diagrams.picture import OPEN_TURN
 from statecharts.guards import QUESTIONS
-from statecharts.model.transitions import Ignored, Line, Refused, State, Trigger, When
+from statecharts.model.transitions import Ignored, Line, Refused, When
 
 NAMESPACE = "http://www.w3.org/2005/07/scxml"
 COMMENT = """

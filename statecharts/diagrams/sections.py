@@ -9,10 +9,11 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 
+from statecharts.base.states import State, Trigger
 from statecharts.chart import CONNECTION, OPEN, STATES, TABLE
 from statecharts.diagrams.gather import Entry, gather
 from statecharts.diagrams.words import conditions
-from statecharts.model.transitions import Ignored, Line, Refused, State, Trigger
+from statecharts.model.transitions import Ignored, Line, Refused
 from statecharts.policies.rules import GROUNDS
 
 TITLE = "What happens to a seat: every case"

@@ -4,8 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
 
+from statecharts.base.states import State, Trigger
 from statecharts.guards import QUESTIONS
-from statecharts.model.transitions import State, Trigger, When
+from statecharts.model.transitions import When
 
 HAPPENINGS: Mapping[Trigger, str] = {
     Trigger.TURN_STARTED: "new turn",

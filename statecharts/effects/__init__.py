@@ -8,15 +8,9 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping
 
-from statecharts.effects.choices import choose, keep_choice
-from statecharts.effects.closing import (
-    close_turn,
-    forget,
-    forget_and_go_on,
-    leave,
-    remember_turn,
-)
-from statecharts.effects.deadlines import (
+from statecharts.effects.timeouts import (
+    back_to_buffer,
+    come_back,
     decide,
     enter_buffer,
     enter_grace,
@@ -24,9 +18,12 @@ from statecharts.effects.deadlines import (
     enter_returned,
     hold,
     hold_at_end,
+    keep,
+    leave_again,
+    leave_for_good,
     start_bank,
 )
-from statecharts.effects.moves import (
+from statecharts.effects.timers import (
     extend_turn,
     keep_extension,
     move_deadlines,
@@ -34,15 +31,21 @@ from statecharts.effects.moves import (
     start_clock,
     stop_clock,
 )
-from statecharts.effects.opening import open_turn, tell_uncovered
-from statecharts.effects.presence import (
-    back_to_buffer,
-    come_back,
-    keep,
-    leave_again,
-    leave_for_good,
+from statecharts.effects.turns import (
+    act,
+    act_elsewhere,
+    answer_at_once,
+    choose,
+    close_turn,
+    forget,
+    forget_and_go_on,
+    keep_choice,
+    leave,
+    note_status,
+    open_turn,
+    remember_turn,
+    tell_uncovered,
 )
-from statecharts.effects.status import act, act_elsewhere, answer_at_once, note_status
 from statecharts.model.step import Step
 from statecharts.model.transitions import Row
 

@@ -10,18 +10,11 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 
-from statecharts.guards import (
-    cells,
-    choices,
-    deadlines,
-    ending,
-    opening,
-    presence,
-    status,
-    subjects,
-)
+from statecharts.base.states import State, Trigger
+from statecharts.chart import ACTING, DISCARDING, GRACE, OPEN, RETURNED, TIME_BANK, WITH_TURN
+from statecharts.guards import events, timeouts
 from statecharts.model.step import Step
-from statecharts.model.transitions import State, Trigger, When
+from statecharts.model.transitions import When
 
 
 @dataclass(frozen=True, slots=True)
@@ -42,8 +35,48 @@ class Question:
         )
 
 
+def _with_turn(state: State, _: Trigger) -> bool:
+    """A turn is open, or decided and not yet closed."""
+    return state in WITH_TURN
+
+
+def _undecided(state: State, _: Trigger) -> bool:
+    """Nothing is decided yet."""
+    return state in OPEN
+
+
+def _may_bet(state: State, _: Trigger) -> bool:
+    """The turn may be one to bet."""
+    return state is not DISCARDING
+
+
+def _in_turn_time(state: State, _: Trigger) -> bool:
+    """The turn time or the time bank runs."""
+    return state in (ACTING, TIME_BANK)
+
+
+def _in_discard(state: State, _: Trigger) -> bool:
+    """The discard timer runs."""
+    return state is DISCARDING
+
+
+def _by_a_return(state: State, trigger: Trigger) -> bool:
+    """He who was away can turn out to be connected by the word of a return alone."""
+    return state not in (GRACE, RETURNED) or trigger is Trigger.PLAYER_CONNECTED
+
+
+def _somebody_else(state: State, trigger: Trigger) -> bool:
+    """A table's closing concerns every open turn."""
+    return state not in WITH_TURN or trigger is not Trigger.TABLE_CLOSED
+
+
+def _told_by_seat(_: State, trigger: Trigger) -> bool:
+    """The closings of a table are remembered with the table, not in its seats."""
+    return trigger is not Trigger.TABLE_CLOSED
+
+
 QUESTIONS: Mapping[str, Question] = {
-    "start": Question(opening.start, {
+    "start": Question(events.start, {
         "stale": "older than 10 minutes",
         "no_chips": "a bet to a seat without chips",
         "unknown_card": "a chosen card that is not held",
@@ -55,81 +88,81 @@ QUESTIONS: Mapping[str, Question] = {
         "discard": "a discard",
         "turn": "a turn to bet, post or draw",
     }),
-    "turn": Question(subjects.turn, {
+    "turn": Question(events.turn, {
         "this": "this turn",
         "closed": "a closed turn",
         "unknown": "a turn not heard of",
-    }, {"this": cells.with_turn}),
-    "action": Question(status.action, {
+    }, {"this": _with_turn}),
+    "action": Question(events.action, {
         "his": "an action of his own, where he was counted as away",
         "nothing": "nothing new of him",
     }),
-    "extension": Question(subjects.extension, {
+    "extension": Question(events.extension, {
         "this": "for this turn",
         "closed": "for a closed turn",
         "unknown": "for a turn to come",
         "known": "an extension that is known",
-    }, {"this": cells.with_turn}),
-    "status": Question(status.status, {
+    }, {"this": _with_turn}),
+    "status": Question(events.status, {
         "his": "the open turn hangs on it",
         "new": "a new word on his status",
         "old": "an older word on his status",
-    }, {"his": cells.undecided}),
-    "away_answer": Question(status.away_answer, {
+    }, {"his": _undecided}),
+    "away_answer": Question(events.away_answer, {
         "check": "answered with a check",
         "fold": "answered with a fold",
         "bring_in": "answered with the bring-in",
         "draw": "answered by standing pat",
         "discard": "answered with a discard",
     }, {
-        "check": cells.may_bet,
-        "fold": cells.may_bet,
-        "bring_in": cells.in_turn_time,
-        "draw": cells.in_turn_time,
-        "discard": cells.in_discard,
+        "check": _may_bet,
+        "fold": _may_bet,
+        "bring_in": _in_turn_time,
+        "draw": _in_turn_time,
+        "discard": _in_discard,
     }),
-    "clock": Question(deadlines.clock, {
+    "clock": Question(timeouts.clock, {
         "runs": "the clock runs",
         "stands": "the clock stands still",
     }),
-    "kind": Question(ending.kind, {
+    "kind": Question(timeouts.kind, {
         "betting": "a betting turn",
         "bring_in": "the bring-in is to be posted",
         "draw": "a draw",
     }),
-    "hand": Question(subjects.hand, {
+    "hand": Question(events.hand, {
         "this": "this hand",
         "another": "another hand",
-    }, {"this": cells.with_turn}),
-    "departure": Question(subjects.departure, {
+    }, {"this": _with_turn}),
+    "departure": Question(events.departure, {
         "his": "the player on turn",
         "earlier": "before this turn began",
         "another": "somebody else",
         "repeated": "known already",
     }, {
-        "his": cells.with_turn,
-        "earlier": cells.with_turn,
-        "another": cells.somebody_else,
-        "repeated": cells.told_by_seat,
+        "his": _with_turn,
+        "earlier": _with_turn,
+        "another": _somebody_else,
+        "repeated": _told_by_seat,
     }),
-    "deadline": Question(deadlines.deadline, {"due": "due", "moved": "moved"}),
-    "player": Question(presence.player, {"connected": "connected", "away": "away"}),
-    "turn_end": Question(presence.turn_end, {
+    "deadline": Question(timeouts.deadline, {"due": "due", "moved": "moved"}),
+    "player": Question(timeouts.player, {"connected": "connected", "away": "away"}),
+    "turn_end": Question(timeouts.turn_end, {
         "connected": "was connected at the turn end",
         "away": "was away at the turn end",
-    }, {"connected": cells.by_a_return}),
-    "own_end": Question(presence.own_end, {
+    }, {"connected": _by_a_return}),
+    "own_end": Question(timeouts.own_end, {
         "there": "not away before an interruption moved the end",
         "away": "was away before an interruption moved the end",
     }),
-    "price": Question(ending.price, {"free": "nothing to call", "bet": "a bet to call"}),
-    "check": Question(ending.check, {
+    "price": Question(timeouts.price, {"free": "nothing to call", "bet": "a bet to call"}),
+    "check": Question(timeouts.check, {
         "bet": "facing a bet",
         "taken": "a free check is taken",
         "refused": "no free check is taken",
     }),
-    "bank": Question(ending.bank, {"runs": "has a time bank", "none": "no time bank to run"}),
-    "grace": Question(ending.grace, {
+    "bank": Question(timeouts.bank, {"runs": "has a time bank", "none": "no time bank to run"}),
+    "grace": Question(timeouts.grace, {
         "his": "the grace is his",
         "used_up": "the grace is used up",
         "check": "check is free",
@@ -138,30 +171,30 @@ QUESTIONS: Mapping[str, Question] = {
         "away_before": "bet, away before the turn",
         "none": "bet, no grace in this room",
     }),
-    "protection": Question(ending.protection, {
+    "protection": Question(timeouts.protection, {
         "left": "all-in protection is left",
         "none": "no all-in protection",
     }),
-    "storm": Question(ending.storm, {"none": "no storm holds it", "holds": "a storm holds it"}),
-    "uses": Question(ending.uses, {"left": "may leave once more", "none": "has left too often"}),
-    "buffer": Question(ending.buffer, {
+    "storm": Question(timeouts.storm, {"none": "no storm holds it", "holds": "a storm holds it"}),
+    "uses": Question(timeouts.uses, {"left": "may leave once more", "none": "has left too often"}),
+    "buffer": Question(timeouts.buffer, {
         "passes": "a buffer is first",
         "skips": "no buffer",
     }),
-    "silence": Question(presence.silence, {
+    "silence": Question(timeouts.silence, {
         "decided": "decided for",
         "left": "left to the engine",
     }),
-    "word": Question(presence.word, {"new": "a new word", "old": "an old word"}),
-    "card": Question(choices.card, {"chosen": "a card is chosen", "none": "no card is chosen"}),
-    "choice": Question(choices.choice, {
+    "word": Question(timeouts.word, {"new": "a new word", "old": "an old word"}),
+    "card": Question(events.card, {"chosen": "a card is chosen", "none": "no card is chosen"}),
+    "choice": Question(events.choice, {
         "counts": "for this discard",
         "unknown_card": "a card that is not held",
         "known": "known already, or older than another",
         "closed": "for a closed discard",
         "early": "for a discard to come",
-    }, {"counts": cells.in_discard, "unknown_card": cells.in_discard}),
-    "interrupted": Question(deadlines.interrupted, {
+    }, {"counts": _in_discard, "unknown_card": _in_discard}),
+    "interrupted": Question(timeouts.interrupted, {
         "deadline": "the deadline lies in it",
         "none": "the deadline lies outside",
     }),

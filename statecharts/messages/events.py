@@ -16,12 +16,11 @@ import pydantic_core
 from pydantic import ValidationError
 
 from statecharts.base import time as instants
+from statecharts.base.states import Trigger
 from statecharts.messages import traces
-from statecharts.messages.errors import Code, Identity, Refusal
+from statecharts.messages.errors import Code, Identity, Refusal, faults
 from statecharts.messages.payloads import MAX_STRING, OF_A_TABLE, PAYLOADS, TURNS, Data
 from statecharts.messages.traces import Trace
-from statecharts.messages.validation import faults
-from statecharts.model.transitions import Trigger
 
 MAX_BYTES = 64 * 1024
 MAX_DEPTH = 16

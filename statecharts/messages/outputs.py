@@ -15,10 +15,10 @@ from pydantic import BaseModel, ConfigDict, WithJsonSchema
 
 from statecharts.base import money
 from statecharts.base.digests import long
+from statecharts.base.states import State, Trigger
 from statecharts.base.time import to_rfc3339
 from statecharts.messages.errors import Code
 from statecharts.messages.traces import Trace
-from statecharts.model.transitions import State, Trigger
 from statecharts.policies.rules import Action, Basis, Rule
 
 SOURCE = "/seatwarden"

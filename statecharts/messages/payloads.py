@@ -23,7 +23,7 @@ from pydantic import (
 )
 
 from statecharts.base import money
-from statecharts.model.transitions import Trigger
+from statecharts.base.states import Trigger
 
 MAX_STRING = 256
 

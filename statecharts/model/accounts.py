@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Collection
 from typing import NamedTuple
 
-from statecharts.policies.limits import Budget
+from statecharts.policies.fields import Budget
 
 MAX_ACCOUNTS = 64
 MAX_PROTECTED = 64

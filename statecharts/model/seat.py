@@ -11,11 +11,10 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any, NamedTuple
 
+from statecharts.base.states import State, Trigger
 from statecharts.messages.traces import Trace
 from statecharts.model import presence
 from statecharts.model.presence import Attendance, Loss, Session, Sessions
-from statecharts.model.statuses import Status, Statuses
-from statecharts.model.transitions import State, Trigger
 from statecharts.policies.policy import Policy
 
 SNAPSHOT_VERSION = 4
@@ -24,6 +23,7 @@ MAX_TURNS = 32
 MAX_SOURCES = 8
 MAX_CHOICES = 16
 MAX_EXTENSIONS = 64
+MAX_STATUSES = 16
 MAX_PAUSES = 16
 
 
@@ -57,6 +57,45 @@ class Departure(NamedTuple):
     player: int
     source: int
     stamp: int
+
+
+class Status(NamedTuple):
+    """A player's word that he is away or back, or his own action, as told by a source."""
+
+    player: int
+    source: int
+    stamp: int
+    away: bool
+
+
+Statuses = tuple[Status, ...]
+
+
+def is_newer_status(known: Statuses, said: Status) -> bool:
+    """Say whether a word is later than what its source has said of that player.
+
+    At equal times he is back.
+    """
+    return not any(
+        one[:2] == said[:2] and (one.stamp, not one.away) >= (said.stamp, not said.away)
+        for one in known
+    )
+
+
+def with_status(known: Statuses, said: Status) -> Statuses:
+    """Return the statuses with one more word."""
+    others = tuple(one for one in known if one[:2] != said[:2])
+    return (*others, said)[-MAX_STATUSES:]
+
+
+def is_marked_away(known: Statuses, player: int) -> bool:
+    """Say whether a player is away, by the word that came last."""
+    return next((one.away for one in reversed(known) if one.player == player), False)
+
+
+def clear_away(known: Statuses, player: int | None) -> Statuses:
+    """Return the statuses after a player has left, or everybody; what they said stays known."""
+    return tuple(one._replace(away=False) if player in (None, one.player) else one for one in known)
 
 
 class Turn(NamedTuple):

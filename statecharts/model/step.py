@@ -9,19 +9,18 @@ from dataclasses import dataclass, field
 from typing import Any, ClassVar
 
 from statecharts.base.digests import short
+from statecharts.base.states import State, Trigger
 from statecharts.base.time import from_seconds
 from statecharts.messages.events import Event
 from statecharts.messages.outputs import Output
 from statecharts.messages.traces import Trace
 from statecharts.model import accounts
 from statecharts.model.accounts import Account
-from statecharts.model.context import Interruption, Surroundings
+from statecharts.model.context import ANY_GATEWAY, Interruption, Surroundings, held_until
 from statecharts.model.presence import Sessions, is_connected, latest_loss
-from statecharts.model.seat import Choice, Extension, Seat, Turn
-from statecharts.model.statuses import Status
-from statecharts.model.storms import ANY_GATEWAY, held_until
+from statecharts.model.seat import Choice, Extension, Seat, Status, Turn
 from statecharts.model.table import Table
-from statecharts.model.transitions import Line, State, Trigger
+from statecharts.model.transitions import Line
 from statecharts.policies.policy import Policy
 
 

@@ -5,10 +5,10 @@ from __future__ import annotations
 from typing import NamedTuple
 
 from statecharts.base.digests import short
+from statecharts.base.states import Trigger
 from statecharts.messages.events import Event
 from statecharts.model import accounts
 from statecharts.model.accounts import Accounts
-from statecharts.model.transitions import Trigger
 
 MAX_HANDS = 32
 """When there are so many, the older half is forgotten."""

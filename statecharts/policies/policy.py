@@ -5,22 +5,177 @@ A policy parametrises the guards and durations of the one chart; it is no code.
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from functools import cached_property
-from typing import Any, Self
+from typing import Annotated, Any, Literal, NamedTuple, Self
 
-from pydantic import ValidationInfo, model_validator
+from pydantic import AfterValidator, Field, ValidationInfo, model_validator
 
-from statecharts.base.cards import variant_name
 from statecharts.base.digests import long
-from statecharts.base.pots import in_big_blinds
+from statecharts.base.money import in_big_blinds
 from statecharts.base.time import from_seconds
-from statecharts.policies.consistency import Contradictions, contradictions
-from statecharts.policies.durations import KEPT, is_kept
-from statecharts.policies.keys import PolicyKeys
+from statecharts.policies.fields import (
+    KEPT,
+    Advice,
+    AllInProtection,
+    AnySeconds,
+    Budget,
+    Count,
+    GraceStep,
+    Keys,
+    Lasts,
+    Seconds,
+    StormRule,
+    check_tiers,
+    distinct,
+    is_kept,
+    variant_name,
+)
 
 WITHOUT_GRACE: Mapping[str, object] = {"buffer_seconds": 0, "time_bank_while_away": "never"}
 """What keys are where the ladder is empty, if the file does not give them."""
+
+NEVER = ("name", "source", "assumed")
+"""Keys that are no rules."""
+
+IN_PARTS = ("budget", "all_in_protection", "storm")
+"""Keys whose parts can be named, with a dot."""
+
+
+NO_GRACE = "`grace` is empty"
+_BUFFER = "buffer_seconds"
+
+Variant = Annotated[str, Field(min_length=1, max_length=256), AfterValidator(variant_name)]
+
+_ONCE_EACH = Field(json_schema_extra={"uniqueItems": True})
+
+
+def _one_line(text: str, info: ValidationInfo) -> str:
+    """Return a text that can stand in a line; raises ValueError."""
+    if not is_kept(info) and not text.isprintable():
+        raise ValueError("must be one line of text, without control characters")
+    return text
+
+
+def _assumable(name: str) -> str:
+    """Return the name of a key that can be assumed; raises ValueError."""
+    whole, dot, _ = name.partition(".")
+    if whole not in PolicyKeys.model_fields or whole in NEVER or (dot and whole not in IN_PARTS):
+        raise ValueError("must be a key of the file, or a part of one such as storm.share")
+    return name
+
+
+class PolicyKeys(Keys):
+    """The keys of a policy file.  Durations are in seconds, pots in big blinds."""
+
+    name: Annotated[str, Field(pattern=r"^[a-z0-9][a-z0-9_-]{0,63}$")]
+    """The name that turns and decisions carry."""
+
+    source: Annotated[str, AfterValidator(_one_line), Field(max_length=1000)] = ""
+    """Where the room has published its policy."""
+
+    assumed: Annotated[
+        tuple[Annotated[str, AfterValidator(_assumable)], ...], AfterValidator(distinct), _ONCE_EACH
+    ] = ()
+    """The keys of the file that the room's text does not tell, such as `buffer_seconds`, or
+    `storm.share` for one within another; what the file leaves out is assumed anyway.  It changes
+    no decision: `policy explain` sets apart what must not be quoted as the room's words."""
+
+    covers_formats: Annotated[
+        tuple[Literal["cash", "tournament"], ...],
+        AfterValidator(distinct),
+        Field(min_length=1),
+        _ONCE_EACH,
+    ] = ("cash",)
+    """Turns of other formats get a `turn.uncovered` notice, and the engine decides them."""
+
+    covers_bring_ins: Annotated[bool, Field(strict=True)] = False
+    """Whether the bring-in of stud games is posted for who does not act in time."""
+
+    covers_draws: Annotated[bool, Field(strict=True)] = False
+    """Whether who does not act in time in a draw game stands pat."""
+
+    covers_discards: Annotated[tuple[Variant, ...], AfterValidator(distinct), _ONCE_EACH] = (
+        "crazypineapple",
+        "crazypineapplehilo",
+    )
+    """The variants whose discards are covered; one that names no variant is."""
+
+    grace: Annotated[tuple[GraceStep, ...], AfterValidator(check_tiers)]
+    """The disconnection time of one who is away at the turn end, by the size of the pot: the first
+    step that is for it counts.  [] is no grace at all: he is decided for at the turn end.  Every
+    policy file has this key."""
+
+    grace_needs: Literal["any_chip", "voluntary_chip", "nothing"] = "any_chip"
+    """What a player must have in the pot to be given the grace: `any_chip` of his, blinds and antes
+    included; a `voluntary_chip`, forced bets excepted (`contributed_voluntarily` of the turn; where
+    the engine does not tell it, any chip will do); or `nothing`."""
+
+    pot_that_counts: Literal["total", "main"] = "total"
+    """By which pot the ladder goes: the `total` of main and side pots, or the `main` pot alone."""
+
+    grace_counts_from: Literal["turn_end", "loss"] = "turn_end"
+    """From when its seconds count: from the turn end (or the end of the buffer after it), or from
+    the `loss` of his connection, be it before that."""
+
+    grace_uses_per_turn: Count | None = None
+    """How often he may be away in the grace of one turn; null is no limit: the grace has one end,
+    however often he comes and goes.  Who leaves once more is decided for at once."""
+
+    grace_uses_per_hand: Count | None = None
+    """In how many turns of a hand he may have a grace; null is no limit."""
+
+    budget: Budget | None = None
+    """How much disconnection time he has over all his turns; null is no limit."""
+
+    all_in_protection: AllInProtection | None = None
+    """Whether he is all in for what he has paid for, instead of a fold; null is not."""
+
+    buffer_seconds: Annotated[float, Lasts(most=60, or_none=True)] = 3
+    """The system's time between the turn end and the grace, in which words that were on their way
+    still arrive; 0 is no buffer.  Where `grace` is empty it is 0."""
+
+    buffer_for: Literal["everyone", "away"] = "everyone"
+    """Whom the buffer is for where the grace may follow: `everyone`, since the word of a loss may
+    be on its way, or only those known to be `away`."""
+
+    free_check: Literal["at_turn_end", "after_grace", "never"] = "at_turn_end"
+    """When a free check is taken for one who is away: at once `at_turn_end`, or `after_grace`: then
+    the grace runs although a check is free; or `never`: he is folded, after the grace too."""
+
+    time_bank_while_away: Literal["in_grace_branch", "with_money_in_pot", "always", "never"] = (
+        "in_grace_branch"
+    )
+    """Whether the time bank of one who is away runs: only where the grace would follow, only where
+    he has money in the pot, always, or never.  Where `grace` is empty it is `never`, unless given.
+    """
+
+    min_seconds_after_return: Seconds = 0
+    """Who comes back has the rest of the grace to act, but on his first return in a turn at least
+    so many seconds."""
+
+    max_seconds_after_return: AnySeconds | None = None
+    """And on his first return at most so many; null is no limit.  The same as
+    `min_seconds_after_return`: he has so many fresh seconds, whatever is left of the grace."""
+
+    away_before_turn: Literal["same", "no_grace"] = "same"
+    """Who was away before his turn began and stays away: the `same` as one who left during it, or
+    `no_grace` for him."""
+
+    away_status: Literal["not_offered", "check_else_fold", "fold"] = "not_offered"
+    """What is done, at once, in the turns of a player who has said that he is away
+    (`player.away`), until he says that he is back, or acts: a check where it is free, else a fold;
+    or always a `fold`.  Where it is `not_offered` what he says has no effect."""
+
+    connected_but_silent: Literal["check_else_fold", "engine"] = "check_else_fold"
+    """Who is connected at the turn end and has not acted: a check where it is free, else a fold; or
+    nothing is decided and the turn is left to the `engine`."""
+
+    storm: StormRule = StormRule()
+    """Many players lost at once: when that is told, and whether decisions are held."""
+
+    advice: tuple[Advice, ...] = ()
+    """What the backend is advised to do with a seat whose player does not come back."""
 
 
 class Policy(PolicyKeys):
@@ -105,3 +260,177 @@ class Policies:
     def named(self, name: str | None) -> Policy | None:
         """Return the policy of that name, the default for None, None for an unknown name."""
         return self.default if name is None else self.by_name.get(name)
+
+
+class Contradiction(NamedTuple):
+    """The key that is to be changed, and why."""
+
+    key: str
+    reason: str
+    within: tuple[str | int, ...] = ()
+    """What within the key it is about, if not the whole."""
+    other: str = ""
+    """The key that it contradicts, if that is not `grace`."""
+
+
+class Contradictions(ValueError):
+    """All the contradictions of a policy."""
+
+    def __init__(self, found: tuple[Contradiction, ...]) -> None:
+        """`found` must not be empty."""
+        super().__init__("; ".join(f"{one.key}: {one.reason}" for one in found))
+        self.found = found
+
+
+def contradictions(policy: PolicyKeys, *, knows_ladder: bool = True) -> Iterator[Contradiction]:
+    """Yield what a policy says that cannot be.
+
+    Without `knows_ladder` its `grace` stands in for one that cannot be read: only what holds for
+    any ladder with a step is told.
+    """
+    if not knows_ladder:
+        yield from _with_a_grace(policy)
+    elif policy.grace:
+        yield from _with_a_grace(policy)
+        yield from _of_the_ladder(policy)
+    else:
+        yield from _without_a_grace(policy)
+    yield from _of_the_limits(policy)
+    yield from _of_the_advice(policy)
+
+
+def _with_a_grace(policy: PolicyKeys) -> Iterator[Contradiction]:
+    if policy.buffer_for == "away" and not policy.buffer_seconds:
+        yield Contradiction(
+            "buffer_for", "there is no buffer: `buffer_seconds` is 0", other=_BUFFER
+        )
+    most = policy.max_seconds_after_return
+    if most is not None and most < policy.buffer_seconds:
+        yield Contradiction(
+            "max_seconds_after_return",
+            f"{most:g} is below buffer_seconds, {policy.buffer_seconds:g}: who comes back in the "
+            "buffer would be decided for before it is over",
+            other=_BUFFER,
+        )
+    if most is not None and most < policy.min_seconds_after_return:
+        yield Contradiction(
+            "max_seconds_after_return",
+            f"{most:g} is below min_seconds_after_return, {policy.min_seconds_after_return:g}",
+            other="min_seconds_after_return",
+        )
+    if policy.grace_counts_from == "loss" and policy.buffer_seconds:
+        yield Contradiction(
+            "grace_counts_from",
+            "counted from the loss the grace runs already when the buffer begins: set "
+            "buffer_seconds to 0",
+            other=_BUFFER,
+        )
+    if policy.budget and policy.min_seconds_after_return:
+        yield Contradiction(
+            "min_seconds_after_return",
+            "would give time beyond the end of a `budget` that is used up: leave one of them out",
+            other="budget",
+        )
+
+
+def _of_the_ladder(policy: PolicyKeys) -> Iterator[Contradiction]:
+    if policy.pot_that_counts == "main" and len(policy.grace) == 1:
+        yield Contradiction(
+            "pot_that_counts", "`grace` has one step, so the size of the pot decides nothing"
+        )
+    longest = [step.seconds for step in policy.grace]
+    most = policy.max_seconds_after_return
+    if most is None or None in longest:  # a factor of the turn time: who knows how long
+        return
+    rest = policy.buffer_seconds + max(one or 0 for one in longest)
+    if most >= rest and most > policy.min_seconds_after_return:
+        yield Contradiction(
+            "max_seconds_after_return",
+            f"has no effect: who comes back has {rest:g} seconds left at the most, with "
+            "buffer_seconds and the longest step of `grace`",
+            other=_BUFFER,
+        )
+
+
+def _of_the_limits(policy: PolicyKeys) -> Iterator[Contradiction]:
+    budget = policy.budget
+    if budget is None:
+        return
+    if budget.per == "hand" and (budget.refill_every_hands or budget.refill_seconds):
+        key = "refill_every_hands" if budget.refill_every_hands else "refill_seconds"
+        told = "a budget that is new for each hand is never refilled: leave it out"
+        yield Contradiction("budget", told, (key,))
+    elif budget.refill_seconds is not None and budget.refill_every_hands is None:
+        yield Contradiction("budget", "needs refill_every_hands", ("refill_seconds",))
+    elif budget.refill_seconds is not None and budget.refill_seconds >= budget.seconds:
+        yield Contradiction("budget", "is all of it: leave it out", ("refill_seconds",))
+
+
+def _of_the_advice(policy: PolicyKeys) -> Iterator[Contradiction]:
+    for number, one in enumerate(policy.advice):
+        for other, before in enumerate(policy.advice):
+            if number == other or not before.comes_before(one):
+                continue
+            if one.comes_before(before) and number < other:  # of two alike the second is too many
+                continue
+            if before.advise in (one.advise, "vacate"):
+                then = "sits out" if before.advise == "sit_out" else "has lost his seat"
+                told = f"has no effect: he {then} by then, as number {other + 1} says"
+                yield Contradiction("advice", told, (number,))
+                break
+
+
+def _without_a_grace(policy: PolicyKeys) -> Iterator[Contradiction]:
+    if policy.buffer_seconds:
+        yield Contradiction(
+            "buffer_seconds",
+            f"the buffer stands before the grace, and {NO_GRACE}: 0, or leave the key out",
+        )
+    if policy.free_check == "after_grace":
+        yield Contradiction("free_check", f"{NO_GRACE}: use at_turn_end or never")
+    if policy.time_bank_while_away == "in_grace_branch":
+        yield Contradiction(
+            "time_bank_while_away", f"{NO_GRACE}: use always, never or with_money_in_pot"
+        )
+    for key in (
+        "grace_needs",
+        "pot_that_counts",
+        "buffer_for",
+        "min_seconds_after_return",
+        "max_seconds_after_return",
+        "away_before_turn",
+        "grace_counts_from",
+        "grace_uses_per_turn",
+        "grace_uses_per_hand",
+        "budget",
+    ):
+        if getattr(policy, key) != type(policy).model_fields[key].default:
+            yield Contradiction(key, f"has no effect, since {NO_GRACE}: leave the key out")
+
+
+def stands_in(name: str, keys: Mapping[Any, Any]) -> bool:
+    """Say whether a file has the key of that name."""
+    whole, _, part = name.partition(".")
+    if not part:
+        return whole in keys
+    parts = keys.get(whole)
+    return isinstance(parts, Mapping) and part in parts
+
+
+def in_effect(policy: PolicyKeys, keys: Mapping[Any, Any]) -> tuple[str, ...]:
+    """Return the names of all that is assumed: what a file's keys say, and what they leave out."""
+    named, told = set(policy.assumed), []
+    for key in type(policy).model_fields:
+        if key in NEVER:
+            continue
+        if key in named or key not in keys:
+            told.append(key)
+        elif key in IN_PARTS and (value := getattr(policy, key)) is not None:
+            parts = (f"{key}.{part}" for part in type(value).model_fields)
+            told += [name for name in parts if name in named or not stands_in(name, keys)]
+    return tuple(told)
+
+
+def is_assumed(policy: PolicyKeys, names: Iterable[str]) -> bool:
+    """Say whether any of these keys, or the whole that it is a part of, is assumed."""
+    return any(one in policy.assumed or one.partition(".")[0] in policy.assumed for one in names)

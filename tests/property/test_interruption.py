@@ -9,9 +9,9 @@ from hypothesis import strategies as st
 
 from actors.shard.shard import Shard
 from actors.shard.snapshots import dump, load
+from statecharts.base.states import State
 from statecharts.messages.outputs import DecisionMade, Output, SeatChanged
 from statecharts.model.context import Interruption
-from statecharts.model.transitions import State
 from statecharts.policies.policy import WITHOUT_GRACE, Policies, Policy
 from tests.property.model import SECOND, Told
 from tests.property.world import FOR_EVER, START, scenario, tell

@@ -10,8 +10,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 from pydantic import ValidationError
 
-from statecharts.base.money import check, is_zero
-from statecharts.base.pots import Pots, in_big_blinds, pots
+from statecharts.base.money import Pots, check, in_big_blinds, is_zero, pots
 from statecharts.messages.payloads import BettingTurn
 from tests.property.model import SECOND
 from tests.property.world import POLICIES

@@ -11,10 +11,10 @@ from hypothesis.stateful import invariant
 
 from actors.shard.shard import Shard
 from actors.shard.snapshots import dump, load, surroundings
-from statecharts.forecast import outlook
+from statecharts.base.states import State
+from statecharts.machine import outlook
 from statecharts.messages.outputs import DecisionMade
 from statecharts.model.context import Interruption
-from statecharts.model.transitions import State
 from statecharts.policies.policy import Policies
 from tests.property.test_seat import SeatMachine
 from tests.property.test_storms import EVENTS, KEYS, Event, _known, _told

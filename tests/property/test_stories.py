@@ -12,11 +12,11 @@ from actors.audit.words import told
 from actors.shard.history import MAX_ENTRIES
 from actors.shard.shard import Shard
 from actors.shard.timeline import Timeline
+from statecharts.base.states import State
 from statecharts.base.time import SECOND
 from statecharts.chart import OPEN
 from statecharts.messages.outputs import SeatChanged, TurnUncovered
 from statecharts.model.context import Interruption
-from statecharts.model.transitions import State
 from tests.property.model import Told as ModelTold
 from tests.property.world import FOR_EVER, POLICIES, START
 from tests.property.world import tell as tell_shard

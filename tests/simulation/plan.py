@@ -12,7 +12,7 @@ from actors.broker.slots import TO_ALL, routing_key
 from actors.worker.options import Options
 from statecharts.base.digests import long
 from statecharts.base.time import MILLISECOND, SECOND, from_rfc3339, to_rfc3339
-from statecharts.policies.grace_tiers import GraceStep
+from statecharts.policies.fields import GraceStep
 from statecharts.policies.policy import Policies, Policy
 
 START = from_rfc3339("2026-03-01T12:00:00Z")

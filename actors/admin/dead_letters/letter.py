@@ -13,10 +13,10 @@ from actors.broker.slots import TO_ALL, routing_key
 from actors.broker.transport import Delivery
 from actors.worker.messages import FIRST_REFUSED, PUBLISHER, REDRIVEN
 from statecharts.base.digests import long
+from statecharts.base.states import Trigger
 from statecharts.base.time import from_rfc3339
 from statecharts.messages import batches, events
 from statecharts.messages.events import TABLE
-from statecharts.model.transitions import Trigger
 
 _ATTRIBUTES = ("id", "source", "type", "time", "subject")
 _TABLE = re.compile(TABLE, re.ASCII)

@@ -14,10 +14,10 @@ from actors.admin.dead_letters.wanted import Wanted
 from actors.broker.topology import EVENTS
 from actors.broker.transport import Connection, Consumer, Message, Published
 from actors.worker.messages import FIRST_REFUSED, REDRIVEN, passed_on_for
+from statecharts.base.states import Trigger
 from statecharts.messages.batches import Batch, is_batch
 from statecharts.messages.errors import STALE_AFTER, Code, Refusal
 from statecharts.messages.events import decode
-from statecharts.model.transitions import Trigger
 
 MAY_GET_BETTER = frozenset({Code.FAILED, Code.UNKNOWN_CARD})
 """What was refused for another reason is refused again, unless somebody has changed something."""

@@ -15,7 +15,7 @@ from actors.broker.transport import Connection, ConnectionLost, Delivery, Transp
 from actors.console.projections.breath import Breath
 from actors.console.projections.hour import MINUTE, MINUTES, Hour
 from actors.console.projections.reader import Reader, reading
-from actors.shard.audit import records
+from actors.shard.timeline import records
 from actors.worker.outbox import OUTPUTS
 from statecharts.base.time import SECOND, to_datetime
 

@@ -8,8 +8,8 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from actors.console.projections.paths import taken
+from statecharts.base.states import State, Trigger
 from statecharts.base.time import SECOND, from_rfc3339, to_rfc3339
-from statecharts.model.transitions import State, Trigger
 
 MINUTE = 60 * SECOND
 MINUTES = 60

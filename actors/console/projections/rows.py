@@ -10,14 +10,14 @@ from collections.abc import Iterator, Mapping
 from typing import Any
 
 from actors.shard import snapshots as pictures
-from actors.shard.deadlines import SeatKey
+from actors.shard.snapshots import SeatKey
 from actors.worker.journal import records
 from actors.worker.journal.records import Owner
 from statecharts.base.digests import short
+from statecharts.base.states import State
 from statecharts.model.context import Interruption
 from statecharts.model.presence import Session, Status, is_connected
 from statecharts.model.seat import Turn
-from statecharts.model.transitions import State
 from statecharts.policies.policy import Policies, Policy
 
 Row = list[Any]

@@ -19,8 +19,7 @@ from actors.broker.topology import AUDIT
 from actors.broker.transport import Connection, Delivery, Since
 from actors.console.projections.breath import Breath
 from actors.console.projections.reader import reading
-from actors.shard.audit import KIND, records
-from actors.shard.timeline import fullness
+from actors.shard.timeline import KIND, fullness, records
 from statecharts.base.time import SECOND, from_rfc3339, to_datetime
 
 BACK = (600, 3_600, 6 * 3_600, 86_400, 7 * 86_400, 30 * 86_400)

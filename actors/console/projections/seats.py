@@ -9,16 +9,15 @@ from actors.console.beside import whose
 from actors.console.projections.breath import Breath
 from actors.console.projections.rows import Row, Rows
 from actors.shard import snapshots as pictures
-from actors.shard.deadlines import SeatKey
-from actors.shard.snapshots import Picture
+from actors.shard.snapshots import Picture, SeatKey
 from statecharts.base.digests import short
+from statecharts.base.states import State
 from statecharts.base.time import to_rfc3339
-from statecharts.forecast import outlook
+from statecharts.machine import outlook
 from statecharts.messages.outputs import DecisionMade
 from statecharts.model.presence import is_connected
 from statecharts.model.seat import Seat
 from statecharts.model.table import Table
-from statecharts.model.transitions import State
 from statecharts.policies.rules import GROUNDS
 
 Told = dict[str, Any]

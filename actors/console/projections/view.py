@@ -14,11 +14,11 @@ from actors.console.projections.search import is_called
 from actors.console.projections.seats import SeatTeller
 from actors.console.projections.watch import Watch
 from actors.console.projections.wrongs import problems
-from actors.shard.deadlines import SeatKey
+from actors.shard.snapshots import SeatKey
+from statecharts.base.states import State
 from statecharts.base.time import SECOND, to_rfc3339
 from statecharts.chart import OPEN
 from statecharts.model.seat import SnapshotError
-from statecharts.model.transitions import State
 
 URGENT = (State.TIME_BANK, State.BUFFER, State.DISCONNECTION_GRACE, State.RETURNED)
 """Where a player is lost, or late."""

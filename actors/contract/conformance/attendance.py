@@ -6,10 +6,10 @@ from collections import defaultdict
 
 from actors.contract.conformance.words import Word
 from statecharts.base.digests import short
+from statecharts.base.states import Trigger
 from statecharts.messages.events import Event
 from statecharts.model import presence
 from statecharts.model.presence import Reset, Sessions, Status
-from statecharts.model.transitions import Trigger
 
 MOST_RESETS = 4
 """So many of a gateway are remembered."""

@@ -6,8 +6,8 @@ from collections import defaultdict
 
 from actors.contract.conformance.roles import Role
 from actors.contract.conformance.words import Word
+from statecharts.base.states import Trigger
 from statecharts.base.time import SECOND
-from statecharts.model.transitions import Trigger
 
 _ON_ITS_WAY = SECOND // 10
 _FULL = 60 * SECOND

@@ -24,9 +24,9 @@ from actors.contract.conformance.timeouts import Timeouts
 from actors.contract.conformance.turns import Turns
 from actors.contract.conformance.words import Caught, Word
 from statecharts.base.digests import long
+from statecharts.base.states import Trigger
 from statecharts.base.time import from_rfc3339
 from statecharts.messages.errors import Code
-from statecharts.model.transitions import Trigger
 
 IDS = 200_000
 """How many ids are remembered."""

@@ -15,9 +15,9 @@ from actors.contract.conformance.rules import Rule
 from actors.contract.conformance.standing import Standing
 from actors.contract.conformance.words import Word
 from actors.contract.conformance.zones import as_zone
+from statecharts.base.states import Trigger
 from statecharts.base.time import SECOND
 from statecharts.messages.errors import STALE_AFTER
-from statecharts.model.transitions import Trigger
 
 TOLERANCE = 2 * SECOND
 """As much as a start may reach back (`max_clock_lag`); the way to the broker takes less."""

@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections import OrderedDict
 
 from actors.contract.conformance.words import Word
+from statecharts.base.states import Trigger
 from statecharts.base.time import SECOND
-from statecharts.model.transitions import Trigger
 
 SETTLED = 2 * SECOND
 """By then a gateway knows who has left."""

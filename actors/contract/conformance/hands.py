@@ -13,9 +13,9 @@ from actors.contract.conformance.turn import Leaving
 from actors.contract.conformance.words import Word
 from statecharts.base import money
 from statecharts.base.digests import short
+from statecharts.base.states import Trigger
 from statecharts.messages.payloads import BettingTurn
 from statecharts.model.table import Table, learned
-from statecharts.model.transitions import Trigger
 
 MOST = 256
 """So many players in hands are remembered of a table, and so many who have left."""

@@ -12,8 +12,8 @@ from actors.contract.conformance.roles import Role
 from actors.contract.conformance.rules import Rule
 from actors.contract.conformance.verdicts import is_ours
 from actors.contract.conformance.words import Word
+from statecharts.base.states import Trigger
 from statecharts.base.time import SECOND
-from statecharts.model.transitions import Trigger
 
 ACTS = 3
 """One may overtake the word of the return; so many turns in a row do not."""

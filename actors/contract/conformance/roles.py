@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from enum import StrEnum
 
-from statecharts.model.transitions import Trigger
+from statecharts.base.states import Trigger
 
 
 class Role(StrEnum):

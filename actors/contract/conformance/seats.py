@@ -11,8 +11,8 @@ from actors.contract.conformance.findings import NO_SOURCE, Findings
 from actors.contract.conformance.roles import Role
 from actors.contract.conformance.rules import Rule
 from actors.contract.conformance.words import Word
+from statecharts.base.states import Trigger
 from statecharts.base.time import SECOND
-from statecharts.model.transitions import Trigger
 
 SETTLED = 2 * SECOND
 """What crosses on its way is there after so long."""

@@ -23,8 +23,8 @@ from actors.contract.conformance.soles import Soles
 from actors.contract.conformance.unknown import Unknown
 from actors.contract.conformance.views import Views
 from actors.contract.conformance.words import Word
+from statecharts.base.states import Trigger
 from statecharts.base.time import SECOND
-from statecharts.model.transitions import Trigger
 
 MOST_IN_SEAT, MOST_OWNERS, MOST_LEFT = 64, 200_000, 10_000
 """So many sessions are remembered: of a seat those that are not live, and whose each was; and so

@@ -11,10 +11,10 @@ from actors.broker.slots import TO_ALL, is_addressed_right, slot_of
 from actors.contract.conformance.rules import Rule
 from actors.contract.conformance.words import Word
 from statecharts.base import money
+from statecharts.base.states import Trigger
 from statecharts.messages import events
 from statecharts.messages.errors import Code, Refusal
 from statecharts.messages.payloads import OF_A_TABLE, BettingTurn
-from statecharts.model.transitions import Trigger
 
 _NAIVE = re.compile(r"\d{4}-\d{2}-\d{2}[Tt ]\d{2}:\d{2}(:\d{2}([.,]\d+)?)?", re.ASCII)
 _AMOUNTS = ("to_call", "contributed", "pots", "big_blind", "stack", "contributed_voluntarily")

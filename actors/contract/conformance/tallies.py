@@ -14,8 +14,8 @@ from actors.contract.conformance.roles import Role
 from actors.contract.conformance.rules import Rule
 from actors.contract.conformance.turn import Turn
 from actors.contract.conformance.verdicts import Verdict, is_at_bell, is_forestalled, is_timed_out
+from statecharts.base.states import Trigger
 from statecharts.base.time import SECOND
-from statecharts.model.transitions import Trigger
 
 CROSSED, LATE, FORESTALLED = 5, 3, 3
 """From so many on it is told that decisions were crossed, that turns began late, and that decisions

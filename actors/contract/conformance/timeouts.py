@@ -10,8 +10,8 @@ from actors.contract.conformance.findings import Findings
 from actors.contract.conformance.roles import Role
 from actors.contract.conformance.rules import Rule
 from actors.contract.conformance.words import Word
+from statecharts.base.states import Trigger
 from statecharts.base.time import SECOND
-from statecharts.model.transitions import Trigger
 
 AT_ONCE = SECOND // 4
 """No gateway waits so shortly for an answer to its ping; an event is on its way for less."""

@@ -7,9 +7,9 @@ from dataclasses import dataclass, field
 from actors.contract.conformance.findings import NO_SOURCE
 from actors.contract.conformance.single import is_without_chips
 from actors.contract.conformance.words import Word
+from statecharts.base.states import Trigger
 from statecharts.base.time import SECOND, from_seconds
 from statecharts.messages.errors import STALE_AFTER
-from statecharts.model.transitions import Trigger
 
 MAX_LAG = 2 * SECOND
 """A turn's time counts from no more than so long before its start arrived (`max_clock_lag`)."""

@@ -25,8 +25,8 @@ from actors.contract.conformance.turn import Turn, begun
 from actors.contract.conformance.unclosed import tell_unclosed
 from actors.contract.conformance.verdicts import BESIDE_DECISIONS, OVERDUE, verdict
 from actors.contract.conformance.words import Word
+from statecharts.base.states import State, Trigger
 from statecharts.messages.errors import Code
-from statecharts.model.transitions import State, Trigger
 
 MOST_TURNS = 100_000
 """So many turns are remembered."""

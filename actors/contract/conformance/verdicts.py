@@ -6,8 +6,8 @@ from typing import NamedTuple
 
 from actors.contract.conformance.rules import Rule
 from actors.contract.conformance.turn import Closing, Leaving, Turn
+from statecharts.base.states import Trigger
 from statecharts.base.time import SECOND
-from statecharts.model.transitions import Trigger
 
 RACE = SECOND // 10
 """An action that was on its way when the decision was made: stamped at most so long after it."""

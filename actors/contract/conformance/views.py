@@ -7,7 +7,7 @@ from collections.abc import Collection
 from actors.contract.conformance.endless import SETTLED
 from actors.contract.conformance.session import Session
 from actors.contract.conformance.words import Word
-from statecharts.model.transitions import Trigger
+from statecharts.base.states import Trigger
 
 
 class Views:

@@ -14,11 +14,11 @@ from typing import Any
 import pydantic_core
 
 from actors.contract.conformance.roles import Role, role_of
+from statecharts.base.states import Trigger
 from statecharts.base.time import from_rfc3339
 from statecharts.messages import batches, events
 from statecharts.messages.errors import Code, Refusal
 from statecharts.messages.events import Event
-from statecharts.model.transitions import Trigger
 
 _TYPE = re.compile(r"seatwarden\.(.+)\.v1")
 _SUBJECT = re.compile(rf"({events.TABLE})(?:/(10|[1-9]))?", re.ASCII)

@@ -12,15 +12,14 @@ from collections.abc import Iterator
 
 from actors.policy.replay.endings import Met
 from actors.policy.replay.recorded import Stimulus
-from actors.shard.deadlines import SeatKey
 from actors.shard.shard import Shard
-from actors.shard.snapshots import Picture
+from actors.shard.snapshots import Picture, SeatKey
 from statecharts.base.digests import short
+from statecharts.base.states import Trigger
 from statecharts.messages.events import Event
 from statecharts.messages.outputs import Output
 from statecharts.messages.payloads import TurnActed
 from statecharts.model.presence import is_connected
-from statecharts.model.transitions import Trigger
 from statecharts.policies.policy import Policies
 
 _OF_HIM = (

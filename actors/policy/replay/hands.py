@@ -23,8 +23,8 @@ from actors.demo.voice import facts
 from actors.policy.replay import absences
 from actors.policy.replay.absences import BEFORE, Course, Habits
 from actors.policy.replay.recorded import Format
+from statecharts.base.states import Trigger
 from statecharts.base.time import SECOND, from_rfc3339, from_seconds, to_rfc3339
-from statecharts.model.transitions import Trigger
 
 START = from_rfc3339("2026-01-01T00:00:00Z")
 ENGINE, GATEWAY = "/engines/replay", "/gateways/replay"

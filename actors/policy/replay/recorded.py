@@ -9,9 +9,9 @@ from collections.abc import Iterable
 from dataclasses import dataclass, replace
 from typing import Literal
 
+from statecharts.base.states import Trigger
 from statecharts.messages.errors import Refusal
 from statecharts.messages.events import Event, decode
-from statecharts.model.transitions import Trigger
 
 Format = Literal["cash", "tournament"]
 

@@ -15,12 +15,11 @@ from itertools import chain
 from actors.policy.replay.apart import Apart, connection, is_his_own, seat_of
 from actors.policy.replay.endings import Answer, Ending, Kind, Met, Replayed, TurnKey, decided
 from actors.policy.replay.recorded import Stimulus
-from actors.shard.deadlines import SeatKey
 from actors.shard.shard import Shard, Verdict
-from actors.shard.snapshots import Picture
+from actors.shard.snapshots import Picture, SeatKey
+from statecharts.base.states import State, Trigger
 from statecharts.messages.events import Event
 from statecharts.messages.outputs import DecisionMade, Output, SeatChanged
-from statecharts.model.transitions import State, Trigger
 from statecharts.policies.policy import Policies, Policy
 
 _FOR_EVER = 1 << 62

@@ -14,7 +14,7 @@ from actors.policy.replay.endings import Kind
 from actors.policy.replay.question import Answered
 from actors.policy.sentences.games import FORMATS
 from statecharts.base.formatting import shown
-from statecharts.base.pots import in_big_blinds
+from statecharts.base.money import in_big_blinds
 from statecharts.base.time import SECOND
 from statecharts.policies.rules import GROUNDS, Rule
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from actors.policy.sentences.words import Sentence, Sentences, number, seconds
-from statecharts.policies.limits import Advice
+from statecharts.policies.fields import Advice
 from statecharts.policies.policy import Policy
 
 

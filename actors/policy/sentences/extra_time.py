@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from actors.policy.sentences.words import OURS, Sentence, Sentences, number, seconds, times
-from statecharts.policies.grace_tiers import GraceStep
+from statecharts.policies.fields import GraceStep
 from statecharts.policies.policy import Policy
 
 

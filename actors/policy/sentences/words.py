@@ -5,8 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import NamedTuple
 
-from statecharts.policies.assumptions import is_assumed
-from statecharts.policies.policy import Policy
+from statecharts.policies.policy import Policy, is_assumed
 
 OURS = "ours"
 """In the place of a key, where no key says it: it is so under every policy."""

@@ -26,7 +26,7 @@ from actors.worker.telemetry.backlogs import Backlogs
 from actors.worker.telemetry.histogram import Histogram
 from actors.worker.telemetry.metrics import Total
 from actors.worker.worker import Worker
-from statecharts.model.transitions import State
+from statecharts.base.states import State
 
 FORM = CONTENT_TYPE_PLAIN_0_0_4
 """Of a page: its content type."""

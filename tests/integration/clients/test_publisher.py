@@ -38,9 +38,9 @@ from seatwarden.client import (
     TurnExtended,
     TurnStarted,
 )
+from statecharts.base.states import Trigger
 from statecharts.messages import batches, events
 from statecharts.messages.payloads import PAYLOADS
-from statecharts.model.transitions import Trigger
 from tests.integration.clients.turns_of_the_loop import until
 
 TURN = BettingTurn(

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections import Counter
 
-from statecharts.model.transitions import State
+from statecharts.base.states import State
 from statecharts.policies.rules import Rule
 from tests.support import histories as stories
 from tests.support.console.pieces import (

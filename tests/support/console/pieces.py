@@ -8,7 +8,7 @@ from typing import Any
 from actors.admin.dead_letters.redriving import MAY_GET_BETTER
 from actors.console.projections import problems
 from actors.console.projections.problems import Kind
-from statecharts.model.transitions import State
+from statecharts.base.states import State
 from statecharts.policies.rules import GROUNDS, Rule
 
 Json = dict[str, Any]

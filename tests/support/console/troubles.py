@@ -6,7 +6,7 @@ from collections import Counter
 from datetime import UTC, datetime, timedelta
 
 from actors.console.projections.problems import Kind
-from statecharts.model.transitions import State
+from statecharts.base.states import State
 from tests.support.console.evenings import usual
 from tests.support.console.pieces import (
     problem,

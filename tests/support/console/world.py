@@ -10,7 +10,7 @@ from datetime import UTC, datetime, timedelta
 from actors.console import turns
 from actors.console.projections.problems import Kind
 from actors.console.projections.search import is_called
-from statecharts.model.transitions import State
+from statecharts.base.states import State
 from tests.support.console.pieces import (
     Json,
     problem,

@@ -6,7 +6,7 @@ import re
 
 from playwright.async_api import expect
 
-from statecharts.model.transitions import State
+from statecharts.base.states import State
 from tests.support import console as worlds
 from tests.system.browser.conftest import NARROW, Visit
 from tests.unit.console.fake import Fake

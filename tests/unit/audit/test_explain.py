@@ -18,8 +18,7 @@ from actors.broker.topology import AUDIT, common
 from actors.broker.transport import CannotConnect, Connection, Message
 from actors.cli import explain as explaining
 from actors.cli.explain import Wanted, printed, search
-from actors.shard.audit import KIND, audit_messages
-from actors.shard.timeline import Timeline
+from actors.shard.timeline import KIND, Timeline, audit_messages
 from statecharts.base.time import SECOND
 from statecharts.model.context import Interruption
 from tests.support.cli import app

@@ -14,7 +14,7 @@ from actors.broker.memory import MemoryBroker, MemoryTransport
 from actors.broker.topology import AUDIT, common
 from actors.broker.transport import Connection, Message
 from actors.cli import explain as explaining
-from actors.shard.audit import KIND
+from actors.shard.timeline import KIND
 from actors.worker.outbox import BATCH, OUTPUTS
 from statecharts.base.time import SECOND, to_rfc3339
 from statecharts.messages.outputs import DecisionMade

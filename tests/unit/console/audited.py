@@ -8,8 +8,7 @@ from typing import Any
 from actors.broker.memory import MemoryTransport
 from actors.broker.topology import AUDIT
 from actors.broker.transport import Message
-from actors.shard.audit import KIND
-from actors.shard.timeline import TYPE
+from actors.shard.timeline import KIND, TYPE
 from tests.support.workers import House
 
 

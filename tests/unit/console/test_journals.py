@@ -15,8 +15,8 @@ from actors.console.projections import journals
 from actors.console.projections.breath import Breath
 from actors.console.projections.journals import ShardFollower
 from actors.console.projections.rows import Rows, turn_id, until
+from statecharts.base.states import State
 from statecharts.model.seat import SnapshotError
-from statecharts.model.transitions import State
 from tests.support.workers import JOURNAL, House, a_house, settle
 
 if TYPE_CHECKING:

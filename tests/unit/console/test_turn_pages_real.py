@@ -10,7 +10,7 @@ from actors.broker.topology import AUDIT
 from actors.broker.transport import Connection, Message
 from actors.console.projections.breath import Breath
 from actors.console.projections.search import Found, Place, anything_called, search
-from actors.shard.audit import KIND
+from actors.shard.timeline import KIND
 from tests.conftest import Broker
 from tests.integration.dead_letters.letters import furnish
 from tests.unit.console.audited import record

@@ -17,7 +17,7 @@ from actors.console.projections.hour import Hour
 from actors.console.projections.paths import taken
 from actors.console.projections.search import anything_called, search
 from actors.console.turns import UNTELLABLE, in_words
-from actors.shard.audit import KIND
+from actors.shard.timeline import KIND
 from statecharts.chart import TABLE
 from tests.support.workers import a_house
 from tests.unit.console.asking import shown

@@ -11,8 +11,8 @@ from typer.testing import CliRunner, Result
 
 from actors.contract import files
 from actors.contract.messages import INPUTS, NAMES, OUTPUTS, full_type
+from statecharts.base.states import Trigger
 from statecharts.messages.payloads import PAYLOADS
-from statecharts.model.transitions import Trigger
 from tests.support.cli import app
 
 

@@ -30,9 +30,9 @@ from actors.shard.shard import Shard
 from actors.worker.options import Options
 from actors.worker.telemetry.logs import make_log
 from actors.worker.worker import Worker
+from statecharts.base.states import Trigger
 from statecharts.base.time import MILLISECOND, SECOND
-from statecharts.model.transitions import Trigger
-from statecharts.policies.grace_tiers import GraceStep
+from statecharts.policies.fields import GraceStep
 from statecharts.policies.policy import Policies, Policy
 from tests.conftest import Broker
 

@@ -18,10 +18,10 @@ from actors.demo.show import LAST_START, START, TABLES
 from actors.demo.tally import Tally
 from actors.policy.diff import given
 from actors.shard.shard import Shard, Verdict
+from statecharts.base.states import Trigger
 from statecharts.base.time import MILLISECOND, SECOND
 from statecharts.messages.events import decode
 from statecharts.messages.outputs import DecisionMade, Output, SeatChanged
-from statecharts.model.transitions import Trigger
 from statecharts.policies.rules import Rule
 
 KNOWN = policies.bundled()

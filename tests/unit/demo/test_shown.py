@@ -24,8 +24,8 @@ from actors.demo.view import View
 from actors.demo.words import BRIEFLY
 from actors.policy.diff import given
 from actors.shard.shard import Shard
+from statecharts.base.states import State
 from statecharts.base.time import SECOND
-from statecharts.model.transitions import State
 from tests.support.cli import app
 
 KNOWN = policies.bundled()

@@ -11,7 +11,7 @@ import statecharts
 from actors import policy as policies
 from actors.policy import PolicyError
 from actors.policy import validation as reading
-from statecharts.policies.grace_tiers import GraceStep
+from statecharts.policies.fields import GraceStep
 from statecharts.policies.policy import Policy
 
 MALFORMED = [

@@ -8,10 +8,10 @@ from typing import Any
 from actors import policy as policies
 from actors.shard.shard import Applied, Shard, Verdict
 from actors.worker.messages import is_told
+from statecharts.base.states import State, Trigger
 from statecharts.base.time import SECOND, from_rfc3339, to_rfc3339
 from statecharts.messages.events import decode
 from statecharts.messages.outputs import DecisionMade, SeatChanged
-from statecharts.model.transitions import State, Trigger
 from statecharts.policies.policy import Policy
 
 START = from_rfc3339("2026-01-01T00:00:00Z")

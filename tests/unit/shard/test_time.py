@@ -6,7 +6,8 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from actors.broker.transport import Delivery
-from actors.shard.deadlines import Deadlines, SeatKey
+from actors.shard.snapshots import SeatKey
+from actors.shard.store import Deadlines
 from actors.worker.arrivals import Arrivals
 from actors.worker.ticks import AFTER_DEADLINE, EVERY, KIND, Ticker, is_tick, read
 from statecharts.base.time import MILLISECOND, SECOND

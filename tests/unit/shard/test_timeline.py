@@ -13,19 +13,18 @@ import pytest
 from actors.audit.words import told as told_lines
 from actors.broker.topology import AUDIT
 from actors.broker.transport import Delivery
-from actors.shard.audit import CONTENT_TYPE, KIND, audit_messages, records
 from actors.shard.history import FIRST, MAX_ENTRIES
 from actors.shard.recorder import Teller
 from actors.shard.shard import Shard
 from actors.shard.snapshots import Picture, dump, load
-from actors.shard.timeline import Timeline, fullness
+from actors.shard.timeline import CONTENT_TYPE, KIND, Timeline, audit_messages, fullness, records
 from statecharts import machine as kernel
+from statecharts.base.states import Trigger
 from statecharts.base.time import SECOND
 from statecharts.messages.errors import Refusal
 from statecharts.messages.events import decode
 from statecharts.messages.outputs import DecisionMade, TurnUncovered
 from statecharts.model.context import Interruption
-from statecharts.model.transitions import Trigger
 from tests.support.histories import (
     DISCARD,
     FOLDED,
@@ -366,7 +365,7 @@ def test_no_turn_is_no_message() -> None:
 
 
 def test_a_huge_group_is_several_messages() -> None:
-    with patch("actors.shard.audit.MAX_BYTES", 1):
+    with patch("actors.shard.timeline.MAX_BYTES", 1):
         assert len(audit_messages(_timelines())) == 2
 
 

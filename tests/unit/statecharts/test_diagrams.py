@@ -12,6 +12,7 @@ from statemachine.io.scxml.processor import SCXMLProcessor
 from typer.testing import CliRunner
 
 from actors.cli import diagram as diagrams
+from statecharts.base.states import State
 from statecharts.chart import CONNECTION_STATES, OPEN, ROWS, TABLE
 from statecharts.diagrams import Format, html, render, stamp
 from statecharts.diagrams.gather import gather
@@ -20,7 +21,7 @@ from statecharts.diagrams.picture import OPEN_TURN, Kind, picture
 from statecharts.diagrams.scxml import NAMESPACE
 from statecharts.diagrams.sections import Section
 from statecharts.guards import QUESTIONS
-from statecharts.model.transitions import Line, Row, State
+from statecharts.model.transitions import Line, Row
 from statecharts.policies.rules import Action, Rule
 
 needs_graphviz = pytest.mark.skipif(shutil.which("dot") is None, reason="needs Graphviz's dot")

@@ -7,13 +7,14 @@ from collections import Counter
 
 import pytest
 
+from statecharts.base.states import State, Trigger
 from statecharts.chart import OPEN, ROWS, STATES, TABLE
 from statecharts.effects import EFFECTS
 from statecharts.guards import QUESTIONS
 from statecharts.messages.errors import Code, Refusal
 from statecharts.messages.outputs import DecisionMade, SeatChanged
 from statecharts.model.seat import dump
-from statecharts.model.transitions import Ignored, Line, Refused, Row, State, Trigger
+from statecharts.model.transitions import Ignored, Line, Refused, Row
 from statecharts.policies.rules import Action, Rule
 from tests.unit.statecharts.walks import met
 

@@ -16,7 +16,7 @@ from actors import policy as policies
 from actors.broker.slots import is_addressed_right, routing_key, slot_of
 from actors.policy import PolicyError
 from statecharts.base import money
-from statecharts.base.pots import in_big_blinds, pots
+from statecharts.base.money import in_big_blinds, pots
 from statecharts.base.time import SECOND, from_rfc3339, to_rfc3339
 from statecharts.policies.policy import Policy
 

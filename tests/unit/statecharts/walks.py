@@ -16,6 +16,7 @@ from typing import Any, NamedTuple
 from actors import policy as policies
 from statecharts import machine as kernel
 from statecharts.base.digests import short
+from statecharts.base.states import State, Trigger
 from statecharts.base.time import SECOND
 from statecharts.chart import TABLE
 from statecharts.guards import QUESTIONS
@@ -23,13 +24,12 @@ from statecharts.machine import Outcome
 from statecharts.messages.errors import Refusal
 from statecharts.messages.events import Event
 from statecharts.messages.payloads import OF_A_TABLE, PAYLOADS, TURNS, Data
-from statecharts.model.context import Interruption, Surroundings
+from statecharts.model.context import ANY_GATEWAY, Interruption, Storm, Surroundings
 from statecharts.model.presence import Reset
 from statecharts.model.seat import Seat
 from statecharts.model.step import Interrupted, Step, WakeUp
-from statecharts.model.storms import ANY_GATEWAY, Storm
 from statecharts.model.table import learned
-from statecharts.model.transitions import Line, State, Trigger
+from statecharts.model.transitions import Line
 from statecharts.policies.policy import WITHOUT_GRACE, Policy
 
 ADDA52 = policies.bundled().default

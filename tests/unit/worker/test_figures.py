@@ -16,8 +16,8 @@ from actors.worker.options import Options
 from actors.worker.telemetry.backlogs import Backlogs
 from actors.worker.telemetry.exposition import Exposition
 from actors.worker.telemetry.metrics import Total
+from statecharts.base.states import State
 from statecharts.messages.events import decode
-from statecharts.model.transitions import State
 from tests.support.workers import JOURNAL, QUEUE, House, a_house, settle
 from tests.support.workload import Mix
 from tests.unit.worker.telemetry.asking import samples

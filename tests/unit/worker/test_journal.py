@@ -16,8 +16,7 @@ from actors import policy as policies
 from actors.broker import streams
 from actors.broker.memory import MemoryBroker, MemoryTransport
 from actors.broker.transport import Connection, Delivery, Message, Queue, Topology
-from actors.shard.deadlines import SeatKey
-from actors.shard.snapshots import Known, Picture
+from actors.shard.snapshots import Known, Picture, SeatKey
 from actors.worker.journal import (
     Journal,
     JournalError,

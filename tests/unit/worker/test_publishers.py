@@ -29,11 +29,11 @@ from actors.worker.options import Options
 from actors.worker.permissions import publishers_in
 from actors.worker.processor import Intake, key_of
 from actors.worker.telemetry.metrics import Figures
+from statecharts.base.states import Trigger
 from statecharts.base.time import to_rfc3339
 from statecharts.messages.errors import Code, Refusal
 from statecharts.messages.events import decode
 from statecharts.messages.payloads import PAYLOADS
-from statecharts.model.transitions import Trigger
 from tests.support.workers import START, House, a_house, settle
 
 LIST = "engine:turns,gateway:sessions,operator:relays"

@@ -15,8 +15,8 @@ from actors.broker.memory import MemoryBroker, MemoryConnection, MemoryTransport
 from actors.broker.topology import AUDIT, common
 from actors.broker.transport import Message
 from actors.cli.settings import Settings
-from actors.shard.audit import KIND
 from actors.shard.shard import Shard
+from actors.shard.timeline import KIND
 from actors.worker.outbox import BATCH, OUTPUTS
 from statecharts.base.time import SECOND
 from statecharts.policies.policy import Policies

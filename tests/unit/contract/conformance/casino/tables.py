@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 from typing import Any
 
-from statecharts.base.pots import pots
+from statecharts.base.money import pots
 from tests.unit.contract.conformance.casino.players import Player
 from tests.unit.contract.conformance.casino.world import Line, World
 

@@ -1,12 +1,78 @@
-"""What the policy has for one whose turn time is over."""
+"""Whether the turn's clock runs, and whether its deadline is touched."""
 
 from __future__ import annotations
 
+from collections.abc import Iterable
+
 from statecharts.base.digests import short
-from statecharts.guards.presence import was_there
+from statecharts.chart import BUFFER
 from statecharts.model.grace import grace_follows, is_used_up, protection_left
-from statecharts.model.presence import Status, latest_loss
-from statecharts.model.step import Step
+from statecharts.model.presence import Attendance, Status, is_connected, latest_loss
+from statecharts.model.seat import Turn
+from statecharts.model.step import Interrupted, Step, WakeUp
+
+
+def deadline(step: Step) -> str:
+    """Whether the deadline that a wake-up names is the one that runs."""
+    assert isinstance(step.event, WakeUp)  # noqa: S101 - asked in cells of that trigger alone
+    return "due" if step.turn.runs_until == step.event.due else "moved"
+
+
+def clock(step: Step) -> str:
+    """Whether the turn's clock runs, or stands still since the table is paused."""
+    return "runs" if step.turn.paused_at is None else "stands"
+
+
+def interrupted(step: Step) -> str:
+    """Whether the running deadline lies within the interruption."""
+    assert isinstance(step.event, Interrupted)  # noqa: S101 - asked in cells of that trigger alone
+    start, end = step.event.interruption
+    running = step.turn.runs_until
+    return "deadline" if running is not None and start <= running < end else "none"
+
+
+def word(step: Step) -> str:
+    """Whether a word of presence told something new."""
+    return "new" if step.word_is_new else "old"
+
+
+def player(step: Step) -> str:
+    """Whether the player on turn is connected now."""
+    return "connected" if step.connected() else "away"
+
+
+def turn_end(step: Step) -> str:
+    """Whether he was connected at the turn end, by the stamps; settled when the buffer is over.
+
+    Where an interruption has moved it: at its own instant and at the moved one.
+    """
+    there = was_there(step.turn, step.turn.at_end)
+    return "connected" if there and all(there) else "away"
+
+
+def own_end(step: Step) -> str:
+    """Whether he was away at the turn end itself, before an interruption moved it.
+
+    Where no grace could follow that is no matter.
+    """
+    here = step.turn
+    if grace_follows(here) and not all(was_there(here, here.at_end)):
+        return "away"
+    return "there"
+
+
+def silence(step: Step) -> str:
+    """Whether who was connected at the turn end is decided for, or left to the engine."""
+    if step.turn.policy.connected_but_silent != "engine":
+        return "decided"
+    there = turn_end(step) == "connected" if step.state is BUFFER else step.connected()
+    return "left" if there else "decided"
+
+
+def was_there(here: Turn, at_end: Iterable[Attendance]) -> list[bool]:
+    """Whether he was connected, by each of these."""
+    his = short(here.player_id)
+    return [is_connected(there.sessions, his, here.told_connected) for there in at_end]
 
 
 def kind(step: Step) -> str:

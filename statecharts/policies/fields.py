@@ -1,0 +1,372 @@
+"""Durations of a policy file, in seconds, kept to what they can sensibly be for a turn of poker.
+
+A number of milliseconds where seconds are meant would have a table wait for hours.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Hashable, Iterable, Iterator, Sequence
+from dataclasses import dataclass
+from fractions import Fraction
+from functools import cached_property
+from itertools import pairwise
+from typing import Annotated, Any, Final, Literal, NamedTuple, Self, TypeVar, get_args
+
+from pydantic import (
+    AfterValidator,
+    BaseModel,
+    ConfigDict,
+    Field,
+    GetCoreSchemaHandler,
+    GetJsonSchemaHandler,
+    ValidationInfo,
+    model_validator,
+)
+from pydantic.json_schema import JsonSchemaValue
+from pydantic_core import CoreSchema, PydanticCustomError, core_schema
+
+from statecharts.base.time import from_seconds
+
+LEAST: Final = 0.001
+"""What is told apart, but for 0."""
+
+HOUR: Final = 3600
+DAY: Final = 86_400
+
+KEPT: Final = {"kept": True}
+"""The context of what a journal has kept: it was fine when its turn began."""
+
+
+def is_kept(info: ValidationInfo) -> bool:
+    """Say whether it is read from a journal, and not from a file."""
+    return info.context == KEPT
+
+
+@dataclass(frozen=True, slots=True)
+class Lasts:
+    """How long a duration can be, in seconds; whether it can be 0."""
+
+    most: int = HOUR
+    or_none: bool = False
+
+    def __get_pydantic_core_schema__(
+        self, source: object, handler: GetCoreSchemaHandler
+    ) -> CoreSchema:
+        """Return the schema that values are held against."""
+        del source, handler
+        number = core_schema.float_schema(strict=True, allow_inf_nan=False, ge=0, le=DAY)
+        return core_schema.with_info_after_validator_function(self._sensible, number)
+
+    def __get_pydantic_json_schema__(
+        self, schema: CoreSchema, handler: GetJsonSchemaHandler
+    ) -> JsonSchemaValue:
+        """Return the schema that editors use."""
+        del schema, handler
+        number: dict[str, Any] = {"type": "number", "minimum": LEAST, "maximum": self.most}
+        if self.or_none:
+            number |= {"minimum": 0, "not": {"exclusiveMinimum": 0, "exclusiveMaximum": LEAST}}
+        return number
+
+    def _sensible(self, value: float, info: ValidationInfo) -> float:
+        if is_kept(info) or LEAST <= value <= self.most or (self.or_none and not value):
+            return value
+        raise PydanticCustomError("duration", "is no sensible duration")
+
+
+Seconds = Annotated[float, Lasts(or_none=True)]
+AnySeconds = Annotated[float, Lasts()]
+
+
+class Placed(NamedTuple):
+    """One thing that is wrong; `place` counts list entries from 0, and is empty for the whole."""
+
+    place: tuple[str | int, ...]
+    reason: str
+
+
+class PlacedFaults(ValueError):
+    """All that is wrong with a value."""
+
+    def __init__(self, found: Iterable[Placed]) -> None:
+        """`found` must not be empty."""
+        self.found = tuple(found)
+        super().__init__("; ".join(one.reason for one in self.found))
+
+
+T = TypeVar("T", bound=Hashable)
+
+
+def distinct(values: tuple[T, ...], info: ValidationInfo) -> tuple[T, ...]:
+    """Return values none of which stands there twice; raises PlacedFaults."""
+    found = [
+        Placed((number,), f"{value} stands there already")
+        for number, value in enumerate(values)
+        if value in values[:number]
+    ]
+    if found and not is_kept(info):
+        raise PlacedFaults(found)
+    return values
+
+
+BigBlinds = Annotated[float, Field(gt=0, le=1_000_000, allow_inf_nan=False, strict=True)]
+Factor = Annotated[float, Field(gt=0, le=100, allow_inf_nan=False, strict=True)]
+
+
+class Keys(BaseModel):
+    """Keys of a policy file; their descriptions are those that an editor shows."""
+
+    model_config = ConfigDict(extra="forbid", frozen=True, use_attribute_docstrings=True)
+
+
+class GraceStep(Keys):
+    """One step of the ladder: a time, and the pots that it is for."""
+
+    model_config = ConfigDict(
+        json_schema_extra={
+            "oneOf": [{"required": ["seconds"]}, {"required": ["turn_time_factor"]}],
+            "not": {"required": ["pot_below_big_blinds", "pot_at_most_big_blinds"]},
+        }
+    )
+
+    seconds: Seconds | None = None
+    """The disconnection time in seconds.  A step has this or `turn_time_factor`."""
+
+    turn_time_factor: Factor | None = None
+    """The disconnection time as a multiple of the turn time: 2 is twice the turn time."""
+
+    pot_below_big_blinds: BigBlinds | None = None
+    """The step is for pots smaller than so many big blinds; a pot of exactly that is beyond it."""
+
+    pot_at_most_big_blinds: BigBlinds | None = None
+    """The step is for pots of up to so many big blinds; a pot of exactly that is within it."""
+
+    @model_validator(mode="after")
+    def _one_of_each(self) -> Self:
+        found = []
+        if (self.seconds is None) == (self.turn_time_factor is None):
+            found.append("a step has either seconds or turn_time_factor, and one of them")
+        if None not in (self.pot_below_big_blinds, self.pot_at_most_big_blinds):
+            found.append("a step has pot_below_big_blinds or pot_at_most_big_blinds, not both")
+        if found:
+            raise PlacedFaults(Placed((), reason) for reason in found)
+        return self
+
+    @property
+    def bound(self) -> tuple[float, bool] | None:
+        """Up to which pot, in big blinds, and whether exactly that is within; None: any pot."""
+        if self.pot_at_most_big_blinds is not None:
+            return self.pot_at_most_big_blinds, True
+        if self.pot_below_big_blinds is not None:
+            return self.pot_below_big_blinds, False
+        return None
+
+    @property
+    def time(self) -> tuple[float | None, float | None]:
+        """What it gives: seconds, or a factor of the turn time."""
+        return self.seconds, self.turn_time_factor
+
+    def is_for(self, size: Fraction) -> bool:
+        """Say whether the step is for a pot of that size, in big blinds."""
+        if self.bound is None:
+            return True
+        limit, is_within = self.bound
+        return size < limit or (is_within and size == limit)
+
+    def lasts(self, turn_time: int) -> int:
+        """Return the grace in microseconds, for a turn time in microseconds."""
+        if self.turn_time_factor is not None:
+            return round(turn_time * Fraction(str(self.turn_time_factor)))
+        return from_seconds(self.seconds or 0)
+
+
+def check_tiers(ladder: tuple[GraceStep, ...], info: ValidationInfo) -> tuple[GraceStep, ...]:
+    """Return a ladder, if each pot finds a step and each step a pot; raises PlacedFaults."""
+    if not is_kept(info) and (found := tuple(faults(ladder))):
+        raise PlacedFaults(found)
+    return ladder
+
+
+def faults(ladder: Sequence[GraceStep | None]) -> Iterator[Placed]:
+    """Yield what is wrong with the steps of a ladder; None is a step that cannot be read."""
+    if not ladder:
+        return
+    last = len(ladder) - 1
+    known = [(number, step) for number, step in enumerate(ladder) if step is not None]
+    for number, step in known:
+        if number == last and step.bound is not None:
+            yield Placed(
+                (number,),
+                "the last step is for all larger pots: it has neither pot_below_big_blinds nor "
+                "pot_at_most_big_blinds",
+            )
+        elif number < last and step.bound is None:
+            yield Placed(
+                (number,),
+                "every step but the last needs pot_below_big_blinds or pot_at_most_big_blinds",
+            )
+    bounded = [(number, step, step.bound) for number, step in known if step.bound is not None]
+    for (_, _, bound), (number, step, next_bound) in pairwise(bounded):
+        if bound >= next_bound:
+            key = "pot_below" if step.pot_below_big_blinds is not None else "pot_at_most"
+            yield Placed(
+                (number, f"{key}_big_blinds"),
+                "must grow from step to step: no pot comes to this one",
+            )
+    for (number, step), (after, next_step) in pairwise(known):
+        if after == number + 1 and step.time == next_step.time:
+            yield Placed((after,), "gives the same time as the step before it: one step is enough")
+    if len(known) == len(ladder) and not any(
+        step.seconds or step.turn_time_factor for step in ladder if step
+    ):
+        yield Placed((), "no step gives any time; [] is the ladder of a room without a grace")
+
+
+Count = Annotated[int, Field(ge=1, le=10_000, strict=True)]
+
+
+class Budget(Keys):
+    """How much disconnection time a player has at a table, over all his turns.
+
+    What a turn takes of it is from where its grace counts (`grace_counts_from`) until the turn is
+    closed, by the player or by a decision.
+    """
+
+    seconds: AnySeconds
+    """What he has when it is full."""
+
+    per: Literal["hand", "session", "table"]
+    """For what it is: new for each `hand`; for the `session`, until he leaves the seat; or for the
+    `table`, also when he leaves and takes a seat again."""
+
+    refill_every_hands: Count | None = None
+    """Some of it comes back each time that he has played so many hands; null is never."""
+
+    refill_seconds: AnySeconds | None = None
+    """How much comes back then, never above `seconds`; null is all of it."""
+
+    @cached_property
+    def full(self) -> int:
+        """All of it, in microseconds."""
+        return from_seconds(self.seconds)
+
+    def left(self, spent: int, hands: int) -> int:
+        """Return what is left, in microseconds, of one so much `spent` so many `hands` ago."""
+        if self.refill_every_hands is None:
+            return max(0, self.full - spent)
+        each = self.full if self.refill_seconds is None else from_seconds(self.refill_seconds)
+        return min(self.full, max(0, self.full - spent) + hands // self.refill_every_hands * each)
+
+    def hands_that_count(self, spent: int, hands: int) -> int:
+        """Return the hands since the last refill, which go on counting when more is spent."""
+        if self.refill_every_hands is None or self.left(spent, hands) == self.full:
+            return 0
+        return hands % self.refill_every_hands
+
+
+Reason = Literal["closed", "ping-timeout", "background", "kicked"]
+
+REASONS: tuple[str, ...] = get_args(Reason)
+"""Why a connection was lost, as gateways tell it."""
+
+
+class AllInProtection(Keys):
+    """Who faces a bet and is away when his time is over plays on for what he has paid for."""
+
+    uses: Count
+    """How often for each player at a table, until `protection.reset`; where the engine says
+    `protection_left`, that counts instead."""
+
+    not_for_reasons: Annotated[
+        tuple[Reason, ...],
+        AfterValidator(distinct),
+        Field(json_schema_extra={"uniqueItems": True}),
+    ] = ()
+    """Losses that are no disconnections, by the `reason` of the `player.disconnected`.  Every
+    other loss is one, that of no reason or of one that is not known here too."""
+
+
+class StormRule(Keys):
+    """When it is a storm (`connection.storm`) that players lose their connection, and what then.
+
+    Counted in each shard, of the players on turn under the policy: all of them, and those of each
+    gateway.  A turn counts until the engine closes it, decided or not: what an interruption keeps
+    undecided changes no count.
+    """
+
+    share: Annotated[float, Field(gt=0, lt=1, allow_inf_nan=False, strict=True)] = 0.5
+    """More than this share of them."""
+
+    within_seconds: Annotated[float, Lasts(most=600)] = 10
+    """Lost within so many seconds."""
+
+    at_least_players: Count = 20
+    """And at least so many: few players are no storm."""
+
+    hold_seconds: Annotated[float, Lasts(most=600, or_none=True)] = 0
+    """What would be decided for those who are away is held until so many seconds after the storm
+    began, once in a turn; 0 holds nothing."""
+
+
+class Advice(Keys):
+    """Advice to the backend (`seat.advice`), given once until the player acts himself again.
+
+    It counts the decisions made for him while he was away, from his last action on.
+    """
+
+    advise: Literal["sit_out", "vacate"]
+    """To have him sit out, or to give his seat to others."""
+
+    after_decisions: Count | None = None
+    """After so many decisions.  An advice has this or `after_hands`."""
+
+    after_hands: Count | None = None
+    """After decisions in so many hands."""
+
+    when: Literal["at_once", "hand_end"] = "at_once"
+    """When the backend should follow it."""
+
+    at_most_seconds: Annotated[float, Lasts(most=DAY)] | None = None
+    """For how long he may sit out before his seat is given to others; null is not said."""
+
+    @model_validator(mode="after")
+    def _counts_one(self) -> Self:
+        found = []
+        if (self.after_decisions is None) == (self.after_hands is None):
+            told = "an advice has either after_decisions or after_hands, and one of them"
+            found.append(Placed((), told))
+        if self.at_most_seconds is not None and self.advise != "sit_out":
+            found.append(Placed(("at_most_seconds",), "is of sit_out alone"))
+        if found:
+            raise PlacedFaults(found)
+        return self
+
+    def comes_before(self, other: Advice) -> bool:
+        """Say whether it is always given, and to be followed, before another one is reached."""
+        if self.when == "hand_end" and other.when == "at_once":
+            return False
+        decisions, hands = self.after_decisions, self.after_hands
+        if decisions is None:  # a hand with a decision in it has one decision at the least
+            return hands is not None and (
+                hands == 1 if other.after_hands is None else hands <= other.after_hands
+            )
+        return decisions <= (other.after_decisions or other.after_hands or 0)
+
+    def is_reached(self, decisions: int, hands: int) -> bool:
+        """Say whether it is time for it."""
+        if self.after_decisions is not None:
+            return decisions >= self.after_decisions
+        return hands >= (self.after_hands or 0)
+
+
+def rightmost(cards: Sequence[str]) -> str:
+    """Return the card that goes when none was chosen (D6b)."""
+    return cards[-1]
+
+
+def variant_name(variant: str) -> str:
+    """Bring a variant to one form: however it is spelt, its letters and digits tell it.
+
+    >>> variant_name("Crazy Pineapple"), variant_name("crazy_pineapple"), variant_name("Hi/Lo")
+    ('crazypineapple', 'crazypineapple', 'hilo')
+    """
+    return "".join(letter for letter in variant.casefold() if letter.isalnum())
