@@ -7,7 +7,8 @@ from typing import Any, NamedTuple
 from actors.broker.streams import StreamMissing, end_of
 from actors.broker.topology import WORKERS, Layout
 from actors.broker.transport import Connection
-from actors.worker.journal import reading, records
+from actors.worker.journal import reader
+from actors.worker.journal import records
 from actors.worker.journal.records import Owner
 from statecharts.base.time import SECOND
 from statecharts.model.seat import SnapshotError
@@ -64,7 +65,7 @@ async def _held(connection: Connection, layout: Layout, shard: int) -> Held:
     told: dict[str, Any] = {"owner": None, "sign_of_life": None}
     try:
         end = await end_of(connection, journal)
-        last = await reading.last_counting(connection, journal, end)
+        last = await reader.last_counting(connection, journal, end)
         told = records.plain(last.body) if last else told
         owner = Owner(*told["owner"]) if told["owner"] else None
     except StreamMissing:

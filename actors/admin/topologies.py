@@ -11,7 +11,8 @@ from actors.broker.topology import EVENTS, Layout, Retention, common
 from actors.broker.transport import Binding, Connection, Message, Published, Topology
 from actors.shard.snapshots import Picture
 from actors.worker import layout
-from actors.worker.journal import JournalError, Record, begin, reading
+from actors.worker.journal import JournalError, Record, begin
+from actors.worker.journal import reader
 from actors.worker.layout import LayoutError, ensure
 from actors.worker.ticks import PROBE
 from statecharts.messages.errors import STALE_AFTER
@@ -154,11 +155,11 @@ async def _fault_of(connection: Connection, journal: str, known: Policies) -> st
     """Return what is wrong with a journal; it is read to the ground."""
     if await connection.survey(journal) is None:
         return f"the journal {journal} is missing"
-    last = await reading.last_counting(connection, journal, await end_of(connection, journal))
+    last = await reader.last_counting(connection, journal, await end_of(connection, journal))
     if last is None:
         return f"the journal {journal} has no first record"
     try:
-        await reading.restore(connection, journal, last, known)
+        await reader.restore(connection, journal, last, known)
     except JournalError as error:
         return str(error)
     return None

@@ -84,7 +84,7 @@ def _answering(
 
 
 def _exporting(name: str, log: FilteringBoundLogger) -> AbstractAsyncContextManager[Exporter]:
-    from actors.worker.telemetry.otlp import exporting  # noqa: PLC0415 - needs the extra
+    from actors.worker.telemetry.tracing import exporting  # noqa: PLC0415 - needs the extra
 
     return exporting(name, log)
 

@@ -13,7 +13,7 @@ from actors.broker.transport import Transport
 from actors.console.access import Access
 from actors.console.app import console
 from actors.console.projections.watch import Watch
-from actors.worker.telemetry.serving import served
+from actors.worker.telemetry.server import served
 from statecharts.policies.policy import Policies
 
 

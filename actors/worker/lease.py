@@ -27,15 +27,12 @@ from actors.broker.transport import (
 from actors.shard.shard import Shard
 from actors.shard.spans import Commit, Exporter, Spans
 from actors.shard.timeline import audit_messages
-from actors.worker.batching import Pace
-from actors.worker.in_force import InForce
 from actors.worker.journal import Journal, LeaseLost, Loss, Owner, Record
-from actors.worker.journal.collector import collector
-from actors.worker.mailbox import Mailbox, Received
+from actors.worker.journal.reader import collector
+from actors.worker.mailbox import Mailbox, Pace, Pulse, Received
 from actors.worker.options import Options
 from actors.worker.outbox import Outbox
 from actors.worker.processor import Intake
-from actors.worker.pulse import Pulse
 from actors.worker.tasks import only
 from actors.worker.telemetry.metrics import Figures, Total
 from actors.worker.ticks import Ticker, is_probe, is_tick
@@ -43,6 +40,7 @@ from statecharts.base.states import State
 from statecharts.base.time import from_seconds
 from statecharts.messages import batches
 from statecharts.messages.batches import is_batch
+from statecharts.policies.policy import Policies
 
 MAX_TRIES = 5
 """What was tried alone in so many leases, each of which ended before its verdict, is parked."""
@@ -359,3 +357,13 @@ class Lease:
     async def _wake_on(self, release: asyncio.Event) -> None:
         await release.wait()
         self._mailbox.woken.set()
+
+
+@dataclass(slots=True)
+class InForce:
+    """Every group of deliveries is taken under the policies that stand here when it begins.
+
+    They are for turns that begin: an open one carries its own, in the shard and in the journal.
+    """
+
+    policies: Policies

@@ -19,11 +19,11 @@ from actors.broker.transport import Delivery, Message
 from actors.shard.shard import Shard, Verdict, refused
 from actors.shard.snapshots import Picture
 from actors.worker import messages, ticks
-from actors.worker.arrivals import AHEAD, Arrivals
 from actors.worker.journal import Record
 from actors.worker.mailbox import Received
 from actors.worker.options import Options
 from actors.worker.telemetry.metrics import UNREAD, Figures, Taken, Total
+from actors.worker.ticks import AHEAD, Arrivals
 from statecharts.base.digests import long
 from statecharts.base.time import SECOND, from_seconds, to_rfc3339
 from statecharts.messages.batches import Batch, is_batch, split

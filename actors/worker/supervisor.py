@@ -8,16 +8,24 @@ from __future__ import annotations
 
 import asyncio
 import random
-from collections.abc import Callable, Mapping
-from dataclasses import replace
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import dataclass, replace
+from enum import StrEnum
 from uuid import uuid4
 
 from actors.broker.closing import close
-from actors.broker.transport import ConnectionLost, Consumer, Published, TransportError
+from actors.broker.topology import WORKERS
+from actors.broker.transport import (
+    Connection,
+    ConnectionLost,
+    Consumer,
+    Delivery,
+    Published,
+    TransportError,
+)
 from actors.worker.journal import Journal, JournalError, LeaseLost, is_readable
 from actors.worker.lease import Lease, Work
 from actors.worker.mailbox import Mailbox
-from actors.worker.readiness import WELL, Standing, Trouble
 from actors.worker.tasks import pause_for
 from actors.worker.telemetry.metrics import Reason
 from actors.worker.ticks import probe
@@ -202,3 +210,91 @@ async def _wait_for_either(one: asyncio.Event, other: asyncio.Event, seconds: fl
     finally:
         for wait in waits:
             wait.cancel()
+
+
+class Standing(StrEnum):
+    """How a worker stands to a shard."""
+
+    AWAY = "away"
+    STANDING_BY = "standing by"
+    TAKING_OVER = "taking over"
+    LIVE = "live"
+    FAILING = "failing"
+
+
+WELL = frozenset({Standing.STANDING_BY, Standing.LIVE})
+"""A worker that stands so to each of its shards is ready."""
+
+
+@dataclass(frozen=True, slots=True)
+class Trouble:
+    """A shard to which the worker stands otherwise than it should, since when, and why."""
+
+    shard: int
+    standing: Standing
+    since: int
+    """Microseconds since 1970."""
+    fault: str
+    """"" if it is only on its way."""
+
+
+@dataclass(frozen=True, slots=True)
+class Readiness:
+    """The answer; `reason` is "" if the worker is ready."""
+
+    since: int
+    """When it became ready, or stopped being so: microseconds since 1970."""
+    reason: str
+    troubles: tuple[Trouble, ...] = ()
+
+    @property
+    def is_ready(self) -> bool:
+        """Whether the worker is ready."""
+        return not self.reason
+
+
+def of_shards(troubles: tuple[Trouble, ...]) -> str:
+    """Say which shards are in trouble.
+
+    >>> of_shards((Trouble(3, Standing.AWAY, 0, ""), Trouble(5, Standing.FAILING, 0, "no way")))
+    'not at work: shard 3 (away), 5 (failing: no way)'
+    """
+    told = (
+        f"{one.shard} ({one.standing}{f': {one.fault}' if one.fault else ''})" for one in troubles
+    )
+    return f"not at work: shard {', '.join(told)}"
+
+
+REBALANCE_SECONDS = 1.0
+ROUNDS = 2
+"""So often in a row a share must have been exceeded: a worker that joins registers step by step."""
+
+
+class Census:
+    """Counts the workers once a second."""
+
+    def __init__(self, connection: Connection, stations: Sequence[Station]) -> None:
+        """Of the shards that `stations` own, those beyond this worker's share are released."""
+        self._connection = connection
+        self._stations = stations
+        self.workers = 1
+
+    async def run(self) -> None:
+        """Register, and count until cancelled; raises ConnectionLost."""
+        await self._connection.consume(WORKERS, _ignore, prefetch=1)
+        exceeded = 0
+        while True:
+            await asyncio.sleep(REBALANCE_SECONDS)
+            survey = await self._connection.survey(WORKERS)
+            self.workers = max(1, survey.consumers if survey else 1)
+            owned = [station for station in self._stations if station.is_owner]
+            share = -(-len(self._stations) // self.workers)
+            exceeded = exceeded + 1 if len(owned) > share else 0
+            if exceeded >= ROUNDS:
+                exceeded = 0
+                for station in owned[share:]:
+                    station.release()
+
+
+def _ignore(delivery: Delivery) -> None:
+    """Nothing is sent there."""

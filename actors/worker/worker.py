@@ -19,14 +19,11 @@ from actors.broker.transport import (
 )
 from actors.shard.spans import Exporter
 from actors.worker import layout
-from actors.worker.in_force import InForce
 from actors.worker.layout import LayoutError
-from actors.worker.lease import Work
+from actors.worker.lease import InForce, Work
+from actors.worker.mailbox import Pulse
 from actors.worker.options import Options
-from actors.worker.pulse import Pulse
-from actors.worker.readiness import WELL, Readiness, Standing, of_shards
-from actors.worker.rebalancer import Census
-from actors.worker.supervisor import Station
+from actors.worker.supervisor import WELL, Census, Readiness, Standing, Station, of_shards
 from actors.worker.tasks import only, pause_for, unless_stopped
 from actors.worker.telemetry.metrics import Figures
 from statecharts.policies.policy import Policies

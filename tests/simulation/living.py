@@ -54,7 +54,7 @@ def run(plan: Plan, *, verbose: bool = False) -> Ran:
         for module in (
             "actors.worker.supervisor",
             "actors.broker.streams",
-            "actors.worker.journal.journal",
+            "actors.worker.journal.writer",
         ):
             stack.enter_context(mock.patch(f"{module}.uuid4", side_effect=lambda: _a_uuid(ids)))
         for name, size in plan.sizes.items():

@@ -18,7 +18,7 @@ from actors.broker.topology import DEAD, DEAD_LETTERS, DECISIONS
 from actors.broker.transport import Delivery, Message
 from actors.worker import messages
 from actors.worker.journal import records
-from actors.worker.journal.reading import Counting
+from actors.worker.journal.reader import Counting
 from actors.worker.processor import key_of
 from actors.worker.ticks import KIND, PROBE
 from statecharts.base.time import MILLISECOND, from_rfc3339, from_seconds, to_rfc3339

@@ -24,10 +24,10 @@ KINDS = (
 )  # fmt: skip
 SIZES = {
     "actors.worker.journal.records.PART": 1500,
-    "actors.worker.journal.reading.FIRST_WINDOW": 3,
-    "actors.worker.journal.checkpoint.KEYS_EVERY": 4,
-    "actors.worker.journal.checkpoint.AT_LEAST": 1,
-    "actors.worker.journal.journal.READ_AHEAD": 40,
+    "actors.worker.journal.reader.FIRST_WINDOW": 3,
+    "actors.worker.journal.records.KEYS_EVERY": 4,
+    "actors.worker.journal.records.AT_LEAST": 1,
+    "actors.worker.journal.writer.READ_AHEAD": 40,
     "actors.broker.topology.SEGMENT": 2000,
     "actors.broker.streams.PREFETCH": 4,
     "actors.worker.outbox.MAX_UNSENT": 3,

@@ -8,7 +8,7 @@ from actors.admin.doctor.finding import Finding, Level, Patient
 from actors.admin.doctor.permissions import a_queue
 from actors.admin.doctor.versions import STAMPING, numbers
 from actors.broker.transport import Connection, Delivery, Message
-from actors.worker.arrivals import AHEAD
+from actors.worker.ticks import AHEAD
 from statecharts.base.time import MILLISECOND, SECOND
 
 STAMP = "timestamp_in_ms"

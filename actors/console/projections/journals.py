@@ -16,7 +16,7 @@ from actors.console.projections.breath import Breath
 from actors.console.projections.reader import Reader, reading
 from actors.console.projections.rows import Rows
 from actors.worker.journal import records
-from actors.worker.journal.reading import Counting, Found, JournalError
+from actors.worker.journal.reader import Counting, Found, JournalError
 from statecharts.base.time import SECOND, to_datetime
 from statecharts.model.seat import SnapshotError
 from statecharts.policies.policy import Policies

@@ -8,8 +8,10 @@ epoch and number stand in the headers, so that a reader can tell what counts wit
 from __future__ import annotations
 
 from base64 import b64decode, b64encode
-from collections.abc import Callable, Iterator, Mapping
+from collections import deque
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
+from itertools import islice
 from typing import Any, NamedTuple
 
 import pydantic_core
@@ -17,7 +19,7 @@ from pydantic import ValidationError
 
 from actors.broker.transport import Delivery, Message
 from actors.shard import snapshots as pictures
-from actors.shard.snapshots import Picture
+from actors.shard.snapshots import Picture, SeatKey
 from actors.worker.journal import upgrades
 from statecharts.model.seat import SnapshotError
 from statecharts.policies.policy import Policies, Policy
@@ -186,3 +188,74 @@ def _dump(outgoing: Outgoing) -> list[Any]:
         number, message.exchange, message.routing_key, body,
         message.content_type, message.kind, dict(message.headers), message.id,
     ]  # fmt: skip
+
+
+Entry = SeatKey | str
+"""A seat, or a table by its id."""
+
+AT_LEAST = 8
+"""How many old entries go with each record; with a large one, as many as it has of its own."""
+KEYS_EVERY = 64
+"""Each so many records carry all the keys that are kept, not only their own."""
+
+
+class Checkpoint:
+    """Where each entry, each unsent message and the keys were last written."""
+
+    def __init__(self) -> None:
+        """Begin with nothing written."""
+        self._entries: dict[Entry, int] = {}
+        """In the order of their offsets."""
+        self._unsent: deque[tuple[int, int]] = deque()
+        """The last number of a record's outbox, and its offset."""
+        self._keys_from: int | None = None
+        self._since_keys = 0
+
+    @property
+    def wants_all_keys(self) -> bool:
+        """Whether the next record is to carry all keys."""
+        return self._keys_from is None or self._since_keys >= KEYS_EVERY
+
+    def oldest(self, changed: Collection[Entry]) -> list[Entry]:
+        """Return what to write along with the entries that have changed."""
+        many = max(AT_LEAST, len(changed))
+        first = islice(self._entries, many + len(changed))
+        return [entry for entry in first if entry not in changed][:many]
+
+    def complete_from(
+        self, writing: Collection[Entry], sent_through: int, *, all_keys: bool
+    ) -> int | None:
+        """Return from where on the picture is complete once these entries are written anew.
+
+        None: from that record itself on.
+        """
+        offsets = (
+            next((at for entry, at in self._entries.items() if entry not in writing), None),
+            next((at for last, at in self._unsent if last > sent_through), None),
+            None if all_keys else self._keys_from,
+        )
+        return min((at for at in offsets if at is not None), default=None)
+
+    def written(
+        self,
+        at: int,
+        entries: Iterable[Entry],
+        gone: Iterable[Entry],
+        outbox: int,
+        sent_through: int,
+        *,
+        all_keys: bool,
+    ) -> None:
+        """Take note of a record that counts: its offset, and the last number of its outbox or 0."""
+        for entry in entries:
+            self._entries.pop(entry, None)
+            self._entries[entry] = at
+        for entry in gone:
+            self._entries.pop(entry, None)
+        if outbox:
+            self._unsent.append((outbox, at))
+        while self._unsent and self._unsent[0][0] <= sent_through:
+            self._unsent.popleft()
+        self._since_keys += 1
+        if all_keys:
+            self._keys_from, self._since_keys = at, 0

@@ -21,7 +21,7 @@ from prometheus_client.core import (
 from prometheus_client.exposition import CONTENT_TYPE_PLAIN_0_0_4, generate_latest
 from prometheus_client.registry import Collector
 
-from actors.worker.readiness import Standing
+from actors.worker.supervisor import Standing
 from actors.worker.telemetry.backlogs import Backlogs
 from actors.worker.telemetry.histogram import Histogram
 from actors.worker.telemetry.metrics import Total

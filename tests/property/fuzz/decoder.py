@@ -9,7 +9,7 @@ from typing import Any
 import pydantic_core
 
 from actors.shard.shard import refused
-from actors.worker.journal.collector import collector
+from actors.worker.journal.reader import collector
 from statecharts.base.time import from_rfc3339
 from statecharts.messages.batches import MAX_EVENTS, Batch, is_batch
 from statecharts.messages.errors import Code, Refusal

@@ -10,7 +10,8 @@ from actors.broker.rabbitmq import RabbitTransport
 from actors.broker.topology import Layout
 from actors.broker.transport import Connection, ConnectionLost
 from actors.worker import layout
-from actors.worker.journal import reading, records
+from actors.worker.journal import reader
+from actors.worker.journal import records
 from statecharts.base.time import SECOND
 from statecharts.model.context import Interruption
 
@@ -145,7 +146,7 @@ async def _read_all(url: str) -> Journals:
 
 async def _read(connection: Connection, stream: str) -> list[Entry]:
     until = await streams.end_of(connection, stream)
-    counting, entries, kept = reading.Counting(), list[Entry](), list[str]()
+    counting, entries, kept = reader.Counting(), list[Entry](), list[str]()
     async with streams.messages(connection, stream, "first", until) as read_:
         async for delivery in read_:
             for found in counting.hear(delivery):

@@ -24,7 +24,7 @@ from actors.broker.transport import Queue, Topology
 from actors.shard.shard import Shard
 from actors.shard.snapshots import Picture
 from actors.worker.journal import Journal, Record, begin
-from actors.worker.journal.collector import collector
+from actors.worker.journal.reader import collector
 from statecharts.base.time import to_rfc3339
 from statecharts.messages.events import Event, decode
 from tests.support.rabbitmq.nodes import Node

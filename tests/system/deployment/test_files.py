@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from actors.cli.settings import PREFIX, Settings
-from actors.worker.telemetry.serving import LETS_FINISH
+from actors.worker.telemetry.server import LETS_FINISH
 from actors.worker.worker import STOP_SECONDS
 from tests.system.deployment.files import (
     DEPLOY,

@@ -22,7 +22,7 @@ from tests.unit.console.now import at_rest, in_state
 async def test_two_workers_one_is_killed_and_its_seats_go_on(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    monkeypatch.setattr("actors.worker.rebalancer.EVERY", 0.02)
+    monkeypatch.setattr("actors.worker.supervisor.REBALANCE_SECONDS", 0.02)
     monkeypatch.setattr(watching, "SURVEY_EVERY", 0.01)
     house = House(shards=2)
     await house.listen()

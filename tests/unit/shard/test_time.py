@@ -8,8 +8,7 @@ from hypothesis import strategies as st
 from actors.broker.transport import Delivery
 from actors.shard.snapshots import SeatKey
 from actors.shard.store import Deadlines
-from actors.worker.arrivals import Arrivals
-from actors.worker.ticks import AFTER_DEADLINE, EVERY, KIND, Ticker, is_tick, read
+from actors.worker.ticks import AFTER_DEADLINE, EVERY, KIND, Arrivals, Ticker, is_tick, read
 from statecharts.base.time import MILLISECOND, SECOND
 
 NOW = 1_000 * SECOND

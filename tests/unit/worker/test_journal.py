@@ -17,20 +17,10 @@ from actors.broker import streams
 from actors.broker.memory import MemoryBroker, MemoryTransport
 from actors.broker.transport import Connection, Delivery, Message, Queue, Topology
 from actors.shard.snapshots import Known, Picture, SeatKey
-from actors.worker.journal import (
-    Journal,
-    JournalError,
-    LeaseLost,
-    Outgoing,
-    Record,
-    begin,
-    reading,
-    records,
-)
-from actors.worker.journal.checkpoint import Entry
-from actors.worker.journal.collector import collector
-from actors.worker.journal.reading import Counting
-from actors.worker.journal.records import MARKER, RECORD
+from actors.worker.journal import Journal, JournalError, LeaseLost, Outgoing, Record, begin, records
+from actors.worker.journal import reader
+from actors.worker.journal.reader import Counting, collector
+from actors.worker.journal.records import MARKER, RECORD, Entry
 from statecharts.model.context import Interruption
 from statecharts.model.seat import Seat
 from statecharts.model.table import Table
@@ -239,7 +229,7 @@ async def follow(groups: list[list[tuple[str, int, bool]]], chance: random.Rando
     if groups:
         assert list(found.covered) == keys[1:][-20:]
         assert [one.number for one in found.outbox] == list(range(sent + 1, numbers + 1))
-        last = await reading.last_counting(
+        last = await reader.last_counting(
             connection, STREAM, await streams.end_of(connection, STREAM)
         )
         assert last is not None

@@ -22,8 +22,7 @@ from actors.worker.journal.records import RECORD, Record
 from actors.worker.lease import MAX_TRIES
 from actors.worker.options import Options
 from actors.worker.processor import Intake
-from actors.worker.readiness import Standing
-from actors.worker.rebalancer import ROUNDS
+from actors.worker.supervisor import ROUNDS, Standing
 from actors.worker.telemetry.metrics import Figures
 from actors.worker.worker import GivenUp, Worker
 from statecharts.messages.events import decode
@@ -65,7 +64,7 @@ class Team:
 async def test_two_then_three_then_one_share_the_shards_evenly(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    monkeypatch.setattr("actors.worker.rebalancer.EVERY", 0.05)
+    monkeypatch.setattr("actors.worker.supervisor.REBALANCE_SECONDS", 0.05)
     house = House(Options(), shards=8)
     await house.listen()
     team = Team(house)

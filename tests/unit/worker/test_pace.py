@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from actors.worker.batching import BUSY, LEAST, Pace
+from actors.worker.mailbox import BUSY, LEAST, Pace
 from actors.worker.options import Options
 from statecharts.base.time import SECOND, from_seconds
 from tests.support.workers import a_house

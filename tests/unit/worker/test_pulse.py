@@ -6,7 +6,7 @@ import asyncio
 import time
 
 from actors.broker.clock import VirtualClock
-from actors.worker.pulse import Pulse
+from actors.worker.mailbox import Pulse
 
 NOW = 1_000
 

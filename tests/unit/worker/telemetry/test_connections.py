@@ -16,7 +16,7 @@ from starlette.routing import Route
 
 from actors.console.answers import Fault, body_of
 from actors.worker.telemetry import connections
-from actors.worker.telemetry.serving import AT_ONCE, served
+from actors.worker.telemetry.server import AT_ONCE, served
 
 SECONDS = 30.0
 PART = b"GET /live HTTP/1.1\r\nHost: a\r\nX-Slow: "

@@ -20,9 +20,9 @@ from opentelemetry.trace import SpanKind
 
 from actors.cli.settings import SettingsError, effective
 from actors.shard.spans import Commit
-from actors.worker.telemetry import otlp
+from actors.worker.telemetry import tracing as otlp
 from actors.worker.telemetry.installed import TracingError
-from actors.worker.telemetry.otlp import Otlp, Troubles, Watched, exporting
+from actors.worker.telemetry.tracing import Otlp, Troubles, Watched, exporting
 from tests.support.rabbitmq.ports import LOCALHOST
 from tests.support.service import Service
 from tests.support.workers import House, a_house

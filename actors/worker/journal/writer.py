@@ -29,10 +29,10 @@ from actors.broker.transport import (
     Published,
 )
 from actors.shard.snapshots import Picture
-from actors.worker.journal import reading, records
-from actors.worker.journal.checkpoint import Checkpoint, Entry
-from actors.worker.journal.reading import JournalError
-from actors.worker.journal.records import MARKER, Record
+from actors.worker.journal import reader as reading
+from actors.worker.journal import records
+from actors.worker.journal.reader import JournalError
+from actors.worker.journal.records import MARKER, Checkpoint, Entry, Record
 from statecharts.model.seat import SnapshotError
 from statecharts.policies.policy import Policies
 

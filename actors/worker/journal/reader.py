@@ -8,16 +8,17 @@ owner writes behind the marker of its successor is void, whatever the broker has
 from __future__ import annotations
 
 import asyncio
+import gc
 from collections import deque
+from collections.abc import Iterator
+from contextlib import contextmanager
 from typing import Any, NamedTuple
 
 from actors.broker import streams
 from actors.broker.transport import Connection, Delivery
 from actors.shard import snapshots as pictures
 from actors.worker.journal import records
-from actors.worker.journal.checkpoint import Checkpoint
-from actors.worker.journal.collector import collector
-from actors.worker.journal.records import MARKER, Outgoing, Owner, Place, Record
+from actors.worker.journal.records import MARKER, Checkpoint, Outgoing, Owner, Place, Record
 from statecharts.model.seat import SnapshotError
 from statecharts.policies.policy import Policies
 
@@ -230,3 +231,28 @@ class _Whole:
             last["trying"],
             Owner(*last["owner"]) if last["owner"] else None,
         )
+
+
+class _Collector:
+    """There is one in a process, and there may be several that want it to rest."""
+
+    def __init__(self) -> None:
+        self._resting = 0
+        self._was_enabled = True
+
+    @contextmanager
+    def rests(self) -> Iterator[None]:
+        """Let it rest meanwhile; may be nested, and overlap."""
+        if not self._resting:
+            self._was_enabled = gc.isenabled()
+            gc.disable()
+        self._resting += 1
+        try:
+            yield
+        finally:
+            self._resting -= 1
+            if not self._resting and self._was_enabled:
+                gc.enable()
+
+
+collector = _Collector()
