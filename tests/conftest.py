@@ -1,4 +1,7 @@
-"""Fixtures for all tests: RabbitMQ brokers."""
+"""RabbitMQ fixtures.
+
+A run tests one version: the one in `SEATWARDEN_TEST_RABBITMQ`, or else the newest installed.
+"""
 
 import os
 from collections.abc import Iterator
@@ -6,64 +9,56 @@ from dataclasses import dataclass
 
 import pytest
 
-from tests.support.rabbitmq.cluster import Cluster, clustered
-from tests.support.rabbitmq.installation import FLAVOURS, BrokerMissingError, Installation, find
-from tests.support.rabbitmq.nodes import Node, running
+from tests.support.rabbitmq.nodes import BrokerMissingError, Installation, Node, find, running
 
 
 @dataclass(frozen=True)
 class Broker:
-    """A virtual host for one test, on a node that all tests share: never stop that one."""
+    """One test's virtual host. The node is shared with other tests and must not be stopped."""
 
     url: str
     node: Node
 
 
-WITH_BROKER = {"broker", "own_node", "cluster", "results", "deployed", "secured"}
+def pytest_itemcollected(item: pytest.Item) -> None:
+    """Derive the `broker` and `slow` markers from the fixtures that a test uses."""
+    fixtures = getattr(item, "fixturenames", ())
+    if "installation" in fixtures:
+        item.add_marker("broker")
+    if "own_node" in fixtures:
+        item.add_marker("slow")
 
 
-def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
-    for item in items:
-        if WITH_BROKER & set(getattr(item, "fixturenames", ())):
-            item.add_marker("broker")
+@pytest.fixture(scope="session")
+def installation() -> Installation:
+    """The RabbitMQ under test. Without one, tests are skipped, or fail if `CI=true`."""
+    try:
+        return find()
+    except BrokerMissingError as error:
+        if os.environ.get("CI") == "true":
+            pytest.fail(str(error))
+        pytest.skip(str(error))
 
 
-@pytest.fixture(scope="session", params=FLAVOURS)
-def shared_node(request: pytest.FixtureRequest) -> Iterator[Node]:
-    """Give a node of each version in turn; pytest runs all tests with one before the next."""
-    with running(installed(request.param)) as node:
+@pytest.fixture(scope="session")
+def shared_node(installation: Installation) -> Iterator[Node]:
+    """A node for the whole run.
+
+    Each xdist worker has its own, because tests raise alarms, which affect every virtual host.
+    """
+    with running(installation) as node:
         yield node
 
 
 @pytest.fixture
 def broker(shared_node: Node) -> Iterator[Broker]:
-    """Give an empty virtual host; the test runs once with each version of RabbitMQ."""
+    """An empty virtual host."""
     with shared_node.vhost() as url:
         yield Broker(url, shared_node)
 
 
-@pytest.fixture(params=FLAVOURS)
-def own_node(request: pytest.FixtureRequest) -> Iterator[Node]:
-    """Give a node that the test may kill and restart; costs six seconds for each version."""
-    with running(installed(request.param)) as node:
+@pytest.fixture
+def own_node(installation: Installation) -> Iterator[Node]:
+    """A node that the test may kill and restart."""
+    with running(installation) as node:
         yield node
-
-
-@pytest.fixture(scope="module", params=FLAVOURS)
-def cluster(request: pytest.FixtureRequest) -> Iterator[Cluster]:
-    """Give three nodes as one broker; costs a quarter of a minute for each version and module.
-
-    The tests of a module share it: each leaves it as found, all nodes running and none cut off.
-    """
-    with clustered(installed(request.param)) as cluster:
-        yield cluster
-
-
-def installed(flavour: str) -> Installation:
-    try:
-        return find(flavour)
-    except BrokerMissingError as missing:
-        # A laptop may do without; where the result counts, a test that did not run has failed.
-        if os.environ.get("CI") == "true":
-            pytest.fail(str(missing))
-        pytest.skip(str(missing))

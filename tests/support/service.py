@@ -3,6 +3,7 @@
 import asyncio
 import json
 import os
+import signal
 import sys
 import tempfile
 import time
@@ -11,7 +12,7 @@ from pathlib import Path
 from types import TracebackType
 from typing import Any, Self
 
-from tests.support.rabbitmq.guard import Guarded
+from tests.support.rabbitmq.nodes import ProcessGroup
 
 STOP_SECONDS = 30
 SOON = 60  # seconds; a process starts within one, on a busy machine within a few
@@ -45,7 +46,7 @@ class Service:
             "SEATWARDEN_LOOP": "asyncio",  # which most have, installed with the tests is uvloop too
         }
         self._environment = {**inherited, **ours, **(env or {})}
-        self._process: Guarded | None = None
+        self._process: ProcessGroup | None = None
 
     async def __aenter__(self) -> Self:
         self._folder = tempfile.TemporaryDirectory(prefix="seatwarden-service-")
@@ -65,32 +66,31 @@ class Service:
     def start(self) -> None:
         """Start it, again if need be: its log goes on."""
         assert self._process is None
-        with self.log.open("ab") as log:
-            self._process = Guarded(self._argv, self._environment, log, log)
+        self._process = ProcessGroup(self._argv, self._environment, self.log)
 
     @property
     def pid(self) -> int:
         """The number of its process."""
-        return self._running.pid
+        return self._running.leader.pid
 
     @property
     def status(self) -> int | None:
         """With what it has ended by itself, negative for a signal; None while it runs."""
-        return self._running.status
+        return self._running.leader.poll()
 
     async def stop(self) -> int:
         """End it as an operator does, and return its exit status; ServiceError."""
-        self._running.terminate()
+        self._running.leader.terminate()
         return await self.ended(STOP_SECONDS)
 
     def reload(self) -> None:
         """Have it read its policies again, as an operator does."""
-        self._running.hang_up()
+        self._running.leader.send_signal(signal.SIGHUP)
 
     async def ended(self, seconds: float = SOON) -> int:
         """Wait until it ends by itself, and return its exit status; ServiceError."""
-        await self._until(lambda: self._running.status is not None, seconds, "does not end")
-        status = self._running.status
+        await self._until(lambda: self.status is not None, seconds, "does not end")
+        status = self.status
         assert status is not None
         self.kill()
         return status
@@ -125,7 +125,7 @@ class Service:
         found: list[dict[str, Any]] = []
 
         def logged() -> bool:
-            alive = self._process is not None and self._process.status is None
+            alive = self._process is not None and self.status is None
             found.extend(line for line in self.log_lines()[after:] if line.get("event") == event)
             if not found and not alive:
                 raise ServiceError(self._told(f"ended without {event!r}"))
@@ -135,7 +135,7 @@ class Service:
         return found[0]
 
     @property
-    def _running(self) -> Guarded:
+    def _running(self) -> ProcessGroup:
         assert self._process is not None, "it was killed or never started"
         return self._process
 

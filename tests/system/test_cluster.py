@@ -9,8 +9,7 @@ import aio_pika
 import pytest
 
 from tests.support.rabbitmq.cluster import Cluster
-from tests.support.rabbitmq.home import NodeError
-from tests.support.rabbitmq.nodes import Node
+from tests.support.rabbitmq.nodes import Node, NodeError
 
 SOON = 60
 KINDS = ("quorum", "stream")
@@ -135,7 +134,7 @@ async def test_the_others_go_on_while_the_leader_is_frozen(cluster: Cluster) -> 
         await channel.default_exchange.publish(aio_pika.Message(b"home"), queue)
         leader.freeze()
         try:
-            assert not await asyncio.to_thread(leader.takes_clients)
+            assert not await asyncio.to_thread(leader.accepts_connections)
             async with asyncio.timeout(SOON):
                 await channel.default_exchange.publish(aio_pika.Message(b"away"), queue)
             assert await _led(cluster, queue, others)

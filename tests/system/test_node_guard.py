@@ -10,14 +10,13 @@ from pathlib import Path
 import pytest
 
 from tests.conftest import installed
-from tests.support.rabbitmq.installation import FLAVOURS
 from tests.support.service import ROOT
 
 # Tests that are killed while all that they have started is frozen.
 _KILLED = """
 import os, signal, sys
-from tests.support.rabbitmq.home import home
-from tests.support.rabbitmq.installation import find
+from tests.support.rabbitmq.nodes import home
+from tests.support.rabbitmq.nodes import find
 from tests.support.rabbitmq.nodes import Node
 with home(find(sys.argv[1])) as place:
     node = Node(place)

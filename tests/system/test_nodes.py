@@ -8,8 +8,7 @@ import aio_pika
 import pytest
 
 from tests.conftest import Broker, installed
-from tests.support.rabbitmq.home import NodeError
-from tests.support.rabbitmq.nodes import Node, running
+from tests.support.rabbitmq.nodes import Node, NodeError, running
 
 
 async def _publish(url: str, queue: str, body: bytes) -> None:
@@ -47,7 +46,7 @@ async def test_tests_do_not_see_each_other(broker: Broker) -> None:
 async def test_4_x_stamps_the_arrival(broker: Broker) -> None:
     await _publish(broker.url, "seats", b"away")
     message = await _read(broker.url, "seats")
-    stamped = broker.node.installation.flavour == "4.x"
+    stamped = broker.node.installation.has_timestamps
     assert ("timestamp_in_ms" in message.headers) is stamped
     assert (message.timestamp is not None) is stamped
 
@@ -98,7 +97,7 @@ def test_lines_can_be_added_to_the_configuration() -> None:
 
 async def test_a_frozen_node_goes_on_where_it_was(own_node: Node) -> None:
     own_node.freeze()
-    assert not await asyncio.to_thread(own_node.takes_clients)
+    assert not await asyncio.to_thread(own_node.accepts_connections)
     publishing = asyncio.create_task(_publish(own_node.url, "seats", b"away"))
     await asyncio.sleep(0.2)
     assert not publishing.done()

@@ -28,7 +28,6 @@ from actors.shard.shard import Shard
 from statecharts.base.time import SECOND, from_rfc3339
 from statecharts.messages.outputs import DecisionMade
 from tests.conftest import Broker
-from tests.support.rabbitmq.installation import FLAVOURS
 
 HERE = Path(__file__).parent
 SEATWARDEN = Path(sys.executable).with_name("seatwarden")
@@ -59,7 +58,6 @@ def folder(tmp_path_factory: pytest.TempPathFactory) -> Path:
     return copy
 
 
-@pytest.mark.parametrize("shared_node", FLAVOURS[-1:], indirect=True)
 def test_a_node_backend_is_told_what_the_simulator_says_of_its_events(
     folder: Path, broker: Broker
 ) -> None:

@@ -2,22 +2,16 @@
 
 from __future__ import annotations
 
-import shutil
-import time
 from collections.abc import Iterator
 from dataclasses import dataclass
 from pathlib import Path
 
 import pytest
 
-from tests.conftest import installed
 from tests.support.rabbitmq.certificates import Authority
-from tests.support.rabbitmq.home import home
-from tests.support.rabbitmq.installation import FLAVOURS
-from tests.support.rabbitmq.nodes import Node
-from tests.support.rabbitmq.ports import free_ports, is_open
+from tests.support.rabbitmq.nodes import Installation, Node, running
+from tests.support.rabbitmq.ports import free_ports
 
-NAME = "rabbit"
 KEY_PASSWORD = "pl@nted key p4ss"  # noqa: S105 - it locks a key that these tests make
 
 _CONFIG = """
@@ -50,29 +44,13 @@ def authority(tmp_path_factory: pytest.TempPathFactory) -> Authority:
     return Authority(tmp_path_factory.mktemp("tls") / "Ours")
 
 
-@pytest.fixture(scope="package", params=FLAVOURS)
-def secured(request: pytest.FixtureRequest, authority: Authority) -> Iterator[Secured]:
-    """Give a node that lets nobody in without a certificate; once for each version."""
-    installation = installed(request.param)
-    server = authority.sign(f"server-{request.param}", host="DNS:localhost")
+@pytest.fixture(scope="package")
+def secured(installation: Installation, authority: Authority) -> Iterator[Secured]:
+    """A node that requires a client certificate."""
+    server = authority.sign("node", host="DNS:localhost")
     (port,) = free_ports(1)
-    with home(installation) as place:
-        node = Node(place, NAME)
-        kept, inside = place.data / NAME, f"{place.inside}/{NAME}"
-        for file in (authority.certificate, *server):
-            shutil.copy(file, kept)
-        config = _CONFIG.format(
-            port=port,
-            ca=f"{inside}/{authority.certificate.name}",
-            certificate=f"{inside}/{server.certificate.name}",
-            key=f"{inside}/{server.key.name}",
-        )
-        with (kept / "rabbitmq.conf").open("a") as out:
-            out.write(config)
-        try:
-            node.start()
-            while not is_open(port):  # it opens this one last
-                time.sleep(0.01)
-            yield Secured(node, port, authority)
-        finally:
-            node.kill()
+    config = _CONFIG.format(
+        port=port, ca=authority.certificate, certificate=server.certificate, key=server.key
+    )
+    with running(installation, config) as node:
+        yield Secured(node, port, authority)

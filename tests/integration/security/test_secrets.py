@@ -27,7 +27,6 @@ from tests.integration.security.planted import (
 )
 from tests.support import service
 from tests.support.rabbitmq.certificates import Authority, Pair
-from tests.support.rabbitmq.installation import FLAVOURS
 from tests.support.rabbitmq.ports import LOCALHOST, free_ports
 from tests.support.service import Service
 from tests.unit.cli.test_cli import call
@@ -36,7 +35,6 @@ from tests.unit.worker.tracing.test_service import start
 
 ENCODED = quote(PASSWORD, safe="")
 A_WHILE = 60
-ON_ONE = pytest.mark.parametrize("secured", FLAVOURS[-1:], indirect=True)
 """What a worker and a command say hangs on no version of the broker."""
 UNREACHABLE = f"amqp://planted:{ENCODED}@127.0.0.1:1/"
 PATHS = ("/live", "/ready", "/metrics", "/nowhere")
@@ -122,7 +120,6 @@ async def running(
 # -- The service
 
 
-@ON_ONE
 @pytest.mark.parametrize(
     ("level", "form"),
     [("debug", "json"), ("debug", "console"), ("info", "json"), ("warning", "console"),
@@ -205,7 +202,6 @@ main()
 """
 
 
-@ON_ONE
 @pytest.mark.parametrize("crash", CRASHES)
 async def test_a_crash_tells_no_secret(
     planted: Secured, environment: dict[str, str], crash: str, monkeypatch: pytest.MonkeyPatch

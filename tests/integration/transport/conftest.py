@@ -4,10 +4,8 @@ from collections.abc import AsyncIterator, Iterator
 
 import pytest
 
-from tests.conftest import installed
 from tests.integration.transport.site import MemorySite, RabbitSite, Site
-from tests.support.rabbitmq.installation import FLAVOURS
-from tests.support.rabbitmq.nodes import Node, running
+from tests.support.rabbitmq.nodes import Node
 
 MEMORY = "memory"
 BY_THE_LIBRARY = "4.x, by the library"
@@ -18,7 +16,7 @@ BY_THE_LIBRARY = "4.x, by the library"
     scope="session",
     params=[
         MEMORY,
-        *(pytest.param(one, marks=pytest.mark.broker) for one in (*FLAVOURS, BY_THE_LIBRARY)),
+        *(pytest.param(one, marks=pytest.mark.broker) for one in ("rabbitmq", BY_THE_LIBRARY)),
     ],
 )
 def contract_node(request: pytest.FixtureRequest) -> Iterator[Node | None]:
@@ -26,9 +24,7 @@ def contract_node(request: pytest.FixtureRequest) -> Iterator[Node | None]:
     if request.param == MEMORY:
         yield None
         return
-    flavour = request.param.partition(",")[0]
-    with running(installed(flavour)) as node:
-        yield node
+    yield request.getfixturevalue("shared_node")
 
 
 @pytest.fixture

@@ -7,9 +7,7 @@ from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from urllib.parse import unquote, urlsplit
 
-from tests.support.rabbitmq.home import NodeError, home
-from tests.support.rabbitmq.installation import Installation
-from tests.support.rabbitmq.nodes import Node, start
+from tests.support.rabbitmq.nodes import Installation, Node, NodeError, home
 
 FORM_SECONDS = 60
 HEAL_SECONDS = 60
@@ -47,7 +45,10 @@ def clustered(
     with home(installation) as place:
         nodes = [Node(place, name, config + extra_config) for name in names]
         try:
-            start(nodes)
+            for node in nodes:
+                node.launch()
+            for node in nodes:
+                node.wait()
             cluster = Cluster(nodes)
             cluster.wait()
             yield cluster
@@ -91,7 +92,7 @@ class Cluster:
             f" [erlang:disconnect_node(Other) || Other <- [{names}]]"
         )
         self.wait(others)
-        _until(lambda: not node.takes_clients(), FORM_SECONDS, f"{node.name} does not pause")
+        _until(lambda: not node.accepts_connections(), FORM_SECONDS, f"{node.name} does not pause")
 
     def heal(self) -> None:
         """Let all nodes, which must all run, find each other again, and wait until they have."""
@@ -99,7 +100,7 @@ class Cluster:
             for other in self.others(node):
                 node.eval(f"erlang:set_cookie('{other.name}', erlang:get_cookie())")
         _until(
-            lambda: all(node.takes_clients() for node in self.nodes),
+            lambda: all(node.accepts_connections() for node in self.nodes),
             HEAL_SECONDS,
             "a paused node does not come back",
         )
@@ -111,17 +112,17 @@ class Cluster:
         Raises NodeError if none does.
         """
         for node in self.nodes:
-            if not node.takes_clients():
+            if not node.accepts_connections():
                 continue
             name = node.eval(_LEADER % _queue(queue, url)).strip("'")
             for led in self.nodes:
-                if led.name == name and led.takes_clients():
+                if led.name == name and led.accepts_connections():
                     return led
         raise NodeError(f"nobody leads {queue}")
 
     def members(self, queue: str, url: str = "") -> list[Node]:
         """Return which running nodes have a copy of a quorum queue or a stream."""
-        asked = next(node for node in self.nodes if node.takes_clients())
+        asked = next(node for node in self.nodes if node.accepts_connections())
         names = _atoms(asked.eval(_MEMBERS % _queue(queue, url)))
         return [node for node in self.nodes if node.name in names]
 

@@ -111,7 +111,6 @@ async def sign_in(visitor: Visitor) -> Page:
     return page
 
 
-@pytest.mark.parametrize("shared_node", ["4.x"], indirect=True)
 async def test_one_of_two_workers_is_killed(
     visit: Visit, broker: Broker, environment: dict[str, str]
 ) -> None:

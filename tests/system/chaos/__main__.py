@@ -12,8 +12,7 @@ import sys
 from collections.abc import Sequence
 from statistics import median
 
-from tests.support.rabbitmq.installation import FLAVOURS, Installation, find
-from tests.support.rabbitmq.nodes import running
+from tests.support.rabbitmq.nodes import Installation, find, running
 from tests.system.chaos import deaths, outages, restoring, sharing
 from tests.system.chaos.report import printed, tell
 from tests.system.chaos.scenes import SCENES, played

@@ -9,8 +9,7 @@ from contextlib import AsyncExitStack
 from typing import NamedTuple
 
 from tests.support.rabbitmq.cluster import Cluster, clustered
-from tests.support.rabbitmq.installation import Installation
-from tests.support.rabbitmq.nodes import Node, running
+from tests.support.rabbitmq.nodes import Installation, Node, running
 from tests.system.chaos.stage import SHARDS, Stage, stage, threaded
 
 AT_A_TIME = 2

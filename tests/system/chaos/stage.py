@@ -45,7 +45,7 @@ class Stage:
         self.what = what
         self.node = node = nodes[0]
         self.urls = urls
-        self.stamps = node.installation.flavour == "4.x"
+        self.stamps = node.installation.has_timestamps
         self.crowd = Crowd(*urls)
         self.workers: list[Worker] = []
         self.shards = shards
@@ -125,7 +125,7 @@ class Stage:
             (to / f"journal-{shard}").write_text("".join(lines))
 
     def _look(self) -> list[str]:
-        return [node.queues() for node in self._nodes if node.takes_clients()]
+        return [node.queues() for node in self._nodes if node.accepts_connections()]
 
     async def dead_letters(self) -> int:
         """Return how many there are."""

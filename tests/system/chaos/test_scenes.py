@@ -6,7 +6,6 @@ from collections.abc import Mapping
 import pytest
 
 from tests.conftest import installed
-from tests.support.rabbitmq.installation import FLAVOURS
 from tests.system.chaos import deaths, outages, sharing  # noqa: F401 - they put their scenes into SCENES
 from tests.system.chaos.scenes import SCENES, played
 

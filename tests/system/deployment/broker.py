@@ -15,9 +15,7 @@ import aio_pika
 from aio_pika.abc import AbstractChannel, AbstractConnection
 from aio_pika.exceptions import AMQPError
 
-from tests.support.rabbitmq.home import home
-from tests.support.rabbitmq.installation import Installation
-from tests.support.rabbitmq.nodes import Node
+from tests.support.rabbitmq.nodes import Installation, Node, home
 from tests.support.rabbitmq.ports import LOCALHOST, free_ports
 
 RABBITMQ = Path(__file__).parents[3] / "deploy" / "rabbitmq"

@@ -5,7 +5,6 @@ from collections.abc import Iterator
 import pytest
 
 from tests.conftest import installed
-from tests.support.rabbitmq.installation import FLAVOURS
 from tests.system.deployment.broker import Deployed, prepared
 from tests.unit.cli.test_cli import call
 

@@ -22,7 +22,7 @@ import aio_pika
 
 from actors.broker.slots import slot_of
 from actors.broker.topology import EVENTS
-from tests.support.rabbitmq.installation import find
+from tests.support.rabbitmq.nodes import find
 from tests.support.rabbitmq.ports import LOCALHOST, free_ports
 from tests.support.service import Service
 from tests.system.deployment.broker import Deployed, prepared

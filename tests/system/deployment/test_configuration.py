@@ -17,7 +17,7 @@ import pytest
 from aio_pika.exceptions import AMQPConnectionError
 
 from tests.conftest import installed
-from tests.support.rabbitmq.home import NodeError
+from tests.support.rabbitmq.nodes import NodeError
 from tests.system.deployment.broker import DEFINITIONS, RABBITMQ, Deployed, make_passwords, prepared
 from tests.system.deployment.files import DEPLOY, read
 
