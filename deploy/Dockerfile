@@ -13,7 +13,6 @@ RUN python -m venv /tools \
 COPY pyproject.toml README.md LICENSE ./
 COPY actors ./actors
 COPY statecharts ./statecharts
-COPY deploy/README.md ./deploy/README.md
 RUN /tools/bin/pip wheel --no-cache-dir --no-deps --no-build-isolation --wheel-dir /wheels .
 
 FROM ${PYTHON} AS installed
@@ -41,7 +40,7 @@ ENV PATH=/opt/seatwarden/bin:$PATH \
     SEATWARDEN_LOG_FORMAT=json
 USER 10001:10001
 WORKDIR /
-# /live, /ready and /metrics; the console, where SEATWARDEN_CONSOLE asks for it
+# 8641: a worker's /live, /ready and /metrics. 8642: `seatwarden console`.
 EXPOSE 8641 8642
 STOPSIGNAL SIGTERM
 # Whether the process answers.  One that waits for its broker is well, and shall not be started again.

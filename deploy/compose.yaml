@@ -1,9 +1,10 @@
-# seatwarden on one machine: RabbitMQ, two workers, Prometheus, Grafana.  From the repository's top:
+# seatwarden on one machine: RabbitMQ, two workers, the console, Prometheus and Grafana.
+# From the repository root:
 #
 #   python3 deploy/rabbitmq/passwords.py deploy/secrets
 #   docker compose -f deploy/compose.yaml up --build --detach
 #
-# All ports are on loopback: 5672 the broker, 8642 and 8643 the workers' consoles, 9090 Prometheus,
+# All ports are on loopback: 5672 the broker, 8642 the console, 9090 Prometheus,
 # 3000 Grafana.  One machine is one broker: what that means for a power cut stands in deploy/README.md.
 name: seatwarden
 
@@ -28,10 +29,8 @@ x-worker: &worker
     SEATWARDEN_BROKER_STAMPS: "true"
     SEATWARDEN_POLICY: adda52
     SEATWARDEN_HEALTH: 0.0.0.0:8641
-    SEATWARDEN_CONSOLE: 0.0.0.0:8642
-    SEATWARDEN_CONSOLE_TOKEN_FILE: /run/secrets/console
     SEATWARDEN_LOG_FORMAT: json
-  secrets: [seatwarden, console]
+  secrets: [seatwarden]
   depends_on:
     broker: {condition: service_healthy}
   # A worker gives its shards away in 10 s, or gives up then.
@@ -70,11 +69,24 @@ services:
 
   worker-1:
     <<: *worker
-    ports: ["127.0.0.1:8642:8642"]
 
   worker-2:
     <<: *worker
-    ports: ["127.0.0.1:8643:8642"]
+
+  console:
+    <<: *worker
+    command: [console]
+    environment:
+      <<: *settings
+      SEATWARDEN_CONSOLE: 0.0.0.0:8642
+      SEATWARDEN_CONSOLE_TOKEN_FILE: /run/secrets/console
+    secrets: [seatwarden, console]
+    ports: ["127.0.0.1:8642:8642"]
+    # The image's own health check queries a worker's health port.
+    healthcheck:
+      test: [CMD, python, -c, "import urllib.request as web; web.urlopen('http://127.0.0.1:8642/sign-in', timeout=5)"]
+      interval: 30s
+      timeout: 6s
 
   prometheus:
     <<: *confined

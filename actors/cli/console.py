@@ -1,57 +1,181 @@
-"""`seatwarden console`: the page for operators, without being a worker."""
+"""The `seatwarden console` command and its settings."""
 
 from __future__ import annotations
 
 import asyncio
 import logging
 import signal
-from typing import Annotated
+from importlib.util import find_spec
+from pathlib import Path
+from typing import Annotated, Self
+from urllib.parse import urlsplit
 
 import typer
+from pydantic import SecretStr, ValidationError, field_validator, model_validator
+from pydantic_settings import BaseSettings, SettingsConfigDict
 
+from actors.broker.clock import SystemClock
 from actors.cli.common import FAILED, stop
 from actors.cli.connection import AmqpOption, policies_of, transport_of
-from actors.cli.settings import Settings, SettingsError, effective
-from actors.console import starting
-from actors.worker.telemetry.endpoint import HealthError, is_installed
+from actors.cli.settings import PREFIX, Settings, SettingsError, describe_errors, effective
+from actors.worker.telemetry.endpoint import HealthError, endpoint, listen
 from actors.worker.telemetry.logs import Foreign, make_log
 
-USUAL = "127.0.0.1:8642"
-NEEDS = "the console needs further packages: pip install '.[http]'"
+DEFAULT_ADDRESS = "127.0.0.1:8642"
+REQUIRED_PACKAGES = ("itsdangerous", "starlette", "uvicorn")
+MIN_TOKEN_LENGTH = 16
+TOKEN_VARIABLES = f"{PREFIX}CONSOLE_TOKEN or {PREFIX}CONSOLE_TOKEN_FILE"
+
+
+class ConsoleSettings(BaseSettings):
+    """Where the console listens and who may use it."""
+
+    model_config = SettingsConfigDict(
+        env_prefix=PREFIX, env_ignore_empty=True, extra="ignore", frozen=True
+    )
+
+    console: str = DEFAULT_ADDRESS
+    """The host:port to listen on."""
+    console_token: SecretStr | None = None
+    """The access token. Required unless the console listens on loopback."""
+    console_token_file: Path | None = None
+    """A file that contains the access token."""
+    console_origin: str = ""
+    """Additional comma-separated origins, such as that of a reverse proxy."""
+
+    @field_validator("console")
+    @classmethod
+    def _validate_address(cls, address: str) -> str:
+        endpoint(address)
+        return address
+
+    @field_validator("console_token")
+    @classmethod
+    def _validate_token(cls, token: SecretStr | None) -> SecretStr | None:
+        return None if token is None else SecretStr(_parse_token(token.get_secret_value()))
+
+    @field_validator("console_token_file")
+    @classmethod
+    def _validate_token_file(cls, file: Path | None) -> Path | None:
+        if file is not None:
+            _read_token(file)
+        return file
+
+    @field_validator("console_origin")
+    @classmethod
+    def _validate_origins(cls, text: str) -> str:
+        _parse_origins(text)
+        return text
+
+    @model_validator(mode="after")
+    def _validate_authentication(self) -> Self:
+        from actors.console.access import is_loopback  # noqa: PLC0415 - needs the http extra
+
+        if self.console_token is not None and self.console_token_file is not None:
+            raise ValueError(f"console_token: set either {TOKEN_VARIABLES}, not both")
+        host, _ = endpoint(self.console)
+        if self.token is None and not is_loopback(host):
+            raise ValueError(
+                f"console: {self.console} is reachable from other hosts, so it needs a token:"
+                f" set {TOKEN_VARIABLES}, or listen on 127.0.0.1"
+            )
+        return self
+
+    @property
+    def token(self) -> str | None:
+        """The access token, from whichever setting provides it."""
+        if self.console_token_file is not None:
+            return _read_token(self.console_token_file)
+        return None if self.console_token is None else self.console_token.get_secret_value()
 
 
 def console(
-    listen: Annotated[
-        str | None, typer.Option(help=f"host:port; {USUAL} if nothing else is set.")
+    address: Annotated[
+        str | None,
+        typer.Option("--listen", help=f"The host:port to listen on. Default: {DEFAULT_ADDRESS}."),
     ] = None,
     amqp_url: AmqpOption = None,
 ) -> None:
-    """Show the console until SIGTERM: what the whole service does, whoever does it."""
+    """Serve the web console until interrupted."""
+    require_console_packages()
     try:
-        settings = effective(amqp_url=amqp_url, console=listen)
-        if settings.console is None:
-            settings = effective(amqp_url=amqp_url, console=USUAL)
+        options = ConsoleSettings(console=address) if address else ConsoleSettings()
+        settings = effective(amqp_url=amqp_url)
+    except ValidationError as error:
+        stop(describe_errors(error))
     except SettingsError as error:
         stop(str(error))
-    if not is_installed():
-        stop(NEEDS)
     try:
-        asyncio.run(_show(settings))
+        asyncio.run(_serve(settings, options))
     except HealthError as error:
         stop(str(error), FAILED)
 
 
-async def _show(settings: Settings) -> None:
+def require_console_packages() -> None:
+    """Exit with installation instructions if the console's dependencies are missing."""
+    if not all(find_spec(name) for name in REQUIRED_PACKAGES):
+        stop("the console needs the http extra: pip install '.[http]'")
+
+
+async def _serve(settings: Settings, options: ConsoleSettings) -> None:
+    from actors.console.access import Access  # noqa: PLC0415 - needs the http extra
+    from actors.console.server import showing  # noqa: PLC0415 - needs the http extra
+
     log = make_log(settings.log_format, settings.log_level)
-    known = policies_of(settings)
-    ended = asyncio.Event()
-    loop = asyncio.get_running_loop()
-    for number in (signal.SIGTERM, signal.SIGINT):
-        loop.add_signal_handler(number, ended.set)
     for library in ("asyncio", "uvicorn"):
         logging.getLogger(library).addHandler(Foreign(log))
-    listener = starting.listen(settings)
-    assert listener is not None  # noqa: S101 - the setting is made sure of
-    transport = transport_of(settings)
-    async with starting.showing(settings, listener, transport, lambda: known, log):
-        await ended.wait()
+    stopping = asyncio.Event()
+    for number in (signal.SIGTERM, signal.SIGINT):
+        asyncio.get_running_loop().add_signal_handler(number, stopping.set)
+    host, port = endpoint(options.console)
+    access = Access(host, options.token, _parse_origins(options.console_origin))
+    transport, policies = transport_of(settings), policies_of(settings)
+    listener = listen(host, port, f"{PREFIX}CONSOLE")
+    async with showing(listener, access, transport, lambda: policies, SystemClock(), log):
+        await stopping.wait()
+
+
+def _parse_token(text: str) -> str:
+    """Strip and validate a token. Error messages never quote it."""
+    token = text.strip()
+    if len(token) < MIN_TOKEN_LENGTH:
+        raise ValueError(
+            f"must have at least {MIN_TOKEN_LENGTH} characters;"
+            " generate one with `openssl rand -hex 32`"
+        )
+    if not token.isascii() or not token.isprintable() or " " in token:
+        raise ValueError("must have only printable ASCII characters, without spaces")
+    return token
+
+
+def _read_token(file: Path) -> str:
+    try:
+        return _parse_token(file.read_text("utf-8"))
+    except UnicodeDecodeError:
+        raise ValueError(f"{file} is not a text file") from None
+    except OSError as error:
+        raise ValueError(f"{file} cannot be read: {error.strerror}") from None
+
+
+def _parse_origins(text: str) -> tuple[str, ...]:
+    origins = tuple(part.strip().lower() for part in text.split(",") if part.strip())
+    for origin in origins:
+        if not _is_origin(origin):
+            raise ValueError(
+                f"{origin!r} is not an origin: use the form https://console.example.org, without"
+                " a path, and separate several with commas"
+            )
+    return origins
+
+
+def _is_origin(text: str) -> bool:
+    try:
+        parts = urlsplit(text)
+        _ = parts.port  # Raises ValueError if the port is invalid.
+    except ValueError:
+        return False
+    return (
+        text in (f"http://{parts.netloc}", f"https://{parts.netloc}")
+        and bool(parts.hostname)
+        and not set(text) & set("@ ")
+    )

@@ -73,9 +73,8 @@ def _settings(**flags: Any) -> Settings:  # noqa: ANN401 - as the settings' own
         settings = effective(**flags)
     except SettingsError as error:
         stop(str(error))
-    for name, value in (("HEALTH", settings.health), ("CONSOLE", settings.console)):
-        if value and not is_installed():
-            stop(f"SEATWARDEN_{name} needs further packages: pip install '.[http]'")
+    if settings.health and not is_installed():
+        stop("SEATWARDEN_HEALTH needs further packages: pip install '.[http]'")
     if settings.loop == "uvloop" and not loops.is_installed():
         stop("SEATWARDEN_LOOP=uvloop needs a further package: pip install '.[uvloop]'")
     if settings.traces and not can_trace():

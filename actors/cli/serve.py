@@ -20,7 +20,6 @@ from actors.broker.rabbitmq import RabbitTransport
 from actors.cli import hangups
 from actors.cli.reload import Reloading, changes, tell_replaced
 from actors.cli.settings import Settings, unknown
-from actors.console import starting as console
 from actors.shard.spans import Exporter
 from actors.worker.telemetry.endpoint import endpoint, listen
 from actors.worker.telemetry.logs import Foreign
@@ -40,7 +39,6 @@ async def serve(settings: Settings, known: Policies, log: FilteringBoundLogger) 
     for library in ("asyncio", "uvicorn"):
         logging.getLogger(library).addHandler(Foreign(log))
     listener = None if settings.health is None else listen(*endpoint(settings.health))
-    shown_on = console.listen(settings)
     ready = ReadyFile(settings.ready_file)
     log.info(
         "starting",
@@ -68,10 +66,6 @@ async def serve(settings: Settings, known: Policies, log: FilteringBoundLogger) 
         around.callback(beside.cancel)
         if listener is not None:
             await around.enter_async_context(_answering(listener, worker, log))
-        if shown_on is not None:
-            own = RabbitTransport(settings.amqp_url, name=f"seatwarden {name} console")
-            showing = console.showing(settings, shown_on, own, lambda: worker.policies, log)
-            await around.enter_async_context(showing)
         await worker.run(stop)
 
 

@@ -11,7 +11,6 @@ from urllib.parse import urlsplit
 
 from pydantic import (
     Field,
-    SecretStr,
     ValidationError,
     ValidationInfo,
     field_validator,
@@ -31,7 +30,6 @@ from actors.broker.slots import SLOTS
 from actors.broker.tls import SETTINGS, context
 from actors.broker.topology import FIVE_YEARS, Retention
 from actors.cli.loops import Wanted
-from actors.console.settings import KEYS, check_open, check_token, origins_in, token_in
 from actors.policy import DEFAULT
 from actors.worker.options import GATHER_SECONDS, STANDSTILL_SECONDS, Options
 from actors.worker.permissions import Publishers, publishers_in
@@ -39,6 +37,8 @@ from actors.worker.telemetry.endpoint import endpoint
 from statecharts.messages.errors import faults
 
 PREFIX = "SEATWARDEN_"
+CONSOLE_PREFIX = f"{PREFIX}CONSOLE"
+"""Variables with this prefix are read only by `seatwarden console`."""
 
 
 class SettingsError(Exception):
@@ -103,14 +103,6 @@ class Settings(BaseSettings):
     traces: Literal["otlp"] | None = None
     """`otlp`: export spans of what is traced; needs the extra `traces`.  OTEL_EXPORTER_OTLP_... say
     where to."""
-    console: str | None = None
-    """host:port on which the worker shows the console; needs the extra `http`."""
-    console_token: SecretStr | None = None
-    """Without which nothing of the console is shown."""
-    console_token_file: Path | None = None
-    """A file that holds the token."""
-    console_origin: str | None = None
-    """Origins under which the console is reached as well, such as a proxy's, parted by commas."""
     loop: Wanted = "auto"
     """The event loop: uvloop's, asyncio's, or (`auto`) uvloop's where that is installed."""
     log_format: Literal["auto", "console", "json"] = "auto"
@@ -178,7 +170,7 @@ class Settings(BaseSettings):
             raise ValueError(f"{file.parent} is no folder that can be written to")
         return file
 
-    @field_validator("health", "console")
+    @field_validator("health")
     @classmethod
     def _is_endpoint(cls, text: str | None) -> str | None:
         if not text:
@@ -186,51 +178,11 @@ class Settings(BaseSettings):
         endpoint(text)
         return text
 
-    @field_validator("console_token", "console_token_file", "console_origin", mode="before")
-    @classmethod
-    def _is_not_given(cls, text: object) -> object:
-        return None if text == "" else text
-
-    @field_validator("console_token")
-    @classmethod
-    def _is_token(cls, token: SecretStr | None) -> SecretStr | None:
-        return None if token is None else SecretStr(check_token(token.get_secret_value()))
-
-    @field_validator("console_token_file")
-    @classmethod
-    def _holds_token(cls, file: Path | None) -> Path | None:
-        if file is not None:
-            token_in(file)
-        return file
-
-    @field_validator("console_origin")
-    @classmethod
-    def _are_origins(cls, text: str | None) -> str | None:
-        return None if text is None else ",".join(origins_in(text))
-
     @model_validator(mode="after")
     def _can_be_opened(self) -> Self:
         if urlsplit(self.amqp_url).scheme == "amqps":
             context(self.amqp_url)
         return self
-
-    @model_validator(mode="after")
-    def _is_closed(self) -> Self:
-        if self.console_token is not None and self.console_token_file is not None:
-            raise ValueError(f"console_token: give either {KEYS}, not both")
-        if self.console is not None:
-            try:
-                check_open(self.console, has_token=self.token is not None)
-            except ValueError as error:
-                raise ValueError(f"console: {error}") from None
-        return self
-
-    @property
-    def token(self) -> str | None:
-        """The console's token; raises ValueError if its file cannot be read any more."""
-        if self.console_token_file is not None:
-            return token_in(self.console_token_file)
-        return None if self.console_token is None else self.console_token.get_secret_value()
 
     @property
     def audit(self) -> Retention:
@@ -261,12 +213,7 @@ class Settings(BaseSettings):
 
     def without_secrets(self) -> dict[str, Any]:
         """Return the effective settings, fit to be shown."""
-        token = None if self.console_token is None else "***"
-        return {
-            **self.model_dump(),
-            "amqp_url": redacted(self.amqp_url),
-            "console_token": token,
-        }
+        return {**self.model_dump(), "amqp_url": redacted(self.amqp_url)}
 
 
 def _password_in(file: Path) -> str:
@@ -291,7 +238,7 @@ def unknown(environment: Iterable[str]) -> list[str]:
     known = {f"{PREFIX}{name.upper()}" for name in Settings.model_fields}
     told = []
     for name in sorted(set(environment) - known):
-        if name.startswith(PREFIX):
+        if name.startswith(PREFIX) and not name.startswith(CONSOLE_PREFIX):
             near = get_close_matches(name, known, 1)
             told.append(f"{name} is no setting{f'; there is {near[0]}' if near else ''}")
     return told
@@ -302,8 +249,12 @@ def effective(**flags: Any) -> Settings:  # noqa: ANN401 - the flags' types are 
     try:
         return Settings(**{name: value for name, value in flags.items() if value is not None})
     except ValidationError as error:
-        # Of what is about several keys, the first word says which: see `_is_closed`.
-        found = [fault.removeprefix("settings: ") for fault in faults(error, "settings")]
-        told = [fault.partition(":") for fault in found]
-        lines = [f"{PREFIX}{name.upper()}:{reason}" for name, _, reason in told]
-        raise SettingsError("\n".join(lines)) from None
+        raise SettingsError(describe_errors(error)) from None
+
+
+def describe_errors(error: ValidationError) -> str:
+    """Return one line per invalid setting, starting with its environment variable."""
+    # A model validator starts its message with the name of the setting at fault.
+    messages = [fault.removeprefix("settings: ") for fault in faults(error, "settings")]
+    parts = [message.partition(":") for message in messages]
+    return "\n".join(f"{PREFIX}{name.upper()}:{reason}" for name, _, reason in parts)

@@ -9,7 +9,6 @@ spec:
   selector: {app.kubernetes.io/name: seatwarden}
   ports:
     - {name: health, port: 8641, targetPort: health}
-    - {name: console, port: 8642, targetPort: console}
 ---
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
@@ -19,7 +18,8 @@ metadata:
   labels: {app.kubernetes.io/name: seatwarden}
 spec:
   podSelector:
-    matchLabels: {app.kubernetes.io/name: seatwarden}
+    matchExpressions:
+      - {key: app.kubernetes.io/name, operator: In, values: [seatwarden, seatwarden-console]}
   policyTypes: [Ingress, Egress]
   ingress:
     # Prometheus.  Probes come from the node, and are let in by all that we know.
@@ -28,7 +28,7 @@ spec:
             matchLabels: {kubernetes.io/metadata.name: monitoring}
       ports:
         - {protocol: TCP, port: 8641}
-    # The console: for `kubectl -n seatwarden port-forward service/seatwarden 8642` no rule is needed.
+    # The console is reached with `kubectl port-forward`, which needs no rule.
   egress:
     - to:
         - namespaceSelector:

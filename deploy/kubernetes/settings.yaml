@@ -1,5 +1,5 @@
 # deploy/settings.md has all settings.  Pods read them when they start: after a change
-#   kubectl -n seatwarden rollout restart deployment/seatwarden
+#   kubectl -n seatwarden rollout restart deployment
 apiVersion: v1
 kind: ConfigMap
 metadata:
@@ -14,6 +14,4 @@ data:
   SEATWARDEN_BROKER_STAMPS: "true"
   SEATWARDEN_POLICY: adda52
   SEATWARDEN_HEALTH: 0.0.0.0:8641
-  SEATWARDEN_CONSOLE: 0.0.0.0:8642
-  SEATWARDEN_CONSOLE_TOKEN_FILE: /etc/seatwarden/secrets/console-token
   SEATWARDEN_LOG_FORMAT: json

@@ -65,7 +65,6 @@ spec:
             - configMapRef: {name: seatwarden}
           ports:
             - {name: health, containerPort: 8641}
-            - {name: console, containerPort: 8642}
           # Reading the journals of all shards may take a while after an outage.
           startupProbe:
             httpGet: {path: /live, port: health}
@@ -94,7 +93,10 @@ spec:
             - {name: secrets, mountPath: /etc/seatwarden/secrets, readOnly: true}
       volumes:
         - name: secrets
-          secret: {secretName: seatwarden, defaultMode: 0440}
+          secret:
+            secretName: seatwarden
+            defaultMode: 0440
+            items: [{key: amqp-password, path: amqp-password}]
 ---
 # Nodes are drained one at a time.
 apiVersion: policy/v1

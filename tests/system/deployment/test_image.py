@@ -82,12 +82,6 @@ def test_it_has_what_health_and_amqp_need_and_no_tools_of_ours(installed: Path) 
     assert run(installed / "python", "-c", there, cwd=installed) == "[]\n"
 
 
-def test_it_has_the_runbook_that_the_console_shows(installed: Path) -> None:
-    ask = "from actors.console import runbook; print(runbook.PACKED.is_file(), runbook.source())"
-    told = run(installed / "python", "-c", ask, cwd=installed)
-    assert told == f"True {(ROOT / 'deploy' / 'README.md').read_text()}\n"
-
-
 def test_it_runs_as_nobody_in_particular() -> None:
     instructions = dict(final_stage())
     user, _, group = instructions["USER"].partition(":")

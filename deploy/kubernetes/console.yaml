@@ -1,0 +1,52 @@
+# The web console. Workers do not depend on it. To open it:
+#   kubectl -n seatwarden port-forward deployment/seatwarden-console 8642
+apiVersion: apps/v1
+kind: Deployment
+metadata:
+  name: seatwarden-console
+  namespace: seatwarden
+  labels: {app.kubernetes.io/name: seatwarden-console}
+spec:
+  replicas: 1
+  selector:
+    matchLabels: {app.kubernetes.io/name: seatwarden-console}
+  template:
+    metadata:
+      labels: {app.kubernetes.io/name: seatwarden-console}
+    spec:
+      serviceAccountName: seatwarden
+      automountServiceAccountToken: false
+      enableServiceLinks: false
+      securityContext:
+        runAsNonRoot: true
+        runAsUser: 10001
+        runAsGroup: 10001
+        fsGroup: 10001
+        seccompProfile: {type: RuntimeDefault}
+      containers:
+        - name: console
+          image: seatwarden:0.1.0
+          imagePullPolicy: IfNotPresent
+          args: [console]
+          envFrom:
+            - configMapRef: {name: seatwarden}
+          env:
+            - {name: SEATWARDEN_CONSOLE, value: "0.0.0.0:8642"}
+            - {name: SEATWARDEN_CONSOLE_TOKEN_FILE, value: /etc/seatwarden/secrets/console-token}
+          ports:
+            - {name: console, containerPort: 8642}
+          readinessProbe:
+            httpGet: {path: /sign-in, port: console}
+            timeoutSeconds: 5
+          resources:
+            requests: {cpu: 100m, memory: 256Mi}
+            limits: {memory: 512Mi}
+          securityContext:
+            allowPrivilegeEscalation: false
+            readOnlyRootFilesystem: true
+            capabilities: {drop: [ALL]}
+          volumeMounts:
+            - {name: secrets, mountPath: /etc/seatwarden/secrets, readOnly: true}
+      volumes:
+        - name: secrets
+          secret: {secretName: seatwarden, defaultMode: 0440}
