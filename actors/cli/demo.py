@@ -53,11 +53,11 @@ def demo(
     if every_turn and tables:
         stop("--tables is not for --every-turn: each turn has a table of its own")
     from actors.demo.records import RecordError  # noqa: PLC0415 - needs PokerKit
-    from actors.demo.show import Wanted, run  # noqa: PLC0415 - needs PokerKit
+    from actors.demo.runner import DemoOptions, run  # noqa: PLC0415 - needs PokerKit
 
-    wanted = Wanted(seed, speed, tables, amqp, hands or (), every_turn, record)
+    options = DemoOptions(seed, speed, tables, amqp, hands or (), every_turn, record)
     try:
-        if not run(wanted, Console(highlight=False)):
+        if not run(options, Console(highlight=False)):
             raise typer.Exit(FAILED)
     except RecordError as error:
         stop(str(error))

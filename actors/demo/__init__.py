@@ -1,1 +1,1 @@
-"""`seatwarden demo`: real hands, made-up disconnections, and what is decided for whom."""
+"""The demo: recorded poker hands replayed with simulated disconnects."""

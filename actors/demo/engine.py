@@ -1,20 +1,266 @@
-"""All tables together: what is sent next, in order of arrival, and whose decision is waited for."""
+"""A simulated poker backend, without clock or I/O.
+
+Each table is a generator that yields events and receives the decisions it waits for. Times are
+microseconds since 1970 and derive only from earlier events and decision deadlines, so a seed always
+produces the same events.
+"""
 
 from __future__ import annotations
 
 import heapq
 import random
+from collections.abc import Generator, Iterator, Mapping, Sequence
+from dataclasses import dataclass
+from fractions import Fraction
+from itertools import count
+from typing import Any
 
-from actors.demo.deals import Deals
-from actors.demo.pace import Pace
-from actors.demo.sent import Sent
-from actors.demo.table import Awaited, Decision, Table
-from statecharts.base.time import from_seconds
+from actors.demo import script
+from actors.demo.events import EventFactory, Player, Sent, facts, seat_players
+from actors.demo.game import BettingTurn, Deal, Deals, DiscardTurn, Turn
+from actors.demo.script import MIDDLE, Action, Pace, Plan, Span, Step, Timeline
+from actors.shard.shard import Shard
+from statecharts.base.states import Trigger
+from statecharts.base.time import MILLISECOND, SECOND, from_rfc3339, from_seconds
+from statecharts.messages.events import decode
+from statecharts.messages.outputs import DecisionMade, Output
 from statecharts.policies.policy import Policy
+
+_BEFORE_DISCARD = 2 * SECOND
+_EVENT_SPACING = 20 * MILLISECOND
+_BACK_AFTER_TURN = 0.4
+_BACK_FOR_HAND = 0.8
+
+
+@dataclass(frozen=True, slots=True)
+class Awaited:
+    """A wait for a turn's decision, which times out at `until`."""
+
+    turn_id: str
+    until: int
+
+
+Decision = Mapping[str, Any]
+"""The data of a `decision.made`."""
+Play = Generator[Sent | Awaited, Decision | None, None]
+
+
+@dataclass(slots=True)
+class _OpenTurn:
+    """An open turn and the player's plan for it."""
+
+    turn: Turn
+    turn_id: str
+    player: Player
+    seconds: float
+    bank: float
+    timeline: Timeline
+    plan: Plan
+    is_closed: bool = False
+
+
+class Table:
+    """A table that plays a sequence of hands."""
+
+    def __init__(
+        self,
+        table_id: str,
+        deals: Sequence[Deal],
+        *,
+        pace: Pace,
+        policy: Policy,
+        rng: random.Random,
+        start: int,
+        last_start: int | None = None,
+    ) -> None:
+        """Seat the players. `deals` must not be empty; no hand starts after `last_start`."""
+        self.id = table_id
+        self._deals = deals
+        self._pace = pace
+        self._policy = policy
+        self._chance = rng
+        self._now = start
+        self._last_start = last_start
+        self._players = seat_players(table_id, rng)
+        self._ids = count(1)
+        self._events: EventFactory
+        """Replaced for each hand."""
+        self._deal = deals[0]
+        self._hand = ""
+        self._turns = 0
+
+    def play(self) -> Play:
+        """Play all the hands."""
+        for number, deal in enumerate(self._deals, 1):
+            if self._last_start is not None and self._now > self._last_start:
+                break
+            self._hand = f"{self.id}-{number}"
+            self._turns = 0
+            self._deal = deal
+            self._events = EventFactory(self.id, self._players, deal.game(), self._ids)
+            yield from self._connect_players(self._participants(), is_first=number == 1)
+            moments = 0
+            while moments != deal.moments and (turns := self._events.game.next()):
+                yield from self._play_turns(turns)
+                moments += 1
+            self._pause()
+            yield self._events.create(Trigger.HAND_ENDED, self._now, {"hand_id": self._hand})
+        yield self._events.create(Trigger.TABLE_CLOSED, self._now, {})
+
+    def _participants(self) -> list[Player]:
+        """Return the players in the hand; for a partial hand, only those about to act."""
+        game = self._events.game
+        seats = game.record.seats
+        if self._deal.is_partial:
+            seats = tuple(seats[turn.player] for turn in game.next())
+        return [self._players[seat] for seat in seats]
+
+    def _connect_players(self, players: Sequence[Player], *, is_first: bool) -> Iterator[Sent]:
+        """Connect all players for the first hand, and most disconnected ones for later hands."""
+        self._pause()
+        for player in players:
+            if not player.sessions and (is_first or self._chance.random() < _BACK_FOR_HAND):
+                self._now += _EVENT_SPACING
+                yield self._events.connected(player, self._now)
+
+    # -- Turns
+
+    def _play_turns(self, turns: Sequence[Turn]) -> Play:
+        """Play one betting turn, or all discards at once: first the steps, then the decisions."""
+        self._pause()
+        start = self._now + (_BEFORE_DISCARD if isinstance(turns[0], DiscardTurn) else 0)
+        opened = [self._opened(turn, start) for turn in turns]
+        steps = [(start, current, None) for current in opened] + [
+            (self._arrival(step, current), current, step)
+            for current in opened
+            for step in current.plan.steps
+        ]
+        for arrival, current, step in sorted(steps, key=lambda each: each[0]):
+            self._now = arrival
+            yield from self._perform(step, current) if step else [self._started(current)]
+        for current in opened:
+            if not current.is_closed:
+                yield self._close(current, (yield self._awaited(current)))
+        for current in opened:
+            if not current.player.sessions and self._chance.random() < _BACK_AFTER_TURN:
+                self._pause()
+                yield self._events.connected(current.player, self._now)
+
+    def _opened(self, turn: Turn, start: int) -> _OpenTurn:
+        self._turns += 1
+        player = self._players[self._events.game.record.seats[turn.player]]
+        conditions = {"connected" if player.sessions else "away"}
+        seconds, bank, grace = self._pace.discard, 0.0, 0
+        if isinstance(turn, BettingTurn):
+            seconds = self._chance.choice(self._pace.turn)
+            bank = self._chance.choice(self._pace.bank)
+            if turn.to_call and turn.contributed:
+                conditions.add("grace")
+                size = Fraction(turn.pot) / Fraction(turn.big_blind)
+                grace = self._policy.grace_for(
+                    size.numerator, size.denominator, from_seconds(seconds)
+                )
+            if bank:
+                conditions.add("bank")
+        conditions.add("betting" if isinstance(turn, BettingTurn) else "discard")
+        timeline = script.timeline(
+            start,
+            before=_BEFORE_DISCARD,
+            turn=from_seconds(seconds),
+            bank=from_seconds(bank),
+            buffer=self._policy.buffer,
+            grace=grace,
+        )
+        plan = script.choose(frozenset(conditions), self._chance, is_eventful=self._deal.is_partial)
+        return _OpenTurn(turn, f"{self._hand}-{self._turns}", player, seconds, bank, timeline, plan)
+
+    def _started(self, current: _OpenTurn) -> Sent:
+        data = {
+            "hand_id": self._hand,
+            "turn_id": current.turn_id,
+            "player_id": current.player.id,
+            "format": "cash",
+            "variant": self._events.game.record.variant,
+            "policy": self._policy.name,
+            "connected": bool(current.player.sessions),
+            "turn_seconds": current.seconds,
+            **({"time_bank_seconds": current.bank} if current.bank else {}),
+            **facts(current.turn),
+        }
+        return self._events.create(Trigger.TURN_STARTED, self._now, data, seat=current.player.seat)
+
+    def _awaited(self, current: _OpenTurn) -> Awaited:
+        _, last = current.timeline.spans[Span.GRACE]
+        return Awaited(current.turn_id, last + from_seconds(self._pace.decision_timeout))
+
+    def _close(self, current: _OpenTurn, decision: Decision | None) -> Sent:
+        """Apply the decision, or check or fold if none arrived."""
+        if decision is None:
+            self._now = max(self._now, self._awaited(current).until)
+            done = self._events.game.decide(current.turn, "check")
+            return self._acted(current, done, "engine")
+        due = from_rfc3339(decision["deadline"]) + from_seconds(self._pace.reaction)
+        self._now = max(self._now, due)
+        done = self._events.game.decide(current.turn, decision["action"])
+        return self._acted(current, done, "decision")
+
+    def _acted(self, current: _OpenTurn, action: str, by: str) -> Sent:
+        current.is_closed = True
+        data = {"hand_id": self._hand, "turn_id": current.turn_id, "action": action, "by": by}
+        return self._events.create(Trigger.TURN_ACTED, self._now, data, seat=current.player.seat)
+
+    # -- Steps
+
+    def _arrival(self, step: Step, current: _OpenTurn) -> int:
+        if step.reported_in:
+            return current.timeline.within(step.reported_in, MIDDLE, self._chance)
+        return current.timeline.within(step.span, step.window, self._chance)
+
+    def _perform(self, step: Step, current: _OpenTurn) -> Iterator[Sent]:
+        player, events, now = current.player, self._events, self._now
+        match step.action:
+            case Action.ACT:
+                yield self._acted(current, events.game.play_record(current.turn), "player")
+            case Action.RECONNECT | Action.OPEN_TAB | Action.REPLACE:
+                yield events.connected(player, now, sole=step.action is Action.REPLACE)
+            case Action.DISCONNECT:
+                stamp = current.timeline.within(step.span, step.window, self._chance)
+                while player.sessions:
+                    yield events.disconnected(player, now, stamp if step.reported_in else now)
+            case Action.CLOSE:
+                yield events.disconnected(player, now, now)
+            case Action.CHOOSE | Action.WITHDRAW:
+                yield events.chosen(player, now, self._choice(step, current))
+            case Action.RESET:
+                yield from self._reset(player)
+
+    def _choice(self, step: Step, current: _OpenTurn) -> dict[str, Any]:
+        cards = current.turn.cards if isinstance(current.turn, DiscardTurn) else ()
+        card = self._chance.choice(cards) if step.action is Action.CHOOSE else None
+        turn = {} if step.span is Span.BEFORE else {"turn_id": current.turn_id}
+        return {"hand_id": self._hand, "card": card, **turn}
+
+    def _reset(self, player: Player) -> Iterator[Sent]:
+        """Restart the player's gateway. Its other players reconnect immediately."""
+        others = [
+            other
+            for other in self._players.values()
+            if other.gateway == player.gateway and other.sessions and other is not player
+        ]
+        for each in (*others, player):
+            each.sessions.clear()
+        yield self._events.reset(player.gateway, self._now)
+        for other in others:
+            self._now += _EVENT_SPACING
+            yield self._events.connected(other, self._now)
+
+    def _pause(self) -> None:
+        seconds = self._chance.uniform(*self._pace.pause)
+        self._now += round(seconds * SECOND / MILLISECOND) * MILLISECOND
 
 
 class Engine:
-    """The made-up backend of many tables.  No clock and no I/O; instants are microseconds."""
+    """Merges the events of all tables in arrival order, and routes decisions to them."""
 
     def __init__(
         self,
@@ -27,9 +273,16 @@ class Engine:
         start: int,
         last_start: int | None = None,
     ) -> None:
-        """`run` is part of all ids, which a service must never see twice.
+        """Create the tables.
 
-        From `last_start` on no table begins another hand; without it all hands are played.
+        Args:
+            deals: The hands of each table.
+            run: Included in every id. It must differ between runs against the same service.
+            seed: Seeds the players' behaviour.
+            pace: The timing of turns.
+            policy: The policy that every turn requests.
+            start: When the first table starts.
+            last_start: No hand starts after this time. By default all hands are played.
         """
         starts = [start + number * from_seconds(pace.stagger) for number in range(len(deals))]
         tables = [
@@ -38,7 +291,7 @@ class Engine:
                 hands,
                 pace=pace,
                 policy=policy,
-                chance=random.Random(f"{seed}/{number}"),  # noqa: S311 - it keeps no secrets
+                rng=random.Random(f"{seed}/{number}"),  # noqa: S311 - not used for security
                 start=starts[number - 1],
                 last_start=last_start,
             )
@@ -46,29 +299,26 @@ class Engine:
         ]
         self.table_ids = frozenset(table.id for table in tables)
         self._plays = [table.play() for table in tables]
-        # A table is begun only when its time has come, so that many cost no start-up time.
+        # Tables start lazily, which keeps start-up fast when there are hundreds.
         self._pending: list[Sent | Awaited | None] = [Awaited("", instant) for instant in starts]
-        self._agenda = [(instant, index) for index, instant in enumerate(starts)]
-        """When which table moves; what has been overtaken by a decision is dropped lazily."""
+        self._schedule = [(instant, index) for index, instant in enumerate(starts)]
+        """A heap of (time, table index). Stale entries are dropped lazily."""
         self._awaited: dict[str, int] = {}
         self._decided: dict[str, Decision] = {}
 
     def next(self) -> int | None:
-        """Return the instant of the next move, None when all is over.
-
-        A move is an event to send, a table's start, or the end of the patience with a decision.
-        """
-        while self._agenda:
-            instant, index = self._agenda[0]
+        """Return the time of the next event, table start or timeout; None when finished."""
+        while self._schedule:
+            instant, index = self._schedule[0]
             pending = self._pending[index]
             if pending is not None and instant == _instant(pending):
                 return instant
-            heapq.heappop(self._agenda)
+            heapq.heappop(self._schedule)
         return None
 
     def move(self) -> Sent | None:
         """Make the next move and return the event to send, if it is one."""
-        _, index = heapq.heappop(self._agenda)
+        _, index = heapq.heappop(self._schedule)
         pending = self._pending[index]
         if isinstance(pending, Awaited):
             self._awaited.pop(pending.turn_id, None)
@@ -76,7 +326,7 @@ class Engine:
         return pending if isinstance(pending, Sent) else None
 
     def decide(self, decision: Decision) -> None:
-        """Take a decision (the data of a `decision.made`); a repeated one changes nothing."""
+        """Accept the data of a `decision.made` event. Duplicates are ignored."""
         turn_id = decision["turn_id"]
         self._decided.setdefault(turn_id, decision)
         index = self._awaited.pop(turn_id, None)
@@ -84,7 +334,7 @@ class Engine:
             self._resume(index, decision)
 
     def _resume(self, index: int, decision: Decision | None) -> None:
-        """Have a table go on to what it sends next, or to a decision that is not there yet."""
+        """Run a table until its next event, or until it waits for a decision."""
         try:
             pending = self._plays[index].send(decision)
             while isinstance(pending, Awaited) and pending.turn_id in self._decided:
@@ -95,8 +345,28 @@ class Engine:
         self._pending[index] = pending
         if isinstance(pending, Awaited):
             self._awaited[pending.turn_id] = index
-        heapq.heappush(self._agenda, (_instant(pending), index))
+        heapq.heappush(self._schedule, (_instant(pending), index))
 
 
 def _instant(pending: Sent | Awaited) -> int:
     return pending.arrival if isinstance(pending, Sent) else pending.until
+
+
+def rehearse(engine: Engine, shard: Shard) -> Iterator[Sent | Output]:
+    """Run the engine against a shard in virtual time, yielding inputs and outputs in order."""
+    while True:
+        due, at = shard.deadlines.next(), engine.next()
+        if due is not None and (at is None or due[0] < at):
+            outputs = shard.fire(due[0] + 1)
+        elif at is not None:
+            sent = engine.move()
+            if sent is None:
+                continue
+            yield sent
+            outputs = shard.apply(decode(sent.message.body), at).outputs
+        else:
+            return
+        for output in outputs:
+            if isinstance(output, DecisionMade):
+                engine.decide(output.data())
+        yield from outputs

@@ -1,30 +1,35 @@
-"""One hand, played again by PokerKit: whose turn it is, what it costs, and what he does.
+"""Replay of recorded hands with PokerKit, and their assignment to tables.
 
-A decision is applied to the game; what the record plays afterwards is played where it is legal,
-else the player checks or folds.  Two things PokerKit sees otherwise than the rooms: with it the
-price falls when a blind is posted short, and it asks a player who can bet against nobody.
+An automatic action can make a hand diverge from its record. From then on, recorded actions are
+played where they are legal; otherwise the player checks or folds.
+
+Two PokerKit behaviours differ from card room rules and are corrected here: a short blind lowers
+the price of a call, and a player is asked to act when no opponent could respond to a bet.
 """
 
 from __future__ import annotations
 
+import random
 import warnings
 from collections import deque
+from collections.abc import Sequence
 from dataclasses import dataclass
 from decimal import Decimal
 from itertools import pairwise
+from operator import itemgetter
 from typing import cast
 
 from actors.demo.records import CRAZY_PINEAPPLE, Record, nominal_big_blind
 
 FLOP, TURN = 1, 2
-_OF_BOARD_GAMES = ("preflop", "flop", "turn", "river")
-_OF_DRAW_GAMES = ("predraw", "draw-1", "draw-2", "draw-3")
+_BOARD_STREETS = ("preflop", "flop", "turn", "river")
+_DRAW_STREETS = ("predraw", "draw-1", "draw-2", "draw-3")
 _UNKNOWN = "??"
 
 
 @dataclass(frozen=True, slots=True)
 class BettingTurn:
-    """A player has to act.  Players are counted from 0, as in the record; amounts are exact."""
+    """A betting turn. Players are numbered from 0, in the order of the record."""
 
     player: int
     street: str
@@ -33,7 +38,7 @@ class BettingTurn:
     pots: tuple[Decimal, ...]
     big_blind: Decimal
     stack: Decimal | None
-    """None where the record does not know it."""
+    """None if the record does not include it."""
 
     @property
     def pot(self) -> Decimal:
@@ -43,7 +48,7 @@ class BettingTurn:
 
 @dataclass(frozen=True, slots=True)
 class DiscardTurn:
-    """A player has to let one of these cards go."""
+    """A turn in which the player must discard one of `cards`."""
 
     player: int
     street: str
@@ -54,7 +59,7 @@ Turn = BettingTurn | DiscardTurn
 
 
 class Game:
-    """A hand under way."""
+    """A hand in progress."""
 
     def __init__(self, record: Record) -> None:
         """Post antes and blinds; the first turn is the first `next`."""
@@ -64,13 +69,11 @@ class Game:
         self._state = history.create_state()
         self._posted = Decimal(max(abs(post) for post in history.blinds_or_straddles or ()))
         self._script = {where: deque(bets) for where, bets in record.bets.items()}
-        self._has_strayed = False
+        self._has_diverged = False
         self._has_discarded = record.variant != CRAZY_PINEAPPLE
 
-    # -- What is to be decided
-
     def next(self) -> list[Turn]:
-        """Go on to the next turn, or the discards of all at once; none when the betting is over."""
+        """Advance to the next betting turn or simultaneous discards; empty once betting ends."""
         state = self._state
         while state.status and not self._is_at_the_records_end():
             actor = state.actor_index
@@ -80,7 +83,7 @@ class Game:
                     continue
                 return [self._betting_turn(actor)]
             if state.stand_patter_or_discarder_index is not None:
-                state.stand_pat_or_discard()  # a draw is no turn of ours and changes no price
+                state.stand_pat_or_discard()  # the service does not handle draws
             elif state.card_burning_status:
                 state.burn_card(_UNKNOWN)
             elif state.hole_dealee_index is not None:
@@ -107,15 +110,15 @@ class Game:
 
     def _discards(self) -> list[Turn]:
         players = [player for player, is_in in enumerate(self._state.statuses) if is_in]
-        flop = _OF_BOARD_GAMES[FLOP]
+        flop = _BOARD_STREETS[FLOP]
         return [DiscardTurn(each, flop, self.record.cards[each]) for each in players]
 
     def _is_at_the_records_end(self) -> bool:
-        """Say whether all has been played as recorded, down to the last action."""
-        return not self._has_strayed and not any(self._script.values())
+        """Return whether every recorded action has been played without diverging."""
+        return not self._has_diverged and not any(self._script.values())
 
     def _is_alone(self, player: int) -> bool:
-        """Say whether all the others are out, or all-in for no more than he has bet already."""
+        """Return whether every opponent has folded or is all-in for at most this player's bet."""
         state = self._state
         return all(
             not state.statuses[other]
@@ -124,10 +127,8 @@ class Game:
             if other != player
         )
 
-    # -- Money
-
     def price(self, player: int) -> Decimal:
-        """Return what a call would cost a player, at most his stack."""
+        """Return the amount to call, capped at the player's stack."""
         state = self._state
         highest = Decimal(max(state.bets))
         if state.street_index == 0:
@@ -139,7 +140,7 @@ class Game:
 
     @property
     def pots(self) -> tuple[Decimal, ...]:
-        """Main pot first, with all that everybody has put in; all-in players cut off side pots."""
+        """The main pot and the side pots, including bets on the current street."""
         state = self._state
         trimmed = state.ante_trimming_status
         antes = [
@@ -158,10 +159,8 @@ class Game:
         ]
         return (main + sum(antes, Decimal(0)), *sides)
 
-    # -- What is done
-
     def play_record(self, turn: Turn) -> str:
-        """Do what the record does here, if that is legal, else check or fold; return it."""
+        """Play the recorded action if it is legal, else check or fold; return the action."""
         if isinstance(turn, DiscardTurn):
             self._has_discarded = True
             return f"discard {self.record.discards[turn.player]}"
@@ -171,22 +170,21 @@ class Game:
             return "raise" if turn.to_call else "bet"
         if verb == "cc":
             return self._call(turn)
-        return self._give_way(verb, folds=bool(turn.to_call))
+        return self._check_or_fold(verb, folds=bool(turn.to_call))
 
     def decide(self, turn: Turn, action: str) -> str:
-        """Do what was decided: `fold`, `discard`, or `check` where it is free; return it."""
+        """Apply an automatic action and return it. An illegal check becomes a fold."""
         if isinstance(turn, DiscardTurn):
-            self._has_discarded = True  # of which card, the rest of the hand does not tell
+            self._has_discarded = True  # the card does not affect later betting
             return "discard"
         verb, _ = self._recorded(turn)
-        return self._give_way(verb, folds=action == "fold" or bool(turn.to_call))
+        return self._check_or_fold(verb, folds=action == "fold" or bool(turn.to_call))
 
-    def _give_way(self, recorded: str, *, folds: bool) -> str:
-        """Fold or check."""
-        self._has_strayed |= recorded != ("f" if folds else "cc")
+    def _check_or_fold(self, recorded: str, *, folds: bool) -> str:
+        self._has_diverged |= recorded != ("f" if folds else "cc")
         if folds:
             with warnings.catch_warnings():
-                warnings.simplefilter("ignore")  # PokerKit's, where he could check
+                warnings.simplefilter("ignore")  # PokerKit warns if a check was available
                 self._state.fold()
             return "fold"
         self._state.check_or_call()
@@ -197,7 +195,7 @@ class Game:
         before, street = state.bets[player], state.street_index
         state.check_or_call()
         if state.actor_index is not None and state.street_index == street:
-            # PokerKit let him in below the price, and there is somebody who has to match it.
+            # After a short blind, top the call up to the full big blind.
             rest = _amount(turn.to_call - (state.bets[player] - before))
             state.bets[player] += rest
             state.stacks[player] -= rest
@@ -210,22 +208,20 @@ class Game:
         verb, amount = script.popleft() if script else ("", Decimal(0))
         return verb, _amount(amount)
 
-    # -- What there is to see
-
     @property
     def street(self) -> str:
         """The name of the betting round."""
         index = self._state.street_index or 0
         has_board = any(street.board_dealing_count for street in self._state.streets)
-        return (_OF_BOARD_GAMES if has_board else _OF_DRAW_GAMES)[index]
+        return (_BOARD_STREETS if has_board else _DRAW_STREETS)[index]
 
     @property
     def board(self) -> str:
-        """The cards on the table, `??` for those that the record does not know."""
+        """The community cards, with `??` for those missing from the record."""
         return "".join(repr(card) for cards in self._state.board_cards for card in cards)
 
     def is_in(self, player: int) -> bool:
-        """Say whether a player has not folded."""
+        """Return whether a player has not folded."""
         return bool(self._state.statuses[player])
 
     def _board(self, count: int) -> str:
@@ -237,3 +233,71 @@ class Game:
 def _amount(amount: Decimal) -> int:
     """Return an amount for PokerKit, which asks for integers and takes any exact number."""
     return cast("int", amount)
+
+
+@dataclass(frozen=True, slots=True)
+class Deal:
+    """A hand to play. The first `skip` turns are applied without producing events."""
+
+    record: Record
+    skip: int = 0
+    moments: int | None = None
+    """Stop after so many turns; None plays the hand to its end."""
+
+    @property
+    def is_partial(self) -> bool:
+        """Whether only part of the hand is played."""
+        return self.moments is not None
+
+    def game(self) -> Game:
+        """Start the hand and apply the skipped turns."""
+        game = Game(self.record)
+        for _ in range(self.skip):
+            for turn in game.next():
+                game.play_record(turn)
+        return game
+
+
+Deals = list[list[Deal]]
+"""The hands of each table, in order."""
+
+
+def shuffled(records: Sequence[Record], tables: int, rng: random.Random) -> Deals:
+    """Assign hands to tables in random order, with Crazy Pineapple hands near the start."""
+    pineapple = [record for record in records if record.variant == CRAZY_PINEAPPLE]
+    others = [record for record in records if record.variant != CRAZY_PINEAPPLE]
+    rng.shuffle(others)
+    shares = [others[table::tables] for table in range(tables)]
+    for number, record in enumerate(pineapple):
+        shares[number % tables].insert(number % 2, record)
+    return [[Deal(record) for record in share] for share in shares if share]
+
+
+def every_turn(records: Sequence[Record]) -> Deals:
+    """Give every turn its own table, so that no earlier decision can affect it."""
+    return [
+        [Deal(record, skip, moments=1)]
+        for record in records
+        for skip in range(_count_turns(record))
+    ]
+
+
+def all_of(records: Sequence[Record], tables: int) -> Deals:
+    """Assign all hands so that the tables finish at about the same time."""
+    shares: Deals = [[] for _ in range(min(tables, len(records)))]
+    turns = [0] * len(shares)
+    lengths = [(_count_turns(record), record) for record in records]
+    for length, record in sorted(lengths, key=itemgetter(0), reverse=True):
+        least = turns.index(min(turns))
+        shares[least].append(Deal(record))
+        turns[least] += length
+    return shares
+
+
+def _count_turns(record: Record) -> int:
+    game, length = Game(record), 0
+    while turns := game.next():
+        for turn in turns:
+            game.play_record(turn)
+        length += 1
+    return length

@@ -1,7 +1,7 @@
-"""What the made-up players do at their turns: the plans, as a table, and when each step happens.
+"""Behaviour and timing of the simulated players.
 
-A step happens at a fraction of a span of the turn (its time, its time bank, the buffer, the grace),
-well away from the ends of it, so that no jitter of a live run can change what is decided.
+Each step is scheduled well inside one span of the turn (turn time, time bank, buffer or grace
+period), so that jitter in a live run cannot change the decision.
 """
 
 from __future__ import annotations
@@ -9,23 +9,26 @@ from __future__ import annotations
 import random
 from collections.abc import Mapping
 from dataclasses import dataclass
-from enum import StrEnum
+from enum import StrEnum, auto
 
 from statecharts.base.time import MILLISECOND
 
 
-class Do(StrEnum):
-    """What a player or his connection does."""
+class Action(StrEnum):
+    """Something that a player or their connection does."""
 
-    ACT = "acts"
-    LOSE = "loses his connection"
-    BACK = "is back on a new connection"
-    TAB = "opens a second tab"
-    REPLACE = "is back, and says that his old connection is dead"
-    CLOSE = "his older connection is reported lost"
-    RESET = "his gateway restarts"
-    CHOOSE = "chooses a card"
-    WITHDRAW = "withdraws his choice"
+    ACT = auto()
+    DISCONNECT = auto()
+    RECONNECT = auto()
+    OPEN_TAB = auto()
+    REPLACE = auto()
+    """Reconnect with a session that replaces all earlier ones."""
+    CLOSE = auto()
+    """Close the oldest session."""
+    RESET = auto()
+    """Restart the player's gateway."""
+    CHOOSE = auto()
+    WITHDRAW = auto()
 
 
 class Span(StrEnum):
@@ -44,13 +47,13 @@ EARLY, MIDDLE, LATE = (0.15, 0.3), (0.4, 0.55), (0.65, 0.78)
 
 @dataclass(frozen=True, slots=True)
 class Step:
-    """One thing that happens, somewhere within a window of a span."""
+    """An action, at a random time within a window given as fractions of a span."""
 
-    do: Do
+    action: Action
     span: Span = Span.TURN
     window: Window = EARLY
-    told_in: Span | None = None
-    """The word of it reaches the broker only in this span."""
+    reported_in: Span | None = None
+    """The span in which the event reaches the broker, if it is delayed."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -60,8 +63,9 @@ class Plan:
     name: str
     weight: int
     needs: frozenset[str]
-    """What must be so: `betting` or `discard`, `connected` or `away` (when the turn begins),
-    `grace` (faces a bet with money in the pot), `bank` (has a time bank)."""
+    """Preconditions: `betting` or `discard`; `connected` or `away` at the start of the turn;
+    `grace` (faces a bet with money in the pot); `bank` (has a time bank).
+    """
     steps: tuple[Step, ...] = ()
 
 
@@ -73,65 +77,68 @@ def _discard(name: str, weight: int, *steps: Step) -> Plan:
     return Plan(name, weight, frozenset({"discard", "connected"}), steps)
 
 
-_LOSE = Step(Do.LOSE)
-_BACK = Step(Do.BACK, window=MIDDLE)
-_ACT = Step(Do.ACT, window=LATE)
-_IN_BUFFER = Step(Do.BACK, Span.BUFFER, MIDDLE)
-_IN_GRACE = Step(Do.BACK, Span.GRACE, EARLY)
-_ACT_IN_GRACE = Step(Do.ACT, Span.GRACE, MIDDLE)
-_CHOOSE_BEFORE = Step(Do.CHOOSE, Span.BEFORE, MIDDLE)
+_DISCONNECT = Step(Action.DISCONNECT)
+_RECONNECT = Step(Action.RECONNECT, window=MIDDLE)
+_ACT = Step(Action.ACT, window=LATE)
+_IN_BUFFER = Step(Action.RECONNECT, Span.BUFFER, MIDDLE)
+_IN_GRACE = Step(Action.RECONNECT, Span.GRACE, EARLY)
+_ACT_IN_GRACE = Step(Action.ACT, Span.GRACE, MIDDLE)
+_CHOOSE_BEFORE = Step(Action.CHOOSE, Span.BEFORE, MIDDLE)
 
-UNEVENTFUL = _betting("acts", 50, "connected", Step(Do.ACT))
+UNEVENTFUL = _betting("acts", 50, "connected", Step(Action.ACT))
 PLANS: tuple[Plan, ...] = (
     UNEVENTFUL,
-    _betting("leaves and stays away", 12, "connected", _LOSE),
-    _betting("leaves, is back in time, acts", 3, "connected", _LOSE, _BACK, _ACT),
-    _betting("leaves, is back in time, is silent", 2, "connected", _LOSE, _BACK),
+    _betting("leaves and stays away", 12, "connected", _DISCONNECT),
+    _betting("leaves, is back in time, acts", 3, "connected",
+             _DISCONNECT, _RECONNECT, _ACT),
+    _betting("leaves, is back in time, is silent", 2, "connected", _DISCONNECT, _RECONNECT),
     _betting("is silent", 4, "connected"),
     _betting("leaves, is back in the buffer, acts", 3, "connected grace",
-             _LOSE, _IN_BUFFER, _ACT_IN_GRACE),
+             _DISCONNECT, _IN_BUFFER, _ACT_IN_GRACE),
     _betting("leaves, is back in the grace, acts", 5, "connected grace",
-             _LOSE, _IN_GRACE, _ACT_IN_GRACE),
-    _betting("leaves, is back in the grace, is silent", 2, "connected grace", _LOSE, _IN_GRACE),
+             _DISCONNECT, _IN_GRACE, _ACT_IN_GRACE),
+    _betting("leaves, is back in the grace, is silent", 2, "connected grace",
+             _DISCONNECT, _IN_GRACE),
     _betting("leaves, is back in the grace, leaves again", 3, "connected grace",
-             _LOSE, _IN_GRACE, Step(Do.LOSE, Span.GRACE, MIDDLE)),
+             _DISCONNECT, _IN_GRACE, Step(Action.DISCONNECT, Span.GRACE, MIDDLE)),
     _betting("leaves; the word of it comes in the buffer", 5, "connected grace",
-             Step(Do.LOSE, window=LATE, told_in=Span.BUFFER)),
+             Step(Action.DISCONNECT, window=LATE, reported_in=Span.BUFFER)),
     _betting("has two tabs, closes one, acts", 2, "connected",
-             Step(Do.TAB), Step(Do.CLOSE, window=MIDDLE), _ACT),
+             Step(Action.OPEN_TAB), Step(Action.CLOSE, window=MIDDLE), _ACT),
     _betting("has two tabs, closes one, is silent", 1, "connected",
-             Step(Do.TAB), Step(Do.CLOSE, window=MIDDLE)),
+             Step(Action.OPEN_TAB), Step(Action.CLOSE, window=MIDDLE)),
     _betting("is back on a new connection before the old one is lost", 2, "connected",
-             Step(Do.REPLACE), Step(Do.CLOSE, window=MIDDLE), _ACT),
-    _betting("is cut off by a restart of his gateway", 3, "connected", Step(Do.RESET)),
+             Step(Action.REPLACE), Step(Action.CLOSE, window=MIDDLE), _ACT),
+    _betting("is cut off by a restart of his gateway", 3, "connected", Step(Action.RESET)),
     _betting("is cut off by a restart of his gateway, is back, acts", 2, "connected",
-             Step(Do.RESET), _BACK, _ACT),
-    _betting("acts in his time bank", 8, "connected bank", Step(Do.ACT, Span.BANK, MIDDLE)),
+             Step(Action.RESET), _RECONNECT, _ACT),
+    _betting("acts in his time bank", 8, "connected bank", Step(Action.ACT, Span.BANK, MIDDLE)),
     _betting("leaves, acts in his time bank", 4, "connected bank",
-             _LOSE, _BACK, Step(Do.ACT, Span.BANK, MIDDLE)),
+             _DISCONNECT, _RECONNECT, Step(Action.ACT, Span.BANK, MIDDLE)),
     _betting("is still away", 4, "away"),
-    _betting("is back in time, acts", 5, "away", _BACK, _ACT),
+    _betting("is back in time, acts", 5, "away", _RECONNECT, _ACT),
     _betting("is back in the buffer, acts", 3, "away grace", _IN_BUFFER, _ACT_IN_GRACE),
     _betting("is back in the grace, is silent", 2, "away grace", _IN_GRACE),
-    _discard("lets a card go", 4, Step(Do.ACT, window=MIDDLE)),
-    _discard("has chosen a card, then leaves", 4, _CHOOSE_BEFORE, _LOSE),
-    _discard("chooses a card, then leaves", 3, Step(Do.CHOOSE), Step(Do.LOSE, window=MIDDLE)),
+    _discard("lets a card go", 4, Step(Action.ACT, window=MIDDLE)),
+    _discard("has chosen a card, then leaves", 4, _CHOOSE_BEFORE, _DISCONNECT),
+    _discard("chooses a card, then leaves", 3,
+             Step(Action.CHOOSE), Step(Action.DISCONNECT, window=MIDDLE)),
     _discard("has chosen a card, is silent", 2, _CHOOSE_BEFORE),
-    _discard("changes his mind, is silent", 1, _CHOOSE_BEFORE, Step(Do.CHOOSE, window=LATE)),
+    _discard("changes his mind, is silent", 1, _CHOOSE_BEFORE, Step(Action.CHOOSE, window=LATE)),
     _discard("withdraws his choice, then leaves", 2,
-             _CHOOSE_BEFORE, Step(Do.WITHDRAW), Step(Do.LOSE, window=LATE)),
-    _discard("leaves, no card chosen", 5, _LOSE),
+             _CHOOSE_BEFORE, Step(Action.WITHDRAW), Step(Action.DISCONNECT, window=LATE)),
+    _discard("leaves, no card chosen", 5, _DISCONNECT),
     _discard("is silent, no card chosen", 2),
     Plan("is still away, no card chosen", 1, frozenset({"discard", "away"})),
-    Plan("is back in time, lets a card go", 1, frozenset({"discard", "away"}), (_BACK, _ACT)),
+    Plan("is back in time, lets a card go", 1, frozenset({"discard", "away"}), (_RECONNECT, _ACT)),
 )  # fmt: skip
 
 
-def choose(facts: frozenset[str], chance: random.Random, *, is_eventful: bool) -> Plan:
-    """Draw a plan that fits the facts of a turn; an eventful one is not just an action."""
+def choose(facts: frozenset[str], rng: random.Random, *, is_eventful: bool) -> Plan:
+    """Pick a random plan whose preconditions hold; `is_eventful` excludes the ordinary turn."""
     plans = [plan for plan in PLANS if not (is_eventful and plan is UNEVENTFUL)]
     fitting = [plan for plan in plans if plan.needs <= facts]
-    return chance.choices(fitting, [plan.weight for plan in fitting])[0]
+    return rng.choices(fitting, [plan.weight for plan in fitting])[0]
 
 
 @dataclass(frozen=True, slots=True)
@@ -140,10 +147,10 @@ class Timeline:
 
     spans: Mapping[Span, tuple[int, int]]
 
-    def within(self, span: Span, window: Window, chance: random.Random) -> int:
-        """Draw an instant, in whole milliseconds, which is what brokers stamp."""
+    def within(self, span: Span, window: Window, rng: random.Random) -> int:
+        """Pick a random time, rounded to the millisecond resolution of broker timestamps."""
         start, end = self.spans[span]
-        instant = start + (end - start) * chance.uniform(*window)
+        instant = start + (end - start) * rng.uniform(*window)
         return round(instant / MILLISECOND) * MILLISECOND
 
 
@@ -160,3 +167,30 @@ def timeline(start: int, *, before: int, turn: int, bank: int, buffer: int, grac
             Span.GRACE: (end + buffer, end + buffer + grace),
         }
     )
+
+
+@dataclass(frozen=True, slots=True)
+class Pace:
+    """Timing of a run, in seconds. Turn and time bank lengths are picked from the tuples."""
+
+    turn: tuple[float, ...]
+    discard: float
+    bank: tuple[float, ...]
+    pause: tuple[float, float]
+    """Minimum and maximum pause between turns."""
+    reaction: float
+    """Delay from a deadline to the engine's `turn.acted`."""
+    stagger: float
+    """Delay between the starts of consecutive tables."""
+    decision_timeout: float
+    """How long after the last possible deadline the engine acts itself."""
+
+
+ACCELERATED = Pace(
+    turn=(10, 12), discard=8, bank=(0, 0, 0, 6), pause=(0.6, 1.8), reaction=1,
+    stagger=0.5, decision_timeout=60,
+)  # fmt: skip
+REAL = Pace(
+    turn=(2, 2.5, 3), discard=3, bank=(0, 0, 0, 1.5), pause=(0.2, 0.4), reaction=0.5,
+    stagger=0.06, decision_timeout=10,
+)  # fmt: skip

@@ -17,9 +17,9 @@ from pathlib import Path
 from typing import Any
 
 from actors.demo import records
+from actors.demo.events import facts
 from actors.demo.game import BettingTurn, Game, Turn
 from actors.demo.records import Record, RecordError
-from actors.demo.voice import facts
 from actors.policy.replay import absences
 from actors.policy.replay.absences import BEFORE, Course, Habits
 from actors.policy.replay.recorded import Format

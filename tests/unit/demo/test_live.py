@@ -10,22 +10,18 @@ from typing import Any
 
 import pytest
 
-from actors import policy as policies
 from actors.broker.clock import Clock, SystemClock
 from actors.broker.memory import MemoryBroker, MemoryTransport
 from actors.broker.rabbitmq import RabbitTransport
 from actors.broker.topology import DECISIONS, EVENTS, common
 from actors.broker.transport import Binding, ConnectionLost, Exchange, Message, Queue, Topology
-from actors.demo import deals, pace, records
-from actors.demo.clock import PacedClock
-from actors.demo.embedded import embedded
-from actors.demo.engine import Engine
-from actors.demo.live import Live, NobodyListens
-from actors.demo.pace import Pace
-from actors.demo.rehearsal import rehearse
-from actors.demo.sent import Sent
-from actors.demo.show import START
-from actors.demo.tally import Tally
+from actors.demo import game, records, script
+from actors.demo.engine import Engine, rehearse
+from actors.demo.events import Sent
+from actors.demo.live import Live, NoWorkerError, PacedClock, Tally, embedded
+from actors.demo.runner import START
+from actors.demo.script import Pace
+from actors.policy import bundled
 from actors.shard.shard import Shard
 from actors.worker.options import Options
 from actors.worker.telemetry.logs import make_log
@@ -36,17 +32,17 @@ from statecharts.policies.fields import GraceStep
 from statecharts.policies.policy import Policies, Policy
 from tests.conftest import Broker
 
-KNOWN = policies.bundled()
+KNOWN = bundled()
 RECORDS = {record.name: record for record in records.bundled()}
-A_FEW = deals.all_of(
+A_FEW = game.all_of(
     [RECORDS[name] for name in ("made 4", "made 9", "real 1", "crazy_pineapple 2")], 4
 )
 
 
 def engine(
-    dealt: deals.Deals = A_FEW,
+    dealt: game.Deals = A_FEW,
     start: int = START,
-    pace_: Pace = pace.ACCELERATED,
+    pace_: Pace = script.ACCELERATED,
     policy: Policy = KNOWN.default,
     run: str = "test",
 ) -> Engine:
@@ -80,7 +76,7 @@ async def test_the_embedded_run_is_the_rehearsed_one_at_any_speed(speed: float) 
     tally = await play_embedded(speed)
     assert _by_table(tally.lines) == _by_table(rehearsed.lines)
     assert len(tally.decisions) == len(rehearsed.decisions) > 0
-    comparison = tally.compared(KNOWN)
+    comparison = tally.compare(KNOWN)
     assert (comparison.differences, comparison.gap_ms) == ([], 0)
 
 
@@ -135,14 +131,14 @@ async def play_with(answer: Mapping[str, Any] | None) -> tuple[Tally, Engine]:
 
 async def test_what_simulate_decides_otherwise_is_told() -> None:
     tally, _ = await play_with({"action": "fold", "rule": "grace-expired"})
-    differences = tally.compared(KNOWN).differences
+    differences = tally.compare(KNOWN).differences
     assert differences
     assert all(difference.endswith("only the service decides") for difference in differences)
 
 
 async def test_a_service_that_says_nothing_is_told_and_ends_the_demo_all_the_same() -> None:
     tally, _ = await play_with(None)
-    differences = tally.compared(KNOWN).differences
+    differences = tally.compare(KNOWN).differences
     assert differences
     assert all("the service decides nothing" in difference for difference in differences)
 
@@ -156,7 +152,7 @@ async def test_decisions_about_other_tables_are_let_pass() -> None:
 async def test_without_a_service_the_demo_says_what_to_run() -> None:
     clock = PacedClock(START, 5000)
     connection = await MemoryTransport(MemoryBroker(clock)).connect()
-    with pytest.raises(NobodyListens, match="seatwarden run"):
+    with pytest.raises(NoWorkerError, match="seatwarden run"):
         await Live(engine(), connection, clock, [], clock.hold).run()
 
 
@@ -164,7 +160,7 @@ async def test_where_all_workers_have_stopped_it_says_the_same() -> None:
     clock = PacedClock(START, 5000)
     connection = await MemoryTransport(MemoryBroker(clock)).connect()
     await connection.declare(common())
-    with pytest.raises(NobodyListens, match="no worker is there: run `seatwarden run`"):
+    with pytest.raises(NoWorkerError, match="no worker is there: run `seatwarden run`"):
         await Live(engine(), connection, clock, [], clock.hold).run()
 
 
@@ -206,25 +202,25 @@ SLOW_MS = 100
 
 
 async def test_on_rabbitmq_the_decisions_are_those_of_simulate(broker: Broker) -> None:
-    known = Policies({**KNOWN.by_name, QUICK.name: QUICK}, KNOWN.default.name)
+    policies = Policies({**KNOWN.by_name, QUICK.name: QUICK}, KNOWN.default.name)
     for run in ("first", "second", "third"):
-        tally = await play_on(broker, known, run)
+        tally = await play_on(broker, policies, run)
         if all(decision["late_ms"] < SLOW_MS for decision in tally.decisions.values()):
             break
     assert tally.turns == 55
     assert len(tally.decisions) > 20
-    comparison = tally.compared(known)
+    comparison = tally.compare(policies)
     assert (comparison.differences, comparison.gap_ms) == ([], 0)
 
 
-async def play_on(broker: Broker, known: Policies, run: str) -> Tally:
+async def play_on(broker: Broker, policies: Policies, run: str) -> Tally:
     """Play all turns in real time, with a worker beside."""
     hands = [record for record in RECORDS.values() if record.name.startswith("made")]
     clock: Clock = SystemClock()
     stamps = broker.node.version.startswith("4.")
     worker = Worker(
         RabbitTransport(broker.url),
-        known,
+        policies,
         clock,
         Options(broker_stamps=stamps, settle_seconds=60),
         make_log("json", "error"),
@@ -235,7 +231,7 @@ async def play_on(broker: Broker, known: Policies, run: str) -> Tally:
         await worker.ready.wait()
         connection = await RabbitTransport(broker.url).connect()
         start = clock.now() // MILLISECOND * MILLISECOND + SECOND
-        one = engine(deals.every_turn(hands), start, pace.REAL, QUICK, run)
+        one = engine(game.every_turn(hands), start, script.REAL, QUICK, run)
         await Live(one, connection, clock, [tally]).run()
         await connection.close()
         stop.set()

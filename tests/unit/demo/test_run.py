@@ -8,14 +8,12 @@ from collections import Counter, defaultdict
 import pytest
 
 from actors import policy as policies
-from actors.demo import deals, pace, records, script
-from actors.demo.engine import Engine
-from actors.demo.pace import Pace
-from actors.demo.rehearsal import rehearse
-from actors.demo.script import PLANS, Plan
-from actors.demo.sent import Sent
-from actors.demo.show import LAST_START, START, TABLES
-from actors.demo.tally import Tally
+from actors.demo import game, records, script
+from actors.demo.engine import Engine, rehearse
+from actors.demo.events import Sent
+from actors.demo.live import Tally
+from actors.demo.runner import LAST_START, START, TABLES
+from actors.demo.script import PLANS, Pace, Plan
 from actors.policy.diff import given
 from actors.shard.shard import Shard, Verdict
 from statecharts.base.states import Trigger
@@ -52,8 +50,8 @@ DECIDED: dict[str, set[Rule]] = {
 """What is decided at a turn with a plan; nothing where the plan is not named."""
 
 
-def engine(seed: int, dealt: deals.Deals | None = None, pace_: Pace = pace.ACCELERATED) -> Engine:
-    few = deals.shuffled(RECORDS, TABLES, random.Random(seed))
+def engine(seed: int, dealt: game.Deals | None = None, pace_: Pace = script.ACCELERATED) -> Engine:
+    few = game.shuffled(RECORDS, TABLES, random.Random(seed))
     return Engine(
         few if dealt is None else dealt,
         run="test",
@@ -92,14 +90,14 @@ def test_every_rule_of_the_reading_is_seen_and_simulate_decides_the_same(seed: i
     tally, outputs = played(engine(seed))
     assert set(tally.by_rule) == OF_READING
     assert not tally.refused
-    assert tally.compared(KNOWN).differences == []
+    assert tally.compare(KNOWN).differences == []
     decided = [output for output in outputs if isinstance(output, DecisionMade)]
     assert len(decided) == len(tally.decisions)
 
 
 def test_no_event_is_refused_or_ignored_but_old_words_of_a_replaced_connection() -> None:
     shard = Shard(KNOWN)
-    for sent in sorted(played(engine(7, deals.all_of(RECORDS, 20)))[0].events,
+    for sent in sorted(played(engine(7, game.all_of(RECORDS, 20)))[0].events,
                        key=lambda sent: sent.arrival):  # fmt: skip
         applied = shard.apply(decode(sent.message.body), sent.arrival)
         assert applied.verdict is not Verdict.REFUSED
@@ -111,8 +109,8 @@ def test_each_plan_ends_as_its_name_says(monkeypatch: pytest.MonkeyPatch) -> Non
     chosen: list[Plan] = []
     choose = script.choose
 
-    def noting(facts: frozenset[str], chance: random.Random, *, is_eventful: bool) -> Plan:
-        chosen.append(choose(facts, chance, is_eventful=is_eventful))
+    def noting(facts: frozenset[str], rng: random.Random, *, is_eventful: bool) -> Plan:
+        chosen.append(choose(facts, rng, is_eventful=is_eventful))
         return chosen[-1]
 
     monkeypatch.setattr(script, "choose", noting)
@@ -121,7 +119,7 @@ def test_each_plan_ends_as_its_name_says(monkeypatch: pytest.MonkeyPatch) -> Non
     for seed in range(13):  # one table a run, so that plans are chosen in the order of the turns
         chosen.clear()
         hands = RECORDS[5 * seed : 5 * seed + 5]
-        tally, _ = played(engine(seed, deals.all_of([*hands, *pineapple], 1)))
+        tally, _ = played(engine(seed, game.all_of([*hands, *pineapple], 1)))
         started = [sent for sent in tally.events if sent.name is Trigger.TURN_STARTED]
         for sent, plan in zip(started, chosen, strict=True):
             seen[plan.name] += 1
@@ -135,7 +133,7 @@ def test_each_plan_ends_as_its_name_says(monkeypatch: pytest.MonkeyPatch) -> Non
 def test_in_real_time_every_step_keeps_away_from_the_deadlines(seed: int) -> None:
     near = 400 * MILLISECOND
     deadlines: dict[str, list[int]] = defaultdict(list)
-    tally, outputs = played(engine(seed, deals.every_turn(RECORDS[::3]), pace.REAL))
+    tally, outputs = played(engine(seed, game.every_turn(RECORDS[::3]), script.REAL))
     for output in outputs:
         if isinstance(output, SeatChanged) and output.until is not None:
             deadlines[f"{output.table_id}/{output.seat}"].append(output.until)
@@ -159,21 +157,21 @@ def test_events_of_a_table_are_sent_in_order_and_none_before_it_happened() -> No
 
 def test_every_turn_of_the_records_can_be_met_as_recorded() -> None:
     with_blinds = [record for record in RECORDS if record.variant != records.CRAZY_PINEAPPLE]
-    tally, _ = played(engine(7, deals.every_turn(with_blinds), pace.REAL))
+    tally, _ = played(engine(7, game.every_turn(with_blinds), script.REAL))
     assert tally.turns == 622
-    assert tally.compared(KNOWN).differences == []
+    assert tally.compare(KNOWN).differences == []
 
 
 def test_a_real_run_does_not_take_long() -> None:
-    tally, _ = played(engine(7, deals.all_of(RECORDS, len(RECORDS)), pace.REAL))
+    tally, _ = played(engine(7, game.all_of(RECORDS, len(RECORDS)), script.REAL))
     assert (max(sent.arrival for sent in tally.events) - START) / SECOND < 180
 
 
 def test_each_hand_is_dealt_once() -> None:
     for dealt in (
-        deals.all_of(RECORDS, 7),
-        deals.shuffled(RECORDS, 7, random.Random(1)),
-        deals.shuffled(RECORDS, 500, random.Random(1)),
+        game.all_of(RECORDS, 7),
+        game.shuffled(RECORDS, 7, random.Random(1)),
+        game.shuffled(RECORDS, 500, random.Random(1)),
     ):
         names = [deal.record.name for table in dealt for deal in table]
         assert sorted(names) == sorted(record.name for record in RECORDS)
@@ -206,5 +204,5 @@ def test_a_decision_that_differs_is_told_by_turn_and_field() -> None:
     tally, _ = played(engine(7))
     turn, decision = next(iter(tally.decisions.items()))
     tally.decisions[turn] = {**decision, "action": "raise", "late_ms": 99, "seq": 99}
-    (difference,) = tally.compared(KNOWN).differences
+    (difference,) = tally.compare(KNOWN).differences
     assert difference == f"{turn}: action is 'raise', with simulate {decision['action']!r}"

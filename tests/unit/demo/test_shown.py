@@ -14,14 +14,11 @@ from typer.testing import CliRunner, Result
 
 from actors import policy as policies
 from actors.broker.clock import VirtualClock
-from actors.demo import deals, pace, records
-from actors.demo.engine import Engine
-from actors.demo.plain import Plain
-from actors.demo.rehearsal import rehearse
-from actors.demo.sent import Sent
-from actors.demo.show import LAST_START, START
-from actors.demo.view import View
-from actors.demo.words import BRIEFLY
+from actors.demo import game, records, script
+from actors.demo.engine import Engine, rehearse
+from actors.demo.events import Sent
+from actors.demo.runner import LAST_START, START
+from actors.demo.view import RULE_SUMMARIES, PlainView, View
 from actors.policy.diff import given
 from actors.shard.shard import Shard
 from statecharts.base.states import State
@@ -31,11 +28,11 @@ from tests.support.cli import app
 KNOWN = policies.bundled()
 
 
-def show_all(*watchers: View | Plain, clock: VirtualClock | None = None) -> list[str]:
+def show_all(*watchers: View | PlainView, clock: VirtualClock | None = None) -> list[str]:
     """Rehearse the demo before watchers; returns what a view looked like now and then."""
-    dealt = deals.shuffled(records.bundled(), 6, random.Random(7))
+    dealt = game.shuffled(records.bundled(), 6, random.Random(7))
     engine = Engine(
-        dealt, run="7", seed=7, pace=pace.ACCELERATED, policy=KNOWN.default, start=START,
+        dealt, run="7", seed=7, pace=script.ACCELERATED, policy=KNOWN.default, start=START,
         last_start=LAST_START,
     )  # fmt: skip
     frames = []
@@ -68,7 +65,7 @@ def test_the_view_shows_each_state_each_rule_and_fits_the_terminal() -> None:
         assert f" {state} " in shown
     for rule in given(KNOWN.default):
         assert rule in shown
-        assert BRIEFLY[rule] in shown
+        assert RULE_SUMMARIES[rule] in shown
     for frame in frames:
         lines = frame.splitlines()
         assert len(lines) < 24
@@ -79,7 +76,7 @@ def test_a_countdown_runs_down() -> None:
     clock = VirtualClock(START)
     view = View("seed 7", clock, 1)
     show = Engine(
-        [[deals.Deal(records.bundled()[0])]], run="7", seed=7, pace=pace.ACCELERATED,
+        [[game.Deal(records.bundled()[0])]], run="7", seed=7, pace=script.ACCELERATED,
         policy=KNOWN.default, start=START,
     )  # fmt: skip
     while not (sent := show.move()) or sent.name != "turn.started":
@@ -101,7 +98,7 @@ def test_a_wide_terminal_is_shown_game_and_board() -> None:
 def test_many_tables_leave_room_for_the_decisions() -> None:
     view = View("every turn", VirtualClock(START), 1)
     engine = Engine(
-        deals.all_of(records.bundled(), 60), run="7", seed=7, pace=pace.REAL,
+        game.all_of(records.bundled(), 60), run="7", seed=7, pace=script.REAL,
         policy=KNOWN.default, start=START,
     )  # fmt: skip
     for _ in range(300):
@@ -112,7 +109,7 @@ def test_many_tables_leave_room_for_the_decisions() -> None:
 
 def test_without_a_terminal_each_decision_is_one_plain_line() -> None:
     text = io.StringIO()
-    show_all(Plain(Console(file=text, width=40)))
+    show_all(PlainView(Console(file=text, width=40)))
     first = text.getvalue().splitlines()[0]
     assert first.startswith("20:00:12.6  demo-7-1/3   Edna  fold       nothing-in-pot")
     assert first.endswith("away, nothing in the pot (I.ii.A)")

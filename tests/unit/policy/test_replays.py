@@ -9,10 +9,9 @@ from typing import Any
 import pytest
 
 from actors import policy as policies
-from actors.demo import deals, pace, records
-from actors.demo.engine import Engine
-from actors.demo.rehearsal import rehearse
-from actors.demo.sent import Sent
+from actors.demo import game, records, script
+from actors.demo.engine import Engine, rehearse
+from actors.demo.events import Sent
 from actors.policy.replay.changes import Comparison, compare
 from actors.policy.replay.endings import Kind
 from actors.policy.replay.reasons import reasons
@@ -281,7 +280,7 @@ def test_nothing_changes_and_nothing_is_to_be_explained_under_the_same_policy() 
 
 def test_a_recorded_evening_is_decided_as_it_was_and_every_turn_ends_under_any_policy() -> None:
     engine = Engine(
-        deals.all_of(records.bundled(), 8), run="x", seed=3, pace=pace.ACCELERATED,
+        game.all_of(records.bundled(), 8), run="x", seed=3, pace=script.ACCELERATED,
         policy=KNOWN["adda52"], start=START,
     )  # fmt: skip
     sent, made = [], {}

@@ -10,11 +10,10 @@ from actors import policy as policies
 from actors.contract.conformance.checker import Checker
 from actors.contract.conformance.roles import Role
 from actors.contract.conformance.words import Caught
-from actors.demo import deals, pace, records
-from actors.demo.engine import Engine
-from actors.demo.rehearsal import rehearse
-from actors.demo.sent import Sent
-from actors.demo.show import LAST_START, START, TABLES
+from actors.demo import game, records, script
+from actors.demo.engine import Engine, rehearse
+from actors.demo.events import Sent
+from actors.demo.runner import LAST_START, START, TABLES
 from actors.shard.shard import Shard
 from statecharts.base.time import SECOND
 
@@ -26,13 +25,13 @@ LOOKS = 40
 
 
 @pytest.mark.parametrize("late", [0, 137, 504], ids=["whole", "begun late", "begun with a return"])
-@pytest.mark.parametrize("pace_", [pace.ACCELERATED, pace.REAL], ids=["slow", "fast"])
+@pytest.mark.parametrize("pace_", [script.ACCELERATED, script.REAL], ids=["slow", "fast"])
 @pytest.mark.parametrize("seed", range(2))
 def test_the_demo_is_told_nothing_whenever_one_begins_and_ends_to_listen(
-    seed: int, pace_: pace.Pace, late: int
+    seed: int, pace_: script.Pace, late: int
 ) -> None:
     engine = Engine(
-        deals.shuffled(records.bundled(), TABLES, random.Random(seed)),
+        game.shuffled(records.bundled(), TABLES, random.Random(seed)),
         run="test",
         seed=seed,
         pace=pace_,

@@ -1,0 +1,176 @@
+"""A complete demo run: deal, play, compare with `simulate` and print the summary."""
+
+from __future__ import annotations
+
+import asyncio
+import random
+import time
+from collections.abc import AsyncIterator, Sequence
+from contextlib import AbstractAsyncContextManager, asynccontextmanager
+from dataclasses import dataclass
+from pathlib import Path
+from typing import BinaryIO
+
+from rich.console import Console
+from rich.live import Live as Screen
+
+from actors.broker.clock import Clock, SystemClock
+from actors.broker.rabbitmq import RabbitTransport
+from actors.broker.transport import Connection
+from actors.demo import game, records, script
+from actors.demo.engine import Engine, rehearse
+from actors.demo.events import Sent
+from actors.demo.game import Deals
+from actors.demo.live import Live, PacedClock, Tally, Watcher, embedded
+from actors.demo.records import RecordError
+from actors.demo.view import PlainView, View, print_summary
+from actors.policy import bundled
+from actors.shard.shard import Shard
+from statecharts.base.time import MILLISECOND, SECOND, from_rfc3339
+from statecharts.policies.policy import Policies
+
+START = from_rfc3339("2026-01-01T20:00:00Z")
+"""When an accelerated run begins, so that a seed always gives the same events."""
+TABLES = 6
+LAST_START = START + 260 * SECOND
+"""In the default run no hand starts after this time, which keeps it short."""
+SECONDS = 28
+"""How long an accelerated run takes unless a speed is given."""
+FRAMES_PER_SECOND = 12
+_LEAD = SECOND
+"""From the end of the preparations to the first event, in real time."""
+
+
+@dataclass(frozen=True, slots=True)
+class DemoOptions:
+    """The options of `seatwarden demo`."""
+
+    seed: int
+    speed: float | None = None
+    tables: int | None = None
+    amqp: str | None = None
+    hands: Sequence[Path] = ()
+    every_turn: bool = False
+    record: BinaryIO | None = None
+
+
+def run(options: DemoOptions, console: Console) -> bool:
+    """Play and display the demo.
+
+    Returns:
+        Whether every event was accepted and every decision matched `simulate`.
+
+    Raises:
+        RecordError: If a hand history file is unusable.
+        TransportError: If the broker or the service is unavailable.
+    """
+    policies, dealt = bundled(), _deal(options)
+    events, seconds = _measure(options, dealt, policies)
+    speed = options.speed or max(1.0, seconds / SECONDS)
+    clock = SystemClock() if options.amqp else PacedClock(START, speed)
+    engine = _engine(options, dealt, policies, _soon() if options.amqp else START)
+    tally = Tally()
+    is_pretty = console.is_terminal and not console.is_dumb_terminal
+    view = View(_title(options, dealt, clock), clock, events)
+    screen = Screen(view, console=console, auto_refresh=False) if is_pretty else None
+    began = time.monotonic()
+    watchers = (tally, view if is_pretty else PlainView(console))
+    asyncio.run(_play(engine, clock, watchers, _connection(options.amqp, policies, clock), screen))
+    if options.record:
+        options.record.writelines(tally.lines)
+    comparison = tally.compare(policies)
+    print_summary(console, tally, comparison, time.monotonic() - began, is_pretty=is_pretty)
+    return not comparison.differences and not tally.refused
+
+
+def _title(options: DemoOptions, dealt: Deals, clock: SystemClock | PacedClock) -> str:
+    how = "real time"
+    if isinstance(clock, PacedClock):
+        how = f"{clock.speed:.0f} times as fast as life"
+    return f"seed {options.seed}, {len(dealt)} tables, {how}"
+
+
+def _soon() -> int:
+    """Return the start time of a real-time run, rounded to a millisecond."""
+    return time.time_ns() // 1_000_000 * MILLISECOND + _LEAD
+
+
+def _deal(options: DemoOptions) -> Deals:
+    hands = [record for path in options.hands for record in records.read(path)]
+    if options.hands and not hands:
+        raise RecordError("no hand with blinds in " + ", ".join(map(str, options.hands)))
+    if options.every_turn:
+        return game.every_turn(hands or records.bundled())
+    if hands or options.amqp:
+        hands = hands or records.bundled()
+        return game.all_of(hands, options.tables or (len(hands) if options.amqp else TABLES))
+    rng = random.Random(options.seed)  # noqa: S311 - not used for security
+    return game.shuffled(records.bundled(), options.tables or TABLES, rng)
+
+
+def _engine(options: DemoOptions, dealt: Deals, policies: Policies, start: int) -> Engine:
+    return Engine(
+        dealt,
+        run=f"{start // MILLISECOND:x}" if options.amqp else str(options.seed),
+        seed=options.seed,
+        pace=script.REAL if options.amqp else script.ACCELERATED,
+        policy=policies.default,
+        start=start,
+        last_start=None if options.hands or options.amqp or options.every_turn else LAST_START,
+    )
+
+
+def _measure(options: DemoOptions, dealt: Deals, policies: Policies) -> tuple[int, float]:
+    """Return the run's number of events and duration in seconds, using virtual time."""
+    played = rehearse(_engine(options, dealt, policies, START), Shard(policies))
+    arrivals = [one.arrival for one in played if isinstance(one, Sent)]
+    return len(arrivals), (max(arrivals) - START) / SECOND
+
+
+async def _play(
+    engine: Engine,
+    clock: SystemClock | PacedClock,
+    watchers: Sequence[Watcher],
+    connected: AbstractAsyncContextManager[Connection],
+    screen: Screen | None,
+) -> None:
+    hold = clock.hold if isinstance(clock, PacedClock) else lambda _: None
+    hold(engine.next())
+    async with connected as connection, _display(screen):
+        await Live(engine, connection, clock, watchers, hold).run()
+
+
+@asynccontextmanager
+async def _connection(
+    amqp: str | None, policies: Policies, clock: Clock
+) -> AsyncIterator[Connection]:
+    """Connect to a broker with a running service, or to one with a worker in this process."""
+    if amqp is None:
+        async with embedded(policies, clock) as connection:
+            yield connection
+        return
+    connection = await RabbitTransport(amqp, name="seatwarden demo").connect()
+    try:
+        yield connection
+    finally:
+        await connection.close()
+
+
+@asynccontextmanager
+async def _display(screen: Screen | None) -> AsyncIterator[None]:
+    """Draw the screen many times a second, if there is one."""
+    if screen is None:
+        yield
+        return
+    with screen:
+        drawing = asyncio.create_task(_draw(screen))
+        try:
+            yield
+        finally:
+            drawing.cancel()
+
+
+async def _draw(screen: Screen) -> None:
+    while True:
+        screen.refresh()
+        await asyncio.sleep(1 / FRAMES_PER_SECOND)
