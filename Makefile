@@ -1,82 +1,96 @@
 .DEFAULT_GOAL := help
 .NOTPARALLEL:
-# Hundreds of programs are started, and each would compile all that it imports.
+# The tests start many Python processes, which would each recompile everything they import.
 unexport PYTHONDONTWRITEBYTECODE
 
-.PHONY: help demo test lint audit fuzz lock diagrams schemas bench sim chaos clean
+# Each pytest worker runs its own RabbitMQ node. Many tests mostly wait, so three suit two cores.
+JOBS ?= 3
+PYTEST := .venv/bin/pytest --numprocesses $(JOBS) --dist worksteal
+INSTALL := .venv/bin/uv pip install --quiet --python .venv
+COMPILE := .venv/bin/uv pip compile --quiet --universal --python-version 3.11 --generate-hashes \
+	--no-emit-index-url --custom-compile-command "make lock" pyproject.toml
 
-help: ## this list
-	@awk -F ':.*## ' '/^[a-z]+:.*## / { printf "make %-9s %s\n", $$1, $$2 }' Makefile
+.PHONY: help demo test test-all browser chaos sim fuzz bench lint audit lock diagrams schemas clean
 
-demo: .venv/ready ## the product in a terminal; needs nothing but Python
-	@.venv/bin/seatwarden demo
+help: ## Show this list
+	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "make %-9s %s\n", $$1, $$2 }' Makefile
 
-test: .venv/ready ## everything that CI checks
-	@tests/run.sh
+demo: .venv/demo ## Play the demo; needs only Python (ARGS=--console adds the web console)
+	@.venv/bin/seatwarden demo $(ARGS)
 
-lint: .venv/ready ## style, types, who may import whom, diagrams and schemas that match the code
-	@echo "== Style"
-	@.venv/bin/ruff check
-	@.venv/bin/ruff format --check
-	@echo "== Types"
-	@.venv/bin/mypy
-	@echo "== Imports"
-	@.venv/bin/lint-imports --no-logo
-	@echo "== Diagrams"
-	@.venv/bin/seatwarden diagram --check
-	@echo "== Schemas"
-	@.venv/bin/seatwarden schema --check
+test: .venv/ready ## Run the fast tests, installing RabbitMQ if necessary
+	@tests/setup.sh rabbitmq
+	$(PYTEST) -m "not slow" tests/integration tests/simulation tests/property tests/unit $(ARGS)
 
-audit: .venv/ready ## known vulnerabilities of what we depend on; skipped where nobody can be asked
-	@echo "== Known vulnerabilities"
-	@.venv/bin/python -m tests.integration.security.audit
+# Chaos tests run separately: on an overloaded machine a slow worker looks like a failed one.
+test-all: export SEATWARDEN_TEST_LONG = 1
+test-all: .venv/ready ## Run every test, on RabbitMQ 4.2 and 3.10
+	@tests/setup.sh rabbitmq-4.2 rabbitmq-3.10 browser tools
+	SEATWARDEN_TEST_RABBITMQ=4.2 $(PYTEST) --ignore tests/system/chaos
+	SEATWARDEN_TEST_RABBITMQ=4.2 $(PYTEST) tests/system/chaos
+	SEATWARDEN_TEST_RABBITMQ=3.10 $(PYTEST) -m broker tests/integration tests/system/deployment
+	SEATWARDEN_TEST_RABBITMQ=3.10 $(PYTEST) tests/system/chaos
 
-fuzz: .venv/ready ## any messages for the decoder and for the loop, ten minutes each; MINUTES=n
-	@.venv/bin/python -m tests.property.fuzz decoder --minutes $(or $(MINUTES),10)
-	@.venv/bin/python -m tests.property.fuzz loop --minutes $(or $(MINUTES),10)
+browser: .venv/ready ## Test the web console in Chromium
+	@tests/setup.sh rabbitmq browser
+	$(PYTEST) tests/system/browser $(ARGS)
 
-lock: .venv/ready ## requirements.lock with the newest releases that pyproject.toml allows
-	@echo "== Writing requirements.lock"
-	@.venv/bin/uv pip compile --quiet --upgrade --universal --python-version 3.11 \
-		--all-extras --group dev --generate-hashes --no-emit-index-url \
-		--custom-compile-command "make lock" --output-file requirements.lock pyproject.toml
-	@echo "== Writing deploy/requirements.lock: of these what the service needs"
-	@.venv/bin/uv pip compile --quiet --universal --python-version 3.11 \
-		--extra http --extra traces --constraint requirements.lock --generate-hashes --no-emit-index-url --no-annotate \
-		--custom-compile-command "make lock" --output-file deploy/requirements.lock pyproject.toml
+chaos: .venv/ready ## Kill, freeze and disconnect real workers and brokers
+	@tests/setup.sh rabbitmq
+	$(PYTEST) tests/system/chaos $(ARGS)
 
-diagrams: .venv/ready ## draw the diagrams anew from the chart
-	@.venv/bin/seatwarden diagram --write
+sim: .venv/ready ## Run the crash simulation with many seeds (SEEDS=n, FROM=n)
+	.venv/bin/python -m tests.simulation --seeds $(or $(SEEDS),20000) --from $(or $(FROM),100000)
 
-schemas: .venv/ready ## write the JSON Schemas and the AsyncAPI document anew from the models
-	@.venv/bin/seatwarden schema --write
+fuzz: .venv/ready ## Fuzz the decoder and the worker loop (MINUTES=n each)
+	.venv/bin/python -m tests.property.fuzz decoder --minutes $(or $(MINUTES),10)
+	.venv/bin/python -m tests.property.fuzz loop --minutes $(or $(MINUTES),10)
 
-bench: .venv/ready ## measure: ten minutes; bench.json has the figures
-	@.venv/bin/python -m tests.bench
+bench: .venv/ready ## Run the benchmark
+	@tests/setup.sh rabbitmq
+	.venv/bin/python -m tests.bench $(ARGS)
 
-sim: .venv/ready ## many more simulated runs than CI has time for; SEEDS=n, FROM=n
-	@.venv/bin/python -m tests.simulation --seeds $(or $(SEEDS),20000) --from $(or $(FROM),100000)
+lint: .venv/ready ## Check style, types, import contracts and generated files
+	.venv/bin/ruff check
+	.venv/bin/ruff format --check
+	.venv/bin/mypy
+	.venv/bin/lint-imports --no-logo
+	.venv/bin/seatwarden diagram --check
+	.venv/bin/seatwarden schema --check
 
-chaos: .venv/ready ## the long disturbances, measured: half an hour
-	@.venv/bin/python -m tests.system.chaos scenes
-	@.venv/bin/python -m tests.system.chaos outages
-	@.venv/bin/python -m tests.system.chaos takeover
-	@.venv/bin/python -m tests.system.chaos restore
+audit: .venv/ready ## Check the locked dependencies for known vulnerabilities
+	.venv/bin/python -m tests.integration.security.audit
 
-clean: ## remove the environment and all caches
-	@echo "== Removing .venv and caches"
-	@rm -rf .venv .mypy_cache .ruff_cache .pytest_cache .hypothesis .import_linter_cache dist
-	@find actors statecharts tests -name __pycache__ -prune -exec rm -rf {} +
+lock: .venv/created ## Update the lock files from pyproject.toml (ARGS=--upgrade for new releases)
+	$(COMPILE) --all-extras --group dev --output-file requirements.lock $(ARGS)
+	$(COMPILE) --extra http --extra traces --constraint requirements.lock --no-annotate \
+		--output-file deploy/requirements.lock
 
-# Two stamps: a changed lock makes the environment anew, a changed pyproject.toml only installs the
-# project again. pip looks at the environment last, because --no-deps hides an outdated lock.
-.venv/locked: requirements.lock
-	@echo "== Making .venv from requirements.lock"
+diagrams: .venv/ready ## Regenerate the statechart diagrams
+	.venv/bin/seatwarden diagram --write
+
+schemas: .venv/ready ## Regenerate the JSON Schemas and the AsyncAPI document
+	.venv/bin/seatwarden schema --write
+
+clean: ## Remove the virtual environment and caches
+	rm -rf .venv .mypy_cache .ruff_cache .pytest_cache .hypothesis .import_linter_cache dist
+	find actors deploy statecharts tests -name __pycache__ -prune -exec rm -rf {} +
+
+.venv/created: requirements.lock
+	@echo "Creating .venv"
 	@.ci/venv.sh
 	@touch $@
 
-.venv/ready: .venv/locked pyproject.toml
-	@echo "== Installing seatwarden into .venv"
-	@.venv/bin/pip install --quiet --disable-pip-version-check --no-deps --no-build-isolation -e .
-	@.venv/bin/pip check --quiet
+.venv/demo: .venv/created pyproject.toml
+	@echo "Installing seatwarden"
+	@$(INSTALL) -r pyproject.toml --extra demo --extra http --group build -c requirements.lock
+	@$(INSTALL) --no-deps --no-build-isolation --editable .
+	@touch $@
+
+# The check fails if the lock file no longer satisfies pyproject.toml.
+.venv/ready: .venv/created pyproject.toml
+	@echo "Installing seatwarden and the development tools"
+	@$(INSTALL) --require-hashes -r requirements.lock
+	@$(INSTALL) --no-deps --no-build-isolation --editable .
+	@.venv/bin/uv pip check --quiet --python .venv
 	@touch $@

@@ -1,11 +1,11 @@
 #!/bin/sh
-# Makes .venv anew, with exactly what requirements.lock names.
+# Create an empty .venv with the locked version of uv, which the Makefile uses to fill it.
 set -eu
 cd "$(dirname "$0")/.."
 
 python=
 for name in python3.11 python3 python3.12 python3.13 python3.14; do
-    # Run it, for a name may be on the PATH without a Python behind it.
+    # Run it, because a name on PATH may be a shim with no interpreter behind it.
     if "$name" -c 'import sys; sys.exit(sys.version_info < (3, 11))' 2>/dev/null; then
         python=$name
         break
@@ -16,7 +16,7 @@ if [ -z "$python" ]; then
     exit 1
 fi
 
-# Debian ships this part of Python's library as a package of its own.
+# Debian packages the venv module separately.
 if ! "$python" -c 'import ensurepip, venv' 2>/dev/null; then
     if [ "$(id -u)" != 0 ] || ! command -v apt-get >/dev/null; then
         echo "$python cannot make virtual environments; on Debian: apt-get install $python-venv" >&2
@@ -28,7 +28,5 @@ if ! "$python" -c 'import ensurepip, venv' 2>/dev/null; then
 fi
 
 "$python" -m venv --clear .venv
-# The lock names everything, so pip need not look for more: where a newer release of something has
-# come out since, it would take that for an extra and refuse it for its missing hash.
-.venv/bin/pip install --quiet --disable-pip-version-check --no-deps --require-hashes \
-    -r requirements.lock
+awk '/^[^ ]/ { selected = /^uv==/ } selected' requirements.lock >.venv/uv.txt
+.venv/bin/pip install --quiet --disable-pip-version-check --require-hashes -r .venv/uv.txt

@@ -1,39 +1,25 @@
 #!/bin/sh
-# Brings the programs that some tests need beside Python, with Debian's own packages:
+# Install the programs that tests need, unless they are already present. Requires .venv.
 #
-#   RabbitMQ 3.10   package rabbitmq-server of Debian 12
-#   RabbitMQ 4.x    Debian 13's, in a folder of its own (see tests/support/rabbitmq/nodes.py)
-#   Graphviz, Node.js with npm, promtool (package prometheus), systemd-analyze (package systemd),
-#   Chromium and a font as wide as Arial, Valgrind
+# Usage: tests/setup.sh COMPONENT...
 #
-# Only root on a Debian can be given them. Everyone else is told what will be skipped; with CI=true
-# a missing RabbitMQ or Chromium is an error.
+#   rabbitmq        the version in SEATWARDEN_TEST_RABBITMQ, or else any version
+#   rabbitmq-4.2    from conda-forge with micromamba, into SEATWARDEN_TEST_CACHE; needs no root
+#   rabbitmq-3.10   Debian 12's package
+#   browser         Chromium and a font with Arial's metrics
+#   tools           Graphviz, Node.js, promtool and systemd-analyze
+#
+# Debian packages are installed only for root. A component that cannot be installed is reported and
+# its tests are skipped; with CI=true it is an error.
 set -eu
+cd "$(dirname "$0")/.."
 
 cache=${SEATWARDEN_TEST_CACHE:-$HOME/.cache/seatwarden}
-folder=$cache/rabbitmq-4
-policy=/usr/sbin/policy-rc.d
 log=$(mktemp)
-own_policy=
-unfinished=
-
-tidy_up() {
-    rm -f "$log"
-    if [ -n "$own_policy" ]; then rm -f "$policy"; fi
-    if [ -n "$unfinished" ]; then rm -rf --one-file-system "$unfinished"; fi
-}
-trap tidy_up EXIT
-trap 'exit 130' INT
-trap 'exit 143' TERM
-
-# has_broker VERSION: is that RabbitMQ installed, or in the folder?
-has_broker() {
-    for installed in "/usr/lib/rabbitmq/lib/rabbitmq_server-$1."* \
-        "$folder/usr/lib/rabbitmq/lib/rabbitmq_server-$1."*; do
-        if [ -d "$installed" ]; then return 0; fi
-    done
-    return 1
-}
+temporary_policy=
+incomplete_prefix=
+trap 'rm -rf "$log" "$temporary_policy" "$incomplete_prefix"' EXIT
+trap 'exit 130' INT TERM
 
 has() {
     command -v "$1" >/dev/null
@@ -43,86 +29,103 @@ has_font() {
     has fc-match && fc-match --format '%{family}' Arial | grep -qE 'Arial|Liberation Sans|Arimo'
 }
 
-failed() {
-    echo "$1 failed; the end of what it said:"
-    tail -n 15 "$log"
+# has_rabbitmq [VERSION]
+has_rabbitmq() {
+    .venv/bin/python -c '
+import sys
+from tests.support.rabbitmq.nodes import BrokerMissingError, find
+try:
+    found = find(*sys.argv[1:])
+except BrokerMissingError:
+    sys.exit(1)
+print(f"Using RabbitMQ {found} in {found.root}")' "$@"
 }
 
-install_packages() {
+# Run a command and show its output only if it fails.
+quietly() {
+    "$@" >"$log" 2>&1 </dev/null && return
+    tail -n 15 "$log" >&2
+    return 1
+}
+
+apt_install() {
+    [ "$(id -u)" = 0 ] && has apt-get || return 1
     echo "Installing $*"
-    # Installing a broker would start it. This is how Debian is told not to; a machine that has
-    # such a file already has decided for itself.
-    if [ ! -e "$policy" ]; then
-        own_policy=yes
-        printf '#!/bin/sh\nexit 101\n' >"$policy"
-        chmod +x "$policy"
+    # Debian starts a service on installation unless this file forbids it.
+    if [ ! -e /usr/sbin/policy-rc.d ]; then
+        temporary_policy=/usr/sbin/policy-rc.d
+        printf '#!/bin/sh\nexit 101\n' >"$temporary_policy"
+        chmod +x "$temporary_policy"
     fi
     export DEBIAN_FRONTEND=noninteractive
-    apt="apt-get --quiet --yes -o DPkg::Lock::Timeout=120"
-    if ! { $apt update && $apt install --no-install-recommends "$@"; } >"$log" 2>&1 </dev/null; then
-        failed apt-get
-        return
-    fi
-    # Nor shall it start with the machine, or run because that file allowed it.
-    for service in rabbitmq-server prometheus; do
-        case " $* " in
-        *" $service "*)
-            if [ -d /run/systemd/system ]; then systemctl --quiet disable --now "$service"; fi
-            ;;
-        esac
-    done
+    quietly apt-get update || return 1
+    quietly apt-get --yes -o DPkg::Lock::Timeout=120 install --no-install-recommends "$@"
 }
 
-# Built under another name and renamed when finished, so that the folder is whole or not there.
-build_folder() {
-    echo "Preparing RabbitMQ 4.x in $folder (half a minute, 240 MB, once)"
-    mkdir -p "$cache"
-    unfinished=$(mktemp -d "$cache/unfinished.XXXXXX")
-    chmod 755 "$unfinished"
-    # /proc is mounted inside. In a namespace of its own no mount can stay behind.
-    if ! unshare --mount mmdebstrap --variant=minbase --include=rabbitmq-server \
-        --dpkgopt=force-unsafe-io trixie "$unfinished" >"$log" 2>&1 </dev/null; then
-        failed mmdebstrap
-        return
-    fi
-    if mv -T "$unfinished" "$folder"; then unfinished=; fi
+# Install a server for its programs only, so that it does not start at boot.
+apt_install_server() {
+    # An existing installation may be in use, and must be neither upgraded nor disabled.
+    ! has "$1" && apt_install "$1" || return 1
+    if [ -d /run/systemd/system ]; then systemctl --quiet disable --now "$1"; fi
 }
 
-missing=
-has_broker 3.10 || missing="$missing rabbitmq-server"
-has_broker 4 || has mmdebstrap || missing="$missing mmdebstrap"
-has dot || missing="$missing graphviz"
-has node || missing="$missing nodejs"
-has npm || missing="$missing npm"
-has promtool || missing="$missing prometheus"
-has systemd-analyze || missing="$missing systemd"
-has chromium || missing="$missing chromium"
-has_font || missing="$missing fontconfig fonts-liberation"
-has valgrind || missing="$missing valgrind"
+conda_install_rabbitmq() {
+    has micromamba || return 1
+    incomplete_prefix=$cache/rabbitmq-4.2
+    echo "Installing RabbitMQ 4.2 in $incomplete_prefix"
+    quietly micromamba create --yes --prefix "$incomplete_prefix" \
+        --override-channels --channel conda-forge rabbitmq-server=4.2.5 || return 1
+    incomplete_prefix=
+}
 
-if [ "$(id -u)" = 0 ]; then
-    if [ -n "$missing" ] && has apt-get; then
-        # shellcheck disable=SC2086 # a list of packages
-        install_packages $missing
+# missing WHAT REMEDY
+missing() {
+    echo "$1 is missing. To get it, $2." >&2
+    if [ "${CI:-}" = true ]; then exit 1; fi
+    echo "The tests that need it will be skipped." >&2
+}
+
+# require PROGRAM PACKAGE
+require() {
+    has "$1" || apt_install "$2" || missing "$1" "install the package $2"
+}
+
+for component; do
+    if [ "$component" = rabbitmq ] && [ -n "${SEATWARDEN_TEST_RABBITMQ:-}" ]; then
+        component=rabbitmq-$SEATWARDEN_TEST_RABBITMQ
     fi
-    if ! has_broker 4 && has mmdebstrap && has unshare; then build_folder; fi
-fi
-
-lost=
-has_broker 3.10 || lost="$lost, those with RabbitMQ 3.10 (rabbitmq-server of Debian 12)"
-has_broker 4 || lost="$lost, those with RabbitMQ 4.x (mmdebstrap and root)"
-has dot || lost="$lost, drawings (graphviz)"
-has promtool || lost="$lost, alerts (promtool, of prometheus)"
-has systemd-analyze || lost="$lost, the systemd unit (systemd)"
-has chromium && has_font || lost="$lost, the console's pages (chromium, fonts-liberation)"
-has valgrind || lost="$lost, the count of instructions (valgrind)"
-has node && has npm || lost="$lost, clients in JavaScript, the contract by others' parsers and the compose file (nodejs, npm)"
-
-if [ -n "$lost" ]; then
-    echo "These tests will be skipped: ${lost#, }."
-    echo "As root on Debian 12, tests/setup.sh brings what they need."
-fi
-if [ "${CI:-}" = true ] && ! { has_broker 3.10 && has_broker 4 && has chromium && has_font; }; then
-    echo "CI=true: tests with RabbitMQ or Chromium must not be skipped" >&2
-    exit 1
-fi
+    case $component in
+    rabbitmq)
+        has_rabbitmq || conda_install_rabbitmq || apt_install_server rabbitmq-server ||
+            missing RabbitMQ "install rabbitmq-server, or install micromamba and run this again"
+        ;;
+    rabbitmq-4.2)
+        has_rabbitmq 4.2 || conda_install_rabbitmq ||
+            missing "RabbitMQ 4.2" "install micromamba and run this again"
+        ;;
+    rabbitmq-3.10)
+        has_rabbitmq 3.10 || { apt_install_server rabbitmq-server && has_rabbitmq 3.10; } ||
+            missing "RabbitMQ 3.10" "install Debian 12's package rabbitmq-server"
+        ;;
+    rabbitmq-*)
+        has_rabbitmq "${component#rabbitmq-}" ||
+            missing "$component" "put its rabbitmq-server on PATH"
+        ;;
+    browser)
+        require chromium chromium
+        has_font || apt_install fontconfig fonts-liberation ||
+            missing "A font with Arial's metrics" "install the package fonts-liberation"
+        ;;
+    tools)
+        require dot graphviz
+        require npm npm
+        require systemd-analyze systemd
+        has promtool || apt_install_server prometheus ||
+            missing promtool "install the package prometheus"
+        ;;
+    *)
+        echo "Unknown component: $component" >&2
+        exit 2
+        ;;
+    esac
+done
