@@ -1,5 +1,1 @@
-"""Whether a backend keeps the contract, told by what it publishes (`seatwarden conform`).
-
-`rules` says what can be broken, `checker` finds it, in messages with their arrivals and without a
-broker; `watching` and `playing` bring the messages.
-"""
+"""Check a backend's traffic against the message contract (`seatwarden conform`)."""

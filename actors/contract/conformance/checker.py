@@ -1,216 +1,286 @@
-"""Finds what breaks the contract: messages with arrivals in, findings out; no clock, no I/O."""
+"""Checks that relate several messages. There is no I/O here; times are in microseconds."""
 
 from __future__ import annotations
 
-import json
 from collections import OrderedDict
-from collections.abc import Sequence
+from copy import deepcopy
 from dataclasses import dataclass
-from typing import Any, NamedTuple
+from typing import NamedTuple, TypeVar
 
-from actors.contract.conformance import single, words
-from actors.contract.conformance.attendance import Attendance
-from actors.contract.conformance.beginnings import Beginnings
-from actors.contract.conformance.clocks import Clocks
-from actors.contract.conformance.findings import Finding, Findings
-from actors.contract.conformance.players import Players
-from actors.contract.conformance.refusals import OF_REFUSALS
-from actors.contract.conformance.returns import Returns
-from actors.contract.conformance.roles import Role, role_of
-from actors.contract.conformance.rules import Rule
-from actors.contract.conformance.seats import Seats
-from actors.contract.conformance.sessions import Sessions
-from actors.contract.conformance.timeouts import Timeouts
-from actors.contract.conformance.turns import Turns
-from actors.contract.conformance.words import Caught, Word
-from statecharts.base.digests import long
-from statecharts.base.states import Trigger
-from statecharts.base.time import from_rfc3339
+from pydantic import AwareDatetime, BaseModel, ValidationError
+
+from actors.broker.topology import EVENTS
+from actors.broker.transport import Delivery
+from actors.contract.conformance.inspection import Inspection, Origin, inspect
+from actors.contract.conformance.rules import Report, Role, Rule
+from statecharts.base.formatting import lasting
+from statecharts.base.time import SECOND, from_seconds
 from statecharts.messages.errors import Code
+from statecharts.messages.events import Event
+from statecharts.model.transitions import Trigger
 
-IDS = 200_000
-"""How many ids are remembered."""
-_SEEN_BY_US = {Code.MALFORMED, Code.UNKNOWN_TYPE, Code.TOO_LARGE}
-_NOT_THEIRS = {Code.FAILED}
+MAX_ENTRIES = 100_000
+"""How many events, turns, hands, tables and sources are remembered."""
+CLOCK_TOLERANCE = 2 * SECOND
+MIN_CLOCK_SAMPLES = 3
+"""Fewer late events than this are taken for delays rather than for a slow clock."""
+DECISION_TRANSIT = SECOND // 10
+"""An action this soon after a decision may have been taken before the engine received it."""
+DECISION_TIMEOUT = 30 * SECOND
+"""The time an engine has to close a decided turn; long enough for a restart."""
+REORDER_TOLERANCE = 2 * SECOND
+DISCONNECT_TOLERANCE = 3 * SECOND
+"""The time a gateway has to detect and report a dead socket."""
+
+# Engines may use other names for actions, and those cannot be compared with a decision.
+_STANDARD_ACTIONS = ("check", "fold", "discard", "all_in", "call", "raise", "bet")
+
+K = TypeVar("K")
+V = TypeVar("V")
 
 
-class _Seen(NamedTuple):
-    said: str
-    """A digest of all of it."""
-    name: Trigger | None
-    card: str | None
+class _Decision(BaseModel):
+    table_id: str
+    seat: int
+    turn_id: str
+    player_id: str
+    action: str
+    connected: bool
+    deadline: AwareDatetime
 
 
-class _Refused(NamedTuple):
-    source: str | None
-    id: str | None
+class _Refusal(BaseModel):
+    refused_source: str
+    refused_id: str
     code: str
-    told: str
-    role: Role
+    detail: str
 
 
-@dataclass(frozen=True, slots=True)
-class Found:
-    """All that there is to tell."""
+class _Output(BaseModel):
+    """The parts of the service's messages that the rules need."""
 
-    findings: Sequence[Finding]
-    hints: Sequence[str]
-    heard: int
-    """Events of the role and source, those once that came again to their right slot."""
-    others: int
-    """Events of the role that are not judged, being of other sources or of none that is named."""
-    open: dict[str, int]
-    """How many turns and sessions are going on."""
+    data: _Decision | _Refusal
+
+
+class _SeenEvent(NamedTuple):
+    origin: Origin
+    digest: str
+    expects_refusal: bool
+
+
+@dataclass(slots=True)
+class _SourceClock:
+    """The event that arrived soonest after its timestamp, which best shows the clock's offset."""
+
+    origin: Origin
+    lag: int
+    samples: int = 0
+
+
+@dataclass(slots=True)
+class _Turn:
+    origin: Origin
+    seat: int | None
+    hand_id: str | None
+    closed_at: int | None = None
+    decided_action: str | None = None
+    decided_at: int = 0
+    close_by: int | None = None
+    """Set once the turn is known to be over, because of a decision or the seat's next turn."""
 
 
 class Checker:
-    """What was heard on a broker, judged in one role."""
+    """Apply the conformance rules to the messages on the events and decisions exchanges.
 
-    def __init__(self, role: Role, source: str = "") -> None:
-        """`source`: judge those sources alone that begin so."""
+    Observation may start at any time: no rule depends on having seen earlier traffic.
+    """
+
+    def __init__(self, role: Role, source_prefix: str = "", max_entries: int = MAX_ENTRIES) -> None:
+        """Create a checker.
+
+        Args:
+            role: Report only on events that this role publishes.
+            source_prefix: Report only on sources that start with this.
+            max_entries: The size of each cache; the oldest entries are evicted first.
+
+        """
         self._role = role
-        self._findings = Findings(role, source)
-        self._attendance, self._beginnings = Attendance(), Beginnings()
-        self._turns = Turns(self._findings, self._attendance, self._beginnings)
-        self._sessions = Sessions(self._findings, self._beginnings)
-        self._seats = Seats(self._beginnings)
-        self._players = Players(self._seats)
-        self._returns = Returns()
-        self._clocks, self._timeouts = Clocks(), Timeouts()
-        self._seen: OrderedDict[tuple[str, str], _Seen] = OrderedDict()
-        """By source and id."""
-        self._refused: list[_Refused] = []
-        self.heard = 0
-        """Events of the role and source that were heard, repetitions included."""
-        self.others = 0
-        """Events of the role that are not of the sources that are judged."""
+        self._source_prefix = source_prefix
+        self._max_entries = max_entries
+        self._report = Report()
+        self._events: OrderedDict[tuple[str, str], _SeenEvent] = OrderedDict()
+        self._clocks: OrderedDict[str, _SourceClock] = OrderedDict()
+        self._turns: OrderedDict[tuple[str, str], _Turn] = OrderedDict()
+        self._latest_turns: OrderedDict[str, dict[int | None, _Turn]] = OrderedDict()
+        self._ended_hands: OrderedDict[tuple[str, str], int] = OrderedDict()
+        self._latest_decisions: OrderedDict[tuple[str, int | None], _Decision] = OrderedDict()
 
-    def event(self, caught: Caught) -> None:
-        """Take a message that was published to the service."""
-        read = words.read(caught)
-        if not isinstance(read, list):
-            rule = Rule.TOO_LARGE if read.code is Code.TOO_LARGE else Rule.MALFORMED
-            self._count(Role.BOTH, None)
-            self._findings.add(rule, None, f"a batch with key {caught.routing_key}: {read.detail}")
+    def observe(self, delivery: Delivery, arrival: int) -> None:
+        """Check a message from either exchange, given the time at which it arrived."""
+        if delivery.exchange == EVENTS:
+            for inspection in inspect(delivery):
+                self._observe_event(inspection, arrival)
             return
-        for word in read:
-            self._word(word)
-
-    def _word(self, word: Word) -> None:
-        is_first = self._is_first(word)
-        if is_first or not word.caught.is_moved:
-            self._count(word.role, word.source)
-        if not is_first:
-            return  # what is wrong with it was told the first time
-        told = list(single.faults(word))
-        for rule, example in told:
-            self._findings.add(rule, word.source, example, word.role)
-        if told:
-            self._turns.told.add((word.source, word.id))
-        self._clocks.hear(word)
-        self._timeouts.hear(word)
-        self._beginnings.hear(word)
-        self._returns.hear(word)  # of every gateway: a player may come back by another
-        is_theirs = self._findings.covers(Role.BOTH, word.source)
-        if is_theirs:
-            self._turns.hear(word)
-        if is_theirs or word.role is not Role.GATEWAY:  # engines say who has left
-            self._attendance.hear(word)
-            self._sessions.hear(word)
-            self._seats.hear(word)
-            self._players.hear(word)
-
-    def _count(self, role: Role, source: str | None) -> None:
-        if self._findings.covers(role, source):
-            self.heard += 1
-        elif self._role.covers(role):
-            self.others += 1
-
-    def _is_first(self, word: Word) -> bool:
-        """Say whether an event has not come before; tells of one that has the id of another."""
-        if word.id is None or word.source is None:
-            return True
-        said = long(json.dumps(word.raw, sort_keys=True))
-        key = (word.source, word.id)
-        known = self._seen.get(key)
-        card = word.text("card") if word.name is Trigger.CARD_CHOSEN else None
-        self._seen[key] = _Seen(said, word.name, card)
-        if known is None:
-            if len(self._seen) > IDS:
-                self._seen.popitem(last=False)
-            return True
-        if known.said == said:
-            return False
-        told = f"{word}: this id has come with other content"
-        self._findings.add(Rule.ID_REUSED, word.source, told, word.role)
-        return True
-
-    def output(self, body: bytes, arrival: int, *, is_unheard: bool = False) -> None:
-        """Take a message of the service's; `is_unheard`: no queue took it.  Others are left out."""
         try:
-            output: dict[str, Any] = json.loads(body)
-            data: dict[str, Any] = output["data"]
-            match output["type"]:
-                case "seatwarden.decision.made.v1":
-                    self._turns.decided(data, arrival, is_unheard=is_unheard)
-                    self._sessions.decided(data)
-                case "seatwarden.turn.uncovered.v1":
-                    self._turns.uncovered(data)
-                case "seatwarden.seat.changed.v1":
-                    until = data["until"]
-                    self._turns.lasts(data, from_rfc3339(until) if until else None)
-                case "seatwarden.event.refused.v1":
-                    self._note_refusal(data)
-                case _:
-                    pass
-        except (ValueError, TypeError, KeyError):
-            return  # somebody else's: who may publish there is the broker's affair
+            output = _Output.model_validate_json(delivery.body).data
+        except ValidationError:
+            return  # Neither a decision nor the refusal of an identifiable event.
+        if isinstance(output, _Decision):
+            self._observe_decision(output, arrival)
+        else:
+            self._observe_refusal(output)
 
-    def _note_refusal(self, data: dict[str, Any]) -> None:
-        code, source, id_ = data["code"], data.get("refused_source"), data.get("refused_id")
-        self._turns.refused(source, id_, code)
-        if code in _SEEN_BY_US | _NOT_THEIRS or (source, id_) in self._turns.told:
+    def report(self, now: int) -> Report:
+        """Return the findings as of `now`. Observation can continue afterwards."""
+        report = deepcopy(self._report)
+        for turn in self._turns.values():
+            self._check_closed(turn, now, report)
+        for clock in self._clocks.values():
+            if clock.lag < -CLOCK_TOLERANCE:
+                detail = f"dated {lasting(-clock.lag)} after its arrival"
+                self._flag(Rule.SKEWED_CLOCK, clock.origin, detail, report)
+            elif clock.lag > CLOCK_TOLERANCE and clock.samples >= MIN_CLOCK_SAMPLES:
+                detail = f"arrived {lasting(clock.lag)} late, and no other event was quicker"
+                self._flag(Rule.SKEWED_CLOCK, clock.origin, detail, report)
+        return report
+
+    def _observe_event(self, inspection: Inspection, arrival: int) -> None:
+        origin, event = inspection.origin, inspection.event
+        if origin.source and origin.id:
+            key = (origin.source, origin.id)
+            if seen := self._events.get(key):
+                if seen.digest == inspection.digest:
+                    return  # A retry, or a misrouted event that the service has forwarded.
+                self._flag(Rule.ID_REUSED, origin, "an earlier event had the same id")
+            rules = {rule for rule, _ in inspection.violations}
+            expects_refusal = event is None or Rule.NO_DECISION_TO_MAKE in rules
+            self._store(self._events, key, _SeenEvent(origin, inspection.digest, expects_refusal))
+        if self._is_selected(origin):
+            self._report.events += 1
+        else:
+            self._report.others += 1
+        for rule, detail in inspection.violations:
+            self._flag(rule, origin, detail)
+        if event is not None:
+            self._sample_clock(event, origin, arrival)
+            self._track(event, origin, arrival)
+
+    def _sample_clock(self, event: Event, origin: Origin, arrival: int) -> None:
+        lag = arrival - event.stamp
+        if event.name is Trigger.PLAYER_DISCONNECTED and lag > 0:
+            return  # Disconnects are backdated to the socket's last activity.
+        clock = self._clocks.get(origin.source) or _SourceClock(origin, lag)
+        clock.samples += 1
+        if lag < clock.lag:
+            clock.origin, clock.lag = origin, lag
+        if self._is_selected(origin):
+            self._store(self._clocks, origin.source, clock)
+
+    def _track(self, event: Event, origin: Origin, arrival: int) -> None:
+        match event.name:
+            case Trigger.TURN_STARTED:
+                self._start_turn(event, origin, arrival)
+            case Trigger.TURN_ACTED | Trigger.TURN_CANCELLED:
+                self._close_turn(event, origin, arrival)
+            case Trigger.HAND_ENDED | Trigger.TABLE_CLOSED | Trigger.SEAT_VACATED:
+                self._close_implicitly(event)
+            case Trigger.PLAYER_DISCONNECTED:
+                self._check_disconnect(event, origin, arrival)
+            case _:
+                pass
+
+    def _start_turn(self, event: Event, origin: Origin, arrival: int) -> None:
+        hand_id, turn_id = event.data.hand_id, event.data.turn_id
+        if known := self._turns.get((event.table_id, turn_id)):
+            is_elsewhere = known.seat != event.seat or known.hand_id not in (None, hand_id)
+            if is_elsewhere or (known.closed_at is not None and event.stamp > known.closed_at):
+                self._flag(Rule.TURN_ID_REUSED, origin, f"an earlier turn had the id {turn_id}")
             return
-        known = self._seen.get((source or "", id_ or ""))
-        what = [known.name.value if known and known.name else "event", str(id_ or "without id")]
-        if table := data.get("table_id"):
-            seat = data.get("seat")
-            what.append(f"at {table}/{seat}" if seat else f"at {table}")
-        if known and known.card:
-            what.append(f"with card {known.card}")
-        told = f"{' '.join(what)}: {code}, {data.get('detail')}"
-        role = role_of(known.name if known else None)
-        self._refused.append(_Refused(source, id_, code, told, role))
+        if (ended_at := self._ended_hands.get((event.table_id, hand_id))) is not None:
+            if event.stamp > ended_at:
+                self._flag(Rule.HAND_ID_REUSED, origin, f"hand {hand_id} has already ended")
+            return
+        seats = self._latest_turns.get(event.table_id, {})
+        if previous := seats.get(event.seat):
+            previous.close_by = arrival + REORDER_TOLERANCE
+        seats[event.seat] = self._add_turn(event, origin, arrival)
+        self._store(self._latest_turns, event.table_id, seats)
 
-    def findings(self, now: int) -> list[Finding]:
-        """Return what breaks the contract, as of now (microseconds since 1970)."""
-        return self._judged(now).listed()
+    def _add_turn(self, event: Event, origin: Origin, arrival: int) -> _Turn:
+        turn = _Turn(origin, event.seat, event.data.hand_id)
+        if evicted := self._store(self._turns, (event.table_id, event.data.turn_id), turn):
+            self._check_closed(evicted, arrival, self._report)
+        return turn
 
-    def open(self, now: int) -> dict[str, int]:
-        """Count the turns and sessions that are going on."""
-        return {"turns": self._turns.open(now), "sessions": self._sessions.open()}
+    def _close_turn(self, event: Event, origin: Origin, arrival: int) -> None:
+        turn = self._turns.get((event.table_id, event.data.turn_id))
+        if turn is None:  # Its start may still arrive, and must not reopen it.
+            turn = self._add_turn(event, origin, arrival)
+        if turn.closed_at is not None:
+            return
+        turn.closed_at = event.stamp
+        if event.name is not Trigger.TURN_ACTED or turn.decided_action is None:
+            return
+        action = (event.data.action or "an unnamed action").lower()
+        if turn.decided_action in action:  # Also matches names such as "auto-fold".
+            return
+        detail = f"the decision was {turn.decided_action}, but the engine reported {action}"
+        if event.data.by == "decision":
+            if action in _STANDARD_ACTIONS:
+                self._flag(Rule.DECISION_CHANGED, origin, detail)
+        elif (delay := min(event.stamp, arrival) - turn.decided_at) > DECISION_TRANSIT:
+            self._flag(Rule.DECISION_IGNORED, origin, f"{detail} {lasting(delay)} later")
 
-    def found(self, now: int) -> Found:
-        """Return all that there is to tell, as of now (microseconds since 1970)."""
-        judged = self._judged(now)
-        return Found(judged.listed(), judged.hints, self.heard, self.others, self.open(now))
+    def _close_implicitly(self, event: Event) -> None:
+        """Close the current turns of a finished hand, a closed table or a vacated seat."""
+        hand_id = event.data.hand_id if event.name is Trigger.HAND_ENDED else None
+        if hand_id is not None:
+            self._store(self._ended_hands, (event.table_id, hand_id), event.stamp)
+        for turn in self._latest_turns.get(event.table_id, {}).values():
+            is_affected = event.seat in (None, turn.seat) and hand_id in (None, turn.hand_id)
+            if is_affected and turn.closed_at is None:
+                turn.closed_at = event.stamp
 
-    def _judged(self, now: int) -> Findings:
-        found = self._findings.copy()
-        wrong = self._clocks.wrong()
-        self._clocks.tell(found)
-        for one in self._refused:
-            is_told = (one.source, one.id) in self._turns.told
-            if not is_told and not (one.code == Code.STALE and one.source in wrong):
-                todo = OF_REFUSALS.get(one.code)
-                found.add(Rule.REFUSED, one.source, one.told, one.role, todo=todo)
-        for source, told in self._turns.not_newer:
-            if source not in wrong:
-                found.add(Rule.START_NOT_NEWER, source, told)
-        self._turns.tell(found, now, wrong)
-        self._sessions.tell(found, now, wrong)
-        self._players.tell(found)
-        self._seats.tell(found, now)
-        self._returns.tell(found, now, self._sessions.is_whole, wrong)
-        self._timeouts.tell(found, wrong)
-        return found
+    def _check_closed(self, turn: _Turn, now: int, report: Report) -> None:
+        if turn.closed_at is None and turn.close_by is not None and now > turn.close_by:
+            cause = "the decision" if turn.decided_action else "the seat's next turn started"
+            self._flag(Rule.TURN_NEVER_CLOSED, turn.origin, f"still open after {cause}", report)
+
+    def _check_disconnect(self, event: Event, origin: Origin, arrival: int) -> None:
+        decision = self._latest_decisions.get((event.table_id, event.seat))
+        if decision is None or not decision.connected or decision.player_id != event.data.player_id:
+            return
+        if from_seconds(decision.deadline.timestamp()) - event.stamp > DISCONNECT_TOLERANCE:
+            detail = (
+                f"reported after {lasting(arrival - event.stamp)}, when turn {decision.turn_id} "
+                "had already been decided as if the player were connected"
+            )
+            self._flag(Rule.DISCONNECT_REPORTED_LATE, origin, detail)
+
+    def _observe_decision(self, decision: _Decision, arrival: int) -> None:
+        self._store(self._latest_decisions, (decision.table_id, decision.seat), decision)
+        turn = self._turns.get((decision.table_id, decision.turn_id))
+        if turn is not None and turn.decided_action is None:
+            turn.decided_action, turn.decided_at = decision.action, arrival
+            turn.close_by = arrival + DECISION_TIMEOUT
+
+    def _observe_refusal(self, refusal: _Refusal) -> None:
+        """Report a refusal, unless another rule covers it or the service itself has failed."""
+        seen = self._events.get((refusal.refused_source, refusal.refused_id))
+        if seen is not None and not seen.expects_refusal and refusal.code != Code.FAILED:
+            self._flag(Rule.REFUSED, seen.origin, f"{refusal.code}: {refusal.detail}")
+
+    def _is_selected(self, origin: Origin) -> bool:
+        has_role = self._role is origin.role or Role.BOTH in (self._role, origin.role)
+        return has_role and origin.source.startswith(self._source_prefix)
+
+    def _flag(self, rule: Rule, origin: Origin, detail: str, report: Report | None = None) -> None:
+        if self._is_selected(origin):
+            source = origin.source or "(no source)"
+            (report or self._report).add(rule, source, f"{origin.label}: {detail}")
+
+    def _store(self, cache: OrderedDict[K, V], key: K, value: V) -> V | None:
+        """Store an entry as the newest, and return the value that this evicts, if any."""
+        cache[key] = value
+        cache.move_to_end(key)
+        return cache.popitem(last=False)[1] if len(cache) > self._max_entries else None

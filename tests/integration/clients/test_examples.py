@@ -102,20 +102,9 @@ async def test_the_examples_play_their_turns_with_the_service(
         (stopped,) = [line for line in service.log_lines() if line["event"] == "stopped"]
     assert told["findings"] == []
     assert (status, told["events"]) == (0, 5 * len(commands))
-    assert told["open"] == {"turns": 0, "sessions": 0}
     assert stopped["decisions"] == len(commands)
     assert "refused" not in stopped
     assert "moved" not in stopped
-
-
-async def test_the_examples_play_their_turns_with_whoever_plays_the_service(
-    commands: list[list[str]], broker: Broker
-) -> None:
-    async with conforming(broker.url, "--play") as playing:
-        await run_all(commands, broker.url)
-        status, told = await report(playing)
-    assert told["findings"] == []
-    assert (status, told["events"]) == (0, 5 * len(commands))
 
 
 def test_slots_in_python_are_those_of_the_shared_file() -> None:

@@ -19,10 +19,10 @@ import pytest
 
 from actors import policy as policies
 from actors.broker.slots import routing_key
+from actors.broker.topology import DECISIONS, EVENTS
+from actors.broker.transport import Delivery
 from actors.contract.conformance.checker import Checker
-from actors.contract.conformance.findings import Finding
-from actors.contract.conformance.roles import Role
-from actors.contract.conformance.words import Caught
+from actors.contract.conformance.rules import Finding, Role
 from actors.policy import simulate
 from actors.shard.shard import Shard
 from statecharts.base.time import SECOND, from_rfc3339
@@ -93,12 +93,13 @@ def judged(sent: Path, received: list[dict[str, Any]]) -> list[Finding]:
     for event in sorted(told, key=lambda one: from_rfc3339(one["time"])):
         now, body = from_rfc3339(event["time"]), json.dumps(event).encode()
         if event in received:
-            checker.output(body, now)
+            checker.observe(Delivery(1, DECISIONS, "", body), now)
         else:
             table = event["subject"].partition("/")[0]
-            checker.event(Caught(body, routing_key(table), now, persistent=True))
-    assert checker.heard == len(told) - len(received)
-    return checker.findings(now + 600 * SECOND)
+            checker.observe(Delivery(1, EVENTS, routing_key(table), body), now)
+    report = checker.report(now + 600 * SECOND)
+    assert report.events == len(told) - len(received)
+    return report.findings
 
 
 @contextmanager

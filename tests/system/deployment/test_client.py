@@ -5,7 +5,6 @@ from __future__ import annotations
 import asyncio
 
 import pytest
-
 from seatwarden.client import (
     BettingTurn,
     Decision,
@@ -15,6 +14,7 @@ from seatwarden.client import (
     Publisher,
     TurnActed,
 )
+
 from tests.support.service import Service
 from tests.system.deployment.broker import Deployed
 from tests.system.deployment.test_working import heard
@@ -73,4 +73,4 @@ async def test_a_key_that_is_not_theirs_is_told_in_the_log(
 def test_the_operator_may_watch(deployed: Deployed) -> None:
     done = call("conform", "both", "--amqp", deployed.url("operator"), "--for", "0.1")
     assert done.exit_code == 2
-    assert "nothing was heard, so nothing is proved" in done.output
+    assert "no events to check" in done.output
