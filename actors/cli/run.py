@@ -14,9 +14,8 @@ from actors.cli.common import FAILED, FolderOption, PolicyOption, stop
 from actors.cli.settings import Settings, SettingsError, effective, unknown
 from actors.policy import PolicyError
 from actors.worker.layout import LayoutError
+from actors.worker.telemetry import TracingError, can_trace
 from actors.worker.telemetry.endpoint import HealthError, is_installed
-from actors.worker.telemetry.installed import TracingError
-from actors.worker.telemetry.installed import is_installed as can_trace
 from actors.worker.telemetry.logs import make_log
 from actors.worker.worker import GivenUp
 from statecharts.policies.policy import Policies

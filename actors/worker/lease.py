@@ -34,7 +34,7 @@ from actors.worker.options import Options
 from actors.worker.outbox import Outbox
 from actors.worker.processor import Intake
 from actors.worker.tasks import only
-from actors.worker.telemetry.metrics import Figures, Total
+from actors.worker.telemetry.metrics import Figures
 from actors.worker.ticks import Ticker, is_probe, is_tick
 from statecharts.base.states import State
 from statecharts.base.time import from_seconds
@@ -310,7 +310,7 @@ class Lease:
         size = await self._journal.commit(self._journal.with_oldest(record, intake.shard.entries))
         self._watch.committed()
         figures.commits.observe(loop.time() - began)
-        figures.totals[Total.JOURNAL_BYTES] += size
+        figures.journal_bytes.inc(size)
         intake.committed()
         self._outbox.committed()
         if exporter is not None and spans is not None and (told := spans.take()):

@@ -18,7 +18,7 @@ from actors.broker.clock import Clock
 from actors.broker.topology import AUDIT, DECISIONS
 from actors.broker.transport import Connection, Message, Published
 from actors.worker.journal import Outgoing
-from actors.worker.telemetry.metrics import Figures, Total
+from actors.worker.telemetry.metrics import Figures
 from statecharts.base.time import SECOND, from_rfc3339
 from statecharts.messages.outputs import DecisionMade
 
@@ -181,7 +181,7 @@ class Outbox:
         """
         if answer is Published.RETURNED and message.exchange:
             if message.routing_key.startswith(_A_DECISION):
-                self._figures.totals[Total.UNROUTED] += 1
+                self._figures.unrouted.inc()
                 self._log.error(
                     "no queue takes our decisions: bind one to the exchange",
                     exchange=DECISIONS,
@@ -199,7 +199,7 @@ class Outbox:
             self._log.warning("a message of ours is not taken", key=key, by=where)
         if tries >= MAX_TRIES or len(self._refused) > MAX_REFUSED:
             self._log.error("a message given up: it is not taken", key=key, by=where)
-            self._figures.totals[Total.GIVEN_UP] += 1
+            self._figures.dropped.inc()
             self._forget(number)
 
     def _forget(self, number: int) -> None:

@@ -5,13 +5,12 @@ No I/O: the deliveries in their order, and the instants at which they are taken,
 
 from __future__ import annotations
 
-from collections import Counter
 from collections.abc import Callable, Iterable
 from dataclasses import replace
 from functools import partial
 from hashlib import blake2b
-from typing import Any
 
+from prometheus_client import Counter
 from structlog.typing import FilteringBoundLogger
 
 from actors.broker.slots import is_addressed_right
@@ -22,7 +21,7 @@ from actors.worker import messages, ticks
 from actors.worker.journal import Record
 from actors.worker.mailbox import Received
 from actors.worker.options import Options
-from actors.worker.telemetry.metrics import UNREAD, Figures, Taken, Total
+from actors.worker.telemetry.metrics import UNREAD, Figures, Taken
 from actors.worker.ticks import AHEAD, Arrivals
 from statecharts.base.digests import long
 from statecharts.base.time import SECOND, from_seconds, to_rfc3339
@@ -77,7 +76,7 @@ class Intake:
         self.events = 0
         """How many were taken since the last record, those of batches one by one."""
         self._decided: list[DecisionMade] = []
-        self._counted: list[tuple[Counter[Any], object]] = []
+        self._counted: list[tuple[Counter, tuple[str, ...]]] = []
         """What is to be counted when it is committed: else it might count twice."""
 
     def notice_interruption(self, arrival: int, now: int) -> list[Message]:
@@ -98,7 +97,7 @@ class Intake:
         elif arrival - since <= self._settle or arrival <= noticed:
             return []
         interruption = Interruption(since, max(arrival, now) + self._settle)
-        self._count(self._figures.totals, Total.INTERRUPTIONS)
+        self._count(self._figures.outages)
         outputs = self.shard.interrupt(interruption, now)
         self._log.warning(
             "interrupted: deadlines from start on have moved to end",
@@ -116,13 +115,13 @@ class Intake:
         if ticks.is_tick(delivery):
             return self._tick(delivery, now, awaited)
         if delivery.redelivered:
-            self._count(self._figures.totals, Total.REDELIVERIES)
+            self._count(self._figures.redeliveries)
         key = self._key(delivery)
         is_known = delivery.redelivered and key in self._known
         self._cover(key)
         if is_known:
             self.events += 1
-            self._count(self._figures.events, (UNREAD, Taken.KNOWN))
+            self._count(self._figures.events, UNREAD, Taken.KNOWN)
             self._pass_over(delivery, now)
             return []
         if is_batch(delivery.body):
@@ -167,7 +166,7 @@ class Intake:
             elements = split(delivery.body)
         except Refusal as refusal:
             return self._refused(delivery, refusal, now)
-        self._count(self._figures.events, (UNREAD, Taken.APART))
+        self._count(self._figures.events, UNREAD, Taken.APART)
         self._pass_over(delivery, now)
         return [messages.apart(delivery, element, self._vouched(delivery)) for element in elements]
 
@@ -183,21 +182,20 @@ class Intake:
 
     def committed(self) -> None:
         """What was taken is in the journal: count it, and log what was decided."""
-        for counter, key in self._counted:
-            counter[key] += 1
+        for counter, labels in self._counted:
+            (counter.labels(*labels) if labels else counter).inc()
         self._counted.clear()
-        if self.arrivals.disbelieved > self._disbelieved:
-            self._figures.totals[Total.DISBELIEVED] += self.arrivals.disbelieved - self._disbelieved
-            self._disbelieved = self.arrivals.disbelieved
+        self._figures.rejected_timestamps.inc(self.arrivals.disbelieved - self._disbelieved)
+        self._disbelieved = self.arrivals.disbelieved
         for decision in self._decided:
-            of = decision.rule, decision.action, decision.policy.name
-            self._figures.decisions[of] += 1
+            labels = decision.rule, decision.action, decision.policy.name
+            self._figures.decisions.labels(*labels).inc()
             self._figures.made.observe(decision.late_ms / 1000)
             self._log.info("decision", **_line(decision))
         self._decided.clear()
 
-    def _count(self, counter: Counter[Any], key: object) -> None:
-        self._counted.append((counter, key))
+    def _count(self, counter: Counter, *labels: str) -> None:
+        self._counted.append((counter, labels))
 
     def _cover(self, key: str) -> None:
         self._known.pop(key, None)
@@ -212,7 +210,7 @@ class Intake:
     def _tick(self, delivery: Delivery, now: int, awaited: ticks.Ticker) -> list[Message]:
         tick = ticks.read(delivery)
         if tick is None:
-            self._count(self._figures.totals, Total.UNREADABLE_TICKS)
+            self._count(self._figures.unreadable_ticks)
             return []
         ours = awaited.is_back(tick)
         stamp = delivery.headers.get("timestamp_in_ms")
@@ -243,7 +241,7 @@ class Intake:
             self.shard.faults.append(fault)
             return self._failed(delivery, now)
         self.events += len(batch)
-        self._count(self._figures.totals, Total.BATCHES)
+        self._count(self._figures.batches)
         told: list[Message] = []
         for place in range(len(batch)):
             alone = partial(_element, delivery, batch, place)
@@ -276,10 +274,10 @@ class Intake:
                 return self._refused(alone(), refusal, now, event.name)
         if not is_addressed_right(delivery.routing_key, event.table_id):
             if not messages.was_moved(delivery):
-                self._count(self._figures.events, (event.name, Taken.MOVED))
+                self._count(self._figures.events, event.name, Taken.MOVED)
                 self._pass_over(delivery, now)
                 return [messages.moved(alone(), event.table_id, self._vouched(delivery))]
-            self._count(self._figures.totals, Total.ASTRAY)
+            self._count(self._figures.misrouted)
         return self._apply(event, delivery, alone, now)
 
     def _apply(
@@ -297,14 +295,14 @@ class Intake:
         told += self._told(applied.outputs)
         if applied.refusal is not None:
             return [*told, *self._dead(alone(), applied.refusal, now, event.name)]
-        self._count(self._figures.events, (event.name, applied.verdict))
+        self._count(self._figures.events, event.name, applied.verdict)
         if applied.verdict is Verdict.IGNORED:
             self._log.debug("ignored", type=event.name, id=event.id, reason=applied.reason)
         return told
 
     def _tell_of_sender(self, event: Event, arrival: int) -> None:
         """A sender's clock is ahead: what he says puts off what he will say until it has passed."""
-        self._count(self._figures.totals, Total.SENT_AHEAD)
+        self._count(self._figures.future_dated)
         if event.source not in self._ahead and len(self._ahead) < MAX_AHEAD:
             self._ahead.add(event.source)
             seconds = round((event.stamp - arrival) / SECOND, 1)
@@ -327,7 +325,7 @@ class Intake:
     def _dead(
         self, delivery: Delivery, refusal: Refusal, now: int, name: str = UNREAD
     ) -> list[Message]:
-        self._count(self._figures.events, (name, Verdict.REFUSED))
+        self._count(self._figures.events, name, Verdict.REFUSED)
         self._count(self._figures.refusals, refusal.code)
         self._log.warning(
             "refused",
@@ -354,14 +352,14 @@ class Intake:
     def _told(self, outputs: list[Output]) -> list[Message]:
         """Return the messages that publish what is told."""
         for fault in self.shard.faults:
-            self._count(self._figures.totals, Total.FAULTS)
+            self._count(self._figures.internal_errors)
             self._log.error("a fault of ours; the seat is as it was", exc_info=fault)
         self.shard.faults.clear()
         for output in outputs:
             if isinstance(output, DecisionMade):
                 self._decided.append(output)
             elif isinstance(output, ConnectionStorm):
-                self._count(self._figures.totals, Total.STORMS)
+                self._count(self._figures.storms)
             elif isinstance(output, TurnUncovered):
                 self._count(self._figures.uncovered, output.reason)
         return [

@@ -147,22 +147,22 @@ class Station:
             await self._lease.hold(self._release, self._is_live, test=self._lacked_commits)
         except LeaseLost as lost:
             self._lacked_commits = True
-            losses[lost.loss] += 1
+            losses.labels(lost.loss).inc()
             self._log.warning("lease lost", reason=str(lost))
             return AGAIN_AFTER_LOSS * random.uniform(0.5, 1)  # noqa: S311 - no secret
         except JournalError as error:
             self._cannot_read = True
-            losses[Reason.JOURNAL] += 1
+            losses.labels(Reason.JOURNAL).inc()
             return self._fails(str(error))
         except (ConnectionLost, asyncio.CancelledError):  # the worker cancels what it has lost
-            losses[Reason.CONNECTION] += 1
+            losses.labels(Reason.CONNECTION).inc()
             raise
         except TransportError as error:
-            losses[Reason.BROKER] += 1
+            losses.labels(Reason.BROKER).inc()
             return self._fails(str(error))
         except Exception as error:  # noqa: BLE001 - a fault of ours costs this shard's lease alone
             self._log.error("a fault of ours ended the lease", exc_info=error)
-            losses[Reason.FAULT] += 1
+            losses.labels(Reason.FAULT).inc()
             return self._fails("a fault of ours; the log has it")
         finally:
             self._lease = None

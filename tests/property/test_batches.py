@@ -21,7 +21,7 @@ from actors.worker.journal import Record
 from actors.worker.mailbox import Received
 from actors.worker.options import Options
 from actors.worker.processor import Intake
-from actors.worker.telemetry.metrics import Figures, Total
+from actors.worker.telemetry.metrics import Figures
 from actors.worker.ticks import Ticker
 from statecharts.base.time import MILLISECOND, SECOND
 from statecharts.messages.batches import Batch, is_batch, split
@@ -31,6 +31,7 @@ from tests.property.model import Told
 from tests.property.test_fuzz import ANYTHING, BODIES
 from tests.property.test_stories import EVENTS as LIFE
 from tests.property.world import POLICIES, START, encoded
+from tests.support.telemetry import counts
 
 IN_A_BATCH = re.compile(r"element \d+ of the batch \(from 0\): ")
 LOG = structlog.wrap_logger(structlog.ReturnLogger())
@@ -190,11 +191,17 @@ def test_a_batch_is_its_events_one_by_one(groups: list[Group], stamps: bool) -> 
     assert together.output() == alone.output()
     assert together.picture() == alone.picture()
     known = ("unread", "known")
-    assert _without(together.figures.events, known) == _without(alone.figures.events, known)
-    assert together.figures.refusals == alone.figures.refusals
-    assert together.figures.decisions == alone.figures.decisions
+    assert _without(counts(together.figures.events), known) == _without(
+        counts(alone.figures.events), known
+    )
+    assert counts(together.figures.refusals) == counts(alone.figures.refusals)
+    assert counts(together.figures.decisions) == counts(alone.figures.decisions)
     assert not together.intake.shard.faults
-    assert together.figures.totals[Total.FAULTS] == alone.figures.totals[Total.FAULTS] == 0
+    assert (
+        counts(together.figures.internal_errors).total()
+        == counts(alone.figures.internal_errors).total()
+        == 0
+    )
 
 
 def _without(events: dict[tuple[str, str], int], known: tuple[str, str]) -> dict[object, int]:

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from base64 import b64decode, b64encode
 from collections import deque
-from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
+from collections.abc import Collection, Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
 from itertools import islice
 from typing import Any, NamedTuple
@@ -20,18 +20,11 @@ from pydantic import ValidationError
 from actors.broker.transport import Delivery, Message
 from actors.shard import snapshots as pictures
 from actors.shard.snapshots import Picture, SeatKey
-from actors.worker.journal import upgrades
 from statecharts.model.seat import SnapshotError
 from statecharts.policies.policy import Policies, Policy
 
 VERSION = 4
 """Of the whole record, snapshots of seats included; see `UPGRADES`."""
-UPGRADES: Mapping[int, Callable[[dict[str, Any]], dict[str, Any]]] = {
-    1: upgrades.from_1,
-    2: upgrades.from_2,
-    3: upgrades.from_3,
-}
-"""For each older version that can still be read, what makes a record of the next one of it."""
 
 PART = 1 << 20
 RECORD = "seatwarden.record"
@@ -146,19 +139,14 @@ def place(delivery: Delivery) -> Place | None:
 def plain(body: bytes) -> dict[str, Any]:
     """Return a record's JSON in this program's version; raises SnapshotError."""
     try:
-        found = pydantic_core.from_json(body)
-        version = found["version"]
-        while version != VERSION:
-            found = UPGRADES[version](found)
-            version += 1
-    except KeyError:
-        told = f"a record of version {found.get('version')!r}; this program reads {VERSION}"
-        raise SnapshotError(told) from None
-    except (ValueError, TypeError, AttributeError) as error:
+        record = pydantic_core.from_json(body)
+    except ValueError as error:
         raise SnapshotError(f"a record that cannot be read: {error}") from None
-    if not isinstance(found, dict):
-        raise SnapshotError("a record that is no JSON object")
-    return found
+    if not isinstance(record, dict):
+        raise SnapshotError("a record that is not a JSON object")
+    if (version := record.get("version")) != VERSION:
+        raise SnapshotError(f"a record of version {version!r}; this program reads {VERSION}")
+    return record
 
 
 def outgoing(entry: list[Any]) -> Outgoing:

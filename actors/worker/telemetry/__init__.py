@@ -1,1 +1,23 @@
-"""What a worker tells over HTTP of how it is: needs the extra `http`, but for `endpoint`."""
+"""Logs, metrics, health endpoints and traces.
+
+`server` needs the `http` extra and `tracing` needs the `traces` extra. The other modules, and the
+names defined here, can be imported without either.
+"""
+
+from __future__ import annotations
+
+from importlib.util import find_spec
+
+TRACING_MODULES = ("opentelemetry.sdk", "opentelemetry.exporter.otlp.proto.http")
+
+
+class TracingError(Exception):
+    """The OpenTelemetry exporter is misconfigured."""
+
+
+def can_trace() -> bool:
+    """Return whether the `traces` extra is installed."""
+    try:
+        return all(find_spec(name) is not None for name in TRACING_MODULES)
+    except ModuleNotFoundError:  # A parent package is missing.
+        return False

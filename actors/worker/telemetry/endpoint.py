@@ -6,7 +6,7 @@ import errno
 import socket
 from importlib.util import find_spec
 
-NEEDS = ("prometheus_client", "starlette", "uvicorn")
+NEEDS = ("starlette", "uvicorn")
 """What the extra `http` brings."""
 BACKLOG = 64
 MAX_PORT = 65_535

@@ -1,62 +1,51 @@
-"""The figures of a worker since its start, whatever connections and leases came and went.
+"""The worker's Prometheus metrics.
 
-Plain counters, in the loop that does the work, read there as well: nothing is locked, and nothing
-here knows in which form somebody wants them.  Every key is one of few: never a table, a player, a
-session, a hand or a turn.
+To add a metric, declare it in `Figures` and list it in `deploy/watching.md`. Label values must come
+from a small set: never use a table, player, session, hand or turn id.
 """
 
 from __future__ import annotations
 
-from collections import Counter
+import collections
 from enum import StrEnum
+from functools import partial
+
+from prometheus_client import (
+    CollectorRegistry,
+    Counter,
+    Gauge,
+    Histogram,
+    Info,
+    ProcessCollector,
+    disable_created_metrics,
+)
 
 from actors.worker.journal import Loss
-from actors.worker.telemetry.histogram import Histogram
 from statecharts.messages.errors import Code
 
+NAMESPACE = "seatwarden"
 UNREAD = "unread"
-"""The type of an event that could not be read, or was not: its own might be anything."""
-LATENESS = (0.002, 0.005, 0.01, 0.02, 0.05, 0.1, 0.2, 0.5, 1, 2, 5, 10, 30, 60)
-LATENCY = (0.001, 0.002, 0.005, 0.01, 0.02, 0.05, 0.1, 0.2, 0.5, 1, 2, 5)
-RESTORING = (0.01, 0.05, 0.1, 0.2, 0.5, 1, 2, 5, 10, 20, 60)
-GROUP = (1, 2, 4, 8, 16, 32, 64, 128, 256, 512, 1024, 4096)
-LOOP = (0.001, 0.002, 0.005, 0.01, 0.02, 0.05, 0.1, 0.2, 0.5, 1, 2, 5)
+"""The `type` label of an event that was not decoded."""
+
+LATENESS_BUCKETS = (0.002, 0.005, 0.01, 0.02, 0.05, 0.1, 0.2, 0.5, 1, 2, 5, 10, 30, 60)
+LATENCY_BUCKETS = (0.001, 0.002, 0.005, 0.01, 0.02, 0.05, 0.1, 0.2, 0.5, 1, 2, 5)
+RESTORE_BUCKETS = (0.01, 0.05, 0.1, 0.2, 0.5, 1, 2, 5, 10, 20, 60)
+BATCH_SIZE_BUCKETS = (1, 2, 4, 8, 16, 32, 64, 128, 256, 512, 1024, 4096)
 
 
 class Taken(StrEnum):
-    """What became of a delivery beside the verdicts of a shard."""
+    """Values of the `verdict` label for deliveries that did not reach the shard."""
 
     KNOWN = "known"
-    """Delivered again, and in the journal already: acknowledged unseen."""
+    """A redelivery that is already in the journal."""
     MOVED = "moved"
-    """Sent on to its right slot."""
+    """Republished to the correct slot."""
     APART = "apart"
-    """A batch that may have ended its owners: its events come again one by one."""
-
-
-class Total(StrEnum):
-    """What is counted as it is, without any further distinction."""
-
-    STORMS = "storms"
-    INTERRUPTIONS = "interruptions"
-    REDELIVERIES = "redeliveries"
-    BATCHES = "batches"
-    """Messages of many events, those that are refused as a whole aside."""
-    UNROUTED = "unrouted decisions"
-    GIVEN_UP = "messages given up"
-    FAULTS = "faults"
-    ASTRAY = "astray"
-    """Applied in the wrong shard, having been moved once."""
-    UNREADABLE_TICKS = "unreadable ticks"
-    DISBELIEVED = "disbelieved stamps"
-    """Of the broker's clock, too far ahead of ours."""
-    SENT_AHEAD = "sent ahead"
-    """Events stamped far later than they arrived."""
-    JOURNAL_BYTES = "journal bytes"
+    """A suspected poison batch whose events were republished individually."""
 
 
 class Reason(StrEnum):
-    """Why a lease was lost, beside what the journal says (`Loss`)."""
+    """Reasons for losing a lease, in addition to the journal's `Loss` values."""
 
     CONNECTION = "connection"
     JOURNAL = "journal"
@@ -65,41 +54,83 @@ class Reason(StrEnum):
 
 
 class Figures:
-    """Counters and histograms, in seconds; lateness by the clock that decides, else the loop's."""
+    """The metrics of one worker, in their own registry so that workers can share a process."""
 
     def __init__(self) -> None:
-        """Begin with zeros, for every key that is known beforehand."""
-        self.events: Counter[tuple[str, str]] = Counter()
-        """By type (without `seatwarden.` and `.v1`) and verdict."""
-        self.refusals: Counter[str] = Counter(dict.fromkeys(Code, 0))
-        """By code."""
-        self.decisions: Counter[tuple[str, str, str]] = Counter()
-        """By rule, action and the policy's name."""
-        self.uncovered: Counter[str] = Counter()
-        """Turns that are left to the engine, by reason."""
-        self.losses: Counter[str] = Counter(dict.fromkeys((*Loss, *Reason), 0))
-        """Leases lost, by reason; one that is handed over is not lost."""
-        self.totals: Counter[Total] = Counter(dict.fromkeys(Total, 0))
-        self.made = Histogram(LATENESS)
-        """From the instant at which a decision was due until it was made."""
-        self.confirmed = Histogram(LATENESS)
-        """From then until the broker had confirmed it, whoever had made it."""
-        self.confirms = Histogram(LATENCY)
-        """From publishing a message until it is confirmed."""
-        self.commits = Histogram(LATENCY)
-        """From writing a record of the journal until it is read back."""
-        self.groups = Histogram(GROUP)
-        """Messages in a record, the events of batches one by one."""
-        self.restores = Histogram(RESTORING)
-        """From the first delivery of a shard until its journal is read and its seats are there."""
-        self.loop = Histogram(LOOP)
-        """How much later than it should the loop wakes who sleeps, if somebody measures."""
+        # The `_created` series would add one unused sample to every counter and histogram.
+        disable_created_metrics()  # type: ignore[no-untyped-call]
+        self.registry = CollectorRegistry()
+        self._declare_counters()
+        self._declare_histograms()
+        self._declare_gauges()
+        self.build = Info("build", "Program version", namespace=NAMESPACE, registry=self.registry)
+        ProcessCollector(registry=self.registry)
 
-    def summary(self) -> Counter[str]:
-        """Return deliveries by what became of them, and what else there was: for the log."""
-        found: Counter[str] = Counter()
-        for (_, verdict), count in self.events.items():
-            found[verdict] += count
-        found["decisions"] = sum(self.decisions.values())
-        found.update({total.value: count for total, count in self.totals.items()})
-        return +found
+    def _declare_counters(self) -> None:
+        counter = partial(Counter, namespace=NAMESPACE, registry=self.registry)
+        self.events = counter("events", "Events processed", ["type", "verdict"])
+        self.refusals = counter("refusals", "Events rejected", ["code"])
+        self.decisions = counter("decisions", "Decisions made", ["rule", "action", "policy"])
+        self.uncovered = counter("uncovered_turns", "Turns left to the engine", ["reason"])
+        self.losses = counter("leases_lost", "Leases lost, excluding handovers", ["reason"])
+        self.storms = counter("storms", "Mass disconnects detected")
+        self.outages = counter("interruptions", "Outages, which postpone deadlines")
+        self.redeliveries = counter("redeliveries", "Messages redelivered by the broker")
+        self.batches = counter("batches", "Batch messages accepted")
+        self.unrouted = counter("unrouted_decisions", "Decisions that matched no queue")
+        self.dropped = counter("given_up_messages", "Messages dropped after failed publishes")
+        self.internal_errors = counter("faults", "Unexpected exceptions while processing messages")
+        self.misrouted = counter("astray_messages", "Events applied on the wrong shard")
+        self.unreadable_ticks = counter("unreadable_ticks", "Ticks that could not be decoded")
+        self.rejected_timestamps = counter("disbelieved_stamps", "Broker timestamps in the future")
+        self.future_dated = counter("ahead_events", "Events dated well after their arrival")
+        self.journal_bytes = counter("journal_bytes", "Bytes written to the journals")
+
+        # An alert on increase() misses the first increment unless the series starts at zero.
+        for code in Code:
+            self.refusals.labels(code)
+        for reason in (*Loss, *Reason):
+            self.losses.labels(reason)
+
+    def _declare_histograms(self) -> None:
+        histogram = partial(
+            Histogram, namespace=NAMESPACE, registry=self.registry, buckets=LATENCY_BUCKETS
+        )
+        lateness = histogram(
+            "decision_lateness_seconds",
+            "Time from a deadline until the decision was made, or confirmed by the broker",
+            ["until"],
+            buckets=LATENESS_BUCKETS,
+        )
+        self.made = lateness.labels("made")
+        self.confirmed = lateness.labels("confirmed")
+        self.confirms = histogram("confirm_seconds", "Time from a publish to its confirm")
+        self.commits = histogram("journal_commit_seconds", "Time to write and read back a record")
+        self.groups = histogram(
+            "journal_group_messages", "Events and ticks per record", buckets=BATCH_SIZE_BUCKETS
+        )
+        self.restores = histogram(
+            "restore_seconds", "Time to restore a shard from its journal", buckets=RESTORE_BUCKETS
+        )
+        self.loop_lag = histogram("loop_delay_seconds", "Event loop lag")
+
+    def _declare_gauges(self) -> None:
+        """Declare the gauges, which `actors.worker.telemetry.server` keeps up to date."""
+        gauge = partial(Gauge, namespace=NAMESPACE, registry=self.registry)
+        self.seats = gauge("seats", "Seats in memory", ["state"])
+        self.shards = gauge("shards", "Shards by ownership state", ["standing"])
+        self.backlog = gauge("backlog_messages", "Messages waiting for an owned shard", ["shard"])
+        self.unconfirmed = gauge("unsent_messages", "Outbox messages without a publisher confirm")
+        self.ready = gauge("ready", "Whether the worker is ready")
+        self.connected = gauge("connected", "Whether the worker is connected to the broker")
+        self.blocked = gauge("blocked", "Whether the broker has blocked the connection")
+
+    def summary(self) -> collections.Counter[str]:
+        """Return the non-zero counter totals by name, with events split by verdict."""
+        totals = collections.Counter[str]()
+        for family in self.registry.collect():
+            namespace, _, name = family.name.partition("_")
+            if namespace == NAMESPACE and family.type == "counter":
+                for sample in family.samples:
+                    totals[sample.labels.get("verdict", name)] += int(sample.value)
+        return +totals

@@ -1,4 +1,8 @@
-"""The pages, served for as long as the worker works."""
+"""An embedded HTTP server, and the worker's `/live`, `/ready` and `/metrics` endpoints.
+
+The server runs in the caller's event loop, so a response proves that the loop is running. It has
+no timeout for incomplete requests; see SECURITY.md.
+"""
 
 from __future__ import annotations
 
@@ -6,47 +10,37 @@ import asyncio
 import socket
 from collections.abc import AsyncIterator, Coroutine, Iterator
 from contextlib import asynccontextmanager, contextmanager
+from importlib.metadata import version
 from typing import Any
 
 import uvicorn
+from prometheus_client import CONTENT_TYPE_PLAIN_0_0_4, Histogram, generate_latest
 from starlette.applications import Starlette
 from starlette.requests import Request
 from starlette.responses import JSONResponse, PlainTextResponse, Response
 from starlette.routing import Route
+from starlette.types import ASGIApp
 from structlog.typing import FilteringBoundLogger
 
-from actors.worker.supervisor import Readiness
-from actors.worker.telemetry.backlogs import Backlogs
-from actors.worker.telemetry.connections import BoundedConnection
-from actors.worker.telemetry.exposition import FORM, Exposition
-from actors.worker.telemetry.histogram import Histogram
+from actors.broker.transport import TransportError
+from actors.worker.supervisor import Standing
 from actors.worker.worker import Worker
+from statecharts.base.states import State
 from statecharts.base.time import to_rfc3339
 
-
-@asynccontextmanager
-async def answering(
-    listener: socket.socket, worker: Worker, log: FilteringBoundLogger
-) -> AsyncIterator[None]:
-    """Answer on a socket that listens; it is closed afterwards."""
-    backlogs = Backlogs(worker)
-    app = pages(worker, Exposition(worker, backlogs))
-    host, port = listener.getsockname()[:2]
-    log.info("answers /live, /ready and /metrics", host=host, port=port)
-    beside = (backlogs.run(), feel_the_loop(worker.figures.loop))
-    async with served(listener, app, log, "health", beside):
-        yield
-
-
 LETS_FINISH = 1
-"""Seconds for requests that are being answered when it ends."""
-AT_ONCE = 100
-"""So many connections at the most, of which those that ask nothing give way to new ones; where all
-are being answered, who comes then is told 503."""
+"""Seconds that requests in progress may take to finish at shutdown."""
+KEEP_ALIVE_SECONDS = 5
+MAX_CONNECTIONS = 1000
+BACKLOG_POLL_SECONDS = 10.0
+BACKLOG_RETRY_SECONDS = 1.0
+BACKLOG_EXPIRY_SECONDS = 60.0
+LOOP_LAG_POLL_SECONDS = 0.25
+_NO_CACHE = {"cache-control": "no-store"}
 
 
-class _Server(uvicorn.Server):
-    """Signals are not its own: whoever serves ends it."""
+class _EmbeddedServer(uvicorn.Server):
+    """A server that leaves signal handling to the host program."""
 
     @contextmanager
     def capture_signals(self) -> Iterator[None]:
@@ -56,98 +50,141 @@ class _Server(uvicorn.Server):
 @asynccontextmanager
 async def served(
     listener: socket.socket,
-    app: Any,  # noqa: ANN401 - an application of ASGI, which has no type of its own here
+    app: ASGIApp,
     log: FilteringBoundLogger,
     name: str,
-    beside: tuple[Coroutine[Any, Any, None], ...] = (),
+    background: tuple[Coroutine[Any, Any, None], ...] = (),
+    *,
+    max_connections: int | None = MAX_CONNECTIONS,
 ) -> AsyncIterator[None]:
-    """Answer on a socket that listens, with tasks beside; all ends afterwards.
+    """Serve an ASGI application for the duration of the context.
 
-    `name` says what it is if a fault of ours ends it.
+    Args:
+        listener: A listening socket, which is closed on exit.
+        app: The application.
+        log: Receives failures of the server and the background tasks. They are not raised.
+        name: Identifies the server in the log.
+        background: Coroutines to run alongside the server. They are cancelled on exit.
+        max_connections: Respond with 503 while this many connections are open.
     """
-    server = _Server(
+    server = _EmbeddedServer(
         uvicorn.Config(
             app,
             lifespan="off",
-            http=BoundedConnection,
+            http="h11",
             ws="none",
             log_config=None,
+            log_level="error",  # Any client could fill the log with warnings about bad requests.
             access_log=False,
             server_header=False,
-            proxy_headers=False,  # whoever may say from where a request comes can lie
-            limit_concurrency=AT_ONCE,
+            proxy_headers=False,  # Clients can forge X-Forwarded-For.
+            limit_concurrency=max_connections,
+            timeout_keep_alive=KEEP_ALIVE_SECONDS,
             timeout_graceful_shutdown=LETS_FINISH,
         )
     )
 
-    def tell(task: asyncio.Task[None]) -> None:
-        if not task.cancelled() and (fault := task.exception()) is not None:
-            log.error("a fault of ours ended what answers HTTP", what=name, exc_info=fault)
+    def log_failure(task: asyncio.Task[None]) -> None:
+        if not task.cancelled() and (error := task.exception()) is not None:
+            log.error("http_task_failed", server=name, exc_info=error)
 
-    serving = asyncio.create_task(server.serve([listener]))
-    others = [asyncio.create_task(one) for one in beside]
-    for task in (serving, *others):
-        task.add_done_callback(tell)
+    server_task = asyncio.create_task(server.serve([listener]))
+    tasks = [asyncio.create_task(coroutine) for coroutine in background]
+    for task in (server_task, *tasks):
+        task.add_done_callback(log_failure)
     try:
         yield
     finally:
-        for task in others:
+        for task in tasks:
             task.cancel()
         server.should_exit = True
-        await asyncio.wait([serving], timeout=2 * LETS_FINISH)
-        serving.cancel()
-        await asyncio.wait([serving, *others])
+        await asyncio.wait([server_task], timeout=2 * LETS_FINISH)
+        server_task.cancel()
+        await asyncio.wait([server_task, *tasks])
         listener.close()
 
 
-READY, NOT_READY = 200, 503
-_UNCACHED = {"cache-control": "no-store"}
+@asynccontextmanager
+async def answering(
+    listener: socket.socket, worker: Worker, log: FilteringBoundLogger
+) -> AsyncIterator[None]:
+    """Serve a worker's health endpoints for the duration of the context, then close `listener`."""
+    host, port = listener.getsockname()[:2]
+    log.info("answers /live, /ready and /metrics", host=host, port=port)
+    worker.figures.build.info({"version": version("seatwarden")})
+    monitors = (_poll_backlog(worker), _measure_loop_lag(worker.figures.loop_lag))
+    # Idle connections count towards uvicorn's limit. With a limit, a client could make /live fail
+    # and have a healthy worker restarted.
+    async with served(listener, _health_app(worker), log, "health", monitors, max_connections=None):
+        yield
 
 
-def pages(worker: Worker, exposition: Exposition) -> Starlette:
-    """Return the application; none of its pages waits for anything."""
+def _health_app(worker: Worker) -> Starlette:
+    """Build the application. No endpoint waits for the broker."""
 
     async def live(_: Request) -> Response:
-        return PlainTextResponse("live\n", headers=_UNCACHED)
+        return PlainTextResponse("live\n", headers=_NO_CACHE)
 
     async def ready(_: Request) -> Response:
-        found = worker.readiness
-        status = READY if found.is_ready else NOT_READY
-        return JSONResponse(_plain(found), status, headers=_UNCACHED)
+        readiness = worker.readiness
+        body = {
+            "ready": readiness.is_ready,
+            "since": to_rfc3339(readiness.since),
+            "reason": readiness.reason,
+            "shards": [
+                {
+                    "shard": problem.shard,
+                    "standing": problem.standing.value,
+                    "since": to_rfc3339(problem.since),
+                    "fault": problem.fault,
+                }
+                for problem in readiness.troubles
+            ],
+        }
+        return JSONResponse(body, 200 if readiness.is_ready else 503, headers=_NO_CACHE)
 
     async def metrics(_: Request) -> Response:
-        body = await exposition.page()
-        return Response(body, headers={"content-type": FORM, **_UNCACHED})
+        _update_gauges(worker)
+        body = generate_latest(worker.figures.registry)
+        return Response(body, media_type=CONTENT_TYPE_PLAIN_0_0_4, headers=_NO_CACHE)
 
     return Starlette(
         routes=[Route("/live", live), Route("/ready", ready), Route("/metrics", metrics)]
     )
 
 
-def _plain(readiness: Readiness) -> dict[str, Any]:
-    return {
-        "ready": readiness.is_ready,
-        "since": to_rfc3339(readiness.since),
-        "reason": readiness.reason,
-        "shards": [
-            {
-                "shard": trouble.shard,
-                "standing": trouble.standing.value,
-                "since": to_rfc3339(trouble.since),
-                "fault": trouble.fault,
-            }
-            for trouble in readiness.troubles
-        ],
-    }
+def _update_gauges(worker: Worker) -> None:
+    metrics, shards = worker.figures, worker.stations
+    for state in State:
+        metrics.seats.labels(state.value).set(sum(shard.seats.get(state, 0) for shard in shards))
+    for ownership in Standing:
+        metrics.shards.labels(ownership).set(sum(shard.standing is ownership for shard in shards))
+    metrics.unconfirmed.set(sum(shard.unsent for shard in shards))
+    metrics.ready.set(worker.readiness.is_ready)
+    metrics.connected.set(worker.is_connected)
+    metrics.blocked.set(worker.is_blocked)
 
 
-LOOP_LAG_SECONDS = 0.25
+async def _poll_backlog(worker: Worker) -> None:
+    """Keep the backlog gauge current. It has no samples while the broker does not respond."""
+    loop, gauge = asyncio.get_running_loop(), worker.figures.backlog
+    while True:
+        expiry = loop.call_later(BACKLOG_EXPIRY_SECONDS - BACKLOG_POLL_SECONDS, gauge.clear)
+        try:
+            backlogs = await worker.backlogs()
+        except TransportError:  # The worker logs the lost connection.
+            backlogs = {}
+        finally:
+            expiry.cancel()
+        gauge.clear()
+        for shard, messages in backlogs.items():
+            gauge.labels(shard).set(messages)
+        await asyncio.sleep(BACKLOG_POLL_SECONDS if backlogs else BACKLOG_RETRY_SECONDS)
 
 
-async def feel_the_loop(delays: Histogram) -> None:
-    """Count, four times a second, the seconds by which the loop is late; until cancelled."""
+async def _measure_loop_lag(histogram: Histogram) -> None:
     loop = asyncio.get_running_loop()
     while True:
-        due = loop.time() + LOOP_LAG_SECONDS
-        await asyncio.sleep(LOOP_LAG_SECONDS)
-        delays.observe(max(0.0, loop.time() - due))
+        due = loop.time() + LOOP_LAG_POLL_SECONDS
+        await asyncio.sleep(LOOP_LAG_POLL_SECONDS)
+        histogram.observe(max(0.0, loop.time() - due))

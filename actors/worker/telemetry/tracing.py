@@ -34,7 +34,7 @@ from opentelemetry.trace import (
 from structlog.typing import FilteringBoundLogger
 
 from actors.shard.spans import Commit, Made, Span
-from actors.worker.telemetry.installed import TracingError
+from actors.worker.telemetry import TracingError
 from statecharts.messages.traces import Trace
 
 STOP_SECONDS = 2.0

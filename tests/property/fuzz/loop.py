@@ -16,12 +16,13 @@ from actors.broker.topology import EVENTS
 from actors.broker.transport import Connection, Message, Published
 from actors.worker.options import Options
 from actors.worker.permissions import publishers_in
-from actors.worker.telemetry.metrics import Taken, Total
+from actors.worker.telemetry.metrics import Taken
 from actors.worker.ticks import KIND
 from statecharts.base.time import to_rfc3339
 from statecharts.messages.batches import Batch, is_batch
 from statecharts.messages.errors import Code, Refusal
 from tests.property.fuzz.decoder import FoundError
+from tests.support.telemetry import counts
 from tests.support.workers import QUEUE, House, settle
 
 USERS = ("engine", "gateway", "stranger")
@@ -47,7 +48,7 @@ class Houses:
         house = await self._open()
         before = len(house.dead_letters())
         figures, expected, is_exact = house.worker.figures, 0, True
-        counted = sum(figures.events.values()) - _twice(figures.events)
+        counted = sum(counts(figures.events).values()) - _twice(counts(figures.events))
         for line in data.split(PARTED_BY)[:MOST_MESSAGES]:
             chance = crc32(line)
             await self._send(line, chance)
@@ -63,7 +64,7 @@ class Houses:
                 await settle()
         await self._check_next(house)
         told = self._checked(house, before)
-        now = sum(figures.events.values()) - _twice(figures.events)
+        now = sum(counts(figures.events).values()) - _twice(counts(figures.events))
         if is_exact and now - counted != expected + 1:  # and the turn of `_check_next`
             raise FoundError(f"{expected + 1} events, {now - counted} verdicts")
         return told
@@ -106,9 +107,8 @@ class Houses:
         left = [one for one in house.broker.messages(QUEUE) if one.kind != KIND]
         if left:
             raise FoundError(f"{len(left)} messages are left in the queue: {left[0].body[:80]!r}")
-        totals = house.worker.figures.totals
-        if totals[Total.FAULTS]:
-            raise FoundError(f"{totals[Total.FAULTS]} faults of ours")
+        if errors := house.worker.counts["faults"]:
+            raise FoundError(f"{errors} internal errors")
         codes = Counter(str(one.headers["code"]) for one in house.dead_letters()[before:])
         if Code.FAILED in codes:
             raise FoundError("a message was parked")

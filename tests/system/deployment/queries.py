@@ -11,10 +11,8 @@ from typing import NamedTuple
 
 import pytest
 
-from actors.worker.telemetry.backlogs import Backlogs
-from actors.worker.telemetry.exposition import Exposition
+from tests.support.telemetry import samples, scrape
 from tests.support.workers import a_house
-from tests.unit.worker.telemetry.asking import samples
 
 SERIES = re.compile(r"\b((?:seatwarden|process)_\w+)(?:\{([^}]*)\})?")
 MATCHER = re.compile(r"(\w+)(=~|!~|!=|=)\"([^\"]*)\"")
@@ -72,9 +70,7 @@ async def told_by_a_worker() -> Told:
         await house.turn("u1", to_call=0, turn_seconds=1)
         await house.turn("u2", subject="t2/1", format="tournament")
         await house.pass_time(2)
-        backlogs = Backlogs(house.worker)
-        await backlogs.ask()
-        page = await Exposition(house.worker, backlogs).page()
+        page = await scrape(house.worker)
     found: dict[str, dict[str, set[str]]] = {}
     for name, labels in samples(page):
         values = found.setdefault(name, {})

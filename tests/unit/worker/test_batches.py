@@ -27,12 +27,13 @@ from actors.worker.lease import MAX_TRIES
 from actors.worker.messages import REDRIVEN
 from actors.worker.options import Options
 from actors.worker.processor import SUSPICIOUS, Intake
-from actors.worker.telemetry.metrics import Figures, Total
+from actors.worker.telemetry.metrics import Figures
 from statecharts.base.time import to_rfc3339
 from statecharts.messages import events
 from statecharts.messages.batches import CONTENT_TYPE, MAX_EVENTS
 from statecharts.messages.errors import Code
 from statecharts.messages.events import Event
+from tests.support.telemetry import counts, observed
 from tests.support.workers import JOURNAL, QUEUE, START, House, a_house, settle
 
 KEY = routing_key("t1")
@@ -90,8 +91,8 @@ async def test_one_bad_event_does_not_sink_the_others_and_is_a_dead_letter_alone
         await house.pass_time(39)
         assert house.decisions() == [("u1", "fold", "grace-expired", 38.0)]
         figures = house.worker.figures
-        assert figures.totals[Total.BATCHES] == 1
-        assert figures.events == {
+        assert counts(figures.batches).total() == 1
+        assert counts(figures.events) == {
             ("unread", "refused"): 2,
             ("turn.started", "applied"): 1,
             ("player.disconnected", "applied"): 1,
@@ -106,7 +107,7 @@ async def test_a_batch_that_is_refused_as_a_whole_is_one_dead_letter() -> None:
         assert letters(house) == [(many, "too-large"), (cut, "malformed"), (b"[]", "malformed")]
         assert {one.content_type for one in house.dead_letters()} == {CONTENT_TYPE}
         assert len(house.of_type("event.refused")) == 3
-        assert house.worker.figures.totals[Total.BATCHES] == 0
+        assert counts(house.worker.figures.batches).total() == 0
 
 
 async def test_an_event_of_another_slot_is_moved_alone_and_the_others_are_taken_at_once() -> None:
@@ -163,7 +164,7 @@ async def test_no_more_is_taken_together_than_a_group_and_the_rest_of_a_batch() 
         assert covered(house)[earlier:] == [4, 4, 4]
         await house.pass_time(60)
         assert len({turn for turn, *_ in house.decisions()}) == 8 * 4 + 4
-        assert house.worker.figures.groups.sum >= 36
+        assert observed(house.worker.figures.groups, "sum") >= 36
 
 
 async def test_large_batches_are_not_taken_together(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -286,7 +287,7 @@ async def test_a_fault_of_ours_over_one_event_leaves_the_others(
         assert letters(house) == [(start("u1"), "failed")]
         await house.pass_time(24)
         assert [turn for turn, *_ in house.decisions()] == ["u2"]
-        assert house.worker.figures.totals[Total.FAULTS] == 1
+        assert counts(house.worker.figures.internal_errors).total() == 1
 
 
 async def test_many_deaths_over_the_same_batches_cost_none_of_their_events() -> None:
@@ -326,4 +327,4 @@ def test_a_batch_is_taken_apart_unread_and_refused_where_that_cannot_be() -> Non
     assert (letter.exchange, letter.headers["code"], letter.body) == (DEAD, "malformed", b"[1")
     assert len(intake.take_covered()) == 2
     intake.committed()
-    assert figures.events == {("unread", "apart"): 1, ("unread", "refused"): 1}
+    assert counts(figures.events) == {("unread", "apart"): 1, ("unread", "refused"): 1}

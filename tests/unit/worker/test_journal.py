@@ -17,8 +17,16 @@ from actors.broker import streams
 from actors.broker.memory import MemoryBroker, MemoryTransport
 from actors.broker.transport import Connection, Delivery, Message, Queue, Topology
 from actors.shard.snapshots import Known, Picture, SeatKey
-from actors.worker.journal import Journal, JournalError, LeaseLost, Outgoing, Record, begin, records
-from actors.worker.journal import reader
+from actors.worker.journal import (
+    Journal,
+    JournalError,
+    LeaseLost,
+    Outgoing,
+    Record,
+    begin,
+    reader,
+    records,
+)
 from actors.worker.journal.reader import Counting, collector
 from actors.worker.journal.records import MARKER, RECORD, Entry
 from statecharts.model.context import Interruption
@@ -152,11 +160,11 @@ async def test_a_missing_journal_and_one_without_a_first_record_are_refused() ->
     ("body", "told"),
     [
         (b'{"version": 99}', "version 99"),
-        (b'{"version": 0}', "version 0"),
+        (b'{"version": 3}', "version 3"),
         (b"{}", "version"),
         (b"\xff", "cannot be read"),
         (b"[]", "cannot be read"),
-        (b'{"version": 1}', "cannot be read"),
+        (b'{"version": %d}' % records.VERSION, "cannot be read"),
     ],
 )
 async def test_a_record_that_cannot_be_read_is_refused_and_says_why(body: bytes, told: str) -> None:

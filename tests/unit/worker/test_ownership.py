@@ -26,6 +26,7 @@ from actors.worker.supervisor import ROUNDS, Standing
 from actors.worker.telemetry.metrics import Figures
 from actors.worker.worker import GivenUp, Worker
 from statecharts.messages.events import decode
+from tests.support.telemetry import counts
 from tests.support.workers import JOURNAL, QUEUE, House, a_house, settle
 
 
@@ -172,7 +173,7 @@ async def test_a_broker_that_forgets_who_asked_for_the_journal_does_not_keep_the
         async with asyncio.timeout(60):
             await house.worker.ready.wait()
         assert not Forgetful.asked
-        assert house.worker.figures.losses["no-answer"] == 1
+        assert counts(house.worker.figures.losses)["no-answer"] == 1
         await house.pass_time(24)
         assert [decision[0] for decision in house.decisions()] == ["u1"]
 

@@ -7,6 +7,7 @@ import pytest
 from actors.worker.mailbox import BUSY, LEAST, Pace
 from actors.worker.options import Options
 from statecharts.base.time import SECOND, from_seconds
+from tests.support.telemetry import counts
 from tests.support.workers import a_house
 
 
@@ -76,9 +77,9 @@ async def test_what_comes_while_a_group_was_just_taken_is_one_group_and_no_deadl
         await house.turn("u0")
         for seat in range(1, 4):
             await house.turn(f"u{seat}", f"t{seat + 1}/1", turn_seconds=20 + seat / 10)
-        assert taken["turn.started", "applied"] == 1
+        assert counts(taken)["turn.started", "applied"] == 1
         await house.pass_time(0.5)
-        assert taken["turn.started", "applied"] == 4
+        assert counts(taken)["turn.started", "applied"] == 4
         await house.pass_time(26)
         late = {one["turn_id"]: one["late_ms"] for one in house.of_type("decision.made")}
         assert late.keys() == {"u0", "u1", "u2", "u3"}
@@ -95,9 +96,9 @@ async def test_who_acts_in_time_is_not_late_because_his_word_is_gathered() -> No
         await house.pass_time((ends - clock.now()) / SECOND - 0.05)
         await house.turn("u1", "t2/1")  # a group is taken: what comes next waits for the next one
         await house.publish("turn.acted", {"hand_id": "h1", "turn_id": "u0"})
-        assert house.worker.figures.events["turn.acted", "applied"] == 0
+        assert counts(house.worker.figures.events)["turn.acted", "applied"] == 0
         await house.pass_time(5)
-        assert house.worker.figures.events["turn.acted", "applied"] == 1
+        assert counts(house.worker.figures.events)["turn.acted", "applied"] == 1
         assert house.of_type("seat.changed") == []  # his time has not ended
 
 
@@ -118,4 +119,4 @@ async def test_what_comes_to_a_shard_at_rest_is_taken_at_once() -> None:
     async with a_house(Options(gather_seconds=0.5)) as house:
         await house.pass_time(1.7)
         await house.turn("u1")
-        assert house.worker.figures.events["turn.started", "applied"] == 1
+        assert counts(house.worker.figures.events)["turn.started", "applied"] == 1

@@ -34,6 +34,7 @@ from statecharts.base.time import to_rfc3339
 from statecharts.messages.errors import Code, Refusal
 from statecharts.messages.events import decode
 from statecharts.messages.payloads import PAYLOADS
+from tests.support.telemetry import counts
 from tests.support.workers import START, House, a_house, settle
 
 LIST = "engine:turns,gateway:sessions,operator:relays"
@@ -129,8 +130,8 @@ async def test_what_is_not_his_to_say_is_a_dead_letter_and_changes_nothing() -> 
         )
         await say(house, "engine", start("u2", "t1/2"))
         assert await decided(house) == {"u2"}
-        assert +house.worker.figures.refusals == {"forbidden-publisher": 1}
-        assert house.worker.figures.events["turn.started", "refused"] == 1
+        assert counts(house.worker.figures.refusals) == {"forbidden-publisher": 1}
+        assert counts(house.worker.figures.events)["turn.started", "refused"] == 1
 
 
 async def test_who_does_not_say_who_he_is_is_refused() -> None:

@@ -20,8 +20,8 @@ from opentelemetry.trace import SpanKind
 
 from actors.cli.settings import SettingsError, effective
 from actors.shard.spans import Commit
+from actors.worker.telemetry import TracingError
 from actors.worker.telemetry import tracing as otlp
-from actors.worker.telemetry.installed import TracingError
 from actors.worker.telemetry.tracing import Otlp, Troubles, Watched, exporting
 from tests.support.rabbitmq.ports import LOCALHOST
 from tests.support.service import Service
@@ -339,7 +339,7 @@ def test_it_is_off_unless_asked_for() -> None:
 
 
 def test_the_extra_that_is_missing_is_told(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("actors.worker.telemetry.installed.NEEDS", ("seatwarden_without.sdk",))
+    monkeypatch.setattr("actors.worker.telemetry.TRACING_MODULES", ("seatwarden_without.sdk",))
     result = call("config", SEATWARDEN_TRACES="otlp")
     assert result.exit_code == 2
     assert "pip install '.[traces]'" in result.stderr

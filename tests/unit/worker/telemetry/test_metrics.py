@@ -3,9 +3,12 @@
 from __future__ import annotations
 
 import random
+import re
 from collections import Counter
+from pathlib import Path
 
 import pytest
+from prometheus_client.parser import text_string_to_metric_families
 from structlog.testing import capture_logs
 
 from actors import policy as policies
@@ -13,18 +16,11 @@ from actors.shard.shard import Shard
 from actors.shard.store import FORGET_AFTER, SWEEP_EVERY
 from actors.worker.journal import LeaseLost, Loss
 from actors.worker.options import Options
-from actors.worker.telemetry.backlogs import Backlogs
-from actors.worker.telemetry.exposition import Exposition
-from actors.worker.telemetry.metrics import Total
 from statecharts.base.states import State
 from statecharts.messages.events import decode
+from tests.support.telemetry import counts, observed, samples, scrape
 from tests.support.workers import JOURNAL, QUEUE, House, a_house, settle
 from tests.support.workload import Mix
-from tests.unit.worker.telemetry.asking import samples
-
-
-def nonzero(counter: Counter[str]) -> dict[str, int]:
-    return {key: count for key, count in counter.items() if count}
 
 
 async def test_events_are_counted_by_type_and_verdict_and_refusals_by_code() -> None:
@@ -35,21 +31,21 @@ async def test_events_are_counted_by_type_and_verdict_and_refusals_by_code() -> 
         await house.turn("u9", subject="t2/1", policy="nobody")
         await house.publish_raw(b"\xff{", "55.t1")
         figures = house.worker.figures
-        assert figures.events == {
+        assert counts(figures.events) == {
             ("turn.started", "applied"): 1,
             ("turn.started", "ignored"): 1,
             ("turn.started", "refused"): 1,
             ("player.disconnected", "applied"): 1,
             ("unread", "refused"): 1,
         }
-        assert nonzero(figures.refusals) == {"invalid": 1, "malformed": 1}
+        assert counts(figures.refusals) == {"invalid": 1, "malformed": 1}
 
 
 async def test_a_type_that_nobody_knows_makes_no_label() -> None:
     async with a_house() as house:
         await house.publish("made.up", {})
-        assert house.worker.figures.events == {("unread", "refused"): 1}
-        assert nonzero(house.worker.figures.refusals) == {"unknown-type": 1}
+        assert counts(house.worker.figures.events) == {("unread", "refused"): 1}
+        assert counts(house.worker.figures.refusals) == {"unknown-type": 1}
 
 
 async def test_events_from_clocks_that_are_ahead_are_counted_and_their_senders_told() -> None:
@@ -58,7 +54,7 @@ async def test_events_from_clocks_that_are_ahead_are_counted_and_their_senders_t
             for seconds in (2, 2.1, 3600):
                 word = {"player_id": "p1", "session_id": "s1"}
                 await house.publish("player.connected", word, seconds=seconds)
-            assert house.worker.figures.totals[Total.SENT_AHEAD] == 2
+            assert counts(house.worker.figures.future_dated).total() == 2
     [told] = [one for one in log if one["event"] == "a sender's clock is ahead"]
     assert told["seconds"] == 2.1
 
@@ -69,12 +65,12 @@ async def test_decisions_are_counted_and_how_late_they_were() -> None:
         await house.lose()
         await house.pass_time(37.9)
         figures = house.worker.figures
-        assert not figures.decisions
+        assert not counts(figures.decisions)
         await house.pass_time(0.3)
-        assert figures.decisions == {("grace-expired", "fold", "adda52"): 1}
-        assert figures.made.count == figures.confirmed.count == 1
+        assert counts(figures.decisions) == {("grace-expired", "fold", "adda52"): 1}
+        assert observed(figures.made, "count") == observed(figures.confirmed, "count") == 1
         late = house.of_type("decision.made")[0]["late_ms"] / 1000
-        assert figures.made.sum == pytest.approx(late)
+        assert observed(figures.made, "sum") == pytest.approx(late)
 
 
 async def test_a_decision_that_is_confirmed_late_counts_from_when_it_was_due() -> None:
@@ -84,13 +80,13 @@ async def test_a_decision_that_is_confirmed_late_counts_from_when_it_was_due() -
         house.broker.hold_confirms()
         await house.pass_time(2)
         figures = house.worker.figures
-        confirms = figures.confirms.count
-        assert figures.confirmed.count == 0
+        confirms = observed(figures.confirms, "count")
+        assert observed(figures.confirmed, "count") == 0
         house.broker.release_confirms()
         await settle()
-        assert figures.confirmed.count == 1
-        assert 1.5 < figures.confirmed.sum < 2
-        assert figures.confirms.count > confirms
+        assert observed(figures.confirmed, "count") == 1
+        assert 1.5 < observed(figures.confirmed, "sum") < 2
+        assert observed(figures.confirms, "count") > confirms
 
 
 async def test_a_decision_that_a_successor_gets_confirmed_counts_from_when_it_was_due() -> None:
@@ -99,8 +95,8 @@ async def test_a_decision_that_a_successor_gets_confirmed_counts_from_when_it_wa
         await house.pass_time(19.9)
         house.broker.lose_confirms()
         await house.pass_time(0.3)
-        assert house.worker.figures.decisions.total() == 1
-        assert house.worker.figures.confirmed.count == 0
+        assert counts(house.worker.figures.decisions).total() == 1
+        assert observed(house.worker.figures.confirmed, "count") == 0
         house.broker.release_confirms()
         await house.kill()
         await house.pass_time(2)
@@ -108,9 +104,9 @@ async def test_a_decision_that_a_successor_gets_confirmed_counts_from_when_it_wa
         await house.worker.ready.wait()
         await settle()
         figures = house.worker.figures
-        assert figures.decisions.total() == 0, "it was made by another"
-        assert figures.confirmed.count == 1
-        assert figures.confirmed.sum > 2
+        assert counts(figures.decisions).total() == 0, "it was made by another"
+        assert observed(figures.confirmed, "count") == 1
+        assert observed(figures.confirmed, "sum") > 2
 
 
 async def test_decisions_that_nobody_hears_are_counted() -> None:
@@ -118,8 +114,8 @@ async def test_decisions_that_nobody_hears_are_counted() -> None:
         await house.turn(to_call=0)
         house.broker.delete("backend")
         await house.pass_time(21)
-        assert house.worker.figures.totals[Total.UNROUTED] == 1
-        assert house.worker.figures.confirmed.count == 0
+        assert counts(house.worker.figures.unrouted).total() == 1
+        assert observed(house.worker.figures.confirmed, "count") == 0
 
 
 async def test_seats_are_counted_by_state_wherever_they_come_from() -> None:
@@ -178,12 +174,12 @@ async def test_leases_are_counted_when_they_are_lost_and_not_when_they_are_hande
         await settle()
         await house.worker.ready.wait()
         losses = house.worker.figures.losses
-        assert nonzero(losses) == {"connection": 1}
-        assert house.worker.figures.restores.count == 2
+        assert counts(losses) == {"connection": 1}
+        assert observed(house.worker.figures.restores, "count") == 2
         [station] = house.worker.stations
         station.release()
         await house.pass_time(1)
-        assert nonzero(losses) == {"connection": 1}
+        assert counts(losses) == {"connection": 1}
 
 
 async def test_a_shard_that_another_worker_takes_is_counted_as_that() -> None:
@@ -192,7 +188,7 @@ async def test_a_shard_that_another_worker_takes_is_counted_as_that() -> None:
         await house.pass_time(1)
         house.broker.usurp(QUEUE)
         await house.pass_time(3)
-        assert nonzero(house.worker.figures.losses) == {"taken-over": 1}
+        assert counts(house.worker.figures.losses) == {"taken-over": 1}
         await end()
 
 
@@ -205,10 +201,13 @@ async def test_an_interruption_and_what_is_delivered_again_are_counted() -> None
         house.begin()
         await house.worker.ready.wait()
         await house.pass_time(1)
-        totals = house.worker.figures.totals
-        assert totals[Total.INTERRUPTIONS] == 1
-        assert totals[Total.REDELIVERIES] >= 1
-        assert house.worker.figures.events["unread", "known"] == totals[Total.REDELIVERIES]
+        figures = house.worker.figures
+        assert counts(figures.outages).total() == 1
+        assert counts(figures.redeliveries).total() >= 1
+        assert (
+            counts(house.worker.figures.events)["unread", "known"]
+            == counts(figures.redeliveries).total()
+        )
 
 
 async def test_what_is_not_committed_is_not_counted(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -221,11 +220,11 @@ async def test_what_is_not_committed_is_not_counted(monkeypatch: pytest.MonkeyPa
         monkeypatch.setattr("actors.worker.lease.Journal.commit", unanswered)
         await house.turn()
         figures = house.worker.figures
-        assert nonzero(figures.losses) == {"no-answer": 1}
-        assert figures.events == {}
+        assert counts(figures.losses) == {"no-answer": 1}
+        assert counts(figures.events) == {}
         await house.worker.ready.wait()
-        assert figures.events == {("turn.started", "applied"): 1}
-        assert figures.totals[Total.REDELIVERIES] == 1
+        assert counts(figures.events) == {("turn.started", "applied"): 1}
+        assert counts(figures.redeliveries).total() == 1
 
 
 async def test_a_fault_of_ours_is_counted(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -239,38 +238,24 @@ async def test_a_fault_of_ours_is_counted(monkeypatch: pytest.MonkeyPatch) -> No
         await house.lose()
         monkeypatch.undo()
         figures = house.worker.figures
-        assert figures.totals[Total.FAULTS] == 1
-        assert nonzero(figures.uncovered) == {"failed": 1}
-        assert figures.events["player.disconnected", "refused"] == 1
+        assert counts(figures.internal_errors).total() == 1
+        assert counts(figures.uncovered) == {"failed": 1}
+        assert counts(figures.events)["player.disconnected", "refused"] == 1
 
 
 async def test_groups_and_bytes_of_the_journal_are_counted() -> None:
     async with a_house() as house:
         figures = house.worker.figures
-        groups, size = figures.groups, figures.totals[Total.JOURNAL_BYTES]
-        records, covered = groups.count, groups.sum
+        groups, size = figures.groups, counts(figures.journal_bytes).total()
+        records, covered = observed(groups, "count"), observed(groups, "sum")
         await house.turn()
-        assert (groups.count, groups.sum) == (records + 1, covered + 1)
+        assert (observed(groups, "count"), observed(groups, "sum")) == (records + 1, covered + 1)
         written = sum(
             len(one.body)
             for one in house.broker.messages(JOURNAL)
             if one.headers.get("epoch") is not None
         )
-        assert size < figures.totals[Total.JOURNAL_BYTES] <= written
-
-
-async def test_what_waits_is_known_when_it_was_asked_for_and_unknown_while_nobody_can_say() -> None:
-    async with a_house() as house:
-        backlogs = Backlogs(house.worker)
-        assert backlogs.known == {}
-        await backlogs.ask()
-        assert backlogs.known == {0: 0}
-        house.broker.stop()
-        await settle()
-        await backlogs.ask()
-        assert backlogs.known == {}
-        house.broker.start()
-        await house.worker.ready.wait()
+        assert size < counts(figures.journal_bytes).total() <= written
 
 
 async def test_no_label_names_a_table_a_player_a_session_a_hand_or_a_turn() -> None:
@@ -282,7 +267,27 @@ async def test_no_label_names_a_table_a_player_a_session_a_hand_or_a_turn() -> N
         await house.turn(subject="table-x/2", **{**ids, "policy": "policy-x"})
         await house.pass_time(40)
         assert len(house.decisions()) == 1
-        page = await Exposition(house.worker, Backlogs(house.worker)).page()
+        page = await scrape(house.worker)
         values = {value for _, labels in samples(page) for _, value in labels}
         assert "grace-expired" in values
         assert not [value for value in values if value.endswith("-x")]
+
+
+async def test_every_metric_is_documented_with_its_labels() -> None:
+    guide = (Path(__file__).parents[4] / "deploy" / "watching.md").read_text()
+    rows = re.findall(r"^\| (`(?:seatwarden|process)_[^|]+)\|([^|]*)\|", guide, re.MULTILINE)
+    documented = {
+        name: set(re.findall(r"\w+", labels))
+        for names, labels in rows
+        for name in re.findall(r"\w+", names)
+    }
+    async with a_house() as house:
+        await house.turn("u1", to_call=0, turn_seconds=1)
+        await house.turn("u2", subject="t2/1", format="tournament")
+        await house.pass_time(2)
+        page = await scrape(house.worker)
+    exported = {}
+    for family in text_string_to_metric_families(page.decode()):
+        suffix = "_total" if family.type == "counter" else ""
+        exported[family.name + suffix] = family.samples[0].labels.keys() - {"le"}
+    assert exported == documented

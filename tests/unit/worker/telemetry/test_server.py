@@ -4,30 +4,23 @@ from __future__ import annotations
 
 import asyncio
 import signal
-from collections.abc import AsyncIterator
-from contextlib import asynccontextmanager
+from contextlib import ExitStack, closing
+from unittest.mock import AsyncMock
 
 import pytest
 import structlog
+from starlette.responses import Response
 
+from actors.broker.transport import ConnectionLost
+from actors.worker.telemetry import server
 from actors.worker.telemetry.endpoint import listen
-from actors.worker.telemetry.server import answering
 from tests.support.rabbitmq.ports import LOCALHOST
-from tests.support.workers import JOURNAL, House, a_house, settle
-from tests.unit.worker.telemetry.asking import ask, samples
-
-
-@asynccontextmanager
-async def asked(house: House) -> AsyncIterator[int]:
-    """Have the house's worker answer; gives the port."""
-    listener = listen(LOCALHOST, 0)
-    log = structlog.wrap_logger(structlog.ReturnLogger())
-    async with answering(listener, house.worker, log):
-        yield listener.getsockname()[1]
+from tests.support.telemetry import ask, health_server, samples
+from tests.support.workers import JOURNAL, a_house, settle
 
 
 async def test_who_is_ready_says_so() -> None:
-    async with a_house() as house, asked(house) as port:
+    async with a_house() as house, health_server(house.worker) as port:
         answer = await ask(port, "/ready")
         assert answer.status == 200
         assert answer.json == {
@@ -38,7 +31,7 @@ async def test_who_is_ready_says_so() -> None:
 
 
 async def test_who_is_not_ready_says_why_and_since_when_and_lives() -> None:
-    async with a_house() as house, asked(house) as port:
+    async with a_house() as house, health_server(house.worker) as port:
         await house.pass_time(5)
         house.broker.stop()
         await settle()
@@ -53,7 +46,7 @@ async def test_who_is_not_ready_says_why_and_since_when_and_lives() -> None:
 
 
 async def test_a_shard_that_cannot_be_served_is_named() -> None:
-    async with a_house() as house, asked(house) as port:
+    async with a_house() as house, health_server(house.worker) as port:
         house.broker.delete(JOURNAL)
         house.cut_worker("gone")
         await house.pass_time(1)
@@ -70,7 +63,7 @@ async def test_a_shard_that_cannot_be_served_is_named() -> None:
 
 
 async def test_metrics_are_text_for_prometheus() -> None:
-    async with a_house() as house, asked(house) as port:
+    async with a_house() as house, health_server(house.worker) as port:
         answer = await ask(port, "/metrics")
         assert "content-type: text/plain; version=0.0.4" in answer.headers
         assert answer.value("seatwarden_ready") == 1
@@ -79,14 +72,14 @@ async def test_metrics_are_text_for_prometheus() -> None:
 
 @pytest.mark.parametrize(("path", "method", "status"), [("/", "GET", 404), ("/ready", "POST", 405)])
 async def test_nothing_else_is_there(path: str, method: str, status: int) -> None:
-    async with a_house() as house, asked(house) as port:
+    async with a_house() as house, health_server(house.worker) as port:
         assert (await ask(port, path, method)).status == status
 
 
 async def test_the_port_is_free_when_the_worker_has_ended_and_signals_stay_as_they_were() -> None:
     before = signal.getsignal(signal.SIGTERM), signal.getsignal(signal.SIGINT)
     async with a_house() as house:
-        async with asked(house) as port:
+        async with health_server(house.worker) as port:
             during = signal.getsignal(signal.SIGTERM), signal.getsignal(signal.SIGINT)
             assert (await ask(port, "/live")).status == 200
             reader, writer = await asyncio.open_connection(LOCALHOST, port)
@@ -100,8 +93,48 @@ async def test_the_port_is_free_when_the_worker_has_ended_and_signals_stay_as_th
 async def test_what_the_server_stumbles_over_does_not_end_the_worker(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    async with a_house() as house, asked(house) as port:
-        monkeypatch.setattr("actors.worker.telemetry.exposition.PREFIX", None)
+    async with a_house() as house, health_server(house.worker) as port:
+        monkeypatch.setattr("actors.worker.telemetry.server.generate_latest", None)
         assert (await ask(port, "/metrics")).status == 500
         monkeypatch.undo()
         assert samples((await ask(port, "/metrics")).body)
+
+
+@pytest.mark.parametrize("hangs", [False, True], ids=["disconnected", "unresponsive"])
+async def test_backlog_is_omitted_when_unknown(
+    hangs: bool, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(server, "BACKLOG_POLL_SECONDS", 0.01)
+    async with a_house() as house, health_server(house.worker) as port, asyncio.timeout(30):
+        assert (await ask(port, "/metrics")).value("seatwarden_backlog_messages", shard="0") == 0
+        failure = asyncio.Event().wait if hangs else ConnectionLost("closed")
+        monkeypatch.setattr(house.worker, "backlogs", AsyncMock(side_effect=failure))
+        if hangs:
+            monkeypatch.setattr(server, "BACKLOG_EXPIRY_SECONDS", 0.02)
+        while b"seatwarden_backlog_messages{" in (await ask(port, "/metrics")).body:
+            await settle()
+
+
+async def test_idle_connections_do_not_fail_the_liveness_probe() -> None:
+    async with a_house() as house, health_server(house.worker) as port:
+        with ExitStack() as connections:
+            for _ in range(150):
+                _, writer = await asyncio.open_connection(LOCALHOST, port)
+                connections.enter_context(closing(writer))
+            assert (await ask(port, "/live")).status == 200
+
+
+async def test_bad_and_excess_requests_are_rejected_without_logging(
+    caplog: pytest.LogCaptureFixture,
+) -> None:
+    listener = listen(LOCALHOST, 0)
+    port = listener.getsockname()[1]
+    async with server.served(
+        listener, Response(), structlog.get_logger(), "test", max_connections=2
+    ):
+        assert (await ask(port, "/")).status == 200
+        assert (await ask(port, "not a path")).status == 400
+        _, writer = await asyncio.open_connection(LOCALHOST, port)
+        with closing(writer):
+            assert (await ask(port, "/")).status == 503
+    assert caplog.records == []
