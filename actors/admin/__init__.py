@@ -1,1 +1,1 @@
-"""What an operator does with a broker: see, make and check what the service needs there."""
+"""Operator tools: topology, shard ownership, resharding, dead letters and diagnostics."""

@@ -1,1 +1,1 @@
-"""`seatwarden explain`: the story of a turn in plain words, from the audit stream."""
+"""Read the audit stream and explain how turns ended."""

@@ -1,22 +1,27 @@
-"""The answer to "why was I folded?": a closed turn in one paragraph, from its timeline's record.
+"""A one-paragraph explanation of how a turn ended.
 
-What counts is when a word reached the broker; where that differs from what its source says, both
-are told, since a complaint mostly lies between the two.
+Decisions depend on when events reached the broker. Where an event's own timestamp differs, both
+times are given, because most complaints concern that gap.
 """
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterator, Mapping
 from itertools import pairwise
 from typing import Any, NamedTuple
 
 from actors.audit import sessions
-from actors.audit.citing import reason
 from statecharts.base.formatting import clock, lasting, shown
 from statecharts.base.time import MILLISECOND, SECOND, from_rfc3339
 from statecharts.policies.rules import Rule
 
 Entry = Mapping[str, Any]
+CITED_POLICY = "adda52"
+"""The policy whose published clauses, such as `I.ii.B`, the transition table cites."""
+_CLAUSE = r"(?:I(?:\.[ivx]+)?(?:\.[A-Z])?|[A-Z]\d+[a-z]?|reading \d+|ours)"
+_CITATION = re.compile(rf"{_CLAUSE}(?:, {_CLAUSE})*: ")
+
 
 _REASONS: Mapping[str, str] = {
     Rule.CHECK_AVAILABLE: "he was away when his time was over, and a check was free",
@@ -43,7 +48,7 @@ _HELD_AT_END: Mapping[str, str] = {
     Rule.GRACE_EXPIRED: "he was still away when it was held no longer",
     Rule.CHECK_AFTER_GRACE: "he was still away when it was held no longer, and a check was free",
 }
-"""Of who had no grace, but was given time because many were lost at once."""
+"""Reasons for a player who had no grace period but was given time by a storm hold."""
 _UNCOVERED: Mapping[str, str] = {
     "format": "the policy does not cover this format of game; the turn was the engine's",
     "kind": "the policy does not cover this kind of turn; the turn was the engine's",
@@ -60,43 +65,39 @@ _DONE = {
 }
 
 
-APART = 100 * MILLISECOND
-"""Clocks that differ by less are not worth a word; a broker's stamps are whole milliseconds."""
+SKEW_TOLERANCE = 100 * MILLISECOND
 
 
-class _Word(NamedTuple):
-    """From here on he was connected, or away; no entry: so it was when the turn began."""
+class _PresenceChange(NamedTuple):
+    """A connect or disconnect. Without an entry, the status at the start of the turn."""
 
     connected: bool
     entry: Entry | None
 
 
 def answer(data: Mapping[str, Any]) -> str:
-    """Say what became of the turn and why; `data` is that of a record."""
+    """Explain the outcome of a turn, given the `data` of its audit record."""
     entries = data["entries"]
-    place = next((n for n, one in enumerate(entries) if one["what"] == "decision"), None)
-    hold = _hold(entries if place is None else entries[:place])
-    if place is None:
-        told = [_undecided(data), *_held(hold)]
+    index = next((n for n, one in enumerate(entries) if one["what"] == "decision"), None)
+    hold = _hold(entries if index is None else entries[:index])
+    if index is None:
+        text = [_undecided(data), *_held(hold)]
     else:
-        decision = entries[place]
-        words = [*_words(entries[:place])]
-        later = [*_words(entries[place + 1 :], decision["connected"])]
-        told = [
+        decision = entries[index]
+        changes = [*_presence_changes(entries[:index])]
+        later = [*_presence_changes(entries[index + 1 :], decision["connected"])]
+        text = [
             _decided(decision, hold),
             *_held(hold),
-            *_presence(data, decision, words, later),
+            *_presence(data, decision, changes, later),
             *_lateness(decision),
-            *_ending(data, decision, entries[place + 1 :]),
+            *_ending(data, decision, entries[index + 1 :]),
         ]
     moved = [one for one in entries if one["what"] == "interruption" and one["until"]]
     if moved:
         until = clock(moved[-1]["until"])
-        told.append(f"An interruption had moved his deadline to {until}, which gave him more time.")
-    return " ".join(told)
-
-
-# -- Decided
+        text.append(f"An interruption had moved his deadline to {until}, which gave him more time.")
+    return " ".join(text)
 
 
 def _decided(decision: Entry, hold: Entry | None) -> str:
@@ -130,27 +131,32 @@ def _held(hold: Entry | None) -> Iterator[str]:
 
 
 def _presence(
-    data: Mapping[str, Any], decision: Entry, words: list[_Word], later: list[_Word]
+    data: Mapping[str, Any],
+    decision: Entry,
+    changes: list[_PresenceChange],
+    later: list[_PresenceChange],
 ) -> Iterator[str]:
-    last = words[-1] if words else None
+    last = changes[-1] if changes else None
     if decision["connected"]:
         if last is None or last.entry is None or not last.connected:
-            told = f"For us he was connected{_by_another(data, decision)}"
+            text = f"For us he was connected{_by_another(data, decision)}"
         else:
-            told = f"For us he was back since {clock(last.entry['arrival'])}{_said(last.entry)}"
+            text = (
+                f"For us he was back since {clock(last.entry['arrival'])}{_event_time(last.entry)}"
+            )
         lost = later[0].entry if later else None
         if lost is None:
-            yield f"{told}."
+            yield f"{text}."
         else:
             after = _after(lost, decision)
-            yield f"{told}; the word that he was lost came {after}{_said(lost)}."
+            yield f"{text}; the word that he was lost came {after}{_event_time(lost)}."
         return
-    told = f"He had been away {_since(data, last)}"
+    text = f"He had been away {_since(data, last)}"
     back = later[0].entry if later else None
     if back is None:
-        yield f"{told}; no word of a return came before this was written."
+        yield f"{text}; no word of a return came before this was written."
         return
-    yield f"{told}, and came back, for us, at {clock(back['arrival'])}, {_after(back, decision)}."
+    yield f"{text}, and came back, for us, at {clock(back['arrival'])}, {_after(back, decision)}."
     if from_rfc3339(back["time"]) <= from_rfc3339(decision["deadline"]):
         yield (
             f"The gateway stamped that word {clock(back['time'])}, before the deadline;"
@@ -159,37 +165,37 @@ def _presence(
 
 
 def _by_another(data: Mapping[str, Any], decision: Entry) -> str:
-    """Tell by which connection, where one of his was lost and that did not make him away."""
+    """Name the sessions that kept the player connected after another one closed."""
     entries = data["entries"]
-    place = entries.index(decision)
-    known = sessions.after(data, entries[:place])
+    index = entries.index(decision)
+    known = sessions.after(data, entries[:index])
     live = [digest for digest, one in known.items() if one.is_live]
-    lost = next(sessions.losses(data, reversed(entries[:place])), None)
+    lost = next(sessions.losses(data, reversed(entries[:index])), None)
     if lost is not None:
         named = shown(lost["facts"]["session_id"])
-        when = f"{clock(lost['arrival'])}{_said(lost)}"
-        told = f": the word that his session {named} was lost came at {when}"
+        when = f"{clock(lost['arrival'])}{_event_time(lost)}"
+        text = f": the word that his session {named} was lost came at {when}"
     else:
         dead = [one for one in sessions.at_start(data).values() if one.is_live is False]
         latest = max(dead, key=lambda one: one.since, default=None)
         if latest is None or all(known[one].since > latest.since for one in live):
             return ""  # none was lost, or he has come back since
-        told = f": his {latest} was lost at {clock(latest.since)}, before his turn began"
+        text = f": his {latest} was lost at {clock(latest.since)}, before his turn began"
     if not live:
-        return f"{told}, but another connection of his was open"
+        return f"{text}, but another connection of his was open"
     later = sessions.after(data, entries)
     never = all(later[digest].is_live for digest in live)
     ones = sessions.listed(known[digest] for digest in live)
     others = "another connection" if len(live) == 1 else f"{len(live)} other connections"
     closed = "never reported closed" if never else "reported closed only later"
-    return f"{told}, but {others} of his ({ones}) {'was' if len(live) == 1 else 'were'} {closed}"
+    return f"{text}, but {others} of his ({ones}) {'was' if len(live) == 1 else 'were'} {closed}"
 
 
-def _since(data: Mapping[str, Any], last: _Word | None) -> str:
+def _since(data: Mapping[str, Any], last: _PresenceChange | None) -> str:
     if last is not None and last.entry is not None and not last.connected:
         entry = last.entry
         late = from_rfc3339(entry["arrival"]) - from_rfc3339(entry["time"])
-        if late < -APART:
+        if late < -SKEW_TOLERANCE:
             heard = "its clock is ahead of ours"
         else:
             is_later = late >= MILLISECOND
@@ -227,9 +233,6 @@ def _ending(data: Mapping[str, Any], decision: Entry, entries: list[Entry]) -> I
         yield f"The engine closed the turn with his own action{what}: its word came {after}."
 
 
-# -- Not decided
-
-
 def _undecided(data: Mapping[str, Any]) -> str:
     entries = data["entries"]
     nothing = "Nothing was decided for him:"
@@ -258,29 +261,28 @@ def _undecided(data: Mapping[str, Any]) -> str:
     return f"{nothing} he acted in time{what}, at {when}."
 
 
-# -- Shared
-
-
 def _why(change: Entry, data: Mapping[str, Any]) -> str:
     return reason(change["why"] or change["line"], data["policy"]["name"])
 
 
-def _words(entries: list[Entry], connected: bool | None = None) -> Iterator[_Word]:
-    """Yield how it was at first, if that is not known, and each change of it."""
+def _presence_changes(
+    entries: list[Entry], connected: bool | None = None
+) -> Iterator[_PresenceChange]:
+    """Yield the initial status, unless `connected` gives it, and every change."""
     for entry in entries:
         now = entry.get("connected")
         if now is None or entry["what"] == "decision":
             continue
         if connected is None and entry["what"] == "change":
-            yield _Word(now, None)
+            yield _PresenceChange(now, None)
             connected = now
         elif entry["what"] == "input" and now != connected:
-            yield _Word(now, entry)
+            yield _PresenceChange(now, entry)
             connected = now
 
 
-def _said(entry: Entry) -> str:
-    """Tell the source's own stamp, where it differs from the broker's by what can be noticed."""
+def _event_time(entry: Entry) -> str:
+    """Format the event time if it differs noticeably from the arrival time."""
     late = from_rfc3339(entry["arrival"]) - from_rfc3339(entry["time"])
     return "" if abs(late) < SECOND // 100 else f" (the gateway's stamp: {clock(entry['time'])})"
 
@@ -289,3 +291,16 @@ def _after(entry: Entry, decision: Entry) -> str:
     after = from_rfc3339(entry["arrival"]) - from_rfc3339(decision["deadline"])
     span = "less than 1 ms" if 0 <= after < MILLISECOND else lasting(after)
     return f"{span} after the deadline"
+
+
+def has_text(policy: str) -> bool:
+    """Return whether the transition table's citations apply to a policy."""
+    return policy == CITED_POLICY
+
+
+def reason(why: str, policy: str) -> str:
+    """Return a transition's reason, without its citation unless that applies to `policy`."""
+    if has_text(policy):
+        return why
+    cited = _CITATION.match(why)
+    return why[cited.end() :] if cited else why

@@ -1,24 +1,27 @@
-"""The commands `topology`, `shards` and `reshard`.
-
-Exit status: 0 all well, 1 something is wrong or in the way, 2 unusable settings.
-"""
+"""The `topology`, `shards`, `reshard` and `doctor` commands."""
 
 from __future__ import annotations
 
+import asyncio
 import json
+import os
+from collections import Counter
+from collections.abc import Callable
 from typing import Annotated
 
 import typer
 from rich.console import Console
 from rich.table import Table
 
-from actors.admin import losses, owners, topologies
+from actors import policy as policies
+from actors.admin import owners, topology
+from actors.admin.doctor import CheckContext, Finding, Level, examine
 from actors.admin.resharding import NotNow, Resharding
-from actors.admin.topologies import Wanted
+from actors.admin.topology import TopologySpec
 from actors.broker.clock import SystemClock
 from actors.broker.topology import Layout
 from actors.broker.transport import Connection
-from actors.cli.common import FAILED, stop
+from actors.cli.common import FAILED, UNUSABLE, stop
 from actors.cli.connection import (
     AmqpOption,
     JsonOption,
@@ -28,27 +31,30 @@ from actors.cli.connection import (
     settings_of,
     transport_of,
 )
+from actors.cli.settings import SettingsError, effective, unknown
+from actors.policy import PolicyError
 from actors.worker import layout
 from actors.worker.telemetry.logs import make_log
+from statecharts.base.formatting import shown
 from statecharts.base.time import to_rfc3339
 
-topology = typer.Typer(
+topology_app = typer.Typer(
     help="What the service needs on the broker: seen, made, checked.", no_args_is_help=True
 )
 
 
-@topology.command()
+@topology_app.command()
 def show(amqp_url: AmqpOption = None) -> None:
     """Print what there has to be, by the layout in force; makes nothing."""
     settings = settings_of(amqp_url)
     found = on_broker(settings, layout.find)
     if found is None:
         typer.echo("not applied yet; `seatwarden topology apply`, or the first worker, would make:")
-    for line in topologies.described(found or Layout(1, settings.shards), settings.audit):
+    for line in topology.describe(found or Layout(1, settings.shards), settings.audit):
         typer.echo(line)
 
 
-@topology.command()
+@topology_app.command()
 def apply(
     amqp_url: AmqpOption = None,
     *,
@@ -62,52 +68,52 @@ def apply(
 ) -> None:
     """Make what is missing; nothing is deleted or changed.  Twice is once."""
     settings = settings_of(amqp_url)
-    wanted, known = Wanted(settings.shards, settings.audit), policies_of(settings)
+    spec, known = TopologySpec(settings.shards, settings.audit), policies_of(settings)
     now = SystemClock().now()
     lost = None
     if begin_anew:
-        lost = on_broker(settings, lambda one: losses.foreseen(one, known, now))
+        lost = on_broker(settings, lambda one: topology.preview_loss(one, known, now))
     if lost is not None:
-        _tell_lost(lost, asks=not yes)
-    done, undone = on_broker(
-        settings, lambda one: topologies.apply(one, wanted, known, now, begin_anew=begin_anew)
+        _confirm_loss(lost, asks=not yes)
+    done, problems = on_broker(
+        settings, lambda one: topology.apply(one, spec, known, now, begin_anew=begin_anew)
     )
-    for line in done or (["all is there"] if not undone else []):
+    for line in done or (["all is there"] if not problems else []):
         typer.echo(line)
-    for line in undone:
+    for line in problems:
         typer.echo(f"not done: {line}", err=True)
-    if lost is not None and not undone:
+    if lost is not None and not problems:
         typer.echo(
             "now have the gateways tell all their sessions again, and the engines publish"
             " turn.started again, with `connected`, for the turns that are open at these tables"
             f" (slots {', '.join(lost.slots)}); not for one of which they have a decision",
             err=True,
         )
-    if undone:
+    if problems:
         raise typer.Exit(FAILED)
 
 
-def _tell_lost(lost: losses.Loss, *, asks: bool) -> None:
-    """Say what is given up, and ask; ends the command if the answer is no, or nobody answers."""
-    for line in losses.told(lost):
+def _confirm_loss(lost: topology.DataLoss, *, asks: bool) -> None:
+    """Show the turns that would be abandoned, and exit unless the operator agrees."""
+    for line in topology.describe_loss(lost):
         typer.echo(line, err=True)
     if not asks:
         return
     try:
-        goes_on = typer.confirm("Give them up and begin anew?", err=True)
+        confirmed = typer.confirm("Give them up and begin anew?", err=True)
     except typer.Abort:
         typer.echo(err=True)
         stop("nothing was changed: nobody answered; add --yes to begin anew unasked", FAILED)
-    if not goes_on:
+    if not confirmed:
         stop("nothing was changed", FAILED)
 
 
-@topology.command()
+@topology_app.command()
 def check(amqp_url: AmqpOption = None) -> None:
     """Tell what is missing or differs; makes nothing.  Exit 0 if all is as it should be."""
     settings = settings_of(amqp_url)
-    wanted, known = Wanted(settings.shards, settings.audit), policies_of(settings)
-    differences = on_broker(settings, lambda one: topologies.check(one, wanted, known))
+    spec, known = TopologySpec(settings.shards, settings.audit), policies_of(settings)
+    differences = on_broker(settings, lambda one: topology.check(one, spec, known))
     for line in differences:
         typer.echo(line)
     if differences:
@@ -158,3 +164,64 @@ def reshard(
 
 async def _holders(connection: Connection) -> owners.Holders:
     return await owners.holders(connection, await layout.in_force(connection))
+
+
+def doctor(amqp_url: AmqpOption = None, *, as_json: JsonOption = False) -> None:
+    """Examine settings, broker and workers: what is wrong, and what to do about it.
+
+    It changes nothing, but for messages without meaning that it sends to itself and to streams.
+    Exit 0 no fault, 1 a fault, 2 settings or policies that cannot be used.
+    """
+    found: list[Finding] = []
+
+    def report(finding: Finding) -> None:
+        found.append(finding)
+        if not as_json:
+            typer.echo(_format_finding(finding))
+
+    status = _run_checks(amqp_url, report)
+    levels = Counter(finding.level for finding in found)
+    if as_json:
+        findings = [finding._asdict() for finding in found]
+        counts = {"faults": levels[Level.FAULT], "warnings": levels[Level.WARNING]}
+        typer.echo(json.dumps({**counts, "findings": findings}))
+    else:
+        typer.echo(f"faults: {levels[Level.FAULT]}, warnings: {levels[Level.WARNING]}")
+    if status or levels[Level.FAULT]:
+        raise typer.Exit(status or FAILED)
+
+
+def _format_finding(finding: Finding) -> str:
+    text = f"{finding.level:<8} {finding.check:<13} {finding.told}"
+    if finding.to_do:
+        text += f". To do: {finding.to_do}"
+    return "; ".join(shown(part) for part in text.splitlines())
+
+
+def _run_checks(amqp_url: str | None, report: Callable[[Finding], None]) -> int:
+    """Report every finding. Return `UNUSABLE` for invalid settings or policies, otherwise 0."""
+    try:
+        settings = effective(amqp_url=amqp_url)
+    except SettingsError as error:
+        report(Finding("settings", Level.FAULT, str(error), "put them right; `seatwarden config`"))
+        return UNUSABLE
+    strays = unknown(os.environ)
+    for stray in strays:
+        report(Finding("settings", Level.WARNING, stray, "it has no effect: rename or remove it"))
+    if not strays:
+        report(Finding("settings", Level.OK, "can be used"))
+    status = 0
+    try:
+        known = policies.for_service(settings.policy, settings.policies)
+        report(Finding("policies", Level.OK, f"can be used; {known.default.name} is the default"))
+    except PolicyError as error:
+        report(Finding("policies", Level.FAULT, str(error), "`seatwarden policy check FILE|DIR`"))
+        known, status = policies.bundled(), UNUSABLE  # journals contain their own policies
+    context = CheckContext(settings.options, known, SystemClock())
+
+    async def check_broker() -> None:
+        async for finding in examine(transport_of(settings), context):
+            report(finding)
+
+    asyncio.run(check_broker())
+    return status

@@ -1,4 +1,4 @@
-"""What the commands share: how they end, some options, and what is said of a bad value."""
+"""Exit statuses, options and argument errors shared by the commands."""
 
 from __future__ import annotations
 
@@ -9,6 +9,8 @@ from typing import Annotated, Any, NoReturn
 import typer
 from pydantic import ValidationError
 from typer.core import TyperGroup
+
+from statecharts.base.time import from_rfc3339
 
 FAILED, UNUSABLE = 1, 2
 """Exit statuses: a check failed; unusable input."""
@@ -45,6 +47,14 @@ def stop(message: str, status: int = UNUSABLE) -> NoReturn:
     """End the command with a message."""
     typer.echo(f"seatwarden: {message}", err=True)
     raise typer.Exit(status)
+
+
+def parse_time(option: str, value: str | None) -> int | None:
+    """Convert an RFC 3339 option to microseconds since 1970, or exit if it is invalid."""
+    try:
+        return None if value is None else from_rfc3339(value)
+    except ValueError as error:
+        stop(f"{option}: {error}")
 
 
 class Commands(TyperGroup):

@@ -6,27 +6,33 @@ Exit status: 0 all well, 1 nothing found or something is in the way, 2 unusable 
 from __future__ import annotations
 
 import json
-from collections import Counter
-from collections.abc import Iterable
-from typing import Annotated, TypeVar
+from collections.abc import Sequence
+from typing import Annotated
 
 import typer
 
-from actors.admin.dead_letters.holding import CannotHold, hold
-from actors.admin.dead_letters.letter import Letter
-from actors.admin.dead_letters.redriving import Plan, Stopped, planned, redrive
-from actors.admin.dead_letters.wanted import Wanted
-from actors.admin.dead_letters.words import groups, line, listed, summary, told, whole
+from actors.admin.dead_letters import (
+    CannotHold,
+    Letter,
+    Plan,
+    Stopped,
+    Wanted,
+    details,
+    format_group,
+    format_letter,
+    format_line,
+    groups,
+    hold,
+    planned,
+    redrive,
+    summary,
+)
 from actors.broker.clock import SystemClock
 from actors.broker.transport import Connection
-from actors.cli.common import FAILED, stop
+from actors.cli.common import FAILED, parse_time, stop
 from actors.cli.connection import AmqpOption, JsonOption, on_broker, settings_of
-from statecharts.base.time import from_rfc3339
 
-T = TypeVar("T")
-
-LINES = 10
-"""So many letters are named, of many."""
+MAX_LISTED = 10
 
 dead_letters = typer.Typer(
     help="Messages that were refused: seen, published again, dropped.", no_args_is_help=True
@@ -67,19 +73,19 @@ def list_(
     as_json: JsonOption = False,
 ) -> None:
     """Tell how many there are of each code, and what to do about them; changes nothing."""
-    wanted = _wanted(code, id_, source, table, type_, since, until)
-    found, beyond = _look(amqp_url, wanted, limit_lifted=limit_lifted)
-    told_of = groups(found)
+    wanted = _filter(code, id_, source, table, type_, since, until)
+    found, beyond = _fetch(amqp_url, wanted, limit_lifted=limit_lifted)
+    by_code = groups(found)
     if as_json:
-        whole_ = {"letters": len(found), "not_looked_at": beyond, "codes": told_of}
-        typer.echo(json.dumps(whole_))
+        report = {"letters": len(found), "not_looked_at": beyond, "codes": by_code}
+        typer.echo(json.dumps(report))
         return
     if not found:
         typer.echo("no dead letters" if wanted.is_everything else "no dead letters of that kind")
         return
     typer.echo(f"{len(found)} dead letters")
-    for group in told_of:
-        typer.echo("\n".join(("", *listed(group))))
+    for group in by_code:
+        typer.echo("\n".join(("", *format_group(group))))
 
 
 @dead_letters.command()
@@ -98,14 +104,14 @@ def show(
     as_json: JsonOption = False,
 ) -> None:
     """Print letters in full: the event, when and why it was refused; changes nothing."""
-    wanted = _wanted(code, id_, source, table, type_, since, until)
-    found, _ = _look(amqp_url, wanted, limit_lifted=limit_lifted)
+    wanted = _filter(code, id_, source, table, type_, since, until)
+    found, _ = _fetch(amqp_url, wanted, limit_lifted=limit_lifted)
     _check_found(found)
     for number, letter in enumerate(found[:limit]):
         if as_json:
-            typer.echo(json.dumps(whole(letter)))
+            typer.echo(json.dumps(details(letter)))
             continue
-        typer.echo("\n".join((*([""] if number else []), *told(letter))))
+        typer.echo("\n".join((*([""] if number else []), *format_letter(letter))))
     if len(found) > limit:
         typer.echo(f"{len(found) - limit} more: --limit shows more", err=True)
 
@@ -131,14 +137,16 @@ def redrive_(
     Left alone are those that were redriven before (--again), and those that are bound to be refused
     again, unless --code or --id asks for them.
     """
-    wanted = _wanted(code, id_, source, table, type_, since, until)
+    wanted = _filter(code, id_, source, table, type_, since, until)
 
     async def act(connection: Connection) -> tuple[Plan, int]:
         async with hold(connection, wanted, limit_lifted=limit_lifted) as held:
             _check_found(held.letters)
-            _tell_beyond(held.beyond)
+            _warn_unread(held.beyond)
             plan = planned(held.letters, wanted, SystemClock().now(), again=again)
-            _tell_plan(plan, as_json=as_json)
+            if not as_json:
+                _print_by_reason(plan.skipped, "{count} skipped: {reason}")
+                _print_by_reason(plan.hopeless, "{count} will be refused again ({reason}):")
             if dry_run:
                 return plan, 0
             return plan, await redrive(connection, held.consumer, plan.to_send)
@@ -174,29 +182,29 @@ def drop(
     as_json: JsonOption = False,
 ) -> None:
     """Remove letters for good; it asks first, unless --yes."""
-    wanted = _wanted(code, id_, source, table, type_, since, until)
+    wanted = _filter(code, id_, source, table, type_, since, until)
     if wanted.is_everything and not all_:
         stop("say which letters, or --all")
-    # Nothing is held while somebody thinks; only what he was told of is dropped.
-    found, _ = _look(amqp_url, wanted, limit_lifted=limit_lifted)
+    # Release the queue during the prompt, then drop only the messages that were confirmed.
+    found, _ = _fetch(amqp_url, wanted, limit_lifted=limit_lifted)
     _check_found(found)
     if not yes:
-        _name(found, f"{len(found)} letters to drop:")
+        _print_letters(found, f"{len(found)} letters to drop:")
         typer.confirm("Drop them for good?", abort=True, err=True)
     names = {letter.name for letter in found}
 
     async def act(connection: Connection) -> int:
         async with hold(connection, wanted, limit_lifted=limit_lifted) as held:
-            meant = [letter for letter in held.letters if letter.name in names]
-            for letter in meant:
+            selected = [letter for letter in held.letters if letter.name in names]
+            for letter in selected:
                 await held.consumer.acknowledge(letter.tag)
-            return len(meant)
+            return len(selected)
 
     dropped = on_broker(settings_of(amqp_url), act, also=(CannotHold,))
     typer.echo(json.dumps({"dropped": dropped}) if as_json else f"{dropped} dropped")
 
 
-def _wanted(
+def _filter(
     code: list[str] | None,
     id_: list[str] | None,
     source: str | None,
@@ -205,35 +213,28 @@ def _wanted(
     since: str | None,
     until: str | None,
 ) -> Wanted:
-    instants = [_instant("--since", since), _instant("--until", until)]
+    instants = [parse_time("--since", since), parse_time("--until", until)]
     return Wanted(tuple(id_ or ()), tuple(code or ()), source, table, type_, *instants)
 
 
-def _instant(option: str, stamp: str | None) -> int | None:
-    try:
-        return None if stamp is None else from_rfc3339(stamp)
-    except ValueError as error:
-        stop(f"{option}: {error}")
-
-
-def _look(amqp_url: str | None, wanted: Wanted, *, limit_lifted: bool) -> tuple[list[Letter], int]:
-    """Return the letters that are meant, and how many were not looked at."""
+def _fetch(amqp_url: str | None, wanted: Wanted, *, limit_lifted: bool) -> tuple[list[Letter], int]:
+    """Return the selected dead letters and the number of messages left unread."""
 
     async def act(connection: Connection) -> tuple[list[Letter], int]:
         async with hold(connection, wanted, limit_lifted=limit_lifted) as held:
             return list(held.letters), held.beyond
 
     found, beyond = on_broker(settings_of(amqp_url), act, also=(CannotHold,))
-    _tell_beyond(beyond)
+    _warn_unread(beyond)
     return found, beyond
 
 
-def _check_found(found: Iterable[Letter]) -> None:
-    if not any(True for _ in found):
+def _check_found(found: Sequence[Letter]) -> None:
+    if not found:
         stop("no dead letters of that kind", FAILED)
 
 
-def _tell_beyond(beyond: int) -> None:
+def _warn_unread(beyond: int) -> None:
     if beyond:
         typer.echo(
             f"{beyond} more lie behind those and were not looked at: redrive or drop these first",
@@ -241,21 +242,15 @@ def _tell_beyond(beyond: int) -> None:
         )
 
 
-def _tell_plan(plan: Plan, *, as_json: bool) -> None:
-    """Say beforehand what will not help, and what is left alone."""
-    if as_json:
-        return
-    for why, count in Counter(why for _, why in plan.skipped).items():
-        ones = [one for one, reason in plan.skipped if reason == why]
-        _name(ones, f"{count} skipped: {why}")
-    for why, count in Counter(why for _, why in plan.hopeless).items():
-        ones = [one for one, reason in plan.hopeless if reason == why]
-        _name(ones, f"{count} will be refused again ({why}):")
+def _print_by_reason(letters: list[tuple[Letter, str]], heading: str) -> None:
+    for reason in dict.fromkeys(why for _, why in letters):
+        group = [letter for letter, why in letters if why == reason]
+        _print_letters(group, heading.format(count=len(group), reason=reason))
 
 
-def _name(letters: list[Letter], head: str) -> None:
+def _print_letters(letters: list[Letter], head: str) -> None:
     typer.echo(head, err=True)
-    for letter in letters[:LINES]:
-        typer.echo(f"  {line(letter)}", err=True)
-    if len(letters) > LINES:
-        typer.echo(f"  and {len(letters) - LINES} more", err=True)
+    for letter in letters[:MAX_LISTED]:
+        typer.echo(f"  {format_line(letter)}", err=True)
+    if len(letters) > MAX_LISTED:
+        typer.echo(f"  and {len(letters) - MAX_LISTED} more", err=True)

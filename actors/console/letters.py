@@ -9,17 +9,18 @@ from typing import Annotated, Any, TypeVar
 
 from pydantic import BaseModel, ConfigDict, Field, ValidationError, model_validator
 
-from actors.admin.dead_letters.holding import CannotHold, hold
-from actors.admin.dead_letters.letter import Letter
-from actors.admin.dead_letters.redriving import (
+from actors.admin.dead_letters import (
     MAY_GET_BETTER,
+    CannotHold,
+    Letter,
     Stopped,
+    Wanted,
+    groups,
+    hold,
     planned,
     redrive,
     refused_again,
 )
-from actors.admin.dead_letters.wanted import Wanted
-from actors.admin.dead_letters.words import groups
 from actors.broker.topology import DEAD_LETTERS
 from actors.broker.transport import Connection, ConnectionLost, TransportError
 from actors.console.answers import Fault

@@ -15,7 +15,7 @@ from itertools import islice, takewhile
 from structlog.typing import FilteringBoundLogger
 
 from actors.broker.clock import Clock
-from actors.broker.topology import AUDIT, DECISIONS
+from actors.broker.topology import AUDIT, DECISIONS, OUTPUTS
 from actors.broker.transport import Connection, Message, Published
 from actors.worker.journal import Outgoing
 from actors.worker.telemetry.metrics import Figures
@@ -32,8 +32,6 @@ MAX_REFUSED = 10_000
 """So many may wait to be sent again; what else is refused then is given up at once."""
 AT_ONCE = 500
 BATCH = "application/cloudevents-batch+json"
-OUTPUTS = "seatwarden.outputs"
-"""Kind of an audit message with a copy of what was published."""
 
 
 class Outbox:

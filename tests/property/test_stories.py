@@ -8,7 +8,7 @@ from typing import Any
 from hypothesis import given
 from hypothesis import strategies as st
 
-from actors.audit.words import told
+from actors.audit.formatting import told
 from actors.shard.history import MAX_ENTRIES
 from actors.shard.shard import Shard
 from actors.shard.timeline import Timeline

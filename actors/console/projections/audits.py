@@ -10,13 +10,12 @@ import pydantic_core
 
 from actors.broker.clock import Clock
 from actors.broker.streams import StreamMissing
-from actors.broker.topology import AUDIT
+from actors.broker.topology import AUDIT, OUTPUTS
 from actors.broker.transport import Connection, ConnectionLost, Delivery, TransportError
 from actors.console.projections.breath import Breath
 from actors.console.projections.hour import MINUTE, MINUTES, Hour
 from actors.console.projections.reader import Reader, reading
 from actors.shard.timeline import records
-from actors.worker.outbox import OUTPUTS
 from statecharts.base.time import SECOND, to_datetime
 
 PREFETCH = 16

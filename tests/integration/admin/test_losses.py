@@ -8,13 +8,12 @@ from collections.abc import AsyncIterator
 import pytest
 
 from actors import policy as policies
-from actors.admin import losses, topologies
-from actors.admin.losses import LINES, Loss, foreseen
-from actors.admin.topologies import Wanted
+from actors.admin import topology
+from actors.admin.topology import MAX_TURNS_SHOWN, DataLoss, TopologySpec, preview_loss
 from actors.broker.memory import MemoryBroker, MemoryConnection, MemoryTransport
-from actors.broker.topology import AUDIT, FIVE_YEARS, LAYOUT, Layout
+from actors.broker.topology import AUDIT, FIVE_YEARS, LAYOUT, OUTPUTS, Layout
 from actors.broker.transport import Message
-from actors.worker.outbox import BATCH, OUTPUTS
+from actors.worker.outbox import BATCH
 from statecharts.base.time import SECOND
 from tests.support.histories import FOLDED, START, TURN, Played, Told
 
@@ -36,7 +35,7 @@ def broker() -> MemoryBroker:
 async def connection(broker: MemoryBroker) -> AsyncIterator[MemoryConnection]:
     """Give a connection to a broker with four shards."""
     connection = await MemoryTransport(broker).connect()
-    await topologies.apply(connection, Wanted(4, FIVE_YEARS), KNOWN, NOW, begin_anew=False)
+    await topology.apply(connection, TopologySpec(4, FIVE_YEARS), KNOWN, NOW, begin_anew=False)
     yield connection
     await connection.close()
 
@@ -52,17 +51,17 @@ async def loss(broker: MemoryBroker, *played: Played, shard: int = THE_SHARD) ->
     for one in played:
         await publish(connection, one)
     broker.delete(Layout(1, 4).journal(shard))
-    found = await foreseen(connection, KNOWN, NOW)
+    found = await preview_loss(connection, KNOWN, NOW)
     assert found is not None
     await connection.close()
-    return list(losses.told(found))
+    return list(topology.describe_loss(found))
 
 
 async def test_nothing_is_given_up_where_all_journals_can_be_read(
     connection: MemoryConnection,
 ) -> None:
     await publish(connection, Played().tell(*FOLDED[:3]).pass_time(30))
-    assert await foreseen(connection, KNOWN, NOW) is None
+    assert await preview_loss(connection, KNOWN, NOW) is None
 
 
 @pytest.mark.usefixtures("connection")
@@ -128,16 +127,18 @@ async def test_without_a_layout_the_turns_of_all_tables_are_given_up(
     await publish(connection, Played().tell(*FOLDED[:3]).pass_time(30))
     broker.delete(LAYOUT)
     connection = await MemoryTransport(broker).connect()
-    found = await foreseen(connection, KNOWN, NOW)
+    found = await preview_loss(connection, KNOWN, NOW)
     assert found is not None
     assert found.slots == ["0-255"]
-    assert TURN_LINE in losses.told(found)
-    assert await foreseen(await MemoryTransport(MemoryBroker()).connect(), KNOWN, NOW) is None
+    assert TURN_LINE in topology.describe_loss(found)
+    assert await preview_loss(await MemoryTransport(MemoryBroker()).connect(), KNOWN, NOW) is None
 
 
 def test_of_many_turns_some_are_named_and_the_rest_counted() -> None:
     played = Played().tell(*FOLDED[:3]).pass_time(30)
     change = json.loads(played.outputs[-1].encoded())
-    told = list(losses.told(Loss(["lost"], ["0-63"], [change] * (LINES + 3))))
-    assert told.count(TURN_LINE) == LINES
+    told = list(
+        topology.describe_loss(DataLoss(["lost"], ["0-63"], [change] * (MAX_TURNS_SHOWN + 3)))
+    )
+    assert told.count(TURN_LINE) == MAX_TURNS_SHOWN
     assert "  and 3 more" in told

@@ -8,8 +8,8 @@ from collections.abc import AsyncIterator
 import pytest
 
 from actors import policy as policies
-from actors.admin import owners, topologies
-from actors.admin.topologies import Wanted
+from actors.admin import owners, topology
+from actors.admin.topology import TopologySpec
 from actors.broker.memory import MemoryBroker, MemoryConnection, MemoryTransport
 from actors.broker.slots import routing_key
 from actors.broker.topology import EVENTS, FIVE_YEARS, LAYOUT, Layout, Retention
@@ -18,7 +18,7 @@ from actors.worker import layout
 from actors.worker.journal import Journal
 from actors.worker.journal.records import RECORD
 
-WANTED = Wanted(4, FIVE_YEARS)
+SPEC = TopologySpec(4, FIVE_YEARS)
 KNOWN = policies.bundled()
 NOW = 1_772_000_000_000_000
 
@@ -36,26 +36,26 @@ async def connection(broker: MemoryBroker) -> AsyncIterator[MemoryConnection]:
 
 
 async def apply(
-    connection: MemoryConnection, wanted: Wanted = WANTED, *, begin_anew: bool = False
+    connection: MemoryConnection, wanted: TopologySpec = SPEC, *, begin_anew: bool = False
 ) -> tuple[list[str], list[str]]:
-    return await topologies.apply(connection, wanted, KNOWN, NOW, begin_anew=begin_anew)
+    return await topology.apply(connection, wanted, KNOWN, NOW, begin_anew=begin_anew)
 
 
 async def test_applied_once_all_is_there_and_applied_twice_nothing_is_done(
     connection: MemoryConnection,
 ) -> None:
-    assert await topologies.check(connection, WANTED, KNOWN) == [
+    assert await topology.check(connection, SPEC, KNOWN) == [
         "no layout: nothing has been applied to this broker"
     ]
     assert await apply(connection) == (["made generation 1 with 4 shards"], [])
-    assert await topologies.check(connection, WANTED, KNOWN) == []
+    assert await topology.check(connection, SPEC, KNOWN) == []
     assert await apply(connection) == ([], [])
 
 
 async def test_another_number_of_shards_is_told_and_not_made(connection: MemoryConnection) -> None:
     await apply(connection)
-    assert await apply(connection, Wanted(8, FIVE_YEARS)) == ([], [])
-    [told] = await topologies.check(connection, Wanted(8, FIVE_YEARS), KNOWN)
+    assert await apply(connection, TopologySpec(8, FIVE_YEARS)) == ([], [])
+    [told] = await topology.check(connection, TopologySpec(8, FIVE_YEARS), KNOWN)
     assert "4 shards, the setting says 8" in told
     assert "reshard" in told
 
@@ -65,13 +65,13 @@ async def test_a_lost_queue_is_made_again(
 ) -> None:
     await apply(connection)
     broker.delete("seatwarden.shard.1.2")
-    found = await topologies.check(connection, WANTED, KNOWN)
+    found = await topology.check(connection, SPEC, KNOWN)
     assert any("seatwarden.shard.1.2" in line and "missing" in line for line in found)
     assert "no queue takes events with the key 128.# and 63 more" in found
     done, undone = await apply(connection)
     assert done == ["made seatwarden.shard.1.2", "bound the shards' queues to seatwarden.events"]
     assert undone == []
-    assert await topologies.check(connection, WANTED, KNOWN) == []
+    assert await topology.check(connection, SPEC, KNOWN) == []
 
 
 async def test_a_lost_journal_is_made_again_only_if_that_is_asked_for(
@@ -87,7 +87,7 @@ async def test_a_lost_journal_is_made_again_only_if_that_is_asked_for(
     told = [one.owner.worker if one.owner else None for one in held]
     assert told == [None, None, None, "(its journal is missing)"]
     assert await apply(connection, begin_anew=True) == (["began seatwarden.journal.1.3 anew"], [])
-    assert await topologies.check(connection, WANTED, KNOWN) == []
+    assert await topology.check(connection, SPEC, KNOWN) == []
 
 
 async def test_a_journal_that_cannot_be_read_is_told_and_can_be_begun_anew(
@@ -99,11 +99,11 @@ async def test_a_journal_that_cannot_be_read_is_told_and_can_be_begun_anew(
     await journal.open(KNOWN)
     headers = {"epoch": journal.epoch or 0, "number": 1, "part": 0, "more": 0}
     await connection.publish(Message("", name, b'{"version": 99}', kind=RECORD, headers=headers))
-    [told] = await topologies.check(connection, WANTED, KNOWN)
+    [told] = await topology.check(connection, SPEC, KNOWN)
     assert f"the journal {name} cannot be read: a record of version 99" in told
     done, _ = await apply(connection, begin_anew=True)
     assert done == [f"began {name} anew"]
-    assert await topologies.check(connection, WANTED, KNOWN) == []
+    assert await topology.check(connection, SPEC, KNOWN) == []
     # Nobody has worked there for an unknown time, so what waits may have been due for long.
     holders = await owners.holders(connection, Layout(1, 4))
     assert [one.lag(NOW) for one in holders.shards] == [600, 0, 0, 0]
@@ -159,7 +159,7 @@ async def test_what_exists_with_other_properties_is_told(connection: MemoryConne
         Topology((Exchange(EVENTS),), (Queue("seatwarden.workers", max_length=5),))
     )
     await apply(connection)
-    found = await topologies.check(connection, WANTED, KNOWN)
+    found = await topology.check(connection, SPEC, KNOWN)
     assert [line for line in found if "seatwarden.workers" in line]
 
 
@@ -175,7 +175,7 @@ async def test_several_who_begin_at_once_agree(broker: MemoryBroker) -> None:
 
 
 def test_it_is_described_in_plain_lines() -> None:
-    told = list(topologies.described(Layout(3, 2), Retention(365, 2)))
+    told = list(topology.describe(Layout(3, 2), Retention(365, 2)))
     assert told[0] == "generation 3, 2 shards"
     assert "quorum queue seatwarden.shard.3.1 (single active consumer)" in told
     assert "stream seatwarden.audit (at most 2048 MiB, kept for 365 days)" in told

@@ -11,9 +11,7 @@ from urllib.parse import urlsplit
 import pytest
 from typer.testing import CliRunner, Result
 
-from actors.admin.dead_letters.holding import hold
-from actors.admin.dead_letters.redriving import redrive
-from actors.admin.dead_letters.wanted import Wanted
+from actors.admin.dead_letters import Wanted, hold, redrive
 from actors.broker.rabbitmq import RabbitTransport
 from actors.broker.topology import DEAD_LETTERS, Layout
 from actors.broker.transport import Connection, ConnectionLost, Delivery, Message

@@ -8,11 +8,8 @@ from typing import Any
 
 import pytest
 
-from actors.admin.dead_letters import holding
-from actors.admin.dead_letters.holding import CannotHold, hold
-from actors.admin.dead_letters.letter import Letter
-from actors.admin.dead_letters.redriving import Stopped, planned, redrive
-from actors.admin.dead_letters.wanted import Wanted
+from actors.admin import dead_letters
+from actors.admin.dead_letters import CannotHold, Letter, Stopped, Wanted, hold, planned, redrive
 from actors.broker.memory import MemoryBroker, MemoryConnection, MemoryTransport
 from actors.broker.topology import DEAD_LETTERS, Layout
 from actors.broker.transport import ConnectionLost, Message
@@ -189,7 +186,7 @@ async def test_where_no_queue_takes_an_event_all_letters_stay(
 async def test_two_do_not_look_at_once(
     connection: MemoryConnection, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(holding, "PATIENCE_SECONDS", 0.01)
+    monkeypatch.setattr(dead_letters, "PATIENCE_SECONDS", 0.01)
     await furnish(connection, [letter(event())])
     async with hold(connection, Wanted()):
         with pytest.raises(CannotHold, match="somebody else"):
@@ -209,7 +206,7 @@ async def test_who_is_about_to_go_is_waited_for(connection: MemoryConnection) ->
 async def test_more_than_can_be_taken_at_once_is_said(
     connection: MemoryConnection, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(holding, "PREFETCH", 3)
+    monkeypatch.setattr(dead_letters, "PREFETCH", 3)
     await furnish(connection, [letter(event(id_=f"e{number}")) for number in range(5)])
     for _ in range(2):
         async with hold(connection, Wanted()) as held:

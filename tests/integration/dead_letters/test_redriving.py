@@ -4,10 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from actors.admin.dead_letters.holding import hold
-from actors.admin.dead_letters.letter import read
-from actors.admin.dead_letters.redriving import planned, redrive
-from actors.admin.dead_letters.wanted import Wanted
+from actors.admin.dead_letters import Wanted, hold, planned, read, redrive
 from actors.broker.memory import MemoryTransport
 from actors.broker.slots import routing_key
 from actors.broker.topology import DEAD_LETTERS, EVENTS

@@ -5,7 +5,7 @@ from __future__ import annotations
 from datetime import UTC, datetime, timedelta
 from typing import Any
 
-from actors.admin.dead_letters.redriving import MAY_GET_BETTER
+from actors.admin.dead_letters import MAY_GET_BETTER
 from actors.console.projections import problems
 from actors.console.projections.problems import Kind
 from statecharts.base.states import State

@@ -11,13 +11,14 @@ import pytest
 from rich.console import Console
 from typer.testing import CliRunner, Result
 
-from actors.audit.words import explained, fullest, told
+from actors.audit.formatting import explained, told
+from actors.audit.stream import TurnFilter, fullest, search
 from actors.broker.memory import MemoryBroker, MemoryTransport
 from actors.broker.streams import StreamMissing
 from actors.broker.topology import AUDIT, common
-from actors.broker.transport import CannotConnect, Connection, Message
-from actors.cli import explain as explaining
-from actors.cli.explain import Wanted, printed, search
+from actors.broker.transport import Connection, Message
+from actors.cli import explain
+from actors.cli.explain import print_turns
 from actors.shard.timeline import KIND, Timeline, audit_messages
 from statecharts.base.time import SECOND
 from statecharts.model.context import Interruption
@@ -255,7 +256,7 @@ def test_what_others_have_named_acts_neither_on_the_terminal_nor_as_markup() -> 
         Told("turn.acted", 70, {"hand_id": "h77", "turn_id": STRANGE, "action": STRANGE}),
     )
     out = StringIO()
-    printed(fullest(played.records), Console(file=out, highlight=False))
+    print_turns(fullest(played.records), Console(file=out, highlight=False))
     assert "[red]x[/nosuch]" in out.getvalue()
     assert "\x1b" not in out.getvalue()
     assert "\u202e" not in out.getvalue()
@@ -313,7 +314,7 @@ async def connected(*bodies: bytes) -> Connection:
 
 
 async def found(*bodies: bytes, **wanted: Any) -> list[str]:
-    come = await search(await connected(*bodies), Wanted(**wanted))
+    come = await search(await connected(*bodies), TurnFilter(**wanted))
     return [record["data"]["turn_id"] for record in come]
 
 
@@ -344,14 +345,14 @@ async def test_the_fuller_record_of_a_turn_is_the_one_that_is_told() -> None:
     connection = await connected()
     for message in (*audit_messages(_timelines(*OTHER)), *audit_messages(_timelines(*FOLDED))):
         await connection.publish(message)
-    (record,) = await search(connection, Wanted(turn="h77-12"))
+    (record,) = await search(connection, TurnFilter(turn="h77-12"))
     assert record["data"]["entries"][-1]["to"] == "idle"
 
 
 async def test_a_missing_stream_is_told() -> None:
     connection = await MemoryTransport(MemoryBroker()).connect()
     with pytest.raises(StreamMissing, match=f"{AUDIT} is missing"):
-        await search(connection, Wanted(turn="h77-12"))
+        await search(connection, TurnFilter(turn="h77-12"))
 
 
 # -- The command
@@ -367,10 +368,10 @@ def call(*arguments: str) -> Result:
 def stream(monkeypatch: pytest.MonkeyPatch) -> list[dict[str, Any]]:
     records = play(*FOLDED).records
 
-    async def search_(_url: str, wanted: Wanted) -> list[dict[str, Any]]:
-        return fullest(one for one in records if wanted.is_met(one))  # type: ignore[return-value]
+    async def in_memory(_transport: object, query: Any) -> Any:
+        return await query(await connected(json.dumps(records).encode()))
 
-    monkeypatch.setattr(explaining, "_search", search_)
+    monkeypatch.setattr(explain, "with_connection", in_memory)
     return records
 
 
@@ -410,11 +411,7 @@ def test_unusable_input_is_status_2(arguments: list[str], expected: str) -> None
     assert expected in result.stderr
 
 
-def test_a_broker_that_cannot_be_reached_is_status_2(monkeypatch: pytest.MonkeyPatch) -> None:
-    async def search_(_url: str, _wanted: Wanted) -> list[dict[str, Any]]:
-        raise CannotConnect("nobody listens")
-
-    monkeypatch.setattr(explaining, "_search", search_)
-    result = call("--turn", "u")
+def test_unreachable_broker_exits_with_2() -> None:
+    result = call("--turn", "u", "--amqp", "amqp://127.0.0.1:1/")
     assert result.exit_code == 2
-    assert "the audit stream cannot be read: nobody listens" in result.stderr
+    assert "127.0.0.1:1" in result.stderr

@@ -7,8 +7,9 @@ import re
 import pytest
 
 from actors import policy as policies
-from actors.audit.citing import reason
-from actors.audit.words import fullest, told
+from actors.audit.answer import reason
+from actors.audit.formatting import told
+from actors.audit.stream import fullest
 from actors.shard.shard import Shard
 from statecharts.base.digests import short
 from statecharts.chart import TABLE

@@ -8,14 +8,14 @@ from typing import Any
 import pytest
 from typer.testing import CliRunner, Result
 
-from actors.audit import moved
-from actors.audit.decisions import Heard, Span, counted, heard, line
+from actors.audit.formatting import format_decision, format_moved_deadline
+from actors.audit.stream import Span, moved_deadlines, scan_decisions
 from actors.broker.memory import MemoryBroker, MemoryTransport
-from actors.broker.topology import AUDIT, common
+from actors.broker.topology import AUDIT, OUTPUTS, common
 from actors.broker.transport import Connection, Message
-from actors.cli import explain as explaining
+from actors.cli import explain
 from actors.shard.timeline import KIND
-from actors.worker.outbox import BATCH, OUTPUTS
+from actors.worker.outbox import BATCH
 from statecharts.base.time import SECOND, to_rfc3339
 from statecharts.messages.outputs import DecisionMade
 from statecharts.model.context import Interruption
@@ -48,8 +48,8 @@ async def connected(*messages: Message) -> Connection:
 
 
 async def lines(span: Span, *messages: Message) -> list[str]:
-    come = await heard(await connected(*messages), span)
-    return [line(one) for one in come.made()]
+    come = await scan_decisions(await connected(*messages), span)
+    return [format_decision(one) for one in come.decisions()]
 
 
 FOLD = (
@@ -115,23 +115,16 @@ async def test_a_strange_message_of_the_audit_is_passed_over() -> None:
 
 async def test_reading_ends_an_hour_behind_the_time_asked_for() -> None:
     messages = published(play(*FOLDED)) + published(play(*OTHER))
-    come = await heard(await connected(*messages), Span(None, START - 4000 * SECOND))
+    come = await scan_decisions(await connected(*messages), Span(None, START - 4000 * SECOND))
     assert come.latest == DEADLINE
-    come = await heard(await connected(*messages), Span(None, START))
+    come = await scan_decisions(await connected(*messages), Span(None, START))
     assert come.latest == START + 130 * SECOND
 
 
 async def test_no_more_is_read_than_is_wanted() -> None:
     messages = published(play(*FOLDED)) + published(play(*OTHER))
-    come = await heard(await connected(*messages), Span(START), most=2)
-    assert [line(one) for one in come.made()] == [FOLD]
-
-
-def test_how_many_wait_for_a_word_is_counted() -> None:
-    told = Heard(Span())
-    assert counted(told.made()) == (
-        "0 decisions, of which 0 without a word of the engine on what became of it"
-    )
+    come = await scan_decisions(await connected(*messages), Span(START), limit=2)
+    assert [format_decision(one) for one in come.decisions()] == [FOLD]
 
 
 # -- Deadlines that moved
@@ -167,13 +160,13 @@ async def test_the_deadlines_that_interruptions_moved_are_listed_each_once(
     span: Span, expected: list[str]
 ) -> None:
     messages = published(interrupted()) + published(play(*FOLDED))
-    found = await moved.moved(await connected(*messages, *messages), span)
-    assert [moved.line(one) for one in found] == expected
+    found = await moved_deadlines(await connected(*messages, *messages), span)
+    assert [format_moved_deadline(one) for one in found] == expected
 
 
 async def test_moved_deadlines_are_read_to_an_hour_behind_the_time_asked_for() -> None:
     messages = published(play(*FOLDED)) + published(interrupted())
-    assert not await moved.moved(await connected(*messages), Span(None, START - 4000 * SECOND))
+    assert not await moved_deadlines(await connected(*messages), Span(None, START - 4000 * SECOND))
 
 
 # -- The command
@@ -193,10 +186,10 @@ def audit(monkeypatch: pytest.MonkeyPatch) -> list[DecisionMade]:
     """Have the command find two decisions, one of them played, and return these."""
     fold, check = play(*FOLDED), play(*OTHER)
 
-    async def connected_(_url: str, act: Any) -> Any:
+    async def connected_(_transport: object, act: Any) -> Any:
         return await act(await connected(*published(fold), *published(check)))
 
-    monkeypatch.setattr(explaining, "_connected", connected_)
+    monkeypatch.setattr(explain, "with_connection", connected_)
     return [one for one in fold.outputs + check.outputs if isinstance(one, DecisionMade)]
 
 
@@ -242,10 +235,10 @@ def test_turns_of_a_table_can_be_bounded_on_both_sides() -> None:
 def test_moved_deadlines_are_told_with_the_number_of_tables(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    async def connected_(_url: str, act: Any) -> Any:
+    async def connected_(_transport: object, act: Any) -> Any:
         return await act(await connected(*published(interrupted()), *published(interrupted("u"))))
 
-    monkeypatch.setattr(explaining, "_connected", connected_)
+    monkeypatch.setattr(explain, "with_connection", connected_)
     result = call("--moved", *SINCE)
     assert (result.exit_code, result.stdout.splitlines()[0]) == (0, MOVED)
     assert result.stderr == "2 deadlines moved, at 1 table\n"

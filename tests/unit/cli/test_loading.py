@@ -26,7 +26,7 @@ HEEDING = "signal.signal(signal.SIGINT, signal.default_int_handler)"
 IGNORING = "signal.signal(signal.SIGINT, signal.SIG_IGN)"
 
 
-@pytest.mark.parametrize("module", ["actors.cli.app", "actors.cli.doctor"])
+@pytest.mark.parametrize("module", ["actors.cli.app", "actors.cli.admin"])
 @pytest.mark.parametrize(("first", "status"), [(HEEDING, -signal.SIGINT), (IGNORING, 0)])
 def test_it_ends_without_a_word_unless_that_is_ignored(
     first: str, status: int, module: str

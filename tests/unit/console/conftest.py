@@ -4,12 +4,11 @@ from __future__ import annotations
 
 import pytest
 
-from actors.admin.dead_letters import holding
 from actors.console.projections import audits, journals, layouts, search
 
 QUIETS = (
     (audits, "QUIET"),
-    (holding, "PATIENCE_SECONDS"),
+    (dead_letters, "PATIENCE_SECONDS"),
     (journals, "QUIET"),
     (layouts, "SOON"),
     (search, "QUIET"),

@@ -12,8 +12,7 @@ import pytest
 from structlog import PrintLogger, wrap_logger
 from structlog.testing import LogCapture
 
-from actors.admin.dead_letters.holding import hold
-from actors.admin.dead_letters.wanted import Wanted
+from actors.admin.dead_letters import Wanted, hold
 from actors.broker.memory import MemoryTransport
 from actors.broker.topology import DEAD_LETTERS, EVENTS
 from actors.broker.transport import Binding, Message, Queue, Topology

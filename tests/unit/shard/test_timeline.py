@@ -10,7 +10,7 @@ from unittest.mock import patch
 import pydantic_core
 import pytest
 
-from actors.audit.words import told as told_lines
+from actors.audit.formatting import told as told_lines
 from actors.broker.topology import AUDIT
 from actors.broker.transport import Delivery
 from actors.shard.history import FIRST, MAX_ENTRIES

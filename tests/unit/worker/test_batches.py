@@ -12,9 +12,7 @@ import pytest
 import structlog
 
 from actors import policy as policies
-from actors.admin.dead_letters.holding import hold
-from actors.admin.dead_letters.redriving import planned, redrive
-from actors.admin.dead_letters.wanted import Wanted
+from actors.admin.dead_letters import Wanted, hold, planned, redrive
 from actors.broker.memory import MemoryTransport
 from actors.broker.slots import routing_key, slot_of
 from actors.broker.topology import DEAD, DEAD_LETTERS, EVENTS

@@ -13,9 +13,7 @@ import structlog
 
 from actors import policy as policies
 from actors.admin import resharding
-from actors.admin.dead_letters.holding import hold
-from actors.admin.dead_letters.redriving import planned, redrive
-from actors.admin.dead_letters.wanted import Wanted
+from actors.admin.dead_letters import Wanted, hold, planned, redrive
 from actors.admin.resharding import Resharding
 from actors.broker.memory import MemoryTransport
 from actors.broker.slots import TO_ALL, routing_key

@@ -11,21 +11,20 @@ import pytest
 from typer.testing import CliRunner, Result
 
 from actors import policy as policies
-from actors.admin.doctor import examination, standing
-from actors.admin.doctor.examination import examine
-from actors.admin.doctor.finding import Finding, Level, Patient
+from actors.admin import doctor
+from actors.admin.doctor import CheckContext, Finding, Level, examine
 from actors.broker.clock import SystemClock
 from actors.broker.rabbitmq import RabbitConnection, RabbitTransport
 from actors.broker.topology import DEAD, LAYOUT, WORKERS, Layout
 from actors.broker.transport import Message, Queue, Topology
-from actors.cli.settings import Settings
 from actors.worker import layout
+from actors.worker.options import Options
 from statecharts.base.time import SECOND
 from tests.conftest import Broker
 from tests.support.cli import app
 from tests.support.service import Service
 
-SETTINGS = Settings(shards=2)
+OPTIONS = Options(shards=2)
 
 
 class WrongClock(SystemClock):
@@ -56,7 +55,7 @@ def stamps(broker: Broker) -> bool:
 
 
 async def found(
-    broker: Broker | str, settings: Settings = SETTINGS, *, ahead: float = 0, announced: str = ""
+    broker: Broker | str, settings: Options = OPTIONS, *, ahead: float = 0, announced: str = ""
 ) -> dict[str, list[Finding]]:
     """Return what is found, by check."""
     transport = RabbitTransport(broker if isinstance(broker, str) else broker.url)
@@ -65,7 +64,7 @@ async def found(
         transport.version = announced
     by_check: dict[str, list[Finding]] = {}
     async for finding in examine(
-        transport, Patient(settings, policies.bundled(), WrongClock(ahead))
+        transport, CheckContext(settings, policies.bundled(), WrongClock(ahead))
     ):
         by_check.setdefault(finding.check, []).append(finding)
     return by_check
@@ -73,7 +72,7 @@ async def found(
 
 async def furnish(broker: Broker) -> None:
     connection = await RabbitTransport(broker.url).connect()
-    await layout.find_or_begin(connection, 2, SETTINGS.audit, SystemClock().now())
+    await layout.find_or_begin(connection, 2, OPTIONS.audit, SystemClock().now())
     await connection.close()
 
 
@@ -143,7 +142,7 @@ async def test_a_missing_permission_is_named(
     assert fault.level is Level.FAULT
     assert missing in fault.told
     assert "rabbitmqctl set_permissions" in fault.to_do
-    assert set(told) >= set(examination.CHECKS), "whatever one comes to, the rest is looked at"
+    assert set(told) >= set(doctor.CHECKS), "whatever one comes to, the rest is looked at"
 
 
 async def test_the_permissions_that_are_documented_are_enough(broker: Broker) -> None:
@@ -170,7 +169,7 @@ async def test_a_topology_that_was_altered_is_a_fault(broker: Broker) -> None:
 
 async def test_other_settings_than_the_broker_has_are_a_warning(broker: Broker) -> None:
     await furnish(broker)
-    [warning] = (await found(broker, Settings(shards=8)))["topology"]
+    [warning] = (await found(broker, Options(shards=8)))["topology"]
     assert (warning.level, "SEATWARDEN_SHARDS=2" in warning.to_do) == (Level.WARNING, True)
 
 
@@ -203,7 +202,7 @@ async def test_a_journal_without_its_first_record_is_a_fault(broker: Broker) -> 
     await delete(broker, journal)
     async with Service(broker.url) as service:
         await service.wait_for("owns the shard")
-        [lost] = (await found(broker, Settings(shards=2)))["workers"]
+        [lost] = (await found(broker, Options(shards=2)))["workers"]
         assert (lost.level, lost.told) == (
             Level.FAULT,
             "nobody can serve the shards 1 (its journal is missing)",
@@ -226,7 +225,7 @@ async def test_a_clock_that_is_off_by_a_minute_is_a_fault_where_the_broker_has_o
 
 async def test_stamps_and_the_setting_have_to_agree(broker: Broker) -> None:
     [unset] = (await found(broker))["stamps"]
-    [set_] = (await found(broker, Settings(shards=2, broker_stamps=True)))["stamps"]
+    [set_] = (await found(broker, Options(shards=2, broker_stamps=True)))["stamps"]
     assert unset.level is Level.WARNING
     assert "the same events give the same decisions" in unset.told
     if stamps(broker):
@@ -275,7 +274,7 @@ async def test_without_a_worker_nothing_is_decided_and_with_one_all_is_well(
     assert (nobody.level, "nothing is decided" in nobody.told) == (Level.FAULT, True)
     async with Service(broker.url, {"SEATWARDEN_SHARDS": "2"}) as service:
         await service.wait_for("ready")
-        settings = Settings(shards=2, broker_stamps=stamps(broker))
+        settings = Options(shards=2, broker_stamps=stamps(broker))
         [alone] = (await found(broker, settings))["workers"]
         assert (alone.level, "start a second one" in alone.to_do) == (Level.WARNING, True)
         async with Service(broker.url, {"SEATWARDEN_SHARDS": "2"}) as second:
@@ -294,7 +293,7 @@ async def test_a_worker_that_hangs_is_called_that_and_is_to_be_ended(
     broker: Broker, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     await furnish(broker)
-    monkeypatch.setattr(standing, "SILENT_SECONDS", 1)
+    monkeypatch.setattr(doctor, "STALLED_SECONDS", 1)
     async with Service(broker.url, {"SEATWARDEN_SHARDS": "2"}) as service:
         await service.wait_for("ready")
         service.freeze()

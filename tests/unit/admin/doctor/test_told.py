@@ -7,17 +7,16 @@ import json
 import pytest
 
 from actors import policy as policies
-from actors.admin.doctor import told
-from actors.admin.doctor.finding import Finding, Level, Patient
-from actors.admin.doctor.told import check_decisions, check_policies
+from actors.admin import doctor
+from actors.admin.doctor import CheckContext, Finding, Level, check_decisions, check_policies
 from actors.broker.clock import SystemClock
 from actors.broker.memory import MemoryBroker, MemoryConnection, MemoryTransport
-from actors.broker.topology import AUDIT, common
+from actors.broker.topology import AUDIT, OUTPUTS, common
 from actors.broker.transport import Message
-from actors.cli.settings import Settings
 from actors.shard.shard import Shard
 from actors.shard.timeline import KIND
-from actors.worker.outbox import BATCH, OUTPUTS
+from actors.worker.options import Options
+from actors.worker.outbox import BATCH
 from statecharts.base.time import SECOND
 from statecharts.policies.policy import Policies
 from tests.support.histories import FOLDED, FREE, PLAYED, START, Played, Told, play
@@ -34,8 +33,8 @@ class Clock(SystemClock):
         return START + round(self._seconds * SECOND)
 
 
-def patient(seconds: float = 120, known: Policies | None = None) -> Patient:
-    return Patient(Settings(), known or policies.bundled(), Clock(seconds))
+def context(seconds: float = 120, known: Policies | None = None) -> CheckContext:
+    return CheckContext(Options(), known or policies.bundled(), Clock(seconds))
 
 
 async def connected(*played: Played) -> MemoryConnection:
@@ -59,7 +58,7 @@ def own(name: str = "night") -> Policies:
 
 
 async def decisions(*played: Played, seconds: float = 120) -> Finding:
-    [finding] = await check_decisions(await connected(*played), patient(seconds))
+    [finding] = await check_decisions(await connected(*played), context(seconds))
     return finding
 
 
@@ -96,7 +95,7 @@ async def test_an_engine_has_time_to_say_so_and_old_ones_are_nobodys_affair() ->
 
 
 async def test_what_was_not_read_counts_for_nothing(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(told, "MOST", 2)
+    monkeypatch.setattr(doctor, "MAX_AUDIT_MESSAGES", 2)
     ones = [unplayed(f"u{number}") for number in range(4)]
     assert (await decisions(*ones)).level is Level.OK
 
@@ -105,21 +104,21 @@ async def test_a_policy_that_these_settings_do_not_have_is_a_warning() -> None:
     known = own()
     house = Played(Shard(known, timelines=True), Shard(known))
     connection = await connected(house.tell(Told("turn.started", 0, FREE)).end())
-    [finding] = await check_policies(connection, patient())
+    [finding] = await check_policies(connection, context())
     assert finding.level is Level.WARNING
     assert f"the workers play by night ({known.default.digest}), which these" in finding.told
     assert "with the workers' settings (SEATWARDEN_POLICY" in finding.to_do
-    [well] = await check_policies(connection, patient(known=known))
+    [well] = await check_policies(connection, context(known=known))
     assert well.level is Level.OK
 
 
 async def test_another_default_than_all_turns_were_played_by_is_a_warning() -> None:
     connection = await connected(play(*FOLDED))
-    [finding] = await check_policies(connection, patient(known=own()))
+    [finding] = await check_policies(connection, context(known=own()))
     assert finding.level is Level.WARNING
     assert "turns that name no policy were played by adda52 (" in finding.told
     assert "where the default here is night (" in finding.told
-    [well] = await check_policies(connection, patient())
+    [well] = await check_policies(connection, context())
     assert well.level is Level.OK
 
 
@@ -131,7 +130,7 @@ async def test_one_worker_with_another_default_is_a_warning() -> None:
     connection = await connected(
         play(*FOLDED), house.tell(Told("turn.started", 0, {**FREE, "turn_id": "other"})).end()
     )
-    [finding] = await check_policies(connection, patient(known=everyone))
+    [finding] = await check_policies(connection, context(known=everyone))
     assert finding.level is Level.WARNING
     assert f"played by night ({known.default.digest}) in the last" in finding.told
 
@@ -141,16 +140,16 @@ async def test_a_policy_that_a_turn_names_is_no_other_default() -> None:
     house = Played(Shard(known, timelines=True), Shard(known))
     named = {**FREE, "turn_id": "other", "policy": "adda52"}
     connection = await connected(house.tell(Told("turn.started", 0, named)).end())
-    [well] = await check_policies(connection, patient(known=known))
+    [well] = await check_policies(connection, context(known=known))
     assert well.level is Level.OK
 
 
 async def test_without_turns_or_an_audit_nothing_is_said_of_policies() -> None:
-    [nothing] = await check_policies(await connected(), patient())
+    [nothing] = await check_policies(await connected(), context())
     assert (nothing.level, "no turn has closed" in nothing.told) == (Level.OK, True)
     connection = await MemoryTransport(MemoryBroker()).connect()
-    assert not await check_policies(connection, patient())
-    assert not await check_decisions(connection, patient())
+    assert not await check_policies(connection, context())
+    assert not await check_decisions(connection, context())
 
 
 async def test_an_engine_that_closes_turns_by_itself_is_heard() -> None:

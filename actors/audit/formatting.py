@@ -1,24 +1,28 @@
-"""The timeline of a turn in plain words, from its record; no I/O.
+"""Text rendering of turn histories, decisions and moved deadlines.
 
-A line for each entry, with when it took effect after the turn's start, and below it the stamps of
-the source, of the broker and of ours.  Nothing in it is markup: who prints it must not read any.
+The text contains untrusted ids and must not be interpreted as markup.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from typing import Any, NamedTuple
 
 from actors.audit import sessions
-from actors.audit.answer import answer
-from actors.audit.citing import has_text, reason
-from actors.shard.timeline import fullness
+from actors.audit.answer import answer, has_text, reason
+from actors.audit.stream import Decision, Event
 from statecharts.base.formatting import clock, lasting, made_late, shown
 from statecharts.base.time import MILLISECOND, SECOND, from_rfc3339
 
 Record = Mapping[str, Any]
 Entry = Mapping[str, Any]
+Facts = Mapping[str, Any]
 INDENT = " " * 11
+_OUTCOMES = {
+    "decision": "played",
+    "player": "not played: the engine closed the turn with his own action",
+    "engine": "not played: the engine closed the turn by itself",
+}
 
 
 class Line(NamedTuple):
@@ -28,24 +32,13 @@ class Line(NamedTuple):
     style: str = ""
 
 
-def fullest(records: Iterable[Record]) -> list[Record]:
-    """Return one record of each turn, the fuller, in order of their first closing."""
-    kept: dict[tuple[str, int, str], Record] = {}
-    for record in records:
-        data = record["data"]
-        key = (data["table_id"], data["seat"], data["turn_id"])
-        if key not in kept or fullness(record) > fullness(kept[key]):
-            kept[key] = record
-    return list(kept.values())
-
-
 def explained(record: Record) -> dict[str, Any]:
     """Return the answer beside the record itself, as JSON types."""
     return {"answer": answer(record["data"]), "timeline": record}
 
 
 def told(record: Record) -> Iterator[Line]:
-    """Yield the lines that tell a turn."""
+    """Yield a turn's heading, timeline and summary."""
     data = record["data"]
     entries = data["entries"]
     start = _start(entries, record["time"])
@@ -63,10 +56,10 @@ def told(record: Record) -> Iterator[Line]:
     yield from _sessions(data)
     yield Line("")
     is_decided = False
-    for place, entry in enumerate(entries):
-        after = entries[place + 1] if place + 1 < len(entries) else {}
-        tell: Tell = _TELLERS.get(entry["what"], _unknown)
-        yield from tell(entry, _Place(start, data, after, is_decided))
+    for index, entry in enumerate(entries):
+        after = entries[index + 1] if index + 1 < len(entries) else {}
+        render: Renderer = _RENDERERS.get(entry["what"], _unknown)
+        yield from render(entry, _Context(start, data, after, is_decided))
         is_decided = is_decided or entry["what"] == "decision"
     if data["left_out"]:
         yield Line(
@@ -77,8 +70,8 @@ def told(record: Record) -> Iterator[Line]:
     yield Line(answer(data), "bold")
 
 
-class _Place(NamedTuple):
-    """Where an entry stands: in which turn, before which entry, and if after the decision."""
+class _Context(NamedTuple):
+    """The turn that an entry belongs to, and the entry's position in it."""
 
     start: int
     data: Mapping[str, Any]
@@ -86,7 +79,7 @@ class _Place(NamedTuple):
     is_decided: bool
 
     def when(self, stamp: str) -> str:
-        """Write how long after the turn's start something was."""
+        """Format a timestamp as seconds since the start of the turn."""
         return f"{(from_rfc3339(stamp) - self.start) / SECOND:+9.3f}  "
 
 
@@ -99,7 +92,7 @@ def _start(entries: list[Entry], closed: str) -> int:
 
 
 def _sessions(data: Mapping[str, Any]) -> Iterator[Line]:
-    """Tell the sessions known at the start, by their names where a word of the turn gives them."""
+    """List the sessions known at the start of the turn."""
     known = sessions.at_start(data)
     for one in data["facts"]["sessions"]:
         session = known[one["session"]]
@@ -109,40 +102,37 @@ def _sessions(data: Mapping[str, Any]) -> Iterator[Line]:
         yield Line(f"({sessions.HOW})", "dim")
 
 
-# -- Entries
-
-
-def _input(entry: Entry, place: _Place) -> Iterator[Line]:
-    words = _PHRASES.get(entry["type"], _wordless)(entry["facts"], place)
+def _input(entry: Entry, context: _Context) -> Iterator[Line]:
+    words = _PHRASES.get(entry["type"], _generic)(entry["facts"], context)
     style = {"applied": "", "ignored": "dim"}.get(entry["verdict"], "yellow")
     name = entry["type"] or "a message that we could not take"
-    yield Line(f"{place.when(entry['arrival'])}{name}{f': {words}' if words else ''}", style)
+    yield Line(f"{context.when(entry['arrival'])}{name}{f': {words}' if words else ''}", style)
     ours = entry["received"]
     stamps = [
         f"{shown(entry['source'])} said it {clock(entry['time']) if entry['time'] else '?'}",
         f"broker {clock(entry['arrival'])}",
         f"ours {clock(ours)}" if ours else "ours: in virtual time",
     ]
-    yield Line(f"{INDENT}{', '.join(stamps)}; {_verdict(entry, place)}", "dim")
+    yield Line(f"{INDENT}{', '.join(stamps)}; {_verdict(entry, context)}", "dim")
 
 
-def _verdict(entry: Entry, place: _Place) -> str:
-    verdict, why = entry["verdict"], _why(entry, place)
+def _verdict(entry: Entry, context: _Context) -> str:
+    verdict, why = entry["verdict"], _why(entry, context)
     code = f" ({entry['code']})" if "code" in entry else ""
-    if verdict == "applied" and place.after.get("line") == entry["line"]:
+    if verdict == "applied" and context.after.get("line") == entry["line"]:
         why = None  # the change tells it
-    elif verdict == "applied" and place.is_decided:
+    elif verdict == "applied" and context.is_decided:
         why = "noted, but the decision is final"
     about = f", event {shown(entry['id'])}"
     return f"{verdict}{code}{f': {shown(why)}' if why else ''}{about}"
 
 
-def _why(entry: Entry, place: _Place) -> str | None:
+def _why(entry: Entry, context: _Context) -> str | None:
     why: str | None = entry["why"]
-    return why and reason(why, place.data["policy"]["name"])
+    return why and reason(why, context.data["policy"]["name"])
 
 
-def _change(entry: Entry, place: _Place) -> Iterator[Line]:
+def _change(entry: Entry, context: _Context) -> Iterator[Line]:
     until = entry["until"]
     lasts = ""
     if until:
@@ -153,9 +143,9 @@ def _change(entry: Entry, place: _Place) -> Iterator[Line]:
     if stays and not until:
         lasts = ", and its time stands still"
     change = source if stays else f"{source} -> {target}"
-    yield Line(f"{place.when(entry['at'])}{change}{lasts}", "cyan")
+    yield Line(f"{context.when(entry['at'])}{change}{lasts}", "cyan")
     late = f"; noticed {made_late(entry['late_ms'])}" if "late_ms" in entry else ""
-    why = shown(_why(entry, place) or entry["line"])
+    why = shown(_why(entry, context) or entry["line"])
     yield Line(f"{INDENT}{clock(entry['at'])}, by {entry['trigger']}{late}: {why}", "dim")
     yield from _left(entry)
 
@@ -169,11 +159,11 @@ def _left(entry: Entry) -> Iterator[Line]:
         yield Line(f"{INDENT}all-in protection is left {left} times", "dim")
 
 
-def _advice(entry: Entry, place: _Place) -> Iterator[Line]:
+def _advice(entry: Entry, context: _Context) -> Iterator[Line]:
     advice = {"sit_out": "have him sit out", "vacate": "give his seat to others"}
     when = " at the hand's end" if entry["when"] == "hand_end" else ""
     yield Line(
-        f"{place.when(entry['at'])}advice to the backend: "
+        f"{context.when(entry['at'])}advice to the backend: "
         f"{advice.get(entry['advice'], entry['advice'])}{when}"
     )
     yield Line(
@@ -182,11 +172,11 @@ def _advice(entry: Entry, place: _Place) -> Iterator[Line]:
     )
 
 
-def _decision(entry: Entry, place: _Place) -> Iterator[Line]:
+def _decision(entry: Entry, context: _Context) -> Iterator[Line]:
     card = f" {shown(entry['card'])}" if "card" in entry else ""
-    yield Line(f"{place.when(entry['deadline'])}DECISION: {entry['action']}{card}", "bold red")
+    yield Line(f"{context.when(entry['deadline'])}DECISION: {entry['action']}{card}", "bold red")
     point = entry["point"]
-    policy = place.data["policy"]["name"]
+    policy = context.data["policy"]["name"]
     if not has_text(policy):
         basis = f"of the policy {shown(policy)}"
     elif entry["basis"] == "text":
@@ -203,25 +193,25 @@ def _decision(entry: Entry, place: _Place) -> Iterator[Line]:
     yield from _left(entry)
 
 
-def _interruption(entry: Entry, place: _Place) -> Iterator[Line]:
+def _interruption(entry: Entry, context: _Context) -> Iterator[Line]:
     span = "within a time in which nothing could be heard"
     if entry["start"]:
         span = f"nothing could be heard from {clock(entry['start'])} to {clock(entry['end'])}"
     until = f"; the deadline moves to {clock(entry['until'])}" if entry["until"] else ""
-    yield Line(f"{place.when(entry['at'])}interruption: {span}{until}", "magenta")
+    yield Line(f"{context.when(entry['at'])}interruption: {span}{until}", "magenta")
 
 
-def _uncovered(entry: Entry, place: _Place) -> Iterator[Line]:
-    yield Line(f"{place.when(entry['at'])}turn.uncovered ({entry['reason']}): nothing is decided")
+def _uncovered(entry: Entry, context: _Context) -> Iterator[Line]:
+    yield Line(f"{context.when(entry['at'])}turn.uncovered ({entry['reason']}): nothing is decided")
 
 
-def _unknown(entry: Entry, _place: _Place) -> Iterator[Line]:
+def _unknown(entry: Entry, _context: _Context) -> Iterator[Line]:
     yield Line(f"{INDENT}{shown(entry['what'])}: of a newer version than this program")
 
 
-Tell = Callable[[Entry, _Place], Iterator[Line]]
+Renderer = Callable[[Entry, _Context], Iterator[Line]]
 
-_TELLERS: Mapping[str, Tell] = {
+_RENDERERS: Mapping[str, Renderer] = {
     "input": _input,
     "change": _change,
     "decision": _decision,
@@ -230,22 +220,18 @@ _TELLERS: Mapping[str, Tell] = {
     "uncovered": _uncovered,
 }
 
-# -- Events, by their type
 
-Facts = Mapping[str, Any]
-
-
-def _started(facts: Facts, place: _Place) -> str:
-    if facts["turn_id"] != place.data["turn_id"]:
+def _started(facts: Facts, context: _Context) -> str:
+    if facts["turn_id"] != context.data["turn_id"]:
         return f"another turn, {shown(facts['turn_id'])} of hand {shown(facts['hand_id'])}"
     if "turn_seconds" not in facts:
         return "this turn, told again"
-    told = [f"{facts['turn_seconds']:g} s to act", f"{facts['format']} game", facts["kind"]]
-    told += [f"{name} {facts[name]}" for name in ("variant", "street", "policy") if name in facts]
+    parts = [f"{facts['turn_seconds']:g} s to act", f"{facts['format']} game", facts["kind"]]
+    parts += [f"{name} {facts[name]}" for name in ("variant", "street", "policy") if name in facts]
     if "to_call" in facts:
         pots = " + ".join(map(str, facts["pots"]))
         own = facts.get("contributed_voluntarily")
-        told += [
+        parts += [
             f"{facts['to_call']} to call",
             f"{facts['contributed']} of his in the pot",
             *([] if own is None else [f"{own} of it voluntarily"]),
@@ -253,35 +239,37 @@ def _started(facts: Facts, place: _Place) -> str:
             f"big blind {facts['big_blind']}",
         ]
     if "protection_left" in facts:
-        told.append(f"all-in protection left {facts['protection_left']} times, says the engine")
+        parts.append(f"all-in protection left {facts['protection_left']} times, says the engine")
     if facts.get("time_bank_seconds"):
-        told.append(f"time bank {facts['time_bank_seconds']:g} s")
+        parts.append(f"time bank {facts['time_bank_seconds']:g} s")
     if "chosen" in facts:
-        told.append(f"chosen {facts['chosen']}")
+        parts.append(f"chosen {facts['chosen']}")
     if "connected" in facts:
-        told.append("connected, says the engine" if facts["connected"] else "away, says the engine")
-    return shown(", ".join(told))
+        parts.append(
+            "connected, says the engine" if facts["connected"] else "away, says the engine"
+        )
+    return shown(", ".join(parts))
 
 
-def _acted(facts: Facts, place: _Place) -> str:
+def _acted(facts: Facts, context: _Context) -> str:
     action = f": {facts['action']}" if "action" in facts else ""
-    return shown(f"{_named(facts, place)} is closed{action}, by {facts.get('by', 'player')}")
+    return shown(f"{_named(facts, context)} is closed{action}, by {facts.get('by', 'player')}")
 
 
-def _named(facts: Facts, place: _Place) -> str:
-    own = facts["turn_id"] == place.data["turn_id"]
+def _named(facts: Facts, context: _Context) -> str:
+    own = facts["turn_id"] == context.data["turn_id"]
     return "the turn" if own else f"turn {facts['turn_id']}"
 
 
-def _cancelled(facts: Facts, place: _Place) -> str:
-    return shown(f"{_named(facts, place)} is called off")
+def _cancelled(facts: Facts, context: _Context) -> str:
+    return shown(f"{_named(facts, context)} is called off")
 
 
-def _extended(facts: Facts, place: _Place) -> str:
-    return shown(f"{_named(facts, place)} lasts {facts['seconds']:g} s longer")
+def _extended(facts: Facts, context: _Context) -> str:
+    return shown(f"{_named(facts, context)} lasts {facts['seconds']:g} s longer")
 
 
-def _chosen(facts: Facts, _place: _Place) -> str:
+def _chosen(facts: Facts, _context: _Context) -> str:
     if "card" not in facts:
         return "a choice that is none of this discard"
     return (
@@ -289,26 +277,26 @@ def _chosen(facts: Facts, _place: _Place) -> str:
     )
 
 
-def _session(facts: Facts, place: _Place) -> str:
-    told = [f"session {facts['session_id']}"]
-    if facts["player_id"] != place.data["player_id"]:
-        told.append(f"of another player, {facts['player_id']}")
+def _session(facts: Facts, context: _Context) -> str:
+    parts = [f"session {facts['session_id']}"]
+    if facts["player_id"] != context.data["player_id"]:
+        parts.append(f"of another player, {facts['player_id']}")
     if facts.get("sole"):
-        told.append("all his others are dead")
+        parts.append("all his others are dead")
     if "reason" in facts:
-        told.append(facts["reason"])
-    return shown(", ".join(told))
+        parts.append(facts["reason"])
+    return shown(", ".join(parts))
 
 
-def _wordless(facts: Facts, _place: _Place) -> str:
+def _generic(facts: Facts, _context: _Context) -> str:
     return shown(", ".join(f"{name} {value}" for name, value in facts.items()))
 
 
-def _whole(name: str, text: str) -> Callable[[Facts, _Place], str]:
+def _template(name: str, text: str) -> Callable[[Facts, _Context], str]:
     return lambda facts, _: shown(text.format(facts.get(name, "?")))
 
 
-_PHRASES: Mapping[str, Callable[[Facts, _Place], str]] = {
+_PHRASES: Mapping[str, Callable[[Facts, _Context], str]] = {
     "turn.started": _started,
     "turn.acted": _acted,
     "turn.cancelled": _cancelled,
@@ -316,15 +304,65 @@ _PHRASES: Mapping[str, Callable[[Facts, _Place], str]] = {
     "card.chosen": _chosen,
     "player.connected": _session,
     "player.disconnected": _session,
-    "player.away": _whole("player_id", "player {} says that he is away"),
-    "player.back": _whole("player_id", "player {} says that he is back"),
-    "seat.vacated": _whole("player_id", "player {} has left the seat"),
-    "hand.ended": _whole("hand_id", "hand {} is over"),
-    "table.closed": lambda _facts, _place: "the table is closed",
-    "table.paused": lambda _facts, _place: "the table's clocks stand still",
-    "table.resumed": lambda _facts, _place: "the table's clocks go on",
-    "protection.reset": lambda facts, _place: shown(
+    "player.away": _template("player_id", "player {} says that he is away"),
+    "player.back": _template("player_id", "player {} says that he is back"),
+    "seat.vacated": _template("player_id", "player {} has left the seat"),
+    "hand.ended": _template("hand_id", "hand {} is over"),
+    "table.closed": lambda _facts, _context: "the table is closed",
+    "table.paused": lambda _facts, _context: "the table's clocks stand still",
+    "table.resumed": lambda _facts, _context: "the table's clocks go on",
+    "protection.reset": lambda facts, _context: shown(
         f"the all-in protection of {facts.get('player_id', 'everybody at the table')} is whole"
     ),
-    "gateway.reset": _whole("gateway", "all older sessions of {} are dead"),
+    "gateway.reset": _template("gateway", "all older sessions of {} are dead"),
 }
+
+
+def format_decision(decision: Decision) -> str:
+    """Format a decision and its outcome on one line."""
+    data = decision.event["data"]
+    card = f" {data['card']}" if data.get("card") else ""
+    deadline = data["deadline"]
+    return shown(
+        f"{deadline[:10]} {clock(deadline)}  {data['table_id']}/{data['seat']}"
+        f"  {data['action']}{card}  {data['rule']}"
+        f"  turn {data['turn_id']} of hand {data['hand_id']}, player {data['player_id']},"
+        f" policy {data['policy']['name']}; made {made_late(data['late_ms'])}; {_outcome(decision)}"
+    )
+
+
+def _outcome(decision: Decision) -> str:
+    if decision.ending is None:
+        return "no word that it was played"
+    by, when = decision.ending.by, clock(decision.ending.at)
+    if decision.is_played:
+        return f"{_OUTCOMES[by]}, said at {when}"
+    return f"no word that it was played; the turn closed at {when} by {by}"
+
+
+def summarize_decisions(decisions: list[Decision]) -> str:
+    """Format the number of decisions, and how many no engine has reported on."""
+    pending = sum(not decision.is_played for decision in decisions)
+    total = _count(len(decisions), "decision")
+    return f"{total}, of which {pending} without a word of the engine on what became of it"
+
+
+def format_moved_deadline(change: Event) -> str:
+    """Format a moved deadline on one line."""
+    data = change["data"]
+    until = f"moved to {clock(data['until'])}" if data["until"] else "its time stands still"
+    return shown(
+        f"{change['time'][:10]} {clock(change['time'])}  {data['table_id']}/{data['seat']}"
+        f"  {data['to'].replace('_', ' ')}  turn {data['turn_id']} of hand {data['hand_id']},"
+        f" player {data['player_id']}: {until}"
+    )
+
+
+def summarize_moved_deadlines(changes: list[Event]) -> str:
+    """Format the number of moved deadlines and of affected tables."""
+    tables = {change["data"]["table_id"] for change in changes}
+    return f"{_count(len(changes), 'deadline')} moved, at {_count(len(tables), 'table')}"
+
+
+def _count(number: int, noun: str) -> str:
+    return f"{number} {noun}{'' if number == 1 else 's'}"

@@ -1,0 +1,61 @@
+"""Short-lived broker connections for administrative operations."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Awaitable, Callable
+from typing import TypeVar
+
+from actors.broker.streams import StreamMissing
+from actors.broker.transport import Connection, Transport, TransportError
+from actors.worker.journal import JournalError
+from actors.worker.layout import LayoutError
+from actors.worker.worker import GivenUp
+
+T = TypeVar("T")
+
+BROKER_ERRORS = (TransportError, LayoutError, JournalError, StreamMissing, GivenUp)
+"""Expected failures, whose messages are written for the operator."""
+POLL_SECONDS = 0.5
+BLOCKED_SECONDS = 3.0
+
+
+class BrokerBlockedError(TransportError):
+    """The broker has a memory or disk alarm."""
+
+
+async def unless_blocked(connection: Connection, operation: Awaitable[T]) -> T:
+    """Await an operation, which would otherwise hang for as long as a resource alarm lasts.
+
+    Raises:
+        BrokerBlockedError: If the connection stays blocked for `BLOCKED_SECONDS`.
+    """
+    task = asyncio.ensure_future(operation)
+    blocked = 0.0
+    try:
+        while not task.done():
+            await asyncio.wait([task], timeout=POLL_SECONDS)
+            blocked = blocked + POLL_SECONDS if connection.is_blocked else 0.0
+            if blocked >= BLOCKED_SECONDS and not task.done():
+                raise BrokerBlockedError(
+                    "the broker takes no messages, being short of memory or disk: give it more"
+                    " (its log says what it lacks), and try again"
+                )
+        return await task
+    finally:
+        task.cancel()
+
+
+async def with_connection(
+    transport: Transport, operation: Callable[[Connection], Awaitable[T]]
+) -> T:
+    """Run an operation on a new connection, then close it.
+
+    Raises:
+        TransportError: If the broker is unreachable or blocks the connection.
+    """
+    connection = await transport.connect()
+    try:
+        return await unless_blocked(connection, operation(connection))
+    finally:
+        await connection.close()

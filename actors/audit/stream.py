@@ -1,0 +1,242 @@
+"""Queries on the audit stream, which holds published outputs and the histories of closed turns.
+
+Every query raises `StreamMissing` if the stream does not exist, and `ConnectionLost` if the
+connection closes. Times are microseconds since 1970.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import AsyncIterator, Collection, Iterable, Iterator, Mapping
+from contextlib import asynccontextmanager
+from itertools import pairwise
+from typing import Any, NamedTuple
+
+import pydantic_core
+
+from actors.broker.streams import end_of, messages
+from actors.broker.topology import AUDIT, OUTPUTS
+from actors.broker.transport import Connection, Delivery, Since
+from actors.shard.timeline import fullness, records
+from statecharts.base.states import Trigger
+from statecharts.base.time import SECOND, from_rfc3339, to_datetime
+from statecharts.chart import TABLE
+from statecharts.messages.outputs import DecisionMade, Output, SeatChanged
+from statecharts.model.transitions import Row
+
+Event = Mapping[str, Any]
+CLOCK_MARGIN = 60 * SECOND
+"""Allowed skew between the broker's clock, which indexes the stream, and event times."""
+READ_AHEAD = 3600 * SECOND
+"""How far past the end of a span to look for related messages."""
+_DECISION_FIELDS = {"table_id", "seat", "hand_id", "turn_id", "player_id", "action", "rule", "policy",
+          "deadline", "late_ms"}  # fmt: skip
+_CHANGE_FIELDS = {"table_id", "seat", "hand_id", "turn_id", "player_id", "to", "trigger", "until"}
+_START_TRANSITIONS = {
+    line.id for line in TABLE if isinstance(line, Row) and line.effect == "open_turn"
+}
+
+
+class Span(NamedTuple):
+    """A half-open time range. None means unbounded."""
+
+    since: int | None = None
+    until: int | None = None
+
+    def has(self, instant: int) -> bool:
+        """Return whether the range contains an instant."""
+        return (self.since is None or instant >= self.since) and (
+            self.until is None or instant < self.until
+        )
+
+
+class TurnFilter(NamedTuple):
+    """Selects turns by id and by closing time."""
+
+    turn: str | None = None
+    table: str | None = None
+    hand: str | None = None
+    since: int | None = None
+    until: int | None = None
+
+    def may_be_in(self, body: bytes) -> bool:
+        """Return whether a message contains the ids, which avoids parsing most of the stream."""
+        ids = (id_ for id_ in (self.turn, self.table, self.hand) if id_ is not None)
+        return all(pydantic_core.to_json(id_) in body for id_ in ids)
+
+    def matches(self, record: Event) -> bool:
+        """Return whether the filter selects a turn's record."""
+        data = record["data"]
+        return (
+            self.turn in (None, data["turn_id"])
+            and self.table in (None, data["table_id"])
+            and self.hand in (None, data["hand_id"])
+            and Span(self.since, self.until).has(from_rfc3339(record["time"]))
+        )
+
+
+class Ending(NamedTuple):
+    """How a decided turn was closed, and when (RFC 3339)."""
+
+    by: str
+    """The `by` field of `turn.acted`, or the type of any other event that closed the turn."""
+    at: str
+
+
+class Decision(NamedTuple):
+    """A published decision and its outcome."""
+
+    event: Event
+    ending: Ending | None
+    """None if the turn is not known to have closed."""
+
+    @property
+    def is_played(self) -> bool:
+        """Whether the engine has closed the turn, with this decision or otherwise."""
+        return self.ending is not None and self.ending.by in {"decision", "player", "engine"}
+
+
+class AuditScan:
+    """Accumulates the decisions made and the policies used in a time range."""
+
+    def __init__(self, span: Span) -> None:
+        self._span = span
+        self._events: dict[tuple[str, str], Event] = {}
+        self._endings: dict[tuple[str, str], Ending] = {}
+        self.latest = 0
+        """The latest event time seen."""
+        self.is_complete = True
+        """False if reading stopped at the message limit."""
+        self.policies: Counter[tuple[str, str]] = Counter()
+        """Record counts by policy name and digest."""
+        self.defaults: Counter[tuple[str, str]] = Counter()
+        """The same counts, for turns that did not request a policy."""
+
+    @property
+    def is_past_span(self) -> bool:
+        """Whether later messages can no longer concern the range."""
+        return self._span.until is not None and self.latest > self._span.until + READ_AHEAD
+
+    def add(self, delivery: Delivery) -> None:
+        """Process an audit message. Unknown messages are ignored."""
+        for event in outputs(delivery, DecisionMade, _DECISION_FIELDS):
+            at = self._at(event)
+            if self._span.has(at):
+                self._events.setdefault(_turn(event), event)
+        for record in records(delivery):
+            if self._span.has(self._at(record)):
+                policy = record["data"]["policy"]
+                which = policy["name"], policy["digest"]
+                self.policies[which] += 1
+                self.defaults[which] += _uses_default_policy(record["data"]["entries"])
+            ending = _ending(record["data"]["entries"])
+            if ending is not None:
+                self._endings[_turn(record)] = ending
+
+    def decisions(self) -> list[Decision]:
+        """Return the decisions in order of their deadlines, each once."""
+        found = [Decision(one, self._endings.get(turn)) for turn, one in self._events.items()]
+        return sorted(found, key=lambda one: from_rfc3339(one.event["data"]["deadline"]))
+
+    def _at(self, event: Event) -> int:
+        at = from_rfc3339(event["time"])
+        self.latest = max(self.latest, at)
+        return at
+
+
+@asynccontextmanager
+async def read_audit(
+    connection: Connection, since: int | None, margin: int = 0
+) -> AsyncIterator[AsyncIterator[Delivery]]:
+    """Read from `margin` before `since`, or from the start, to the stream's current end."""
+    start: Since = "first" if since is None else to_datetime(since - margin)
+    async with messages(connection, AUDIT, start, await end_of(connection, AUDIT)) as deliveries:
+        yield deliveries
+
+
+def outputs(delivery: Delivery, kind: type[Output], fields: Collection[str]) -> Iterator[Event]:
+    """Yield the outputs in an audit message that are of type `kind` and have all `fields`."""
+    type_ = f"seatwarden.{kind.name}.v1"
+    if delivery.kind != OUTPUTS or type_.encode() not in delivery.body:
+        return
+    try:
+        batch = pydantic_core.from_json(delivery.body)
+    except ValueError:
+        return
+    for one in batch if isinstance(batch, list) else ():
+        if isinstance(one, dict) and one.get("type") == type_ and one["data"].keys() >= set(fields):
+            yield one
+
+
+async def search(connection: Connection, turns: TurnFilter) -> list[Event]:
+    """Return the most complete record of each selected turn."""
+    found: list[Event] = []
+    async with read_audit(connection, turns.since) as deliveries:
+        async for delivery in deliveries:
+            if turns.may_be_in(delivery.body):
+                found += filter(turns.matches, records(delivery))
+    return fullest(found)
+
+
+def fullest(histories: Iterable[Event]) -> list[Event]:
+    """Keep the most complete record of each turn, in order of first appearance."""
+    kept: dict[tuple[str, int, str], Event] = {}
+    for record in histories:
+        data = record["data"]
+        key = (data["table_id"], data["seat"], data["turn_id"])
+        if key not in kept or fullness(record) > fullness(kept[key]):
+            kept[key] = record
+    return list(kept.values())
+
+
+async def scan_decisions(connection: Connection, span: Span, limit: int | None = None) -> AuditScan:
+    """Collect the decisions in a time range, reading at most `limit` messages."""
+    scan, count = AuditScan(span), 0
+    async with read_audit(connection, span.since, margin=CLOCK_MARGIN) as deliveries:
+        async for delivery in deliveries:
+            scan.add(delivery)
+            count += 1
+            if scan.is_past_span:
+                break
+            if count == limit:
+                scan.is_complete = False
+                break
+    return scan
+
+
+async def moved_deadlines(connection: Connection, span: Span) -> list[Event]:
+    """Return the distinct state changes in which an outage moved a deadline, oldest first."""
+    found: dict[str, Event] = {}
+    async with read_audit(connection, span.since, margin=CLOCK_MARGIN) as deliveries:
+        async for delivery in deliveries:
+            latest = 0
+            for one in outputs(delivery, SeatChanged, _CHANGE_FIELDS):
+                latest = from_rfc3339(one["time"])
+                if one["data"]["trigger"] == Trigger.INTERRUPTION and span.has(latest):
+                    found.setdefault(one["id"], one)
+            if span.until is not None and latest > span.until + READ_AHEAD:
+                break
+    return sorted(found.values(), key=lambda one: from_rfc3339(one["time"]))
+
+
+def _turn(event: Event) -> tuple[str, str]:
+    return event["data"]["table_id"], event["data"]["turn_id"]
+
+
+def _uses_default_policy(entries: list[dict[str, Any]]) -> bool:
+    starts = (
+        one for one in entries if one["what"] == "input" and one["line"] in _START_TRANSITIONS
+    )
+    return any("policy" not in start["facts"] for start in starts)
+
+
+def _ending(entries: list[Event]) -> Ending | None:
+    """Return how a turn was closed after its decision; None if it was not, or without one."""
+    is_decided = False
+    for before, entry in pairwise([{}, *entries]):
+        is_decided = is_decided or entry["what"] == "decision"
+        if is_decided and entry["what"] == "change" and entry["to"] == "idle":
+            acted = before.get("type") == "turn.acted"
+            by = before["facts"].get("by", "player") if acted else entry["trigger"]
+            return Ending(by, entry["at"])
+    return None
