@@ -1,6 +1,6 @@
 """The seat's statechart: the transition table, as data, and the one source of all that is drawn.
 
-The machine in `kernel`, the diagrams, the table in the documentation and one test per line come
+The state machine, the diagrams, the table in the documentation and one test per line come
 from here.  Nothing here runs: a line names the answers that its guard wants (`guards`), its effect
 (`effects`) and, where it decides for the player, the rule (`rules`).  For each state and trigger,
 and whatever the answers are, exactly one line applies; the tests prove it.

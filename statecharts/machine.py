@@ -1,18 +1,16 @@
-"""One step of one seat: the only module that drives `transitions`.
+"""Run the transition table with a `transitions.Machine`.
 
-One shared flat machine serves every seat: the whole table is in it, ignored and refused cells too,
-so that exactly one line answers each event.  The step works on a copy: whatever raises, the seat is
-as it was.  No clock, no I/O: instants are arguments, deadlines stand in the seat and are told with
-`until`.
+One machine serves all seats. Its model is a `Step`, which holds a copy of the seat, so an
+exception in a guard or an effect leaves the caller's seat unchanged. There is no clock or I/O:
+times are arguments, in microseconds since the Unix epoch.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable
 from dataclasses import dataclass
-from typing import cast
+from functools import partial
 
-from transitions import EventData, Machine, Transition
+from transitions import Machine
 
 from statecharts.base.digests import short
 from statecharts.base.states import State, Trigger
@@ -42,22 +40,28 @@ from statecharts.model.transitions import Line, Refused, Row
 from statecharts.policies.fields import REASONS
 from statecharts.policies.policy import Policy
 
+MAX_FORECAST_STEPS = 32
+"""More than the longest chain of deadlines: turn, time bank, buffer, grace and storm hold."""
+
+ABANDONED = Row("abandoned", State.IDLE, Trigger.DEADLINE, {}, State.IDLE, "", "a fault of ours")
+"""Stands in for a table row in the history of an abandoned turn."""
+
 
 @dataclass(frozen=True, slots=True)
 class Outcome:
-    """What a step gives: the seat after it, the lines that applied, what to publish."""
+    """The result of a step: the new seat, the table entries taken and the outputs."""
 
     seat: Seat
     lines: tuple[Line, ...]
     outputs: tuple[Output, ...] = ()
     table: Table | None = None
-    """The table's facts, where the step has changed them."""
+    """The new table state, or None if it is unchanged."""
     trace: Trace | None = None
-    """In which trace the step was taken: that of its event, or else of its turn."""
+    """The trace context of the event, or else that of the turn."""
 
     @property
     def line(self) -> Line:
-        """The line that settled it: the only one, but where a new turn has cancelled another."""
+        """The last entry taken. There are two only when a new turn replaces another."""
         return self.lines[-1]
 
 
@@ -69,18 +73,29 @@ def step(
     policy: Policy,
     around: Surroundings,
 ) -> Outcome:
-    """Put one event, deadline or interruption to a seat.
+    """Apply an event, a deadline or an outage to a seat, atomically.
 
-    `at` is the instant at which it takes effect (the arrival, or the deadline itself), `reference`
-    the event's reference time, both in microseconds since 1970; `policy` is for a turn that it
-    opens. Raises Refusal where the table refuses the message.  `seat` is never changed.
+    Args:
+        seat: The seat before the step. It is never modified.
+        event: The input.
+        at: When the input takes effect: an event's arrival time, or the deadline itself.
+        reference: The event's own time, capped at its arrival time.
+        policy: The policy for a turn that this step opens. An open turn keeps its policy.
+        around: The table and shard state that guards and effects may read.
+
+    Returns:
+        The new seat and the messages to publish.
+
+    Raises:
+        Refusal: If the transition table rejects the event.
     """
     draft = Step(seat.copy(), event, at, reference, policy, around, around.table)
     if event.name in PRESENCE:
-        _write_down(draft)
+        _record_presence(draft)
     lines: list[Line] = []
     while True:
-        _EVENTS[event.name].trigger(draft, draft)
+        # The draft is both the model and the argument passed to conditions and callbacks.
+        MACHINE.events[event.name].trigger(draft, draft)
         line = draft.line
         if isinstance(line, Refused):
             assert isinstance(event, Event)  # noqa: S101 - only messages are refused
@@ -91,46 +106,55 @@ def step(
             return Outcome(seat, tuple(lines), trace=event.trace)
         if not line.again:
             table = None if draft.table is around.table else draft.table
-            trace, outputs = _traced(draft, seat.turn)
+            trace, outputs = _propagate_trace(draft, seat.turn)
             return Outcome(draft.seat, tuple(lines), outputs, table, trace)
 
 
-def _traced(draft: Step, before: Turn | None) -> tuple[Trace | None, tuple[Output, ...]]:
-    """Return in which trace a step was taken, and its outputs, which say so.
+def outlook(seat: Seat, around: Surroundings) -> DecisionMade | None:
+    """Forecast the decision that follows if no more events arrive.
 
-    An event's own trace counts for all that comes of it, else that of the turn which an output is
-    about.  The span of the step has its id from the first output: whoever takes the step again
-    publishes the same bytes.
+    The seat is stepped through its deadlines. Other seats are not, which matters only if one
+    player holds two seats at a table and both draw on the same account.
+
+    Args:
+        seat: The seat. It is never modified.
+        around: The current table and shard state.
+
+    Returns:
+        The decision, dated at its deadline. None if there is no undecided turn, the table is
+        paused, or the policy leaves the turn to the engine.
     """
-    told, outputs, turn = draft.event.trace, draft.outputs, draft.seat.turn
-    trace = told or (before.trace if before is not None else None)
-    if trace is None or not outputs:
-        return trace, tuple(outputs)
-    through = trace.through(outputs[0].span_id)
-    if told is not None and turn is not None and (before is None or before.turn_id != turn.turn_id):
-        draft.seat.turn = turn._replace(trace=through)
-    own = None if before is None else before.turn_id
-    return trace, tuple(
-        [
-            output.model_copy(update={"trace": through})
-            if told is not None or (isinstance(output, OfATurn) and output.turn_id == own)
-            else output
-            for output in outputs
-        ]
-    )
+    for _ in range(MAX_FORECAST_STEPS):
+        turn, due = seat.turn, seat.deadline
+        if turn is None or due is None:
+            return None
+        outcome = step(seat, WakeUp(due, due, seat.wakes_for), due, due, turn.policy, around)
+        for output in outcome.outputs:
+            if isinstance(output, DecisionMade):
+                return output
+        if outcome.table is not None:
+            around = around._replace(table=outcome.table)
+        if outcome.seat.deadline == due and outcome.seat.wakes_for is seat.wakes_for:
+            return None  # the deadline did not advance
+        seat = outcome.seat
+    return None
 
 
 def abandon(seat: Seat, at: int) -> Outcome | None:
-    """Give up an open turn that a fault of ours keeps us from deciding; None if there is none.
+    """Close an undecided turn after an internal error and leave it to the engine.
 
-    The one change that is not in the table: it must work where the table's own code has failed.
+    This is the only state change outside the table, because it must work when a guard or an
+    effect has failed.
+
+    Returns:
+        An idle seat and a `turn.uncovered` notice, or None if there is no undecided turn.
     """
     turn = seat.turn
     if turn is None or seat.state not in OPEN:
         return None
-    left = seat.copy()
-    left.turn, left.state = None, State.IDLE
-    left.closed_turns = (*seat.closed_turns, short(turn.turn_id))
+    idle = seat.copy()
+    idle.turn, idle.state = None, State.IDLE
+    idle.closed_turns = (*seat.closed_turns, short(turn.turn_id))
     notice = TurnUncovered(
         at=at,
         table_id=seat.table_id,
@@ -138,40 +162,49 @@ def abandon(seat: Seat, at: int) -> Outcome | None:
         hand_id=turn.hand_id,
         turn_id=turn.turn_id,
         player_id=turn.player_id,
-        seq=left.next_seq(),
+        seq=idle.next_seq(),
         policy=PolicyName(name=turn.policy.name, digest=turn.policy.digest),
         reason="failed",
     )
-    return Outcome(left, (ABANDONED,), (notice.within(turn.trace),), trace=turn.trace)
+    return Outcome(idle, (ABANDONED,), (notice.within(turn.trace),), trace=turn.trace)
 
 
-ABANDONED = Row("abandoned", State.IDLE, Trigger.DEADLINE, {}, State.IDLE, "", "a fault of ours")
+def _build_machine() -> Machine:
+    """Register every table entry as a transition with one condition and one callback."""
+    machine = Machine(model=None, states=State, initial=State.IDLE, auto_transitions=False)
+    # Guards are mutually exclusive, so the order is free. Try the common entries first.
+    for line in sorted(TABLE, key=lambda line: not isinstance(line, Row)):
+        machine.add_transition(
+            trigger=line.trigger.value,
+            source=line.source,
+            dest=line.target if isinstance(line, Row) else None,  # None: internal transition
+            conditions=partial(holds, when=line.when),
+            after=partial(_run_effect, line),
+        )
+    return machine
 
 
-def _apply(line: Line) -> Callable[[Step], None]:
-    """Make the machine's callback for one line: it runs when the state has been set."""
-
-    def apply(draft: Step) -> None:
-        draft.line = line
-        if not isinstance(line, Row):
-            return
-        turn = draft.seat.turn
-        connected = draft.connected() if turn else None
-        EFFECTS[line.effect](draft, line)
-        turn = draft.seat.turn or turn
-        if line.target is not None:
-            assert turn is not None  # noqa: S101 - a change of state begins or ends with a turn
-            draft.outputs.append(_changed(draft, line, turn, connected))
-        if draft.moved_by is not None:
-            assert turn is not None  # noqa: S101 - deadlines are of a turn
-            told = _changed(draft, line, turn, connected)
-            told = told.model_copy(update={"from_": told.to, "trigger": draft.moved_by})
-            draft.outputs.append(told)
-
-    return apply
+def _run_effect(line: Line, draft: Step) -> None:
+    """Run the effect of the matching entry, then report the new state or deadline."""
+    draft.line = line
+    if not isinstance(line, Row):
+        return
+    turn = draft.seat.turn
+    connected = draft.connected() if turn else None
+    EFFECTS[line.effect](draft, line)
+    turn = draft.seat.turn or turn
+    if line.target is not None:
+        assert turn is not None  # noqa: S101 - every state change involves a turn
+        draft.outputs.append(_seat_changed(draft, line, turn, connected))
+    if draft.moved_by is not None:
+        assert turn is not None  # noqa: S101 - only turns have deadlines
+        change = _seat_changed(draft, line, turn, connected)
+        draft.outputs.append(
+            change.model_copy(update={"from_": change.to, "trigger": draft.moved_by})
+        )
 
 
-def _changed(draft: Step, row: Row, turn: Turn, connected: bool | None) -> SeatChanged:
+def _seat_changed(draft: Step, row: Row, turn: Turn, connected: bool | None) -> SeatChanged:
     seat = draft.seat
     closes = row.source in OPEN and seat.state not in OPEN
     left = budget_left(draft.table.accounts, turn) if closes else None
@@ -196,42 +229,74 @@ def _changed(draft: Step, row: Row, turn: Turn, connected: bool | None) -> SeatC
     )
 
 
-def _write_down(draft: Step) -> None:
-    """Write a word of presence down, and who was there at the turn end where it belongs to that."""
+def _propagate_trace(draft: Step, before: Turn | None) -> tuple[Trace | None, tuple[Output, ...]]:
+    """Return the step's trace context, and its outputs with that context attached.
+
+    An event's trace applies to all its outputs. Without one, a turn's trace applies to the
+    outputs about that turn. The span id derives from the first output, so a replay publishes the
+    same bytes.
+    """
+    event_trace, outputs, turn = draft.event.trace, draft.outputs, draft.seat.turn
+    trace = event_trace or (before.trace if before is not None else None)
+    if trace is None or not outputs:
+        return trace, tuple(outputs)
+    step_trace = trace.through(outputs[0].span_id)
+    if (
+        event_trace is not None
+        and turn is not None
+        and (before is None or before.turn_id != turn.turn_id)
+    ):
+        draft.seat.turn = turn._replace(trace=step_trace)
+    previous_turn_id = None if before is None else before.turn_id
+    return trace, tuple(
+        output.model_copy(update={"trace": step_trace})
+        if event_trace is not None
+        or (isinstance(output, OfATurn) and output.turn_id == previous_turn_id)
+        else output
+        for output in outputs
+    )
+
+
+def _record_presence(draft: Step) -> None:
+    """Apply a presence event to the seat's sessions and to the turn-end snapshots."""
     seat, turn = draft.seat, draft.seat.turn
     keep = short(turn.player_id) if turn else None
-    told = _told(draft, seat.sessions, draft.around.resets, keep)
-    if told is not None:
-        seat.sessions = told
+    sessions = _update_sessions(draft, seat.sessions, draft.around.resets, keep)
+    if sessions is not None:
+        seat.sessions = sessions
         draft.word_is_new = True
     if turn is None or not turn.at_end:
         return
-    at_end = tuple(_corrected(draft, turn, there, keep) for there in turn.at_end)
+    at_end = tuple(_correct_snapshot(draft, turn, snapshot, keep) for snapshot in turn.at_end)
     if at_end != turn.at_end:
         seat.turn = turn._replace(at_end=at_end)
         draft.word_is_new = True
 
 
-def _corrected(draft: Step, turn: Turn, there: Attendance, keep: int | None) -> Attendance:
-    """Correct who was there, unless the word is of a later time, or comes when that is settled."""
+def _correct_snapshot(
+    draft: Step, turn: Turn, snapshot: Attendance, keep: int | None
+) -> Attendance:
+    """Apply a late report, unless it is dated after the snapshot or the snapshot is final."""
     now = running(turn, draft.at)
-    settled = [end for end in (there.until, turn.buffer_end) if end is not None]
-    if draft.reference > there.at or any(now > end for end in settled):
-        return there
+    settled = [end for end in (snapshot.until, turn.buffer_end) if end is not None]
+    if draft.reference > snapshot.at or any(now > end for end in settled):
+        return snapshot
     before = {
-        source: tuple(reset for reset in resets if reset.reference <= there.at)
+        source: tuple(reset for reset in resets if reset.reference <= snapshot.at)
         for source, resets in draft.around.resets.items()
     }
-    told = _told(draft, there.sessions, before, keep)
-    return there if told is None else there._replace(sessions=told)
+    sessions = _update_sessions(draft, snapshot.sessions, before, keep)
+    return snapshot if sessions is None else snapshot._replace(sessions=sessions)
 
 
-def _told(draft: Step, sessions: Sessions, resets: Resets, keep: int | None) -> Sessions | None:
+def _update_sessions(
+    draft: Step, sessions: Sessions, resets: Resets, keep: int | None
+) -> Sessions | None:
     data = draft.data
     if draft.event.name is Trigger.GATEWAY_RESET:
         return after_reset(sessions, Reset(short(data.gateway), draft.stamp, draft.reference))
     connected = draft.event.name is Trigger.PLAYER_CONNECTED
-    word = Word(
+    report = Word(
         session=short(data.session_id),
         player=short(data.player_id),
         source=draft.source,
@@ -242,78 +307,7 @@ def _told(draft: Step, sessions: Sessions, resets: Resets, keep: int | None) -> 
         reason=None if connected or data.reason not in REASONS else data.reason,
         trace=None if connected or draft.event.trace is None else draft.event.trace.parent,
     )
-    return hear(sessions, word, resets, keep)
+    return hear(sessions, report, resets, keep)
 
 
-class _Transition(Transition):
-    """A transition that asks its guard and calls its effect.
-
-    The library's own looks in eight more places for callbacks, of which the table has none: that
-    was a third of a step.
-    """
-
-    def execute(self, event_data: EventData) -> bool:
-        """Take it if its guard holds; returns whether it does."""
-        draft = cast("Step", event_data.model)
-        guard = cast("Callable[[Step], bool]", self.conditions[0].func)
-        if not guard(draft):
-            return False
-        if self.dest is not None:
-            draft.state = State[self.dest]
-        effect = cast("Callable[[Step], None]", self.after[0])
-        effect(draft)
-        return True
-
-
-class _Machine(Machine):
-    transition_cls = _Transition
-
-
-def _machine() -> Machine:
-    machine = _Machine(
-        model=None,
-        states=State,
-        initial=State.IDLE,
-        auto_transitions=False,
-    )
-    # Guards exclude each other, so their order is free: what mostly happens is asked for first.
-    for line in sorted(TABLE, key=lambda line: not isinstance(line, Row)):
-        machine.add_transition(
-            line.trigger.value,
-            line.source,
-            line.target if isinstance(line, Row) else None,  # None: internal, the state stays
-            conditions=[lambda draft, when=line.when: holds(draft, when)],
-            after=[_apply(line)],
-        )
-    return machine
-
-
-MACHINE = _machine()
-_EVENTS = {trigger: MACHINE.events[trigger.value] for trigger in Trigger}
-
-MAX_STEPS = 32
-"""The longest way has turn time, bank, buffer, a storm's hold and the grace, some of them moved."""
-
-
-def outlook(seat: Seat, around: Surroundings) -> DecisionMade | None:
-    """Return the decision that the seat's deadlines lead to; its `at` is when it would be due.
-
-    None where none of ours would be: no turn is open, it is decided already, its clock stands still
-    while the table is paused, or the policy leaves it to the engine.  `around` is what is known now
-    of table and shard.  Other seats are left aside: no step of theirs changes what is decided here,
-    unless the same player sits in two seats of a table and both have a claim on one account.
-    """
-    for _ in range(MAX_STEPS):
-        turn, due = seat.turn, seat.deadline
-        if turn is None or due is None:
-            return None
-        outcome = step(seat, WakeUp(due, due, seat.wakes_for), due, due, turn.policy, around)
-        for output in outcome.outputs:
-            if isinstance(output, DecisionMade):
-                return output
-        if outcome.table is not None:
-            around = around._replace(table=outcome.table)
-        if outcome.seat.deadline == due and outcome.seat.wakes_for is seat.wakes_for:
-            return None  # it stands still
-        seat = outcome.seat
-    return None
+MACHINE = _build_machine()

@@ -129,15 +129,12 @@ class Story(NamedTuple):
 
     def add(self, *entries: Entry) -> Story:
         """Return the story with some entries more, bounded."""
-        told = (*self.entries, *entries)
-        if len(told) <= MAX_ENTRIES:
-            # `_replace` takes longer than all the rest, and this is done for every event.
-            return Story(*self[:5], told, self.left_out)
-        kept = list(told)
+        kept = [*self.entries, *entries]
+        dropped = max(0, len(kept) - MAX_ENTRIES)
         while len(kept) > MAX_ENTRIES:
             middle = range(FIRST, len(kept) - 1)
             del kept[min(middle, key=lambda place: _weight(kept[place]))]
-        return self._replace(entries=tuple(kept), left_out=self.left_out + len(told) - len(kept))
+        return self._replace(entries=tuple(kept), left_out=self.left_out + dropped)
 
 
 def of_turn(turn: Turn) -> Story:

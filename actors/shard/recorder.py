@@ -1,11 +1,9 @@
-"""The teller: it goes on with the story of a seat's turn after each step that the seat has taken.
-
-It only looks at what a step was given and what came of it; nothing that is decided reads a story.
-"""
+"""Append to a turn's history after each step. Decisions never depend on a history."""
 
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
+from contextlib import contextmanager
 from typing import Any, NamedTuple
 
 from actors.shard.history import (
@@ -37,7 +35,7 @@ from statecharts.model.transitions import Ignored, Line, Row
 from statecharts.policies.policy import Policy
 
 OPENING = ("open_turn", "tell_uncovered")
-"""Effects with which a turn's story begins."""
+"""The effects that start a new history."""
 
 
 _FACTS: Mapping[Trigger, tuple[str, ...]] = {
@@ -62,14 +60,14 @@ _FACTS: Mapping[Trigger, tuple[str, ...]] = {
     Trigger.PROTECTION_RESET: ("player_id",),
     Trigger.GATEWAY_RESET: ("gateway",),
 }  # fmt: skip
-"""What is told of an event; of cards nothing but the choice."""
-_NAMED = ("hand_id", "turn_id", "player_id")
-_OF_ANOTHER = ("hand_id", "turn_id")
-"""What is told of any start but that of the story's own turn."""
+"""The payload fields recorded for each event type. A player's hand is never recorded."""
+_ID_FIELDS = ("hand_id", "turn_id", "player_id")
+_OTHER_TURN_FIELDS = ("hand_id", "turn_id")
+"""The fields recorded for a `turn.started` other than the one that opened the turn."""
 
 
 class Heard(NamedTuple):
-    """An event as the shard took it; instants as in `story.Input`."""
+    """An event with its arrival, processing and reference times (see `history.Input`)."""
 
     event: Event
     arrival: int
@@ -78,13 +76,13 @@ class Heard(NamedTuple):
 
 
 class Teller:
-    """Whoever has it tell takes the timelines of the turns that have closed."""
+    """Records turn histories. The caller must drain `timelines` and `faults`."""
 
     def __init__(self) -> None:
-        """Begin with nothing told."""
+        """Create a recorder with empty buffers."""
         self.timelines: list[Timeline] = []
         self.faults: list[Exception] = []
-        """Errors of ours in telling; they cost a story and nothing else."""
+        """Internal errors raised while recording."""
 
     def tell(
         self,
@@ -94,78 +92,76 @@ class Teller:
         policy: Policy,
         interruptions: tuple[Interruption, ...],
     ) -> None:
-        """Go on after a step; `policy` is that of a turn which it may have opened."""
+        """Record a step. `policy` is that of the turn it opened, if any."""
         line = outcome.lines[-1]
         opens = isinstance(line, Row) and line.effect in OPENING
         if actor.story is None and not opens:
             return
-        try:
-            told = [*entries_of(cause, outcome, interruptions)] if outcome.outputs else []
+        with self._isolate_errors(actor):
+            entries = [*_output_entries(cause, outcome, interruptions)] if outcome.outputs else []
             if actor.story is not None:
-                first = heard_by(cause, actor.story, outcome.lines[0], outcome.seat)
-                self._go_on(actor, actor.story, first, told)
+                first = _event_entry(cause, actor.story, outcome.lines[0], outcome.seat)
+                self._append(actor, actor.story, first, entries)
             if opens:
                 assert isinstance(cause, Heard)  # noqa: S101 - only events open a turn
-                story = begun(cause.event, policy, outcome.seat)
-                self._go_on(actor, story, heard_by(cause, story, line, outcome.seat), told)
+                history = _new_history(cause.event, policy, outcome.seat)
+                self._append(
+                    actor, history, _event_entry(cause, history, line, outcome.seat), entries
+                )
                 if outcome.seat.turn is None and actor.story is not None:
-                    # Uncovered, as another turn of this hand before it: that has been told.
+                    # Only the first uncovered turn of a hand has an output that closes it.
                     self._close(actor, cause.arrival)
-        except Exception as fault:  # noqa: BLE001 - a story must not cost a decision
-            self._lost(actor, fault)
 
     def note(
         self, actor: SeatActor, heard: Heard, *, reason: str, refusal: Refusal | None = None
     ) -> None:
-        """Note an event that was refused, or known before the seat was asked."""
-        story = actor.story
-        if story is None:
+        """Record a rejected or duplicate event."""
+        history = actor.story
+        if history is None:
             return
-        try:
-            actor.story = story.add(noted(heard, story, reason, refusal))
-        except Exception as fault:  # noqa: BLE001 - as above
-            self._lost(actor, fault)
+        with self._isolate_errors(actor):
+            actor.story = history.add(_unapplied_entry(heard, history, reason, refusal))
 
     def note_refused(self, actor: SeatActor, refusal: Refusal, received: int) -> None:
-        """Note a message that names this seat and never became an event."""
-        story = actor.story
-        if story is None:
+        """Record a message for this seat that could not be decoded."""
+        history = actor.story
+        if history is None:
             return
-        try:
-            actor.story = story.add(unread(refusal, received))
-        except Exception as fault:  # noqa: BLE001 - as above
-            self._lost(actor, fault)
+        with self._isolate_errors(actor):
+            actor.story = history.add(_undecoded_entry(refusal, received))
 
     def abandoned(self, actor: SeatActor, cause: object, outcome: Outcome) -> None:
-        """End the story of a turn that a fault of ours has closed."""
-        story = actor.story
-        if story is None:
+        """Close the history of a turn that was abandoned after an internal error."""
+        history = actor.story
+        if history is None:
             return
-        try:
+        with self._isolate_errors(actor):
             row = outcome.lines[-1]
             (notice,) = outcome.outputs
-            assert isinstance(row, Row)  # noqa: S101 - so `kernel.abandon` made it
+            assert isinstance(row, Row)  # noqa: S101 - so `machine.abandon` made it
             assert isinstance(notice, TurnUncovered)  # noqa: S101 - the same
-            changes = [entry for entry in story.entries if isinstance(entry, Change)]
+            changes = [entry for entry in history.entries if isinstance(entry, Change)]
             source = changes[-1].target if changes else State.ACTING
             if isinstance(cause, Heard):
                 failed = Refusal(Code.FAILED, row.why)
-                story = story.add(noted(cause, story, row.why, failed))
+                history = history.add(_unapplied_entry(cause, history, row.why, failed))
             trigger = cause.event.name if isinstance(cause, Heard) else row.trigger
             connected = changes[-1].connected if changes else True
-            actor.story = story.add(
+            actor.story = history.add(
                 Uncovered(notice.at, notice.reason),
                 Change(notice.at, source, State.IDLE, trigger, None, row.id, connected, None),
             )
             self._close(actor, notice.at)
-        except Exception as fault:  # noqa: BLE001 - as above
-            self._lost(actor, fault)
 
-    def _go_on(
-        self, actor: SeatActor, story: Story, first: Input | None, told: list[tuple[str, Entry]]
+    def _append(
+        self,
+        actor: SeatActor,
+        history: Story,
+        first: Input | None,
+        entries: list[tuple[str, Entry]],
     ) -> None:
-        own = [entry for turn_id, entry in told if turn_id == story.turn_id]
-        actor.story = story.add(*own) if first is None else story.add(first, *own)
+        own = [entry for turn_id, entry in entries if turn_id == history.turn_id]
+        actor.story = history.add(*own) if first is None else history.add(first, *own)
         for entry in own:
             if isinstance(entry, Uncovered):
                 self._close(actor, entry.at)
@@ -184,56 +180,61 @@ class Teller:
         self._record(actor, at)
         actor.story = None
 
-    def _lost(self, actor: SeatActor, fault: Exception) -> None:
-        actor.story = None
-        self.faults.append(fault)
+    @contextmanager
+    def _isolate_errors(self, actor: SeatActor) -> Iterator[None]:
+        """On an internal error, drop the turn's history and keep the error for the log."""
+        try:
+            yield
+        except Exception as error:  # noqa: BLE001 - recording must never prevent a decision
+            actor.story = None
+            self.faults.append(error)
 
 
-def begun(event: Event, policy: Policy, seat: Seat) -> Story:
-    """Return the story of a turn that begins: who he is, and what is known of him."""
+def _new_history(event: Event, policy: Policy, seat: Seat) -> Story:
+    """Return an empty history for a new turn, with the player's known sessions."""
     data = event.data
     player = short(data.player_id)
     sessions = tuple(
-        KnownSession(one.id, one.stamp, one.since, int(one.status))
-        for one in seat.sessions
-        if one.player == player
+        KnownSession(item.id, item.stamp, item.since, int(item.status))
+        for item in seat.sessions
+        if item.player == player
     )
     name = (policy.name, policy.digest)
     return Story(data.turn_id, data.hand_id, data.player_id, name, sessions)
 
 
-def heard_by(
-    cause: Heard | WakeUp | Interrupted, story: Story, line: Line, seat: Seat
+def _event_entry(
+    cause: Heard | WakeUp | Interrupted, history: Story, line: Line, seat: Seat
 ) -> Input | None:
-    """Return the entry of an event that was put to the seat, and what line settled it."""
+    """Return the entry for an event that the statechart handled, or None for other inputs."""
     if not isinstance(cause, Heard):
         return None
     event, arrival, received, reference = cause
     connected = None
     if event.name in PRESENCE and seat.turn is not None:
         told_connected = seat.turn.told_connected
-        connected = is_connected(seat.sessions, short(story.player_id), told_connected)
+        connected = is_connected(seat.sessions, short(history.player_id), told_connected)
     return Input(
         event.name.value, event.id, event.source, event.stamp, arrival, received, reference,
         "ignored" if isinstance(line, Ignored) else "applied", line.id, None, None, connected,
-        _facts(event, story, seat.turn),
+        _facts(event, history, seat.turn),
     )  # fmt: skip
 
 
-def noted(heard: Heard, story: Story, reason: str, refusal: Refusal | None) -> Input:
-    """Return the entry of an event that was refused, or known before the seat was asked."""
+def _unapplied_entry(heard: Heard, history: Story, reason: str, refusal: Refusal | None) -> Input:
+    """Return the entry for a rejected or duplicate event."""
     event, arrival, received, reference = heard
     return Input(
         event.name.value, event.id, event.source, event.stamp, arrival, received, reference,
         "ignored" if refusal is None else "refused", None, reason,
-        None if refusal is None else refusal.code.value, None, _facts(event, story, None),
+        None if refusal is None else refusal.code.value, None, _facts(event, history, None),
     )  # fmt: skip
 
 
-def unread(refusal: Refusal, received: int) -> Input:
-    """Return the entry of a message that never became an event."""
+def _undecoded_entry(refusal: Refusal, received: int) -> Input:
+    """Return the entry for a message that could not be decoded."""
     identity = refusal.identity
-    ids = {name: getattr(identity, name) for name in _NAMED}
+    ids = {name: getattr(identity, name) for name in _ID_FIELDS}
     return Input(
         None, identity.id or "?", identity.source or "?", None, received, received, received,
         "refused", None, refusal.detail, refusal.code.value, None,
@@ -241,33 +242,35 @@ def unread(refusal: Refusal, received: int) -> Input:
     )  # fmt: skip
 
 
-def _facts(event: Event, story: Story, turn: Turn | None) -> Facts:
-    """Return what is told of an event; a card only if it is one that the player holds."""
+def _facts(event: Event, history: Story, turn: Turn | None) -> Facts:
+    """Return the payload fields to record, including a chosen card only if the player holds it."""
     data, name = event.data, event.name
     names, fields = _FACTS[name], vars(data)
-    if name is Trigger.TURN_STARTED and (story.entries or data.turn_id != story.turn_id):
-        names = _OF_ANOTHER
+    if name is Trigger.TURN_STARTED and (history.entries or data.turn_id != history.turn_id):
+        names = _OTHER_TURN_FIELDS
     facts: dict[str, Any] = {
         field: value for field in names if (value := fields.get(field)) is not None
     }
     if (
         name is Trigger.CARD_CHOSEN
         and turn is not None
-        and data.hand_id == story.hand_id
-        and data.turn_id in (None, story.turn_id)
+        and data.hand_id == history.hand_id
+        and data.turn_id in (None, history.turn_id)
         and data.card in (None, *turn.cards)
     ):
         facts["card"] = data.card  # None withdraws
     return facts
 
 
-def entries_of(
+def _output_entries(
     cause: Heard | WakeUp | Interrupted,
     outcome: Outcome,
     interruptions: tuple[Interruption, ...],
 ) -> Iterator[tuple[str, Entry]]:
-    """Yield what a step has published, each with its turn: changes together with their rows."""
-    rows = iter([one for one in outcome.lines if isinstance(one, Row) and one.target is not None])
+    """Yield the turn id and history entry for each output of a step."""
+    rows = iter(
+        [item for item in outcome.lines if isinstance(item, Row) and item.target is not None]
+    )
     noticed = cause.made if isinstance(cause, WakeUp) else None
     for output in outcome.outputs:
         if isinstance(output, SeatChanged):
@@ -300,6 +303,6 @@ def entries_of(
             yield output.turn_id, Uncovered(output.at, output.reason)
 
 
-def _moved(told: SeatChanged, interruptions: tuple[Interruption, ...]) -> Moved:
-    start, end = next((one for one in interruptions if one.end == told.until), (None, None))
-    return Moved(told.at, start, end, told.until)
+def _moved(change: SeatChanged, interruptions: tuple[Interruption, ...]) -> Moved:
+    start, end = next((item for item in interruptions if item.end == change.until), (None, None))
+    return Moved(change.at, start, end, change.until)

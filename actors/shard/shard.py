@@ -1,16 +1,15 @@
-"""A shard: many seats of many tables, as a function of what comes through its queue.
+"""A shard: the seats of many tables, as a deterministic function of one queue.
 
-No clock, no I/O: the same events with the same arrivals, and the same instants of firing, give the
-same outputs.  `worker` feeds it from a broker, `simulate` from a file.
+There is no clock or I/O. The same events, arrival times and ticks produce the same outputs,
+whether they come from the broker or from a file. Times are in microseconds.
 """
 
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Callable, Collection, Iterable, Iterator
+from collections.abc import Collection, Iterable, Iterator
 from dataclasses import dataclass
 from enum import StrEnum
-from functools import partial
 
 from actors.shard.history import of_turn
 from actors.shard.recorder import Heard, Teller
@@ -152,9 +151,7 @@ class Shard:
         self._interruptions = (*others, merged)[-MAX_INTERRUPTIONS:]
         outputs: list[Output] = []
         for key in self.deadlines.within(merged.start, merged.end):
-            actor, cause, policy = self._at(key), Interrupted(merged), self.policies.default
-            act = partial(actor.interrupt, cause, at, policy, self._around(key[0]))
-            self._step(actor, cause, at, policy, outputs, act)
+            self._step(self._at(key), Interrupted(merged), at, self.policies.default, outputs)
         return outputs
 
     # -- One event
@@ -181,9 +178,7 @@ class Shard:
         reasons: list[str | None] = []
         failed = len(self.faults)
         for actor in touched:
-            around = self._around(actor.seat.table_id)
-            act = partial(actor.tell, event, arrival, reference, policy, around)
-            outcome = self._step(actor, heard, arrival, policy, outputs, act)
+            outcome = self._step(actor, heard, arrival, policy, outputs)
             if outcome is not None:
                 reasons.append(outcome.line.why if isinstance(outcome.line, Ignored) else None)
         if event.name in LOSSES and None in reasons:  # a word told twice is no loss
@@ -250,7 +245,7 @@ class Shard:
     def _knows_turn(self, event: Event) -> bool:
         """Say whether a start repeats one that was taken before its policy was removed."""
         return any(
-            (actor.seat.turn and actor.seat.turn.turn_id == event.data.turn_id)
+            actor.has_turn(event.data.turn_id)
             or short(event.data.turn_id) in actor.seat.closed_turns
             for actor in self._seats_of(event)
         )
@@ -265,7 +260,7 @@ class Shard:
             due = [
                 (deadline, actor.seat.table_id, actor.seat.number, actor)
                 for actor in actors
-                if (deadline := actor.deadline) is not None and deadline < before
+                if (deadline := actor.seat.deadline) is not None and deadline < before
             ]
             if not due:
                 return
@@ -273,11 +268,10 @@ class Shard:
             self._wake(soonest[3], soonest[0], made, outputs)
 
     def _wake(self, actor: SeatActor, due: int, made: int | None, outputs: list[Output]) -> None:
-        around = self._around(actor.seat.table_id)
         # In virtual time it is noticed when it is due, or when its turn is heard of after that.
         noticed = max(due, self._mark) if made is None else made
-        cause, policy = WakeUp(due, noticed, actor.seat.wakes_for), self.policies.default
-        self._step(actor, cause, due, policy, outputs, partial(actor.wake, cause, policy, around))
+        cause = WakeUp(due, noticed, actor.seat.wakes_for)
+        self._step(actor, cause, due, self.policies.default, outputs)
 
     def _step(
         self,
@@ -286,12 +280,15 @@ class Shard:
         at: int,
         policy: Policy,
         outputs: list[Output],
-        act: Callable[[], Outcome],
     ) -> Outcome | None:
-        """Have an actor take one step; on a fault of ours give its open turn up, and go on."""
-        outcome, seat, deadline = None, actor.seat, actor.deadline
+        """Step one actor. On an internal error, abandon its open turn and return None."""
+        outcome, seat, deadline = None, actor.seat, actor.seat.deadline
+        event, reference = (
+            (cause.event, cause.reference) if isinstance(cause, Heard) else (cause, at)
+        )
+        around = self._around(seat.table_id)
         try:
-            outcome = act()
+            outcome = actor.handle(event, at, reference, policy, around)
         except Refusal:
             raise
         except Exception as fault:  # noqa: BLE001 - whatever it is, the other seats go on
@@ -313,7 +310,7 @@ class Shard:
         now = actor.seat
         key = (now.table_id, now.number)
         self._held.is_now(seat.state, now.state)
-        self.deadlines.move(key, deadline, actor.deadline)
+        self.deadlines.move(key, deadline, actor.seat.deadline)
         actor.player = self.storms.see(key, actor.player, now)
         self._held.has_changed(key)
         return outcome
@@ -394,7 +391,7 @@ class Shard:
         for key, actor in self._held.restore(picture, stories=self._teller is not None):
             if self._teller and actor.story is None and actor.seat.turn:
                 actor.story = of_turn(actor.seat.turn)  # who knew the seat before has told none
-            self.deadlines.move(key, None, actor.deadline)
+            self.deadlines.move(key, None, actor.seat.deadline)
             actor.player = self.storms.see(key, None, actor.seat)
         self.storms.latest = picture.storms
         self._resets = {}

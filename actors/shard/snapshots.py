@@ -10,20 +10,24 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any, Generic, NamedTuple, TypeVar
 
-from actors.shard import history as stories
+from pydantic import TypeAdapter
+
+from actors.shard import history
 from actors.shard.history import Story
 from statecharts.model import seat as seats
-from statecharts.model.accounts import Account
 from statecharts.model.context import Interruption, Storm, Surroundings
 from statecharts.model.presence import Reset
 from statecharts.model.seat import Seat
-from statecharts.model.table import HandEnds, Pause, ProtectionReset, Stop, Table
+from statecharts.model.table import Table
 from statecharts.policies.policy import Policy
 
 SeatKey = tuple[str, int]
 """Table id and seat number: the order in which deadlines of one instant fire."""
 
 Value = TypeVar("Value")
+
+
+_TABLE = TypeAdapter(Table)
 
 
 class Known(NamedTuple, Generic[Value]):
@@ -74,14 +78,14 @@ def load(plain: Mapping[str, Any], policies: Mapping[str, Policy]) -> Picture:
 
 def dump_seat(known: Known[Seat]) -> tuple[Any, ...]:
     """Return one seat, fit for JSON."""
-    story = None if known.story is None else stories.dump(known.story)
+    story = None if known.story is None else history.dump(known.story)
     return known.touched, story, seats.dump(known.value)
 
 
 def load_seat(plain: Sequence[Any], policies: Mapping[str, Policy]) -> Known[Seat]:
     """Return the seat that `dump_seat` gave; raises SnapshotError (see `seat.load`)."""
     touched, story, snapshot = plain
-    known = None if story is None else stories.load(story)
+    known = None if story is None else history.load(story)
     return Known(seats.load(snapshot, policies), touched, known)
 
 
@@ -98,22 +102,8 @@ def dump_table(table_id: str, known: Known[Table]) -> tuple[Any, ...]:
 
 def load_table(plain: Sequence[Any]) -> tuple[str, Known[Table]]:
     """Return the table that `dump_table` gave."""
-    table_id, touched, ended, closings, pauses, accounts, resets, ends, stops = plain
-    facts = Table(
-        ended_hands=tuple(ended),
-        closings=tuple(map(tuple, closings)),
-        pauses=tuple(Pause(*pause) for pause in pauses),
-        accounts=tuple(map(_account, accounts)),
-        protection_resets=tuple(ProtectionReset(*reset) for reset in resets),
-        hand_ends=tuple(HandEnds(*one) for one in ends),
-        stops=tuple(Stop(*stop) for stop in stops),
-    )
-    return table_id, Known(facts, touched)
-
-
-def _account(plain: Sequence[Any]) -> Account:
-    account = Account(*plain)
-    return account._replace(protected=tuple(account.protected), advised=tuple(account.advised))
+    table_id, touched, *values = plain
+    return table_id, Known(_TABLE.validate_python(values), touched)
 
 
 def dump_facts(picture: Picture) -> dict[str, Any]:

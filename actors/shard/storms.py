@@ -9,7 +9,6 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Iterator
 from dataclasses import dataclass, field
-from functools import lru_cache
 from heapq import heappop, heappush
 from typing import NamedTuple
 
@@ -149,13 +148,5 @@ def _player(seat: Seat | None) -> Player | None:
     is_lost = not is_connected(seat.sessions, his, turn.told_connected)
     last = (latest_loss if is_lost else latest_heard)(seat.sessions, his)
     if last is None:
-        return _there(turn.policy.digest, ANY_GATEWAY)
-    if not is_lost:
-        return _there(turn.policy.digest, last.source)
-    return Player(turn.policy.digest, last.source, last.since)
-
-
-@lru_cache(maxsize=1024)
-def _there(policy: str, gateway: int) -> Player:
-    """Return who is not lost: one value for many players."""
-    return Player(policy, gateway, None)
+        return Player(turn.policy.digest, ANY_GATEWAY, None)
+    return Player(turn.policy.digest, last.source, last.since if is_lost else None)

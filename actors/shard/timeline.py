@@ -1,7 +1,7 @@
-"""The timeline of a closed turn: the record that answers "why was I folded?".
+"""Encode turn histories as CloudEvents, and batch them for the audit stream.
 
-One CloudEvent.  A turn that was decided has two: one with the decision, and a fuller one when the
-engine has closed it; who reads takes the fuller (`fullness`).
+A decided turn is written twice: at the decision, and again when the engine closes it. Readers
+keep the record with the greater `fullness`.
 """
 
 from __future__ import annotations
@@ -35,11 +35,18 @@ from statecharts.policies.rules import GROUNDS, Action, Rule, sentence
 NAME = "turn.timeline"
 TYPE = f"seatwarden.{NAME}.v1"
 
+KIND = "seatwarden.timeline"
+CONTENT_TYPE = "application/cloudevents-batch+json"
+MAX_BYTES = 4 * 1024 * 1024
+"""Larger batches are split. RabbitMQ 4 accepts up to 16 MiB by default."""
+FIELDS = {"table_id", "seat", "hand_id", "turn_id", "player_id", "policy", "facts", "entries",
+          "left_out"}  # fmt: skip
+
 _WHY = {line.id: line.why for line in (*TABLE, ABANDONED)}
 
 
 class Timeline(NamedTuple):
-    """A turn's story, told when it closed: `at`, in microseconds since 1970."""
+    """A turn's history as of `at`, in microseconds since the Unix epoch."""
 
     table_id: str
     seat: int
@@ -48,9 +55,9 @@ class Timeline(NamedTuple):
 
     @property
     def id(self) -> str:
-        """The same for the same turn, told as far."""
-        told = len(self.story.entries) + self.story.left_out
-        return long(NAME, self.table_id, self.seat, self.story.turn_id, told)
+        """A deterministic id, derived from the turn and its number of entries."""
+        length = len(self.story.entries) + self.story.left_out
+        return long(NAME, self.table_id, self.seat, self.story.turn_id, length)
 
     def as_json(self) -> dict[str, Any]:
         """Return the CloudEvent, as JSON types."""
@@ -71,35 +78,70 @@ class Timeline(NamedTuple):
                 "turn_id": story.turn_id,
                 "player_id": story.player_id,
                 "policy": {"name": name, "digest": digest},
-                "facts": {"sessions": [_session(one) for one in story.sessions]},
+                "facts": {"sessions": [_session(item) for item in story.sessions]},
                 "entries": [_WRITERS[type(entry)](entry) for entry in story.entries],
                 "left_out": story.left_out,
             },
         }
 
 
+def audit_messages(timelines: Iterable[Timeline]) -> list[Message]:
+    """Pack timelines into batch messages of up to about `MAX_BYTES` each."""
+    messages: list[Message] = []
+    ids: list[str] = []
+    bodies: list[bytes] = []
+    size = 0
+    for timeline in timelines:
+        body = pydantic_core.to_json(timeline.as_json())
+        if bodies and size + len(body) > MAX_BYTES:
+            messages.append(_message(ids, bodies))
+            ids, bodies, size = [], [], 0
+        ids.append(timeline.id)
+        bodies.append(body)
+        size += len(body)
+    return [*messages, _message(ids, bodies)] if bodies else messages
+
+
+def records(delivery: Delivery) -> list[dict[str, Any]]:
+    """Return the valid timelines in an audit stream message, if any."""
+    if delivery.kind != KIND:
+        return []
+    try:
+        batch = pydantic_core.from_json(delivery.body)
+    except ValueError:
+        return []
+    return [
+        item
+        for item in (batch if isinstance(batch, list) else ())
+        if isinstance(item, dict)
+        and item.get("type") == TYPE
+        and isinstance(item.get("data"), dict)
+        and item["data"].keys() >= FIELDS
+    ]
+
+
 def fullness(record: Mapping[str, Any]) -> int:
-    """Say how far a record tells its turn: of two of one turn, the one with more holds both."""
+    """Return the number of entries in a record, including omitted ones."""
     data = record["data"]
     return len(data["entries"]) + int(data["left_out"])
 
 
 def session_digest(id_: int) -> str:
-    """Write the digest of a session's id: of 64 bits, which are too many for a JSON number."""
+    """Format a session digest as hex, because 64 bits do not fit in a JSON number."""
     return f"{id_:016x}"
 
 
-def _session(one: KnownSession) -> dict[str, Any]:
+def _session(item: KnownSession) -> dict[str, Any]:
     return {
-        "session": session_digest(one.id),
-        "status": Status(one.status).name.lower(),
-        "time": to_rfc3339(one.stamp),
-        "since": to_rfc3339(one.since),
+        "session": session_digest(item.id),
+        "status": Status(item.status).name.lower(),
+        "time": to_rfc3339(item.stamp),
+        "since": to_rfc3339(item.since),
     }
 
 
 def _input(entry: Input) -> dict[str, Any]:
-    told: dict[str, Any] = {
+    record: dict[str, Any] = {
         "what": "input",
         "type": entry.name,
         "id": entry.id,
@@ -113,17 +155,17 @@ def _input(entry: Input) -> dict[str, Any]:
         "why": entry.reason or _WHY.get(entry.line or ""),
     }
     if entry.code is not None:
-        told["code"] = entry.code
+        record["code"] = entry.code
     if entry.connected is not None:
-        told["connected"] = entry.connected
+        record["connected"] = entry.connected
     facts = {
         name: [*value] if isinstance(value, tuple) else value for name, value in entry.facts.items()
     }
-    return {**told, "facts": facts}
+    return {**record, "facts": facts}
 
 
 def _change(entry: Change) -> dict[str, Any]:
-    told: dict[str, Any] = {
+    record: dict[str, Any] = {
         "what": "change",
         "at": to_rfc3339(entry.at),
         "from": str(entry.source),
@@ -135,10 +177,14 @@ def _change(entry: Change) -> dict[str, Any]:
         "connected": entry.connected,
     }
     if entry.budget_left_ms is not None:
-        told["budget_left_ms"] = entry.budget_left_ms
+        record["budget_left_ms"] = entry.budget_left_ms
     if entry.noticed is None:
-        return told
-    return {**told, "noticed": to_rfc3339(entry.noticed), "late_ms": _late(entry.at, entry.noticed)}
+        return record
+    return {
+        **record,
+        "noticed": to_rfc3339(entry.noticed),
+        "late_ms": _late(entry.at, entry.noticed),
+    }
 
 
 def _moved(entry: Moved) -> dict[str, Any]:
@@ -195,49 +241,6 @@ def _late(at: int, noticed: int) -> int:
 
 def _stamp(instant: int | None) -> str | None:
     return None if instant is None else to_rfc3339(instant)
-
-
-KIND = "seatwarden.timeline"
-CONTENT_TYPE = "application/cloudevents-batch+json"
-MAX_BYTES = 4 * 1024 * 1024
-"""A message is not begun anew below this; RabbitMQ 4 takes 16 MiB."""
-FIELDS = {"table_id", "seat", "hand_id", "turn_id", "player_id", "policy", "facts", "entries",
-          "left_out"}  # fmt: skip
-
-
-def audit_messages(timelines: Iterable[Timeline]) -> list[Message]:
-    """Return the message for a group's timelines: none if there are none, more if it is huge."""
-    messages: list[Message] = []
-    ids: list[str] = []
-    bodies: list[bytes] = []
-    size = 0
-    for timeline in timelines:
-        body = pydantic_core.to_json(timeline.as_json())
-        if bodies and size + len(body) > MAX_BYTES:
-            messages.append(_message(ids, bodies))
-            ids, bodies, size = [], [], 0
-        ids.append(timeline.id)
-        bodies.append(body)
-        size += len(body)
-    return [*messages, _message(ids, bodies)] if bodies else messages
-
-
-def records(delivery: Delivery) -> list[dict[str, Any]]:
-    """Return the timelines in a message of the stream; none if it is no message of timelines."""
-    if delivery.kind != KIND:
-        return []
-    try:
-        batch = pydantic_core.from_json(delivery.body)
-    except ValueError:
-        return []
-    return [
-        one
-        for one in (batch if isinstance(batch, list) else ())
-        if isinstance(one, dict)
-        and one.get("type") == TYPE
-        and isinstance(one.get("data"), dict)
-        and one["data"].keys() >= FIELDS
-    ]
 
 
 def _message(ids: list[str], bodies: list[bytes]) -> Message:

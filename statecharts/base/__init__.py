@@ -1,1 +1,1 @@
-"""Value types: money, time, cards and digests."""
+"""Value types: states, money, time and digests."""

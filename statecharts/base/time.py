@@ -7,7 +7,6 @@ from __future__ import annotations
 
 import re
 from datetime import UTC, datetime, timedelta
-from functools import lru_cache
 
 SECOND = 1_000_000
 MILLISECOND = 1_000
@@ -45,14 +44,8 @@ def from_rfc3339(text: str) -> int:
 
 
 def to_rfc3339(instant: int) -> str:
-    """Write a stamp in UTC, always with six digits: the same instant is the same text."""
-    second, rest = divmod(instant, SECOND)
-    return f"{_up_to_the_second(second)}.{rest:06}Z"
-
-
-@lru_cache(maxsize=1024)  # one message has many stamps of the same second
-def _up_to_the_second(second: int) -> str:
-    return to_datetime(second * SECOND).strftime("%Y-%m-%dT%H:%M:%S")
+    """Format an instant in UTC, always with six fractional digits."""
+    return to_datetime(instant).isoformat(timespec="microseconds").replace("+00:00", "Z")
 
 
 def to_datetime(instant: int) -> datetime:

@@ -1,13 +1,13 @@
-"""The effects that the table's rows name: what a step changes in the seat, and what it publishes.
+"""The effects that table rows name. Each updates the step and may append outputs.
 
-One small function for each name; no clock, no I/O.  The machine has already set the new state when
-an effect runs; the row tells the old one.
+An effect runs after the machine has set the new state; `row.source` is the previous one.
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
 
+from statecharts.effects import timeouts, timers, turns
 from statecharts.effects.timeouts import (
     back_to_buffer,
     come_back,
@@ -52,10 +52,37 @@ from statecharts.model.transitions import Row
 EFFECTS: Mapping[str, Callable[[Step, Row], None]] = {
     effect.__name__: effect
     for effect in (
-        open_turn, tell_uncovered, start_bank, enter_buffer, enter_grace, enter_grace_at_once,
-        enter_returned, decide, move_turn_end, move_deadlines, keep, come_back, leave_again,
-        leave_for_good, back_to_buffer, choose, keep_choice, close_turn, remember_turn, leave,
-        forget, forget_and_go_on, extend_turn, keep_extension, stop_clock, start_clock,
-        act, act_elsewhere, note_status, answer_at_once, hold, hold_at_end,
+        timeouts.back_to_buffer,
+        timeouts.come_back,
+        timeouts.decide,
+        timeouts.enter_buffer,
+        timeouts.enter_grace,
+        timeouts.enter_grace_at_once,
+        timeouts.enter_returned,
+        timeouts.hold,
+        timeouts.hold_at_end,
+        timeouts.keep,
+        timeouts.leave_again,
+        timeouts.leave_for_good,
+        timeouts.start_bank,
+        timers.extend_turn,
+        timers.keep_extension,
+        timers.move_deadlines,
+        timers.move_turn_end,
+        timers.start_clock,
+        timers.stop_clock,
+        turns.act,
+        turns.act_elsewhere,
+        turns.answer_at_once,
+        turns.choose,
+        turns.close_turn,
+        turns.forget,
+        turns.forget_and_go_on,
+        turns.keep_choice,
+        turns.leave,
+        turns.note_status,
+        turns.open_turn,
+        turns.remember_turn,
+        turns.tell_uncovered,
     )
-}  # fmt: skip
+}

@@ -1,69 +1,73 @@
-"""Effects of deadlines: what begins when a time is over, and the decision."""
+"""Effects after the turn time expires: time bank, buffer, grace period and decision.
+
+They also charge the grace time and protection used to the player's account.
+"""
 
 from __future__ import annotations
 
 from statecharts.base.digests import short
 from statecharts.base.states import Trigger
 from statecharts.base.time import MILLISECOND
-from statecharts.effects.timers import attendance, bank_used, close, ending, running, settle
+from statecharts.effects.timers import attendance, bank_used, ending, running, settle
 from statecharts.messages.outputs import DecisionMade, PolicyName, SeatAdvice
-from statecharts.model import grace as graces
+from statecharts.model import grace
 from statecharts.model.accounts import MAX_PROTECTED
 from statecharts.model.seat import Turn
 from statecharts.model.step import Step, WakeUp
 from statecharts.model.transitions import Row
-from statecharts.policies.fields import rightmost
 from statecharts.policies.rules import GROUNDS, Action, Basis, Rule
 
 
 def start_bank(step: Step, _row: Row) -> None:
-    """The time bank runs from the end of the turn time, to its own end."""
-    over = step.at + step.turn.bank
-    deadline = settle(step, over)
-    turn = step.turn._replace(bank_from=step.at, bank_credit=deadline - over, deadline=deadline)
-    if turn.policy.time_bank_while_away != "never":  # else his turn may have ended with no bank
+    """Start the time bank."""
+    bank_end = step.at + step.turn.bank
+    deadline = settle(step, bank_end)
+    turn = step.turn._replace(bank_from=step.at, bank_credit=deadline - bank_end, deadline=deadline)
+    if turn.policy.time_bank_while_away != "never":  # else the turn may have ended without a bank
         began = turn.at_end[0].at if turn.at_end else None
-        turn = turn._replace(at_end=tuple(there for there in turn.at_end if there.at != began))
-    step.seat.turn = ending(step, turn, over) if deadline != over else turn
+        turn = turn._replace(
+            at_end=tuple(snapshot for snapshot in turn.at_end if snapshot.at != began)
+        )
+    step.seat.turn = ending(step, turn, bank_end) if deadline != bank_end else turn
 
 
 def enter_buffer(step: Step, row: Row) -> None:
-    """The turn end: keep who was connected at it, and count buffer and grace from it.
+    """Snapshot presence at the turn end, and compute the ends of the buffer and grace period.
 
-    A grace is charged from the end of the buffer on; what an interruption makes it longer is not.
+    Grace time is charged from the end of the buffer. Time added by an outage is free.
     """
     turn = step.turn
-    own_end = step.at + turn.policy.buffer + graces.length(turn, step.account)
-    if turn.at_end:  # before the moved end he may have returned, and left again
-        own_end = max(own_end, step.at + turn.policy.after_return)
+    original_end = step.at + turn.policy.buffer + grace.length(turn, step.account)
+    if turn.at_end:  # the player may have reconnected briefly before the postponed end
+        original_end = max(original_end, step.at + turn.policy.after_return)
     buffer_end = settle(step, step.at + turn.policy.buffer)
-    grace_end = settle(step, own_end)
+    grace_end = settle(step, original_end)
     step.seat.turn = turn._replace(
         bank_used=bank_used(step, row, turn),
         at_end=(*turn.at_end, *attendance(step, turn, step.at)),
         buffer_end=buffer_end,
         grace_end=grace_end,
-        charged_from=None if turn.at_end else buffer_end + grace_end - own_end,
+        charged_from=None if turn.at_end else buffer_end + grace_end - original_end,
         deadline=buffer_end,
     )
 
 
 def enter_grace(step: Step, _row: Row) -> None:
-    """The buffer is over: from here on it is settled that he was away at the turn end."""
-    turn = begin_grace(step)
+    """Start the grace period. Presence at the turn end is now final."""
+    turn = _begin_grace(step)
     step.seat.turn = turn._replace(at_end=(), deadline=turn.grace_end, grace_uses=1)
 
 
 def enter_grace_at_once(step: Step, row: Row) -> None:
-    """The turn end, where the policy has no buffer: the grace begins."""
+    """Start the grace period under a policy with no buffer."""
     enter_buffer(step, row)
     enter_grace(step, row)
 
 
 def hold(step: Step, _row: Row) -> None:
-    """A storm holds what would be decided; his budget pays for the grace and not for that."""
+    """Postpone the decision during a storm. The extra time is not charged."""
     turn, until = step.turn, step.held_until()
-    assert until is not None  # noqa: S101 - the guard has asked it
+    assert until is not None  # noqa: S101 - checked by the guard
     charge(step)
     until = settle(step, until)
     step.seat.turn = turn._replace(is_held=True, charged_from=None, grace_end=until, deadline=until)
@@ -71,11 +75,11 @@ def hold(step: Step, _row: Row) -> None:
 
 
 def hold_at_end(step: Step, row: Row) -> None:
-    """The same at the turn end: he has until then to come back, although no grace is his."""
+    """Postpone the decision during a storm for a player who gets no grace period."""
     if step.answers["grace"] == "used_up":
-        charge_used_up(step)
+        _charge_used_up(step)
     turn, until = step.turn, step.held_until()
-    assert until is not None  # noqa: S101 - the guard has asked it
+    assert until is not None  # noqa: S101 - checked by the guard
     until = settle(step, until)
     step.seat.turn = turn._replace(
         bank_used=bank_used(step, row, turn),
@@ -89,26 +93,58 @@ def hold_at_end(step: Step, row: Row) -> None:
 
 
 def enter_returned(step: Step, row: Row) -> None:
-    """The turn end, moved by an interruption: he was away at its own instant, and is back."""
+    """Handle a player who reconnected between the original and the postponed turn end."""
     enter_buffer(step, row)
     come_back(step, row)
 
 
+def keep(step: Step, row: Row) -> None:
+    """Accept a presence event, which was recorded before the guards ran."""
+
+
+def come_back(step: Step, _row: Row) -> None:
+    """Let a reconnected player act until grace ends, adjusted on the first reconnect."""
+    turn = _begin_grace(step)
+    until = turn.grace_end
+    if not turn.has_returned and until is not None:
+        until = settle(step, turn.policy.until_after_return(running(turn, step.at), until))
+    step.seat.turn = turn._replace(has_returned=True, grace_end=until, deadline=until)
+
+
+def leave_again(step: Step, _row: Row) -> None:
+    """Resume the same grace period after another disconnect."""
+    turn = step.turn
+    step.seat.turn = turn._replace(deadline=turn.grace_end, grace_uses=turn.grace_uses + 1)
+
+
+def leave_for_good(step: Step, _row: Row) -> None:
+    """End the grace period now, after more disconnects than the policy allows."""
+    now = running(step.turn, step.at)
+    step.seat.turn = step.turn._replace(grace_end=now, deadline=now)
+
+
+def back_to_buffer(step: Step, _row: Row) -> None:
+    """Return to the buffer: a late report shows that the player was connected at turn end."""
+    assert step.turn.buffer_end is not None  # noqa: S101 - set at the turn end
+    buffer_end = settle(step, step.turn.buffer_end)
+    step.seat.turn = step.turn._replace(buffer_end=buffer_end, deadline=buffer_end)
+
+
 def decide(step: Step, row: Row) -> None:
-    """Decide for the player: final, once per turn."""
+    """Publish the automatic action for this turn, and any advice that follows from it."""
     assert row.decision is not None  # noqa: S101 - a test of the table proves it
     assert isinstance(step.event, WakeUp)  # noqa: S101 - only a deadline decides
     action, rule = row.decision
     charge(step)
     if step.answers.get("grace") == "used_up":
-        charge_used_up(step)
+        _charge_used_up(step)
     if action is Action.ALL_IN:
-        use_protection(step)
+        _use_protection(step)
     turn, seat = step.turn, step.seat
     used = bank_used(step, row, turn)
     connected = step.connected()
-    left = graces.budget_left(step.table.accounts, turn)
-    close(step, turn.turn_id)
+    left = grace.budget_left(step.table.accounts, turn)
+    step.seat.remember_closed(turn.turn_id)
     seat.turn = turn._replace(
         deadline=None, at_end=(), bank_used=used, charged_from=None, answer_at=None
     )
@@ -131,115 +167,38 @@ def decide(step: Step, row: Row) -> None:
             time_bank_used_ms=used // MILLISECOND,
             late_ms=max(0, step.event.made - step.at) // MILLISECOND,
             budget_left_ms=None if left is None else left // MILLISECOND,
-            protection_left=graces.protection_left(step.account, turn),
+            protection_left=grace.protection_left(step.account, turn),
         )
     )
     if not connected or rule is Rule.AWAY_STATUS:
-        advise(step)
-
-
-def _card_to_discard(turn: Turn) -> str:
-    chosen = turn.choice.card if turn.choice else None
-    return chosen or rightmost(turn.cards)
-
-
-def _basis(rule: Rule, turn: Turn, *, connected: bool) -> Basis:
-    """A discard is the text's for the disconnected alone, a choice if made before the timer."""
-    if rule in (Rule.CHOSEN_CARD, Rule.RIGHTMOST_CARD) and connected:
-        return Basis.OURS
-    if rule is Rule.CHOSEN_CARD and turn.choice and turn.choice.reference > turn.started:
-        return Basis.OURS
-    return GROUNDS[rule].basis
-
-
-def keep(step: Step, row: Row) -> None:
-    """Nothing more than that."""
-
-
-def come_back(step: Step, _row: Row) -> None:
-    """Back: he may act until the grace would end, the first time within the policy's bounds."""
-    turn = begin_grace(step)
-    until = turn.grace_end
-    if not turn.has_returned and until is not None:
-        until = settle(step, turn.policy.until_after_return(running(turn, step.at), until))
-    step.seat.turn = turn._replace(has_returned=True, grace_end=until, deadline=until)
-
-
-def leave_again(step: Step, _row: Row) -> None:
-    """Away again: the same grace, with the same end."""
-    turn = step.turn
-    step.seat.turn = turn._replace(deadline=turn.grace_end, grace_uses=turn.grace_uses + 1)
-
-
-def leave_for_good(step: Step, _row: Row) -> None:
-    """Away once more than the policy allows: the grace is over at once."""
-    now = running(step.turn, step.at)
-    step.seat.turn = step.turn._replace(grace_end=now, deadline=now)
-
-
-def back_to_buffer(step: Step, _row: Row) -> None:
-    """He was connected at the turn end after all: what remains is the buffer."""
-    assert step.turn.buffer_end is not None  # noqa: S101 - he has passed the turn end
-    buffer_end = settle(step, step.turn.buffer_end)
-    step.seat.turn = step.turn._replace(buffer_end=buffer_end, deadline=buffer_end)
-
-
-def begin_grace(step: Step) -> Turn:
-    """Return the turn with the grace that is his: its end, and from when it is charged.
-
-    One that he has only because an interruption moved the turn end (`enter_buffer` leaves
-    `charged_from` empty then) costs him neither time nor a use.
-    """
-    turn = step.turn
-    assert turn.grace_end is not None  # noqa: S101 - he has passed the turn end
-    if turn.has_grace:
-        return turn
-    turn, account = turn._replace(has_grace=True), step.account
-    is_free = turn.charged_from is None
-    if turn.policy.grace_uses_per_hand is not None and not is_free:
-        account = account.in_hand(short(turn.hand_id))
-        step.account = account._replace(hand_uses=account.hand_uses + 1)
-    if turn.policy.grace_counts_from == "loss":
-        loss = graces.lost_at(turn, turn.at_end[-1].sessions)
-        own_end = max(graces.end_from(loss, turn, account), step.at)
-        end = settle(step, own_end)
-        since = graces.counted_from(turn, max(loss, account.spent_to)) + end - own_end
-        turn = turn._replace(grace_end=end, charged_from=None if is_free else since)
-    return turn
+        _advise(step)
 
 
 def charge(step: Step) -> None:
-    """Take what the turn has used of the grace from his budget, when the turn is closed."""
+    """Deduct the grace time used in this turn from the player's budget."""
     turn = step.turn
     budget = turn.policy.budget
     if budget is None or not turn.has_grace or turn.charged_from is None:
         return
-    now = running(turn, step.at)  # by then we have heard of it; no clock but the broker's counts
+    now = running(turn, step.at)  # charge by arrival time, not by the sender's clock
     start, end = turn.charged_from, min(now, turn.grace_end or now)
-    _take(step, start, end)
+    _deduct(step, start, end)
 
 
-def charge_used_up(step: Step) -> None:
-    """Take what has run of a grace that counts from the loss, and was over before the turn end.
+def _charge_used_up(step: Step) -> None:
+    """Charge a grace period that ran from the disconnect and expired before the turn end.
 
-    Not where it is only by an interruption that the turn has not ended before.
+    Nothing is charged if an outage postponed the turn end.
     """
     turn, account = step.turn, step.account
     if turn.policy.budget is None or turn.policy.grace_counts_from != "loss" or turn.at_end:
         return
-    loss = graces.lost_at(turn, step.sessions())
-    start = graces.counted_from(turn, max(loss, account.spent_to))
-    _take(step, start, min(step.at, graces.end_from(loss, turn, account)))
+    loss = grace.lost_at(turn, step.sessions())
+    start = grace.counted_from(turn, max(loss, account.spent_to))
+    _deduct(step, start, min(step.at, grace.end_from(loss, turn, account)))
 
 
-def _take(step: Step, start: int, end: int) -> None:
-    budget, turn = step.turn.policy.budget, step.turn
-    assert budget is not None  # noqa: S101 - the callers have asked it
-    began = min(turn.stamp, turn.started)  # where the bound for late starts has moved it
-    step.account = step.account.charged(budget, short(turn.hand_id), began, start, end)
-
-
-def use_protection(step: Step) -> None:
+def _use_protection(step: Step) -> None:
     """Count one use of all-in protection."""
     account, turn = step.account, step.turn
     step.account = account._replace(protected=(*account.protected, step.at)[-MAX_PROTECTED:])
@@ -247,8 +206,8 @@ def use_protection(step: Step) -> None:
         step.seat.turn = turn._replace(protection_left=turn.protection_left - 1)
 
 
-def advise(step: Step) -> None:
-    """Count a decision made without the player, and give the advice that is due, once."""
+def _advise(step: Step) -> None:
+    """Count a decision for an absent player and publish any advice that becomes due."""
     turn, seat, account = step.turn, step.seat, step.account
     policy = turn.policy
     if not policy.advice:
@@ -283,3 +242,51 @@ def advise(step: Step) -> None:
             )
         )
     step.account = account
+
+
+def _deduct(step: Step, start: int, end: int) -> None:
+    budget, turn = step.turn.policy.budget, step.turn
+    assert budget is not None  # noqa: S101 - checked by the callers
+    began = min(turn.stamp, turn.started)  # `started` is later if the clock lag limit applied
+    step.account = step.account.charged(budget, short(turn.hand_id), began, start, end)
+
+
+def _card_to_discard(turn: Turn) -> str:
+    chosen = turn.choice.card if turn.choice else None
+    return chosen or turn.cards[-1]
+
+
+def _basis(rule: Rule, turn: Turn, *, connected: bool) -> Basis:
+    """Return whether the decision follows the published policy or an interpretation of it.
+
+    The published discard rules cover only disconnected players and cards chosen in advance.
+    """
+    if rule in (Rule.CHOSEN_CARD, Rule.RIGHTMOST_CARD) and connected:
+        return Basis.OURS
+    if rule is Rule.CHOSEN_CARD and turn.choice and turn.choice.reference > turn.started:
+        return Basis.OURS
+    return GROUNDS[rule].basis
+
+
+def _begin_grace(step: Step) -> Turn:
+    """Return the turn with its grace period started, counting the use once.
+
+    A grace period at a turn end that an outage postponed is free; `enter_buffer` marks it by
+    leaving `charged_from` unset.
+    """
+    turn = step.turn
+    assert turn.grace_end is not None  # noqa: S101 - set at the turn end
+    if turn.has_grace:
+        return turn
+    turn, account = turn._replace(has_grace=True), step.account
+    is_free = turn.charged_from is None
+    if turn.policy.grace_uses_per_hand is not None and not is_free:
+        account = account.in_hand(short(turn.hand_id))
+        step.account = account._replace(hand_uses=account.hand_uses + 1)
+    if turn.policy.grace_counts_from == "loss":
+        loss = grace.lost_at(turn, turn.at_end[-1].sessions)
+        original_end = max(grace.end_from(loss, turn, account), step.at)
+        end = settle(step, original_end)
+        since = grace.counted_from(turn, max(loss, account.spent_to)) + end - original_end
+        turn = turn._replace(grace_end=end, charged_from=None if is_free else since)
+    return turn

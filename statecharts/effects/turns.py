@@ -1,4 +1,4 @@
-"""Effects of turns that begin."""
+"""Effects that open and close turns, and record card choices, away status and departures."""
 
 from __future__ import annotations
 
@@ -6,12 +6,11 @@ from statecharts.base.digests import short
 from statecharts.base.states import Trigger
 from statecharts.base.time import from_seconds
 from statecharts.effects.timeouts import charge
-from statecharts.effects.timers import close, ending, settle, start_clock
+from statecharts.effects.timers import ending, settle, start_clock
 from statecharts.messages.outputs import PolicyName, TurnUncovered
 from statecharts.messages.payloads import Amounts, BettingTurn, DiscardTurn
-from statecharts.model import accounts
+from statecharts.model import accounts, presence
 from statecharts.model.presence import Session
-from statecharts.model.presence import forget as forgotten
 from statecharts.model.seat import (
     MAX_CHOICES,
     MAX_SOURCES,
@@ -29,11 +28,11 @@ from statecharts.policies.policy import Policy
 
 
 def open_turn(step: Step, _row: Row) -> None:
-    """Open a betting turn or a discard; its time counts from the start's reference time."""
+    """Open a turn whose timer counts from the event's reference time."""
     data = step.data
-    _note_start(step)
+    _record_start(step)
     turn_time = from_seconds(data.turn_seconds)
-    over = step.reference + turn_time + _extended(step)
+    turn_end = step.reference + turn_time + _extended(step)
     paused_at = step.around.table.paused_at
     is_away = step.policy.away_status != "not_offered" and is_marked_away(
         step.seat.statuses, short(data.player_id)
@@ -47,7 +46,7 @@ def open_turn(step: Step, _row: Row) -> None:
         source=step.source,
         stamp=step.stamp,
         started=step.reference,
-        deadline=settle(step, over),
+        deadline=settle(step, turn_end),
         told_connected=data.connected,
         turn_time=turn_time,
         answer_at=settle(step, step.reference) if is_away else None,
@@ -69,14 +68,14 @@ def open_turn(step: Step, _row: Row) -> None:
     elif isinstance(data, DiscardTurn):
         step.seat.turn = turn._replace(cards=data.cards, choice=_choice_at_start(step, data))
         return
-    step.seat.turn = ending(step, turn, over) if turn.deadline != over else turn
+    step.seat.turn = ending(step, turn, turn_end) if turn.deadline != turn_end else turn
 
 
 def tell_uncovered(step: Step, _row: Row) -> None:
-    """Tell, once per hand, that nothing will be decided here."""
+    """Publish `turn.uncovered`, at most once per hand."""
     data = step.data
-    _note_start(step)
-    close(step, data.turn_id)
+    _record_start(step)
+    step.seat.remember_closed(data.turn_id)
     if step.seat.uncovered_hand == short(data.hand_id):
         return
     step.seat.uncovered_hand = short(data.hand_id)
@@ -96,25 +95,27 @@ def tell_uncovered(step: Step, _row: Row) -> None:
 
 
 def _money_in_pot(amounts: Amounts, policy: Policy) -> int:
-    """Return what counts as his; where the engine does not tell what was forced, all of it."""
+    """Return the player's contribution that counts towards grace eligibility."""
     if policy.grace_needs == "voluntary_chip" and amounts.voluntarily is not None:
         return amounts.voluntarily
     return amounts.contributed
 
 
 def _pauses_before(step: Step, turn: Turn) -> tuple[tuple[int, int], ...]:
-    """Return when the table stood still before the turn: what counts from a loss did so too."""
-    ends = ((one.start, turn.paused_at if one.end is None else one.end) for one in step.table.stops)
-    return tuple([(start, end) for start, end in ends if end is not None and end > start])
+    """Return earlier table pauses, which also suspend a grace counted from the disconnect."""
+    ends = (
+        (item.start, turn.paused_at if item.end is None else item.end) for item in step.table.stops
+    )
+    return tuple((start, end) for start, end in ends if end is not None and end > start)
 
 
 def _extended(step: Step) -> int:
-    """Return by how much extensions that have overtaken the start make it longer."""
+    """Return the total of the extensions that arrived before the turn started."""
     turn = short(step.data.turn_id)
-    return sum(one.seconds for one in step.seat.extensions if one.turn == turn)
+    return sum(item.seconds for item in step.seat.extensions if item.turn == turn)
 
 
-def _note_start(step: Step) -> None:
+def _record_start(step: Step) -> None:
     step.seat.player = short(step.data.player_id)
     known = step.seat.latest_starts
     latest = max(dict(known).get(step.source, step.stamp), step.stamp)
@@ -123,50 +124,50 @@ def _note_start(step: Step) -> None:
 
 
 def _choice_at_start(step: Step, data: DiscardTurn) -> Choice | None:
-    """The choice that counts when a discard begins, of those kept for it and the start's own.
+    """Select the initial choice for a discard from stored choices and the start event.
 
-    Those of cards that it does not hold are left out.  Of one source the latest stamp counts, of
-    several sources the later arrival (reading 7).
+    Cards that the player does not hold are skipped. Within a source the latest timestamp wins;
+    between sources, the latest arrival (reading 7).
     """
     hand, turn = short(data.hand_id), short(data.turn_id)
-    made = [
-        one
-        for one in step.seat.choices
-        if one.hand == hand
-        and one.turn in (None, turn)
-        and one.card in (None, *data.cards)
-        and one.reference > step.seat.choices_from
+    candidates = [
+        item
+        for item in step.seat.choices
+        if item.hand == hand
+        and item.turn in (None, turn)
+        and item.card in (None, *data.cards)
+        and item.reference > step.seat.choices_from
     ]
     if data.chosen is not None:
-        made.append(step.choice(data.chosen))
-    counts, latest = None, dict[int, int]()
-    for one in made:
-        if one.stamp >= latest.get(one.source, one.stamp):
-            counts, latest[one.source] = one, one.stamp
-    return counts
+        candidates.append(step.choice(data.chosen))
+    selected, latest = None, dict[int, int]()
+    for item in candidates:
+        if item.stamp >= latest.get(item.source, item.stamp):
+            selected, latest[item.source] = item, item.stamp
+    return selected
 
 
 def choose(step: Step, row: Row) -> None:
-    """The choice counts for the open discard."""
+    """Apply the choice to the open discard."""
     keep_choice(step, row)
     step.seat.turn = step.turn._replace(choice=step.seat.choices[-1])
 
 
 def keep_choice(step: Step, _row: Row) -> None:
-    """Keep the choice: it may be for a discard to come, and a repeated one must be known."""
+    """Store the choice for a later discard and for duplicate detection."""
     choice = step.choice(step.data.card)
     step.seat.choices = (*step.seat.choices, choice)[-MAX_CHOICES:]
 
 
 def note_status(step: Step, _row: Row) -> None:
-    """Keep what is said, for the turns to come."""
+    """Store the player's away status."""
     away = step.event.name is Trigger.PLAYER_AWAY
-    said = step.status(short(step.data.player_id), away=away)
-    step.seat.statuses = with_status(step.seat.statuses, said)
+    status = step.status(short(step.data.player_id), away=away)
+    step.seat.statuses = with_status(step.seat.statuses, status)
 
 
 def answer_at_once(step: Step, row: Row) -> None:
-    """The open turn is answered at once, or has its own time again."""
+    """Schedule an immediate action for a player marked away, or cancel it if they are back."""
     note_status(step, row)
     turn, now = step.turn, step.at
     if turn.answer_at is not None:
@@ -178,24 +179,24 @@ def answer_at_once(step: Step, row: Row) -> None:
 
 
 def act(step: Step, row: Row) -> None:
-    """The turn is closed; by an action of the player's own he is there again."""
+    """Close the turn. The player's own action also clears their away status."""
     if step.data.by == "player":
         policy = step.turn.policy
         player = short(step.turn.player_id)
-        # Also while he is there: a word that is older than this may still come.
+        # Record the action even if the player is present: an older away event may still arrive.
         matters = policy.away_status != "not_offered" or bool(policy.advice)
         if matters or is_marked_away(step.seat.statuses, player):
-            _is_back(step, player)
+            _mark_back(step, player)
     close_turn(step, row)
 
 
 def act_elsewhere(step: Step, row: Row) -> None:
-    """The same, in a turn that is not open here: it was not covered, or is not heard of yet."""
-    _is_back(step, step.seat.whose)
+    """Clear the away status after an action in a turn that is not open here."""
+    _mark_back(step, step.seat.whose)
     remember_turn(step, row)
 
 
-def _is_back(step: Step, player: int) -> None:
+def _mark_back(step: Step, player: int) -> None:
     back = step.status(player, away=False)
     if not is_newer_status(step.seat.statuses, back):
         return
@@ -208,58 +209,57 @@ def _is_back(step: Step, player: int) -> None:
 
 
 def close_turn(step: Step, _row: Row) -> None:
-    """The turn is over; its id is remembered, so that nothing opens it again."""
+    """Close the turn and store its id so that it cannot be reopened."""
     charge(step)
-    close(step, step.turn.turn_id)
+    step.seat.remember_closed(step.turn.turn_id)
     step.seat.turn = None
 
 
 def remember_turn(step: Step, _row: Row) -> None:
     """Remember the id of a turn that is not open, so that a late start does not open it."""
-    close(step, step.data.turn_id)
+    step.seat.remember_closed(step.data.turn_id)
 
 
 def leave(step: Step, row: Row) -> None:
-    """The player leaves with his turn open."""
+    """Close the turn of a player who has left."""
     player = short(step.turn.player_id)
     close_turn(step, row)
-    if row.trigger is Trigger.TABLE_CLOSED:  # it has forgotten the accounts before the turn was off
-        left = tuple(one for one in step.table.accounts if one.player != player)
+    if row.trigger is Trigger.TABLE_CLOSED:  # drop any account that charging the turn recreated
+        left = tuple(item for item in step.table.accounts if item.player != player)
         step.table = step.table._replace(accounts=left)
     forget(step, row)
 
 
 def forget_and_go_on(step: Step, row: Row) -> None:
-    """The same; the pause has ended with the table that was paused, and the turn goes on."""
+    """Handle a table closing that predates the turn but still ends the pause."""
     forget(step, row)
     start_clock(step, row)
 
 
 def forget(step: Step, _row: Row) -> None:
-    """Forget the sessions of who has left.
+    """Discard the sessions, status and session budget of a player who has left.
 
-    Not those of which the same source has said something later; and where it has even started a
-    later turn in this seat, the word of the leaving is an old one: then only what that source had
-    said before is forgotten.
+    Sessions with a later event from the same source are kept. If that source has already started
+    a later turn here, the departure is outdated and affects only its earlier sessions.
     """
     seat, source, stamp = step.seat, step.source, step.stamp
     player_id = getattr(step.data, "player_id", None)
     player = None if player_id is None else short(player_id)
     is_old = dict(seat.latest_starts).get(source, stamp) > stamp
 
-    def leaves(one: Session) -> bool:
-        if player not in (None, one.player):
+    def leaves(item: Session) -> bool:
+        if player not in (None, item.player):
             return False
-        return one.stamp <= stamp if one.source == source else not is_old
+        return item.stamp <= stamp if item.source == source else not is_old
 
-    seat.sessions = forgotten(seat.sessions, leaves)
-    if seat.turn:  # what is forgotten after the turn end changes nothing of how it was then
+    seat.sessions = presence.forget(seat.sessions, leaves)
+    if seat.turn:  # snapshots of earlier instants stay unchanged
         seat.turn = seat.turn._replace(
             at_end=tuple(
-                there._replace(sessions=forgotten(there.sessions, leaves))
-                if step.at <= there.at
-                else there
-                for there in seat.turn.at_end
+                snapshot._replace(sessions=presence.forget(snapshot.sessions, leaves))
+                if step.at <= snapshot.at
+                else snapshot
+                for snapshot in seat.turn.at_end
             )
         )
     if player is not None and not is_old:
@@ -271,6 +271,6 @@ def forget(step: Step, _row: Row) -> None:
         seat.choices_from = max(seat.choices_from, step.reference)
     if player is not None:
         others = tuple(
-            one for one in seat.departures if (one.player, one.source) != (player, source)
+            item for item in seat.departures if (item.player, item.source) != (player, source)
         )
         seat.departures = (*others, Departure(player, source, stamp))[-MAX_SOURCES:]

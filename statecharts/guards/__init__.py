@@ -1,8 +1,8 @@
-"""The questions that the table's guards ask, each with its possible answers.
+"""The conditions that the transition table tests, with their possible values.
 
-A line of the table applies when every question that it names has one of the answers that it wants.
-Each question gives exactly one answer, so that a cell whose lines cover all combinations of answers
-neither overlaps nor leaves a gap.  One small pure function for each.
+Each `Question` is a pure function that returns exactly one of its answers. A table entry applies
+when every question it names has an accepted answer. Because the answers are enumerable, tests
+can prove that the table has no gaps or overlaps.
 """
 
 from __future__ import annotations
@@ -19,15 +19,15 @@ from statecharts.model.transitions import When
 
 @dataclass(frozen=True, slots=True)
 class Question:
-    """A question, its answers in words for the diagrams, and where an answer cannot come."""
+    """A condition: its function, and its possible values with their diagram labels."""
 
     ask: Callable[[Step], str]
     answers: Mapping[str, str]
     only: Mapping[str, Callable[[State, Trigger], bool]] = field(default_factory=dict)
-    """Answers that are possible in some cells alone."""
+    """For values that cannot occur everywhere, the states and triggers where they can."""
 
     def possible(self, state: State, trigger: Trigger) -> tuple[str, ...]:
-        """Return the answers that can come in a cell."""
+        """Return the values that can occur for a state and trigger."""
         return tuple(
             answer
             for answer in self.answers
@@ -46,7 +46,7 @@ def _undecided(state: State, _: Trigger) -> bool:
 
 
 def _may_bet(state: State, _: Trigger) -> bool:
-    """The turn may be one to bet."""
+    """The turn may be a betting turn."""
     return state is not DISCARDING
 
 
@@ -60,18 +60,18 @@ def _in_discard(state: State, _: Trigger) -> bool:
     return state is DISCARDING
 
 
-def _by_a_return(state: State, trigger: Trigger) -> bool:
-    """He who was away can turn out to be connected by the word of a return alone."""
+def _may_prove_connected(state: State, trigger: Trigger) -> bool:
+    """After a disconnect, only a connect event can show that the player was connected."""
     return state not in (GRACE, RETURNED) or trigger is Trigger.PLAYER_CONNECTED
 
 
-def _somebody_else(state: State, trigger: Trigger) -> bool:
-    """A table's closing concerns every open turn."""
+def _may_concern_another_player(state: State, trigger: Trigger) -> bool:
+    """Closing a table affects every turn at it."""
     return state not in WITH_TURN or trigger is not Trigger.TABLE_CLOSED
 
 
-def _told_by_seat(_: State, trigger: Trigger) -> bool:
-    """The closings of a table are remembered with the table, not in its seats."""
+def _is_seat_event(_: State, trigger: Trigger) -> bool:
+    """Duplicate table closings are detected by the table, not by its seats."""
     return trigger is not Trigger.TABLE_CLOSED
 
 
@@ -108,7 +108,7 @@ QUESTIONS: Mapping[str, Question] = {
         "new": "a new word on his status",
         "old": "an older word on his status",
     }, {"his": _undecided}),
-    "away_answer": Question(events.away_answer, {
+    "away_answer": Question(timeouts.away_answer, {
         "check": "answered with a check",
         "fold": "answered with a fold",
         "bring_in": "answered with the bring-in",
@@ -142,15 +142,15 @@ QUESTIONS: Mapping[str, Question] = {
     }, {
         "his": _with_turn,
         "earlier": _with_turn,
-        "another": _somebody_else,
-        "repeated": _told_by_seat,
+        "another": _may_concern_another_player,
+        "repeated": _is_seat_event,
     }),
     "deadline": Question(timeouts.deadline, {"due": "due", "moved": "moved"}),
     "player": Question(timeouts.player, {"connected": "connected", "away": "away"}),
     "turn_end": Question(timeouts.turn_end, {
         "connected": "was connected at the turn end",
         "away": "was away at the turn end",
-    }, {"connected": _by_a_return}),
+    }, {"connected": _may_prove_connected}),
     "own_end": Question(timeouts.own_end, {
         "there": "not away before an interruption moved the end",
         "away": "was away before an interruption moved the end",
@@ -185,8 +185,8 @@ QUESTIONS: Mapping[str, Question] = {
         "decided": "decided for",
         "left": "left to the engine",
     }),
-    "word": Question(timeouts.word, {"new": "a new word", "old": "an old word"}),
-    "card": Question(events.card, {"chosen": "a card is chosen", "none": "no card is chosen"}),
+    "word": Question(events.presence, {"new": "a new word", "old": "an old word"}),
+    "card": Question(timeouts.card, {"chosen": "a card is chosen", "none": "no card is chosen"}),
     "choice": Question(events.choice, {
         "counts": "for this discard",
         "unknown_card": "a card that is not held",
@@ -202,7 +202,7 @@ QUESTIONS: Mapping[str, Question] = {
 
 
 def holds(step: Step, when: When) -> bool:
-    """Say whether a line's guard holds."""
+    """Return whether a guard holds, evaluating each condition at most once per step."""
     answers = step.answers
     for question, wanted in when.items():
         answer = answers.get(question)

@@ -1,4 +1,4 @@
-"""What becomes of the start of a turn."""
+"""Conditions that classify an incoming event as new, duplicate, outdated or invalid."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from statecharts.model.step import Step
 
 
 def start(step: Step) -> str:  # noqa: PLR0911 - one return for each answer, in the order asked
-    """What becomes of a `turn.started`."""
+    """Classify a `turn.started` event."""
     data = step.data
     if step.stamp < step.at - STALE_AFTER:
         return "stale"
@@ -22,7 +22,7 @@ def start(step: Step) -> str:  # noqa: PLR0911 - one return for each answer, in 
         return "no_chips"
     if isinstance(data, DiscardTurn) and data.chosen not in (None, *data.cards):
         return "unknown_card"
-    if turn_named(step, data.turn_id) != "unknown":
+    if _classify_turn(step, data.turn_id) != "unknown":
         return "repeated"
     if short(data.hand_id) in step.around.table.ended_hands:
         return "hand_over"
@@ -36,10 +36,10 @@ def start(step: Step) -> str:  # noqa: PLR0911 - one return for each answer, in 
 
 
 def _is_overtaken(step: Step) -> bool:
-    """Say whether its source has started a later turn in this seat.
+    """Return whether the same source has already started a later turn in this seat.
 
-    Or one at the same time, if others have had turns here since: then it is that one again, which
-    may be forgotten by now.
+    An equal timestamp also counts if another source has started a turn since. The event is then
+    a duplicate whose turn id may no longer be stored.
     """
     starts = step.seat.latest_starts
     latest = dict(starts).get(step.source)
@@ -49,22 +49,22 @@ def _is_overtaken(step: Step) -> bool:
 
 
 def _has_departed(step: Step) -> bool:
-    """Whether the start's source has said later that the player left or the table closed."""
-    his = short(step.data.player_id)
+    """Return whether the same source has reported a later departure or table closing."""
+    player = short(step.data.player_id)
     closed = dict(step.around.table.closings).get(step.source, step.stamp)
     return closed > step.stamp or any(
-        one.player == his and one.source == step.source and one.stamp > step.stamp
-        for one in step.seat.departures
+        item.player == player and item.source == step.source and item.stamp > step.stamp
+        for item in step.seat.departures
     )
 
 
 def turn(step: Step) -> str:
-    """Which turn a `turn.acted` is about."""
-    return turn_named(step, step.data.turn_id)
+    """Return which turn the event refers to."""
+    return _classify_turn(step, step.data.turn_id)
 
 
-def turn_named(step: Step, turn_id: str) -> str:
-    """Which turn an id names: the one that stands here, a closed one, or one not heard of."""
+def _classify_turn(step: Step, turn_id: str) -> str:
+    """Classify a turn id as the current turn, a closed turn or an unknown one."""
     seat = step.seat
     if seat.turn and seat.turn.turn_id == turn_id:
         return "this"
@@ -72,22 +72,22 @@ def turn_named(step: Step, turn_id: str) -> str:
 
 
 def extension(step: Step) -> str:
-    """Which turn a `turn.extended` is about, or whether it is known."""
-    made = step.extension()
-    if made in step.seat.extensions:
+    """Return which turn a `turn.extended` event refers to, unless it is a duplicate."""
+    received = step.extension()
+    if received in step.seat.extensions:
         return "known"
-    return turn_named(step, step.data.turn_id)
+    return _classify_turn(step, step.data.turn_id)
 
 
 def hand(step: Step) -> str:
-    """Which hand has ended."""
-    here = step.seat.turn
-    return "this" if here and here.hand_id == step.data.hand_id else "another"
+    """Return whether the hand that ended is that of the current turn."""
+    current = step.seat.turn
+    return "this" if current and current.hand_id == step.data.hand_id else "another"
 
 
 def departure(step: Step) -> str:
-    """Whom a `seat.vacated` or `table.closed` is about, and whether it is older than the turn."""
-    seat, here = step.seat, step.seat.turn
+    """Return how a `seat.vacated` or `table.closed` event relates to the current turn."""
+    seat, current = step.seat, step.seat.turn
     player_id = getattr(step.data, "player_id", None)
     if player_id is not None and any(
         known.player == short(player_id)
@@ -96,28 +96,28 @@ def departure(step: Step) -> str:
         for known in seat.departures
     ):
         return "repeated"
-    if here is None or player_id not in (None, here.player_id):
+    if current is None or player_id not in (None, current.player_id):
         return "another"
-    return "earlier" if here.source == step.source and here.stamp > step.stamp else "his"
+    return "earlier" if current.source == step.source and current.stamp > step.stamp else "his"
 
 
 def status(step: Step) -> str:
-    """What a player's word on whether he is away tells, and if the open turn hangs on it."""
+    """Return whether an away status is new, and whether it affects the open turn."""
     away = step.event.name is Trigger.PLAYER_AWAY
-    said = step.status(short(step.data.player_id), away=away)
-    seat, here = step.seat, step.seat.turn
-    if not is_newer_status(seat.statuses, said):
+    update = step.status(short(step.data.player_id), away=away)
+    seat, current = step.seat, step.seat.turn
+    if not is_newer_status(seat.statuses, update):
         return "old"
-    if here is None or seat.state not in OPEN or short(here.player_id) != said.player:
+    if current is None or seat.state not in OPEN or short(current.player_id) != update.player:
         return "new"
-    if here.policy.away_status == "not_offered":
+    if current.policy.away_status == "not_offered":
         return "new"
-    is_away = is_marked_away(with_status(seat.statuses, said), said.player)
-    return "his" if is_away != (here.answer_at is not None) else "new"
+    is_away = is_marked_away(with_status(seat.statuses, update), update.player)
+    return "his" if is_away != (current.answer_at is not None) else "new"
 
 
 def action(step: Step) -> str:
-    """Whether an action in no open turn is one of the player's own, and news of him."""
+    """Return whether an action outside an open turn shows that an absent player is back."""
     seat = step.seat
     player = seat.whose
     if step.data.by != "player" or not player:
@@ -129,47 +129,42 @@ def action(step: Step) -> str:
     return "his" if is_newer_status(seat.statuses, back) else "nothing"
 
 
-def away_answer(step: Step) -> str:
-    """What is answered for one who has said that he is away."""
-    here = step.turn
-    if here.kind != "betting":
-        return here.kind
-    return "check" if not here.bet and here.policy.away_status == "check_else_fold" else "fold"
-
-
-def card(step: Step) -> str:
-    """Whether a card is chosen for the open discard."""
-    choice = step.turn.choice
-    return "chosen" if choice and choice.card is not None else "none"
-
-
 def choice(step: Step) -> str:  # noqa: PLR0911 - one return for each answer, in the order asked
-    """What becomes of a `card.chosen`."""
+    """Classify a `card.chosen` event."""
     data, seat = step.data, step.seat
     if short(data.hand_id) in step.around.table.ended_hands:
         return "closed"
     if data.turn_id is not None and short(data.turn_id) in seat.closed_turns:
         return "closed"
-    made = step.choice(data.card)
-    here = seat.turn
-    if here is None or here.kind != "discard" or here.hand_id != data.hand_id:
-        return "known" if any(map(made.is_same, seat.choices)) else "early"
-    if data.turn_id not in (None, here.turn_id):
-        return "known" if any(map(made.is_same, seat.choices)) else "early"
+    received = step.choice(data.card)
+    current = seat.turn
+    if current is None or current.kind != "discard" or current.hand_id != data.hand_id:
+        return "known" if any(map(received.is_same, seat.choices)) else "early"
+    if data.turn_id not in (None, current.turn_id):
+        return "known" if any(map(received.is_same, seat.choices)) else "early"
     if seat.state is not DISCARDING:
         return "closed"
-    if data.card is not None and data.card not in here.cards:
+    if data.card is not None and data.card not in current.cards:
         return "unknown_card"
-    return "known" if any(map(made.is_same, seat.choices)) or _is_older(step, here) else "counts"
-
-
-def _is_older(step: Step, here: Turn) -> bool:
-    """Whether the choice's source has made a later one that could count for the open discard."""
-    return any(
-        one.source == step.source
-        and one.stamp > step.stamp
-        and one.hand == short(here.hand_id)
-        and one.turn in (None, short(here.turn_id))
-        and one.card in (None, *here.cards)
-        for one in (*step.seat.choices, *([here.choice] if here.choice else ()))
+    return (
+        "known"
+        if any(map(received.is_same, seat.choices)) or _is_older(step, current)
+        else "counts"
     )
+
+
+def _is_older(step: Step, current: Turn) -> bool:
+    """Return whether the same source has sent a later valid choice for the open discard."""
+    return any(
+        item.source == step.source
+        and item.stamp > step.stamp
+        and item.hand == short(current.hand_id)
+        and item.turn in (None, short(current.turn_id))
+        and item.card in (None, *current.cards)
+        for item in (*step.seat.choices, *([current.choice] if current.choice else ()))
+    )
+
+
+def presence(step: Step) -> str:
+    """Return whether a presence event changed any session."""
+    return "new" if step.word_is_new else "old"

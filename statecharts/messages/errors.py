@@ -1,4 +1,4 @@
-"""Why a message is refused: a code, what was wrong, and whom it concerns if that is known."""
+"""Rejection codes, and readable messages for validation errors."""
 
 from __future__ import annotations
 
@@ -13,7 +13,21 @@ from statecharts.base.time import SECOND
 from statecharts.messages.traces import Trace
 
 STALE_AFTER = 600 * SECOND
-"""A `turn.started` whose `time` lies further back when it arrives is refused; in microseconds."""
+"""A `turn.started` older than this on arrival is rejected, in microseconds."""
+
+
+_MESSAGES = {
+    "model_type": "must be an object: names with values",
+    "dict_type": "must be an object: names with values",
+    "tuple_type": "must be a list",
+    "list_type": "must be a list",
+    "string_type": "must be text",
+    "missing": "is missing",
+    "extra_forbidden": "there is no such key",
+    "too_short": "must have at least {min_length}, and has {actual_length}",
+    "too_long": "must have at most {max_length}, and has {actual_length}",
+}
+"""Replacements for pydantic messages that name Python types."""
 
 
 class Code(StrEnum):
@@ -46,7 +60,7 @@ class Identity:
 
 @dataclass(slots=True)
 class Refusal(Exception):
-    """A message that is not applied; nothing has changed by it."""
+    """A message was rejected and had no effect."""
 
     code: Code
     detail: str
@@ -57,42 +71,30 @@ class Refusal(Exception):
 
 
 def faults(error: ValidationError, root: str) -> list[str]:
-    """Return `place: what is wrong` for each fault; `root` names the whole.
+    """Format each validation error as `path: message`, omitting the input, which may be secret.
 
-    What was sent is not repeated: it may be a secret.
+    Args:
+        error: The error raised by pydantic.
+        root: The path to show for an error in the value as a whole.
     """
-    return [what for _, what in placed(error, root)]
+    return [message for _, message in placed(error, root)]
 
 
 def placed(error: ValidationError, root: str) -> list[tuple[tuple[str | int, ...], str]]:
-    """Do the same, each with its place."""
-    found = error.errors(include_url=False, include_input=False)
-    places = [fault["loc"] for fault in found]
+    """Return the messages of `faults`, each paired with its path."""
+    details = error.errors(include_url=False, include_input=False)
+    paths = [detail["loc"] for detail in details]
     return [
-        (place, f"{'.'.join(map(str, place)) or root}: {_message(fault)}")
-        for place, fault in zip(places, found, strict=True)
+        (path, f"{'.'.join(map(str, path)) or root}: {_message(detail)}")
+        for path, detail in zip(paths, details, strict=True)
         # A list whose entries are wrong counts as empty: that is not what is wrong with it.
-        if fault["type"] != "too_short"
-        or not any(other != place and other[: len(place)] == place for other in places)
+        if detail["type"] != "too_short"
+        or not any(other != path and other[: len(path)] == path for other in paths)
     ]
 
 
-_WORDS = {
-    "model_type": "must be an object: names with values",
-    "dict_type": "must be an object: names with values",
-    "tuple_type": "must be a list",
-    "list_type": "must be a list",
-    "string_type": "must be text",
-    "missing": "is missing",
-    "extra_forbidden": "there is no such key",
-    "too_short": "must have at least {min_length}, and has {actual_length}",
-    "too_long": "must have at most {max_length}, and has {actual_length}",
-}
-"""In place of those that name classes and types of the program."""
-
-
-def _message(fault: Mapping[str, Any]) -> str:
-    """Return what is wrong, without words of the program that has found it."""
-    given, message = fault.get("ctx", {}), str(fault["msg"])
-    words = _WORDS.get(fault["type"])
-    return words.format(**given) if words else message.removeprefix("Value error, ")
+def _message(detail: Mapping[str, Any]) -> str:
+    """Return the text of one error without pydantic's prefix."""
+    context, message = detail.get("ctx", {}), str(detail["msg"])
+    template = _MESSAGES.get(detail["type"])
+    return template.format(**context) if template else message.removeprefix("Value error, ")

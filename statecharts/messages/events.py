@@ -15,8 +15,8 @@ from typing import Any
 import pydantic_core
 from pydantic import ValidationError
 
-from statecharts.base import time as instants
 from statecharts.base.states import Trigger
+from statecharts.base.time import from_rfc3339
 from statecharts.messages import traces
 from statecharts.messages.errors import Code, Identity, Refusal, faults
 from statecharts.messages.payloads import MAX_STRING, OF_A_TABLE, PAYLOADS, TURNS, Data
@@ -40,7 +40,6 @@ _COMPRESSED = (
     (b"PK\x03\x04", "zip"),
 )
 """How what people compress with begins; JSON begins with none of these."""
-_NESTED = (dict, list)
 CONTENT_TYPE = "application/cloudevents+json"
 
 TABLE = r"[A-Za-z0-9_.:-]{1,64}"
@@ -156,7 +155,7 @@ def _subject(raw: dict[str, Any], name: Trigger) -> tuple[str, int | None]:
 def _stamp(raw: dict[str, Any], attribute: str) -> int:
     text = raw.get(attribute)
     try:
-        return instants.from_rfc3339(text if isinstance(text, str) else "")
+        return from_rfc3339(text if isinstance(text, str) else "")
     except ValueError as error:
         raise Refusal(Code.INVALID, f"{attribute}: {error}") from None
 
@@ -209,24 +208,16 @@ def _text(value: object) -> str | None:
 
 
 def _check_limits(value: dict[str, Any] | list[Any], depth: int) -> None:
-    """Raise Refusal for what is too deep or too long; as each event pays for it, in few words."""
+    """Reject JSON that is nested too deeply or contains an overlong key or string."""
     if depth > MAX_DEPTH:
         raise _too_deep()
-    if type(value) is dict:
-        for name in value:
-            if len(name) > MAX_STRING:
-                raise _too_long(name)
-    for inner in value.values() if type(value) is dict else value:
-        if type(inner) is str:
-            if len(inner) > MAX_STRING:
-                raise _too_long(inner)
-        elif isinstance(inner, _NESTED):
-            _check_limits(inner, depth + 1)
-
-
-def _too_long(text: str) -> Refusal:
-    detail = f"a string of {len(text)} characters, at most {MAX_STRING} are taken"
-    return Refusal(Code.TOO_LARGE, detail)
+    for item in (*value, *value.values()) if isinstance(value, dict) else value:
+        if isinstance(item, str):
+            if len(item) > MAX_STRING:
+                detail = f"a string of {len(item)} characters, at most {MAX_STRING} are taken"
+                raise Refusal(Code.TOO_LARGE, detail)
+        elif isinstance(item, dict | list):
+            _check_limits(item, depth + 1)
 
 
 def _not_json(body: bytes, told: str) -> Refusal:

@@ -1,7 +1,4 @@
-"""What is known around a seat: of its table, and of the shard that both belong to.
-
-Immutable values: a step reads them, the shard replaces them.
-"""
+"""Immutable table and shard state that a step may read. Times are in microseconds."""
 
 from __future__ import annotations
 
@@ -18,16 +15,16 @@ ANY_GATEWAY = 0
 
 
 class Storm(NamedTuple):
-    """Since when, over whom, and until when decisions are held; instants in microseconds."""
+    """A mass disconnect among the players under one policy."""
 
     policy: str
-    """Its digest."""
+    """The policy's digest."""
     gateway: int
-    """Digest of the one whose players were lost; 0 is any."""
+    """The affected gateway's digest, or `ANY_GATEWAY`."""
     began: int
     held_until: int
     over: int
-    """Until then no other one begins."""
+    """No new storm starts for this policy and gateway until this time has passed."""
 
     @classmethod
     def of(cls, policy: Policy, gateway: int, began: int) -> Storm:
@@ -38,19 +35,19 @@ class Storm(NamedTuple):
         return cls(policy.digest, gateway, began, held_until, over)
 
     def is_now(self, policy: str, gateway: int, at: int) -> bool:
-        """Say whether it is this one, and not over."""
+        """Return whether this storm is active for a policy and gateway."""
         return (self.policy, self.gateway) == (policy, gateway) and at <= self.over
 
 
 class Interruption(NamedTuple):
-    """A time in which nothing could be heard: `end` includes the time to settle after it."""
+    """An outage in which no events could be received. `end` includes the recovery time."""
 
     start: int
     end: int
 
 
 class Surroundings(NamedTuple):
-    """All that a step may read beside the seat itself."""
+    """Everything that a step may read apart from the seat."""
 
     table: Table = Table()
     resets: Resets = MappingProxyType({})
@@ -59,7 +56,7 @@ class Surroundings(NamedTuple):
 
 
 def settled(instant: int, interruptions: tuple[Interruption, ...]) -> int:
-    """Return an instant moved out of every interruption in which it lies."""
+    """Move an instant to the end of any outage that contains it."""
     for interruption in interruptions:
         if interruption.start <= instant <= interruption.end:
             instant = interruption.end
@@ -67,7 +64,7 @@ def settled(instant: int, interruptions: tuple[Interruption, ...]) -> int:
 
 
 def held_until(storms: Iterable[Storm], policy: Policy, gateway: int, at: int) -> int | None:
-    """Return until when the decision for a player of a gateway is held; None if it is not."""
+    """Return when the storm hold on a gateway's players ends, or None if there is none."""
     ends = (
         storm.held_until
         for storm in storms

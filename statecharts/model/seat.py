@@ -1,20 +1,21 @@
-"""What a seat knows, and its versioned snapshot.
+"""The state of a seat, and its versioned snapshot.
 
-Plain data: the chart says what happens to it.  Nothing in it is changed in place but by one step of
-the kernel, on a copy.  Instants are microseconds since 1970; ids that need not be told to anybody
-are kept as digests.
+Only a step modifies a seat, and it works on a copy. Times are microseconds since the Unix epoch.
+Ids that are never published are stored as digests.
 """
 
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, fields, replace
 from typing import Any, NamedTuple
 
+from pydantic import SkipValidation, TypeAdapter
+
+from statecharts.base.digests import short
 from statecharts.base.states import State, Trigger
 from statecharts.messages.traces import Trace
-from statecharts.model import presence
-from statecharts.model.presence import Attendance, Loss, Session, Sessions
+from statecharts.model.presence import Attendance, Sessions
 from statecharts.policies.policy import Policy
 
 SNAPSHOT_VERSION = 4
@@ -38,12 +39,12 @@ class Choice(NamedTuple):
     reference: int
 
     def is_same(self, other: Choice) -> bool:
-        """Say whether two are one choice, told twice; when it arrived does not matter."""
+        """Return whether two choices are equal apart from their arrival time."""
         return self[:-1] == other[:-1]
 
 
 class Extension(NamedTuple):
-    """A turn's time made longer by `seconds` (microseconds), as told by a source."""
+    """Extra time for a turn. Despite its name, `seconds` is in microseconds."""
 
     turn: int
     source: int
@@ -52,7 +53,7 @@ class Extension(NamedTuple):
 
 
 class Departure(NamedTuple):
-    """A player's leaving of this seat, as told by a source."""
+    """A report that a player left this seat."""
 
     player: int
     source: int
@@ -60,7 +61,7 @@ class Departure(NamedTuple):
 
 
 class Status(NamedTuple):
-    """A player's word that he is away or back, or his own action, as told by a source."""
+    """A report that a player marked themselves away, or came back."""
 
     player: int
     source: int
@@ -71,41 +72,42 @@ class Status(NamedTuple):
 Statuses = tuple[Status, ...]
 
 
-def is_newer_status(known: Statuses, said: Status) -> bool:
-    """Say whether a word is later than what its source has said of that player.
-
-    At equal times he is back.
-    """
+def is_newer_status(statuses: Statuses, update: Status) -> bool:
+    """Return whether a status supersedes the last from its source. On a tie, "back" wins."""
     return not any(
-        one[:2] == said[:2] and (one.stamp, not one.away) >= (said.stamp, not said.away)
-        for one in known
+        status[:2] == update[:2]
+        and (status.stamp, not status.away) >= (update.stamp, not update.away)
+        for status in statuses
     )
 
 
-def with_status(known: Statuses, said: Status) -> Statuses:
-    """Return the statuses with one more word."""
-    others = tuple(one for one in known if one[:2] != said[:2])
-    return (*others, said)[-MAX_STATUSES:]
+def with_status(statuses: Statuses, update: Status) -> Statuses:
+    """Add a status, replacing the previous one for the same player and source."""
+    others = tuple(status for status in statuses if status[:2] != update[:2])
+    return (*others, update)[-MAX_STATUSES:]
 
 
-def is_marked_away(known: Statuses, player: int) -> bool:
-    """Say whether a player is away, by the word that came last."""
-    return next((one.away for one in reversed(known) if one.player == player), False)
+def is_marked_away(statuses: Statuses, player: int) -> bool:
+    """Return whether the last status received marks the player as away."""
+    return next((status.away for status in reversed(statuses) if status.player == player), False)
 
 
-def clear_away(known: Statuses, player: int | None) -> Statuses:
-    """Return the statuses after a player has left, or everybody; what they said stays known."""
-    return tuple(one._replace(away=False) if player in (None, one.player) else one for one in known)
+def clear_away(statuses: Statuses, player: int | None) -> Statuses:
+    """Clear the away flag of one player, or of all if None, keeping the timestamps."""
+    return tuple(
+        status._replace(away=False) if player in (None, status.player) else status
+        for status in statuses
+    )
 
 
 class Turn(NamedTuple):
-    """The open turn, or the decided one whose end the engine has not told yet."""
+    """An open turn, or a decided one that the engine has not yet closed."""
 
     turn_id: str
     hand_id: str
     player_id: str
     kind: str
-    policy: Policy
+    policy: SkipValidation[Policy]
     source: int
     stamp: int
     """`time` of the start, by its source's clock."""
@@ -119,7 +121,7 @@ class Turn(NamedTuple):
     bet: int = 0
     """`to_call`, `contributed`, `pot` and `big_blind` as integers of one unit."""
     contributed: int = 0
-    """What counts as his money in the pot under the policy."""
+    """The player's contribution to the pot, as the policy counts it."""
     pot: int = 0
     """The pot that counts under the policy."""
     big_blind: int = 0
@@ -133,10 +135,9 @@ class Turn(NamedTuple):
     """Time of an interruption, which is not charged to the bank."""
     bank_used: int = 0
     at_end: tuple[Attendance, ...] = ()
-    """Who was there at the turn end, while words about that may still arrive.
+    """Presence snapshots at the turn end, kept while late reports may still correct them.
 
-    Where an interruption has moved it, at its own instant as well; and where a time bank was to
-    begin then, first who was there when it was to begin.
+    After an outage they also cover the original turn end and time bank start.
     """
     buffer_end: int | None = None
     grace_end: int | None = None
@@ -146,22 +147,22 @@ class Turn(NamedTuple):
     has_grace: bool = False
     """The grace of this turn has begun."""
     grace_uses: int = 0
-    """How often he was away in it."""
+    """How many times the player has entered this grace period."""
     charged_from: int | None = None
-    """From when on the grace is taken from his budget."""
+    """When the grace period starts to use the player's budget."""
     protection_left: int | None = None
-    """How often all-in protection is left, where the engine tells it."""
+    """Remaining uses of all-in protection, if the engine reports them."""
     is_held: bool = False
-    """A storm has held what would have been decided."""
+    """Whether a storm has already postponed the decision."""
     answer_at: int | None = None
-    """When it is answered for him, since he has said that he is away."""
+    """When to act for a player who is marked away."""
     paused_at: int | None = None
-    """Since when the table is paused; what was to come then is later by the length of the pause."""
+    """When the current table pause began."""
 
     pauses: tuple[tuple[int, int], ...] = ()
-    """When its clock stood still: the latest pauses of the table, from and to."""
+    """Start and end times of recent table pauses."""
     trace: Trace | None = None
-    """Of the step that opened it: what comes of its time goes on from there."""
+    """Trace context of the step that opened the turn; timeouts continue it."""
 
     @property
     def runs_until(self) -> int | None:
@@ -186,42 +187,43 @@ class Seat:
     latest_starts: tuple[tuple[int, int], ...] = ()
     """The latest start's stamp by source."""
     choices: tuple[Choice, ...] = ()
-    """The latest choices of cards, in order of arrival, whatever became of them."""
+    """Recent card choices in arrival order, whether applied or not."""
     choices_from: int = 0
-    """Choices whose reference time is not later are of who has left."""
+    """Choices up to this reference time belong to a player who has left."""
     departures: tuple[Departure, ...] = ()
     uncovered_hand: int | None = None
-    """The hand for which `turn.uncovered` has been told."""
+    """The last hand for which `turn.uncovered` was published."""
     player: int = 0
     """Digest of the player of the latest start; 0 before there was one."""
     extensions: tuple[Extension, ...] = ()
-    """The latest extensions of turns, in order of arrival, whatever became of them."""
+    """Recent turn extensions in arrival order, whether applied or not."""
     statuses: Statuses = ()
-    """The latest word of each player and source on whether he is away."""
+    """The latest away status for each player and source."""
 
     def copy(self) -> Seat:
         """Return a seat that can be changed without changing this one."""
-        return Seat(
-            self.table_id, self.number, self.state, self.seq, self.turn, self.sessions,
-            self.closed_turns, self.latest_starts, self.choices, self.choices_from, self.departures,
-            self.uncovered_hand, self.player, self.extensions, self.statuses,
-        )  # fmt: skip
+        return replace(self)
+
+    def remember_closed(self, turn_id: str) -> None:
+        """Store a turn's id so that it cannot be reopened."""
+        if (digest := short(turn_id)) not in self.closed_turns:
+            self.closed_turns = (*self.closed_turns, digest)[-MAX_TURNS:]
 
     def next_seq(self) -> int:
-        """Count up, for the next thing that is published about this seat."""
+        """Increment and return the sequence number for the next output."""
         self.seq += 1
         return self.seq
 
     @property
     def whose(self) -> int:
-        """Digest of the player who was heard of last in this seat; 0 if none was."""
+        """Digest of the seat's last known player, or 0."""
         if self.player or not self.statuses:
             return self.player
         return self.statuses[-1].player
 
     @property
     def wakes_for(self) -> Trigger:
-        """What the seat is woken for when its deadline is due."""
+        """The trigger to fire at the deadline."""
         if self.turn is None or self.turn.answer_at is None:
             return Trigger.DEADLINE
         return Trigger.ANSWER
@@ -232,87 +234,55 @@ class Seat:
         return self.turn.runs_until if self.turn else None
 
 
+class SnapshotError(Exception):
+    """A seat snapshot cannot be loaded."""
+
+
+_SEAT = TypeAdapter(Seat)
+_TURN = TypeAdapter(Turn)
+_SEAT_FIELDS = tuple(field.name for field in fields(Seat))
+_POLICY = Turn._fields.index("policy")
+
+
 def dump(seat: Seat) -> tuple[Any, ...]:
-    """Return the snapshot of a seat: its version, then its fields in order, fit for JSON."""
-    turn = seat.turn
-    return (
-        SNAPSHOT_VERSION, seat.table_id, seat.number, seat.state.value, seat.seq,
-        None if turn is None else (*turn[:_POLICY], turn.policy.digest, *turn[_POLICY + 1 :]),
-        [_plain(session) for session in seat.sessions], seat.closed_turns, seat.latest_starts,
-        seat.choices, seat.choices_from, seat.departures, seat.uncovered_hand, seat.player,
-        seat.extensions, seat.statuses,
-    )  # fmt: skip
+    """Return a JSON-serializable snapshot: the version, then the seat's fields in order.
+
+    A turn's policy is stored as its digest.
+    """
+    values = {name: getattr(seat, name) for name in _SEAT_FIELDS}
+    if (turn := seat.turn) is not None:
+        values["turn"] = (*turn[:_POLICY], turn.policy.digest, *turn[_POLICY + 1 :])
+    return SNAPSHOT_VERSION, *values.values()
 
 
 def load(snapshot: Sequence[Any], policies: Mapping[str, Policy]) -> Seat:
-    """Return the seat of a snapshot; `policies` by digest must hold that of its open turn.
+    """Restore a seat from the result of `dump`.
 
-    Raises SnapshotError for a version or a policy that this program does not know, and for what is
-    no snapshot at all.
+    Args:
+        snapshot: The snapshot, possibly after a round trip through JSON.
+        policies: Policies by digest, including that of the seat's turn.
+
+    Raises:
+        SnapshotError: If the snapshot is malformed, or its version or policy is unknown.
     """
     version, *values = snapshot
     if version != SNAPSHOT_VERSION:
         raise SnapshotError(f"snapshot version {version!r}, this program reads {SNAPSHOT_VERSION}")
     try:
-        (
-            table_id, number, state, seq, turn, sessions, closed_turns, latest_starts, choices,
-            choices_from, departures, uncovered_hand, player, extensions, statuses,
-        ) = values  # fmt: skip
-        return Seat(
-            table_id, number, State(state), seq,
-            None if turn is None else _turn(turn, policies),
-            _sessions(sessions), tuple(closed_turns),
-            tuple([(source, stamp) for source, stamp in latest_starts]),
-            tuple([Choice(*choice) for choice in choices]), choices_from,
-            tuple([Departure(*departure) for departure in departures]), uncovered_hand, player,
-            tuple([Extension(*extension) for extension in extensions]),
-            tuple([Status(*status) for status in statuses]),
-        )  # fmt: skip
-    except (TypeError, ValueError) as error:
+        named = dict(zip(_SEAT_FIELDS, values, strict=True))
+        turn = named.pop("turn")
+        seat = _SEAT.validate_python(named)
+        seat.turn = None if turn is None else _turn(turn, policies)
+    except ValueError as error:
         raise SnapshotError(f"a snapshot that cannot be read: {error}") from None
-
-
-class SnapshotError(Exception):
-    """A snapshot that cannot be read; the message says why."""
+    return seat
 
 
 def _turn(snapshot: Sequence[Any], policies: Mapping[str, Policy]) -> Turn:
-    turn = Turn(*snapshot)
-    policy = policies.get(str(turn.policy))
-    if policy is None:
+    turn = _TURN.validate_python(snapshot)
+    digest = str(turn.policy)
+    if digest not in policies:
         raise SnapshotError(
-            f"turn {turn.turn_id!r} began under policy {turn.policy}, which is not known here"
+            f"turn {turn.turn_id!r} began under policy {digest}, which is not known here"
         )
-    return turn._replace(
-        policy=policy,
-        cards=tuple(turn.cards),
-        pauses=tuple([(start, end) for start, end in turn.pauses]),
-        choice=None if turn.choice is None else Choice(*turn.choice),
-        at_end=tuple(
-            [Attendance(at, until, _sessions(sessions)) for at, until, sessions in turn.at_end]
-        ),
-        trace=None if turn.trace is None else Trace(*turn.trace),
-    )
-
-
-def _plain(session: Session) -> tuple[Any, ...]:
-    """Return a session as what an encoder of JSON takes five times as fast."""
-    return (*session[:_STATUS], session.status.value, *session[_STATUS + 1 :])
-
-
-def _sessions(snapshot: Sequence[Sequence[Any]]) -> Sessions:
-    return tuple([_session(*session) for session in snapshot])
-
-
-def _session(
-    id_: int, player: int, source: int, stamp: int, status: int, floor: int | None,
-    live_at: int | None, killed_at: int | None, losses: Sequence[Sequence[Any]],
-) -> Session:  # fmt: skip
-    return Session(
-        id_, player, source, stamp, presence.Status(status), floor, live_at, killed_at,
-        tuple([Loss(*loss) for loss in losses]),
-    )  # fmt: skip
-
-
-_POLICY = Turn._fields.index("policy")
-_STATUS = Session._fields.index("status")
+    return turn._replace(policy=policies[digest])

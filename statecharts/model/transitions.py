@@ -1,7 +1,4 @@
-"""What the transition table is written with: states, triggers, and the three kinds of lines.
-
-`chart` holds the table itself.
-"""
+"""The entry types and constructors used to write the transition table in `chart`."""
 
 from __future__ import annotations
 

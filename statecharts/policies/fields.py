@@ -1,6 +1,6 @@
-"""Durations of a policy file, in seconds, kept to what they can sensibly be for a turn of poker.
+"""Field types and nested sections of a policy file, with their validators.
 
-A number of milliseconds where seconds are meant would have a table wait for hours.
+Docstrings of the models and their fields become descriptions in the JSON Schema.
 """
 
 from __future__ import annotations
@@ -28,23 +28,70 @@ from pydantic_core import CoreSchema, PydanticCustomError, core_schema
 from statecharts.base.time import from_seconds
 
 LEAST: Final = 0.001
-"""What is told apart, but for 0."""
+"""The shortest non-zero duration, in seconds."""
 
 HOUR: Final = 3600
 DAY: Final = 86_400
 
 KEPT: Final = {"kept": True}
-"""The context of what a journal has kept: it was fine when its turn began."""
+"""Validation context for a policy from the journal, which was validated when first loaded."""
 
 
 def is_kept(info: ValidationInfo) -> bool:
-    """Say whether it is read from a journal, and not from a file."""
+    """Return whether the policy comes from the journal rather than from a file."""
     return info.context == KEPT
+
+
+class Placed(NamedTuple):
+    """A validation error and its path within a value. An empty path means the whole value."""
+
+    place: tuple[str | int, ...]
+    reason: str
+
+
+class PlacedFaults(ValueError):
+    """One or more validation errors within a value."""
+
+    def __init__(self, found: Iterable[Placed]) -> None:
+        """`found` must not be empty."""
+        self.found = tuple(found)
+        super().__init__("; ".join(error.reason for error in self.found))
+
+
+T = TypeVar("T", bound=Hashable)
+
+
+def distinct(values: tuple[T, ...], info: ValidationInfo) -> tuple[T, ...]:
+    """Validate that a list has no duplicates.
+
+    Raises:
+        PlacedFaults: With one entry for each duplicate.
+    """
+    found = [
+        Placed((number,), f"{value} stands there already")
+        for number, value in enumerate(values)
+        if value in values[:number]
+    ]
+    if found and not is_kept(info):
+        raise PlacedFaults(found)
+    return values
+
+
+def variant_name(variant: str) -> str:
+    """Normalize a variant's name to lowercase letters and digits.
+
+    >>> variant_name("Crazy Pineapple"), variant_name("crazy_pineapple"), variant_name("Hi/Lo")
+    ('crazypineapple', 'crazypineapple', 'hilo')
+    """
+    return "".join(letter for letter in variant.casefold() if letter.isalnum())
 
 
 @dataclass(frozen=True, slots=True)
 class Lasts:
-    """How long a duration can be, in seconds; whether it can be 0."""
+    """Bounds for a duration in seconds, to catch values given in milliseconds by mistake.
+
+    `most` is the maximum, and `or_none` allows zero.
+    """
 
     most: int = HOUR
     or_none: bool = False
@@ -52,7 +99,7 @@ class Lasts:
     def __get_pydantic_core_schema__(
         self, source: object, handler: GetCoreSchemaHandler
     ) -> CoreSchema:
-        """Return the schema that values are held against."""
+        """Return the validation schema."""
         del source, handler
         number = core_schema.float_schema(strict=True, allow_inf_nan=False, ge=0, le=DAY)
         return core_schema.with_info_after_validator_function(self._sensible, number)
@@ -77,39 +124,14 @@ Seconds = Annotated[float, Lasts(or_none=True)]
 AnySeconds = Annotated[float, Lasts()]
 
 
-class Placed(NamedTuple):
-    """One thing that is wrong; `place` counts list entries from 0, and is empty for the whole."""
-
-    place: tuple[str | int, ...]
-    reason: str
-
-
-class PlacedFaults(ValueError):
-    """All that is wrong with a value."""
-
-    def __init__(self, found: Iterable[Placed]) -> None:
-        """`found` must not be empty."""
-        self.found = tuple(found)
-        super().__init__("; ".join(one.reason for one in self.found))
-
-
-T = TypeVar("T", bound=Hashable)
-
-
-def distinct(values: tuple[T, ...], info: ValidationInfo) -> tuple[T, ...]:
-    """Return values none of which stands there twice; raises PlacedFaults."""
-    found = [
-        Placed((number,), f"{value} stands there already")
-        for number, value in enumerate(values)
-        if value in values[:number]
-    ]
-    if found and not is_kept(info):
-        raise PlacedFaults(found)
-    return values
-
-
 BigBlinds = Annotated[float, Field(gt=0, le=1_000_000, allow_inf_nan=False, strict=True)]
 Factor = Annotated[float, Field(gt=0, le=100, allow_inf_nan=False, strict=True)]
+
+
+Count = Annotated[int, Field(ge=1, le=10_000, strict=True)]
+Reason = Literal["closed", "ping-timeout", "background", "kicked"]
+REASONS: tuple[str, ...] = get_args(Reason)
+"""The recognized disconnect reasons."""
 
 
 class Keys(BaseModel):
@@ -153,7 +175,7 @@ class GraceStep(Keys):
 
     @property
     def bound(self) -> tuple[float, bool] | None:
-        """Up to which pot, in big blinds, and whether exactly that is within; None: any pot."""
+        """The pot limit in big blinds and whether it is inclusive, or None if unlimited."""
         if self.pot_at_most_big_blinds is not None:
             return self.pot_at_most_big_blinds, True
         if self.pot_below_big_blinds is not None:
@@ -162,11 +184,11 @@ class GraceStep(Keys):
 
     @property
     def time(self) -> tuple[float | None, float | None]:
-        """What it gives: seconds, or a factor of the turn time."""
+        """The duration, as seconds or as a multiple of the turn time."""
         return self.seconds, self.turn_time_factor
 
     def is_for(self, size: Fraction) -> bool:
-        """Say whether the step is for a pot of that size, in big blinds."""
+        """Return whether a pot of this many big blinds is within the tier's limit."""
         if self.bound is None:
             return True
         limit, is_within = self.bound
@@ -179,19 +201,23 @@ class GraceStep(Keys):
         return from_seconds(self.seconds or 0)
 
 
-def check_tiers(ladder: tuple[GraceStep, ...], info: ValidationInfo) -> tuple[GraceStep, ...]:
-    """Return a ladder, if each pot finds a step and each step a pot; raises PlacedFaults."""
-    if not is_kept(info) and (found := tuple(faults(ladder))):
+def check_tiers(tiers: tuple[GraceStep, ...], info: ValidationInfo) -> tuple[GraceStep, ...]:
+    """Validate that the grace tiers cover every pot and that each tier is reachable.
+
+    Raises:
+        PlacedFaults: With one entry for each problem.
+    """
+    if not is_kept(info) and (found := tuple(faults(tiers))):
         raise PlacedFaults(found)
-    return ladder
+    return tiers
 
 
-def faults(ladder: Sequence[GraceStep | None]) -> Iterator[Placed]:
-    """Yield what is wrong with the steps of a ladder; None is a step that cannot be read."""
-    if not ladder:
+def faults(tiers: Sequence[GraceStep | None]) -> Iterator[Placed]:
+    """Yield the errors in a list of grace tiers, where None is a tier that failed to parse."""
+    if not tiers:
         return
-    last = len(ladder) - 1
-    known = [(number, step) for number, step in enumerate(ladder) if step is not None]
+    last = len(tiers) - 1
+    known = [(number, step) for number, step in enumerate(tiers) if step is not None]
     for number, step in known:
         if number == last and step.bound is not None:
             yield Placed(
@@ -215,13 +241,10 @@ def faults(ladder: Sequence[GraceStep | None]) -> Iterator[Placed]:
     for (number, step), (after, next_step) in pairwise(known):
         if after == number + 1 and step.time == next_step.time:
             yield Placed((after,), "gives the same time as the step before it: one step is enough")
-    if len(known) == len(ladder) and not any(
-        step.seconds or step.turn_time_factor for step in ladder if step
+    if len(known) == len(tiers) and not any(
+        step.seconds or step.turn_time_factor for step in tiers if step
     ):
         yield Placed((), "no step gives any time; [] is the ladder of a room without a grace")
-
-
-Count = Annotated[int, Field(ge=1, le=10_000, strict=True)]
 
 
 class Budget(Keys):
@@ -246,11 +269,11 @@ class Budget(Keys):
 
     @cached_property
     def full(self) -> int:
-        """All of it, in microseconds."""
+        """The full budget in microseconds."""
         return from_seconds(self.seconds)
 
     def left(self, spent: int, hands: int) -> int:
-        """Return what is left, in microseconds, of one so much `spent` so many `hands` ago."""
+        """Return the microseconds left after spending `spent` and then playing `hands` hands."""
         if self.refill_every_hands is None:
             return max(0, self.full - spent)
         each = self.full if self.refill_seconds is None else from_seconds(self.refill_seconds)
@@ -261,12 +284,6 @@ class Budget(Keys):
         if self.refill_every_hands is None or self.left(spent, hands) == self.full:
             return 0
         return hands % self.refill_every_hands
-
-
-Reason = Literal["closed", "ping-timeout", "background", "kicked"]
-
-REASONS: tuple[str, ...] = get_args(Reason)
-"""Why a connection was lost, as gateways tell it."""
 
 
 class AllInProtection(Keys):
@@ -332,8 +349,8 @@ class Advice(Keys):
     def _counts_one(self) -> Self:
         found = []
         if (self.after_decisions is None) == (self.after_hands is None):
-            told = "an advice has either after_decisions or after_hands, and one of them"
-            found.append(Placed((), told))
+            message = "an advice has either after_decisions or after_hands, and one of them"
+            found.append(Placed((), message))
         if self.at_most_seconds is not None and self.advise != "sit_out":
             found.append(Placed(("at_most_seconds",), "is of sit_out alone"))
         if found:
@@ -341,7 +358,7 @@ class Advice(Keys):
         return self
 
     def comes_before(self, other: Advice) -> bool:
-        """Say whether it is always given, and to be followed, before another one is reached."""
+        """Return whether this advice always takes effect no later than another."""
         if self.when == "hand_end" and other.when == "at_once":
             return False
         decisions, hands = self.after_decisions, self.after_hands
@@ -352,21 +369,7 @@ class Advice(Keys):
         return decisions <= (other.after_decisions or other.after_hands or 0)
 
     def is_reached(self, decisions: int, hands: int) -> bool:
-        """Say whether it is time for it."""
+        """Return whether the counts have reached this advice's threshold."""
         if self.after_decisions is not None:
             return decisions >= self.after_decisions
         return hands >= (self.after_hands or 0)
-
-
-def rightmost(cards: Sequence[str]) -> str:
-    """Return the card that goes when none was chosen (D6b)."""
-    return cards[-1]
-
-
-def variant_name(variant: str) -> str:
-    """Bring a variant to one form: however it is spelt, its letters and digits tell it.
-
-    >>> variant_name("Crazy Pineapple"), variant_name("crazy_pineapple"), variant_name("Hi/Lo")
-    ('crazypineapple', 'crazypineapple', 'hilo')
-    """
-    return "".join(letter for letter in variant.casefold() if letter.isalnum())

@@ -1,6 +1,8 @@
-"""A room's disconnection policy, as data, and what it comes to for a turn.
+"""The policy model: its keys, consistency checks and assumptions.
 
-A policy parametrises the guards and durations of the one chart; it is no code.
+A policy is data that parameterizes the statechart's guards and durations. Defaults follow
+`adda52`; `adda52.md` explains how its published text is interpreted. A key that would have no
+effect is an error, because its author expects it to have one.
 """
 
 from __future__ import annotations
@@ -33,13 +35,13 @@ from statecharts.policies.fields import (
 )
 
 WITHOUT_GRACE: Mapping[str, object] = {"buffer_seconds": 0, "time_bank_while_away": "never"}
-"""What keys are where the ladder is empty, if the file does not give them."""
+"""Defaults that apply when `grace` is empty."""
 
 NEVER = ("name", "source", "assumed")
-"""Keys that are no rules."""
+"""Metadata keys, which cannot be listed under `assumed`."""
 
 IN_PARTS = ("budget", "all_in_protection", "storm")
-"""Keys whose parts can be named, with a dot."""
+"""Sections whose keys can be listed under `assumed` with a dotted name."""
 
 
 NO_GRACE = "`grace` is empty"
@@ -51,14 +53,14 @@ _ONCE_EACH = Field(json_schema_extra={"uniqueItems": True})
 
 
 def _one_line(text: str, info: ValidationInfo) -> str:
-    """Return a text that can stand in a line; raises ValueError."""
+    """Validate that text is a single printable line."""
     if not is_kept(info) and not text.isprintable():
         raise ValueError("must be one line of text, without control characters")
     return text
 
 
 def _assumable(name: str) -> str:
-    """Return the name of a key that can be assumed; raises ValueError."""
+    """Validate an entry of `assumed`."""
     whole, dot, _ = name.partition(".")
     if whole not in PolicyKeys.model_fields or whole in NEVER or (dot and whole not in IN_PARTS):
         raise ValueError("must be a key of the file, or a part of one such as storm.share")
@@ -189,7 +191,7 @@ class Policy(PolicyKeys):
         return keys
 
     @model_validator(mode="after")
-    def _can_be(self, info: ValidationInfo) -> Self:
+    def _check_consistency(self, info: ValidationInfo) -> Self:
         if is_kept(info):
             return self
         if found := tuple(contradictions(self)):
@@ -198,16 +200,17 @@ class Policy(PolicyKeys):
 
     @classmethod
     def kept(cls, keys: Mapping[str, object]) -> Self:
-        """Return a policy that a journal has kept; raises ValidationError.
+        """Load a policy from the journal, skipping checks that may have become stricter since.
 
-        It was fine when its turn began, whatever is asked of policy files since then.
+        Raises:
+            ValidationError: If a key is unknown or has the wrong type.
         """
         return cls.model_validate(keys, context=KEPT)
 
     @cached_property
     def digest(self) -> str:
-        """A fingerprint of the rules: two policies that decide alike by their keys share it."""
-        # Without what is as it is where nothing is said, so that a key more changes no digest.
+        """A fingerprint of the policy's name and rules."""
+        # Defaults are excluded so that adding a key does not change existing digests.
         return long(self.model_dump_json(exclude={"source", "assumed"}, exclude_defaults=True))[:16]
 
     @cached_property
@@ -221,7 +224,7 @@ class Policy(PolicyKeys):
         return from_seconds(self.min_seconds_after_return)
 
     def until_after_return(self, returned: int, grace_end: int) -> int:
-        """Return until when one who is back for the first time may act, in microseconds."""
+        """Return the deadline after a player's first reconnect, in microseconds."""
         until = max(grace_end, returned + self.after_return) if self.after_return else grace_end
         if self.max_seconds_after_return is None:
             return until
@@ -249,7 +252,7 @@ class Policy(PolicyKeys):
 
 
 class Policies:
-    """The policies at hand by name, and the one for turns that name none."""
+    """The available policies, by name and by digest, and the default."""
 
     def __init__(self, policies: Mapping[str, Policy], default: str) -> None:
         """`default` must be among `policies`."""
@@ -263,12 +266,12 @@ class Policies:
 
 
 class Contradiction(NamedTuple):
-    """The key that is to be changed, and why."""
+    """A key that conflicts with another, and the reason."""
 
     key: str
     reason: str
     within: tuple[str | int, ...] = ()
-    """What within the key it is about, if not the whole."""
+    """The path within the key's value, if the conflict concerns only a part."""
     other: str = ""
     """The key that it contradicts, if that is not `grace`."""
 
@@ -278,44 +281,46 @@ class Contradictions(ValueError):
 
     def __init__(self, found: tuple[Contradiction, ...]) -> None:
         """`found` must not be empty."""
-        super().__init__("; ".join(f"{one.key}: {one.reason}" for one in found))
+        super().__init__("; ".join(f"{item.key}: {item.reason}" for item in found))
         self.found = found
 
 
 def contradictions(policy: PolicyKeys, *, knows_ladder: bool = True) -> Iterator[Contradiction]:
-    """Yield what a policy says that cannot be.
+    """Yield the keys that conflict with each other or have no effect.
 
-    Without `knows_ladder` its `grace` stands in for one that cannot be read: only what holds for
-    any ladder with a step is told.
+    Args:
+        policy: Keys that are individually valid.
+        knows_ladder: False if `grace` is a placeholder for tiers that failed to parse. Checks that
+            depend on their values are then skipped.
     """
     if not knows_ladder:
-        yield from _with_a_grace(policy)
+        yield from _check_with_grace(policy)
     elif policy.grace:
-        yield from _with_a_grace(policy)
-        yield from _of_the_ladder(policy)
+        yield from _check_with_grace(policy)
+        yield from _check_tiers(policy)
     else:
-        yield from _without_a_grace(policy)
-    yield from _of_the_limits(policy)
-    yield from _of_the_advice(policy)
+        yield from _check_without_grace(policy)
+    yield from _check_budget(policy)
+    yield from _check_advice(policy)
 
 
-def _with_a_grace(policy: PolicyKeys) -> Iterator[Contradiction]:
+def _check_with_grace(policy: PolicyKeys) -> Iterator[Contradiction]:
     if policy.buffer_for == "away" and not policy.buffer_seconds:
         yield Contradiction(
             "buffer_for", "there is no buffer: `buffer_seconds` is 0", other=_BUFFER
         )
-    most = policy.max_seconds_after_return
-    if most is not None and most < policy.buffer_seconds:
+    maximum = policy.max_seconds_after_return
+    if maximum is not None and maximum < policy.buffer_seconds:
         yield Contradiction(
             "max_seconds_after_return",
-            f"{most:g} is below buffer_seconds, {policy.buffer_seconds:g}: who comes back in the "
+            f"{maximum:g} is below buffer_seconds, {policy.buffer_seconds:g}: who comes back in the "
             "buffer would be decided for before it is over",
             other=_BUFFER,
         )
-    if most is not None and most < policy.min_seconds_after_return:
+    if maximum is not None and maximum < policy.min_seconds_after_return:
         yield Contradiction(
             "max_seconds_after_return",
-            f"{most:g} is below min_seconds_after_return, {policy.min_seconds_after_return:g}",
+            f"{maximum:g} is below min_seconds_after_return, {policy.min_seconds_after_return:g}",
             other="min_seconds_after_return",
         )
     if policy.grace_counts_from == "loss" and policy.buffer_seconds:
@@ -333,17 +338,17 @@ def _with_a_grace(policy: PolicyKeys) -> Iterator[Contradiction]:
         )
 
 
-def _of_the_ladder(policy: PolicyKeys) -> Iterator[Contradiction]:
+def _check_tiers(policy: PolicyKeys) -> Iterator[Contradiction]:
     if policy.pot_that_counts == "main" and len(policy.grace) == 1:
         yield Contradiction(
             "pot_that_counts", "`grace` has one step, so the size of the pot decides nothing"
         )
     longest = [step.seconds for step in policy.grace]
-    most = policy.max_seconds_after_return
-    if most is None or None in longest:  # a factor of the turn time: who knows how long
+    maximum = policy.max_seconds_after_return
+    if maximum is None or None in longest:  # the length depends on the turn time
         return
-    rest = policy.buffer_seconds + max(one or 0 for one in longest)
-    if most >= rest and most > policy.min_seconds_after_return:
+    rest = policy.buffer_seconds + max(item or 0 for item in longest)
+    if maximum >= rest and maximum > policy.min_seconds_after_return:
         yield Contradiction(
             "max_seconds_after_return",
             f"has no effect: who comes back has {rest:g} seconds left at the most, with "
@@ -352,35 +357,35 @@ def _of_the_ladder(policy: PolicyKeys) -> Iterator[Contradiction]:
         )
 
 
-def _of_the_limits(policy: PolicyKeys) -> Iterator[Contradiction]:
+def _check_budget(policy: PolicyKeys) -> Iterator[Contradiction]:
     budget = policy.budget
     if budget is None:
         return
     if budget.per == "hand" and (budget.refill_every_hands or budget.refill_seconds):
         key = "refill_every_hands" if budget.refill_every_hands else "refill_seconds"
-        told = "a budget that is new for each hand is never refilled: leave it out"
-        yield Contradiction("budget", told, (key,))
+        message = "a budget that is new for each hand is never refilled: leave it out"
+        yield Contradiction("budget", message, (key,))
     elif budget.refill_seconds is not None and budget.refill_every_hands is None:
         yield Contradiction("budget", "needs refill_every_hands", ("refill_seconds",))
     elif budget.refill_seconds is not None and budget.refill_seconds >= budget.seconds:
         yield Contradiction("budget", "is all of it: leave it out", ("refill_seconds",))
 
 
-def _of_the_advice(policy: PolicyKeys) -> Iterator[Contradiction]:
-    for number, one in enumerate(policy.advice):
+def _check_advice(policy: PolicyKeys) -> Iterator[Contradiction]:
+    for number, item in enumerate(policy.advice):
         for other, before in enumerate(policy.advice):
-            if number == other or not before.comes_before(one):
+            if number == other or not before.comes_before(item):
                 continue
-            if one.comes_before(before) and number < other:  # of two alike the second is too many
+            if item.comes_before(before) and number < other:  # report only the second of two equals
                 continue
-            if before.advise in (one.advise, "vacate"):
+            if before.advise in (item.advise, "vacate"):
                 then = "sits out" if before.advise == "sit_out" else "has lost his seat"
-                told = f"has no effect: he {then} by then, as number {other + 1} says"
-                yield Contradiction("advice", told, (number,))
+                message = f"has no effect: he {then} by then, as number {other + 1} says"
+                yield Contradiction("advice", message, (number,))
                 break
 
 
-def _without_a_grace(policy: PolicyKeys) -> Iterator[Contradiction]:
+def _check_without_grace(policy: PolicyKeys) -> Iterator[Contradiction]:
     if policy.buffer_seconds:
         yield Contradiction(
             "buffer_seconds",
@@ -409,7 +414,7 @@ def _without_a_grace(policy: PolicyKeys) -> Iterator[Contradiction]:
 
 
 def stands_in(name: str, keys: Mapping[Any, Any]) -> bool:
-    """Say whether a file has the key of that name."""
+    """Return whether a policy file sets a key, which may be dotted."""
     whole, _, part = name.partition(".")
     if not part:
         return whole in keys
@@ -418,19 +423,19 @@ def stands_in(name: str, keys: Mapping[Any, Any]) -> bool:
 
 
 def in_effect(policy: PolicyKeys, keys: Mapping[Any, Any]) -> tuple[str, ...]:
-    """Return the names of all that is assumed: what a file's keys say, and what they leave out."""
-    named, told = set(policy.assumed), []
+    """Return all assumed keys: those listed under `assumed` and those that the file omits."""
+    named, assumed = set(policy.assumed), []
     for key in type(policy).model_fields:
         if key in NEVER:
             continue
         if key in named or key not in keys:
-            told.append(key)
+            assumed.append(key)
         elif key in IN_PARTS and (value := getattr(policy, key)) is not None:
             parts = (f"{key}.{part}" for part in type(value).model_fields)
-            told += [name for name in parts if name in named or not stands_in(name, keys)]
-    return tuple(told)
+            assumed += [name for name in parts if name in named or not stands_in(name, keys)]
+    return tuple(assumed)
 
 
 def is_assumed(policy: PolicyKeys, names: Iterable[str]) -> bool:
-    """Say whether any of these keys, or the whole that it is a part of, is assumed."""
-    return any(one in policy.assumed or one.partition(".")[0] in policy.assumed for one in names)
+    """Return whether any of these keys, or its section, is assumed."""
+    return any(item in policy.assumed or item.partition(".")[0] in policy.assumed for item in names)

@@ -7,9 +7,7 @@ from collections import Counter
 from collections.abc import Iterable, Iterator
 from concurrent.futures import ProcessPoolExecutor
 from dataclasses import dataclass, field
-from unittest import mock
 
-from actors.shard import store as holdings
 from tests.simulation import living, plan
 from tests.simulation.oracle import Oracle
 
@@ -27,12 +25,8 @@ class Result:
 
 
 def run(seed: int, kinds: tuple[str, ...] = plan.KINDS, *, verbose: bool = False) -> Result:
-    """Run one seed, with faults of some kinds, and judge it.
-
-    Almost all seats rest between two messages, which the judge's never do.
-    """
-    with mock.patch.object(holdings, "AWAKE", seed % 3):
-        ran = living.run(plan.make(seed, kinds), verbose=verbose)
+    """Run one seed, with faults of some kinds, and judge it."""
+    ran = living.run(plan.make(seed, kinds), verbose=verbose)
     oracle = Oracle(ran)
     failures = oracle.judge()
     decided = sum(

@@ -18,7 +18,7 @@ from actors.shard.recorder import Teller
 from actors.shard.shard import Shard
 from actors.shard.snapshots import Picture, dump, load
 from actors.shard.timeline import CONTENT_TYPE, KIND, Timeline, audit_messages, fullness, records
-from statecharts import machine as kernel
+from statecharts import machine
 from statecharts.base.states import Trigger
 from statecharts.base.time import SECOND
 from statecharts.messages.errors import Refusal
@@ -312,14 +312,14 @@ def test_a_noted_event_changes_the_picture_for_the_journal() -> None:
 
 def test_a_turn_that_a_fault_of_ours_closes_is_told() -> None:
     played = Played().tell(*FOLDED[:3])
-    step = kernel.step
+    step = machine.step
 
-    def fails(*arguments: Any) -> kernel.Outcome:
+    def fails(*arguments: Any) -> machine.Outcome:
         if arguments[1].name is Trigger.CARD_CHOSEN:
             raise RuntimeError("a fault")
         return step(*arguments)
 
-    with patch.object(kernel, "step", fails):
+    with patch.object(machine, "step", fails):
         played.tell(Told("card.chosen", 8, {"hand_id": "h77", "card": "Kd"}))
     (record,) = played.end(faults=1).records
     assert [one["what"] for one in record["data"]["entries"][-3:]] == [
@@ -330,7 +330,7 @@ def test_a_turn_that_a_fault_of_ours_closes_is_told() -> None:
 
 
 def test_a_fault_in_telling_costs_the_story_and_no_decision() -> None:
-    with patch.object(Teller, "_go_on", side_effect=RuntimeError("a fault")):
+    with patch.object(Teller, "_append", side_effect=RuntimeError("a fault")):
         played = Played().tell(*FOLDED).end(faults=1)
     rules = [one.rule for one in played.outputs if isinstance(one, DecisionMade)]
     assert rules == ["grace-expired"]

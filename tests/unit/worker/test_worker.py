@@ -191,7 +191,7 @@ async def test_an_error_of_ours_parks_the_message_and_tells_the_seat_is_uncovere
         def broken(*_: object) -> None:
             raise RuntimeError("a bug")
 
-        monkeypatch.setattr("actors.shard.seat_actor.kernel.step", broken)
+        monkeypatch.setattr("statecharts.machine.step", broken)
         await house.lose()
         monkeypatch.undo()
         assert [one["code"] for one in house.of_type("event.refused")] == ["failed"]

@@ -234,7 +234,7 @@ async def test_a_fault_of_ours_is_counted(monkeypatch: pytest.MonkeyPatch) -> No
         def broken(*_: object) -> None:
             raise RuntimeError("a bug")
 
-        monkeypatch.setattr("actors.shard.seat_actor.kernel.step", broken)
+        monkeypatch.setattr("statecharts.machine.step", broken)
         await house.lose()
         monkeypatch.undo()
         figures = house.worker.figures
