@@ -36,8 +36,9 @@ from statecharts.policies.policy import Policies
 
 WATCH_SECONDS = 3.0
 """For so long nothing may be published before it begins."""
+POLL_SECONDS = 1.0
 QUIET_ROUNDS = 3
-"""So many seconds in a row the queues must be empty before they count as worked off."""
+"""The queues count as drained after this many consecutive empty polls."""
 QUIET_SECONDS = 0.5
 """After so long without a message a queue has given all it held."""
 
@@ -101,7 +102,7 @@ class Resharding:
         try:
             quiet = 0
             while quiet < QUIET_ROUNDS:
-                await asyncio.sleep(1)
+                await asyncio.sleep(POLL_SECONDS)
                 if working.done():
                     working.result()
                 survey = await connection.survey(WORKERS)

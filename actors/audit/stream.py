@@ -26,7 +26,7 @@ from statecharts.model.transitions import Row
 
 Event = Mapping[str, Any]
 CLOCK_MARGIN = 60 * SECOND
-"""Allowed skew between the broker's clock, which indexes the stream, and event times."""
+"""Allowed skew between event times and the broker's clock, which indexes the stream."""
 READ_AHEAD = 3600 * SECOND
 """How far past the end of a span to look for related messages."""
 _DECISION_FIELDS = {"table_id", "seat", "hand_id", "turn_id", "player_id", "action", "rule", "policy",

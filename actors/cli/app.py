@@ -1,20 +1,23 @@
-"""The command `seatwarden`.  Exit status: 0 all well, 1 a check failed, 2 unusable input.
+"""The `seatwarden` application. Exit status: 0 success, 1 a check failed, 2 invalid input.
 
-Who calls one command waits for that one to be loaded, not for all of them.
+Only the requested command is imported, which keeps start-up fast.
 """
 
 from __future__ import annotations
 
+import errno
+import os
 import sys
+from collections.abc import Callable
 from importlib import import_module
 from importlib.metadata import version
-from typing import Annotated
+from typing import Annotated, TextIO
 
 import typer
 
-from actors.cli import common as commands
+from actors.cli.common import UNUSABLE, Commands
 
-WHERE = {
+COMMANDS = {
     "demo": "actors.cli.demo:demo",
     "run": "actors.cli.run:run",
     "config": "actors.cli.run:config",
@@ -32,22 +35,23 @@ WHERE = {
     "diagram": "actors.cli.diagram:diagram",
 }
 """Each command's function, or the group of commands of that name."""
+_OUTPUT_ERRORS = (errno.EPIPE, errno.ENOSPC)
 
 
 def program(*names: str) -> typer.Typer:
-    """Return the program with some commands: with all if none is named."""
+    """Build the application with the named commands, or with all of them."""
     app = typer.Typer(
         name="seatwarden",
-        cls=commands.Commands,
+        cls=Commands,
         help="Decides, by a published policy, what happens to a player who is lost on his turn.",
         no_args_is_help=True,
         pretty_exceptions_enable=False,
         add_completion=False,
     )
     app.callback()(_options)
-    for name in names or WHERE:
-        module, _, within = WHERE[name].partition(":")
-        command = getattr(import_module(module), within)
+    for name in names or COMMANDS:
+        module, _, attribute = COMMANDS[name].partition(":")
+        command = getattr(import_module(module), attribute)
         if isinstance(command, typer.Typer):
             app.add_typer(command, name=name)
         else:
@@ -71,5 +75,64 @@ def _options(
 
 
 def asked() -> typer.Typer:
-    """Return the program with the command that is asked for; with all if that is none of them."""
-    return program(*(name for name in sys.argv[1:2] if name in WHERE))
+    """Build the application for the command in `sys.argv`."""
+    return program(*(name for name in sys.argv[1:2] if name in COMMANDS))
+
+
+def run(command: Callable[[], object]) -> None:
+    """Run a command, exiting with status 2 and no traceback if standard output fails.
+
+    A full disk is reported. A closed pipe, as after `| head`, is not.
+    """
+    out = sys.stdout
+    file_id = _file_id(out)
+    try:
+        command()
+    except (OSError, ExceptionGroup) as error:
+        failure = _flush(out) or _output_error(error)
+        if failure is None:
+            raise
+        _exit(failure)
+    except SystemExit:
+        if (failure := _flush(out)) is not None:
+            _exit(failure)
+        # On a broken pipe, typer and rich replace stdout and exit with 1 instead of 2.
+        if sys.stdout is not out or _file_id(out) != file_id:
+            sys.exit(UNUSABLE)
+        raise
+
+
+def _output_error(error: Exception) -> OSError | None:
+    """Find a broken-pipe or full-disk error in an exception or exception group."""
+    if isinstance(error, ExceptionGroup):
+        return next(filter(None, map(_output_error, error.exceptions)), None)
+    return error if isinstance(error, OSError) and error.errno in _OUTPUT_ERRORS else None
+
+
+def _file_id(out: TextIO | None) -> tuple[int, int] | None:
+    try:
+        found = os.fstat(out.fileno()) if out is not None else None
+    except (OSError, ValueError):  # no file descriptor
+        return None
+    return found and (found.st_dev, found.st_ino)
+
+
+def _flush(out: TextIO | None) -> OSError | None:
+    """Flush a stream. On failure, discard its buffer and return the error."""
+    if out is None:
+        return None
+    try:
+        out.flush()
+    except OSError as error:
+        devnull = os.open(os.devnull, os.O_WRONLY)
+        os.dup2(devnull, out.fileno())
+        os.close(devnull)
+        out.flush()
+        return error
+    return None
+
+
+def _exit(error: OSError) -> None:
+    if error.errno != errno.EPIPE:
+        sys.stderr.write(f"seatwarden: cannot write to standard output: {error.strerror}\n")
+    sys.exit(UNUSABLE)

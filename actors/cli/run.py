@@ -1,28 +1,43 @@
-"""The commands `run` and `config`."""
+"""The `run` and `config` commands, and the wiring of a worker process."""
 
 from __future__ import annotations
 
+import asyncio
+import logging
 import os
-from typing import Annotated, Any
+import signal
+import socket
+from collections.abc import Callable, Mapping
+from contextlib import AbstractAsyncContextManager, AsyncExitStack
+from functools import partial
+from importlib.util import find_spec
+from pathlib import Path
+from typing import Annotated
 
 import typer
+from structlog.typing import FilteringBoundLogger
 
 from actors import policy as policies
+from actors.broker.address import redacted
+from actors.broker.clock import SystemClock
+from actors.broker.rabbitmq import RabbitTransport
 from actors.broker.transport import TransportError
-from actors.cli import loops
+from actors.cli import hangups
 from actors.cli.common import FAILED, FolderOption, PolicyOption, stop
-from actors.cli.settings import Settings, SettingsError, effective, unknown
+from actors.cli.connection import AmqpOption, policies_of, settings_of
+from actors.cli.settings import Settings, unknown
 from actors.policy import PolicyError
+from actors.shard.spans import Exporter
 from actors.worker.layout import LayoutError
 from actors.worker.telemetry import TracingError, can_trace
-from actors.worker.telemetry.endpoint import HealthError, is_installed
-from actors.worker.telemetry.logs import make_log
-from actors.worker.worker import GivenUp
+from actors.worker.telemetry.endpoint import HealthError, endpoint, is_installed, listen
+from actors.worker.telemetry.logs import Foreign, make_log
+from actors.worker.worker import GivenUp, Worker
 from statecharts.policies.policy import Policies
 
 
 def run(
-    amqp_url: Annotated[str | None, typer.Option("--amqp", help="The broker's URL.")] = None,
+    amqp_url: AmqpOption = None,
     policy: PolicyOption = None,
     folder: FolderOption = None,
     prefetch: Annotated[int | None, typer.Option(help="Messages held unacknowledged.")] = None,
@@ -40,17 +55,16 @@ def run(
     log_level: Annotated[str | None, typer.Option(help="debug, info, warning or error.")] = None,
 ) -> None:
     """Run the service on RabbitMQ until SIGTERM.  Settings: SEATWARDEN_... and these flags."""
-    from actors.cli.serve import serve  # noqa: PLC0415 - AMQP is needed by this command alone
-
     settings = _settings(
         amqp_url=amqp_url, policy=policy, policies=folder, prefetch=prefetch,
         broker_stamps=broker_stamps, all_changes=all_changes,
         log_format=log_format, log_level=log_level,
     )  # fmt: skip
     log = make_log(settings.log_format, settings.log_level)
-    known = _policies(settings)
+    active = policies_of(settings)
     try:
-        loops.run(serve(settings, known, log), settings.loop)
+        with asyncio.Runner(loop_factory=loop_factory(settings.loop)) as runner:
+            runner.run(serve(settings, active, log))
     except TracingError as error:
         stop(str(error))
     except (GivenUp, HealthError, LayoutError, TransportError) as error:
@@ -60,29 +74,185 @@ def run(
 def config() -> None:
     """Print the effective settings, without secrets; they are checked as for `run`."""
     settings = _settings()
-    _policies(settings)
+    policies_of(settings)
     for name, value in settings.without_secrets().items():
         typer.echo(f"SEATWARDEN_{name.upper()}={value}")
     for stray in unknown(os.environ):
         typer.echo(f"seatwarden: {stray}", err=True)
 
 
-def _settings(**flags: Any) -> Settings:  # noqa: ANN401 - as the settings' own
-    try:
-        settings = effective(**flags)
-    except SettingsError as error:
-        stop(str(error))
+def _settings(amqp_url: str | None = None, **flags: object) -> Settings:
+    """Return the settings, or exit if they need an optional dependency that is missing."""
+    settings = settings_of(amqp_url, **flags)
     if settings.health and not is_installed():
         stop("SEATWARDEN_HEALTH needs further packages: pip install '.[http]'")
-    if settings.loop == "uvloop" and not loops.is_installed():
+    if settings.loop == "uvloop" and find_spec("uvloop") is None:
         stop("SEATWARDEN_LOOP=uvloop needs a further package: pip install '.[uvloop]'")
     if settings.traces and not can_trace():
         stop("SEATWARDEN_TRACES needs further packages: pip install '.[traces]'")
     return settings
 
 
-def _policies(settings: Settings) -> Policies:
-    try:
-        return policies.for_service(settings.policy, settings.policies)
-    except PolicyError as error:
-        stop(f"policy: {error}")
+async def serve(settings: Settings, active: Policies, log: FilteringBoundLogger) -> None:
+    """Run a worker until SIGTERM or SIGINT, then shut down gracefully. SIGHUP reloads policies.
+
+    Raises:
+        TransportError: If the broker rejects the worker.
+        GivenUp: If the broker stays unreachable.
+        LayoutError: If the shard layout on the broker is unusable.
+        HealthError: If the health endpoint cannot listen.
+        TracingError: If tracing is misconfigured.
+    """
+    stopping = asyncio.Event()
+    loop = asyncio.get_running_loop()
+    for number in (signal.SIGTERM, signal.SIGINT):
+        loop.add_signal_handler(number, stopping.set)
+    for library in ("asyncio", "uvicorn"):
+        logging.getLogger(library).addHandler(Foreign(log))
+    listener = None if settings.health is None else listen(*endpoint(settings.health))
+    ready = ReadyFile(settings.ready_file)
+    log.info(
+        "starting",
+        broker=redacted(settings.amqp_url),
+        policy=active.default.name,
+        digest=active.default.digest,
+        loop=type(loop).__module__.partition(".")[0],
+        own=_policy_changes(policies.bundled(), active)["added"],
+    )
+    for stray in unknown(os.environ):
+        log.warning("a stray setting", fault=stray)
+    _warn_overridden(active, log)
+    name = f"{socket.gethostname()}-{os.getpid()}"
+    transport = RabbitTransport(settings.amqp_url, name=f"seatwarden {name}")
+    async with AsyncExitStack() as stack:
+        exporter = None
+        if settings.traces is not None:
+            exporter = await stack.enter_async_context(_exporting(name, log))
+        clock, options = SystemClock(), settings.options
+        worker = Worker(transport, active, clock, options, log, name, ready, exporter)
+        read = partial(policies.for_service, settings.policy, settings.policies)
+        reloader = PolicyReloader(active, read, worker.use, log)
+        hangups.answer(reloader.request)
+        reload_task = asyncio.create_task(reloader.run())
+        stack.callback(reload_task.cancel)
+        if listener is not None:
+            await stack.enter_async_context(_answering(listener, worker, log))
+        await worker.run(stopping)
+
+
+def _answering(
+    listener: socket.socket, worker: Worker, log: FilteringBoundLogger
+) -> AbstractAsyncContextManager[None]:
+    from actors.worker.telemetry.server import answering  # noqa: PLC0415 - needs the extra
+
+    return answering(listener, worker, log)
+
+
+def _exporting(name: str, log: FilteringBoundLogger) -> AbstractAsyncContextManager[Exporter]:
+    from actors.worker.telemetry.tracing import exporting  # noqa: PLC0415 - needs the extra
+
+    return exporting(name, log)
+
+
+class ReadyFile(asyncio.Event):
+    """An event with a file that exists while it is set."""
+
+    def __init__(self, file: Path | None) -> None:
+        """Remove a file that was left behind."""
+        super().__init__()
+        self._file = file
+        self.clear()
+
+    def set(self) -> None:
+        super().set()
+        if self._file is not None:
+            self._file.touch()
+
+    def clear(self) -> None:
+        super().clear()
+        if self._file is not None:
+            self._file.unlink(missing_ok=True)
+
+
+class PolicyReloader:
+    """Reloads policies on request. If any file is invalid, the active policies are kept."""
+
+    def __init__(
+        self,
+        active: Policies,
+        read: Callable[[], Policies],
+        use: Callable[[Policies], None],
+        log: FilteringBoundLogger,
+    ) -> None:
+        """Start from `active`. Each successful result of `read` is passed to `use`."""
+        self._active = active
+        self._read = read
+        self._use = use
+        self._log = log
+        self._requested = asyncio.Event()
+
+    def request(self) -> None:
+        """Request a reload. A request during a reload causes one more."""
+        self._requested.set()
+
+    async def run(self) -> None:
+        """Process requests until cancelled."""
+        while True:
+            await self._requested.wait()
+            self._requested.clear()
+            try:
+                found = await asyncio.to_thread(self._read)  # decisions do not wait for a disk
+            except PolicyError as error:
+                for fault in error.faults:
+                    fields = {key: value for key, value in fault._asdict().items() if value}
+                    self._log.error("a fault of the policies", **fields)
+                self._log.error("policies not reloaded: all stay as they were")
+            except Exception as fault:  # noqa: BLE001 - a reload must not stop the worker
+                self._log.error("policies not reloaded: a fault of ours", exc_info=fault)
+            else:
+                before, self._active = self._active, found
+                self._use(found)
+                self._log.info(
+                    "policies reloaded",
+                    policy=found.default.name, digest=found.default.digest,
+                    **_policy_changes(before, found),
+                )  # fmt: skip
+                _warn_overridden(found, self._log)
+
+
+def _policy_changes(before: Policies, after: Policies) -> dict[str, dict[str, str]]:
+    """Return the names and digests of added, changed and removed policies."""
+    old, new = _digests(before), _digests(after)
+    return {
+        "added": {name: new[name] for name in sorted(new.keys() - old.keys())},
+        "changed": {
+            name: f"{old[name]} -> {new[name]}"
+            for name in sorted(new.keys() & old.keys())
+            if old[name] != new[name]
+        },
+        "removed": {name: old[name] for name in sorted(old.keys() - new.keys())},
+    }
+
+
+def _warn_overridden(active: Policies, log: FilteringBoundLogger) -> None:
+    """Log a warning for each bundled policy that a file overrides with different rules."""
+    bundled, here = _digests(policies.bundled()), _digests(active)
+    for name in sorted(bundled):
+        if here[name] != bundled[name]:
+            log.warning(
+                "a policy file stands for the bundled policy of its name",
+                policy=name, digest=here[name], bundled=bundled[name],
+            )  # fmt: skip
+
+
+def _digests(active: Policies) -> Mapping[str, str]:
+    return {name: policy.digest for name, policy in active.by_name.items()}
+
+
+def loop_factory(name: str) -> Callable[[], asyncio.AbstractEventLoop]:
+    """Return the factory for the `loop` setting; `auto` selects uvloop if it is installed."""
+    if name == "asyncio" or (name == "auto" and find_spec("uvloop") is None):
+        return asyncio.new_event_loop
+    from uvloop import new_event_loop  # noqa: PLC0415 - optional dependency
+
+    return new_event_loop

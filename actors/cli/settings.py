@@ -29,7 +29,6 @@ from actors.broker.address import (
 from actors.broker.slots import SLOTS
 from actors.broker.tls import SETTINGS, context
 from actors.broker.topology import FIVE_YEARS, Retention
-from actors.cli.loops import Wanted
 from actors.policy import DEFAULT
 from actors.worker.options import GATHER_SECONDS, STANDSTILL_SECONDS, Options
 from actors.worker.permissions import Publishers, publishers_in
@@ -103,16 +102,18 @@ class Settings(BaseSettings):
     traces: Literal["otlp"] | None = None
     """`otlp`: export spans of what is traced; needs the extra `traces`.  OTEL_EXPORTER_OTLP_... say
     where to."""
-    loop: Wanted = "auto"
+    loop: Literal["auto", "asyncio", "uvloop"] = "auto"
     """The event loop: uvloop's, asyncio's, or (`auto`) uvloop's where that is installed."""
     log_format: Literal["auto", "console", "json"] = "auto"
     """`auto`: for people on a terminal, JSON otherwise."""
     log_level: Literal["debug", "info", "warning", "error"] = "info"
 
-    @field_validator("amqp_password_file", *SETTINGS.values(), "publishers", mode="before")
+    @field_validator(
+        "amqp_password_file", *SETTINGS.values(), "publishers", "policies", "traces", mode="before"
+    )
     @classmethod
-    def _is_not_named(cls, file: object) -> object:
-        return None if file == "" else file
+    def _empty_as_none(cls, value: object) -> object:
+        return None if value == "" else value
 
     @field_validator("amqp_password_file")
     @classmethod
@@ -146,22 +147,12 @@ class Settings(BaseSettings):
             return text
         return str(publishers_in(text, user_of(others.data["amqp_url"])))
 
-    @field_validator("policies", mode="before")
-    @classmethod
-    def _is_left_out(cls, folder: object) -> object:
-        return None if folder == "" else folder  # else it would be the one that we run in
-
     @field_validator("policies")
     @classmethod
     def _can_be_read(cls, folder: Path | None) -> Path | None:
         if folder is not None and not (folder.is_dir() and os.access(folder, os.R_OK | os.X_OK)):
             raise ValueError(f"{folder} is no folder that can be read")
         return folder
-
-    @field_validator("traces", mode="before")
-    @classmethod
-    def _is_off(cls, traces: object) -> object:
-        return None if traces == "" else traces
 
     @field_validator("ready_file")
     @classmethod

@@ -13,7 +13,7 @@ from tests.support.rabbitmq.nodes import Node
 from tests.support.rabbitmq.ports import LOCALHOST
 from tests.support.service import Service
 from tests.support.telemetry import Answer, ask, samples
-from tests.unit.cli.test_cli import TURN
+from tests.unit.cli.test_commands import TURN
 
 ENVIRONMENT = {"SEATWARDEN_HEALTH": f"{LOCALHOST}:0", "SEATWARDEN_SHARDS": "2"}
 A_WHILE = 60

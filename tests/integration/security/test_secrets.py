@@ -29,7 +29,7 @@ from tests.support import service
 from tests.support.rabbitmq.certificates import Authority, Pair
 from tests.support.rabbitmq.ports import LOCALHOST, free_ports
 from tests.support.service import Service
-from tests.unit.cli.test_cli import call
+from tests.unit.cli.test_commands import call
 from tests.unit.worker.tracing.collector import collecting
 from tests.unit.worker.tracing.test_service import start
 
@@ -183,7 +183,7 @@ CRASHES = {
     "while-connecting": "import actors.broker.rabbitmq.connection as m\nm.RabbitTransport._connect = broken",
     "in-the-library": "import aiormq.connection as m\nm.Connection.connect = broken",
     "in-a-task": "import actors.worker.lease as m\nm.Lease._take_group = broken",
-    "with-its-locals": "import actors.cli.serve as m\nm.serve = broken",
+    "with-its-locals": "import actors.cli.run as m\nm.serve = broken",
     "in-the-settings": "import actors.broker.tls as m\nm._load = lambda made, files: 1 / 0",
 }
 SURVIVED = "in-a-task"

@@ -9,7 +9,7 @@ import pytest
 
 from actors.cli.settings import SettingsError, effective
 from actors.worker.permissions import Say
-from tests.unit.cli.test_cli import call
+from tests.unit.cli.test_commands import call
 
 ROOT = Path(__file__).parents[3]
 LIST = "engine:turns,gateway:sessions,operator:relays"

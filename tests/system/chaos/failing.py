@@ -13,7 +13,7 @@ from actors.broker.rabbitmq import RabbitTransport
 from actors.broker.topology import AUDIT, DECISIONS
 from actors.broker.transport import Connection, Consumer, Delivery, Message, Published
 from actors.cli import app as cli
-from actors.cli import serve
+from actors.cli import run
 from actors.worker import ticks
 from actors.worker.journal.records import MARKER, RECORD
 
@@ -119,5 +119,5 @@ def _kinds(message: Message) -> set[str]:
 
 
 if __name__ == "__main__":
-    setattr(serve, "RabbitTransport", Failing)  # noqa: B010 - it is not the module's to give
+    setattr(run, "RabbitTransport", Failing)  # noqa: B010 - it is not the module's to give
     cli.asked()()

@@ -6,7 +6,7 @@ import pytest
 
 from tests.conftest import installed
 from tests.system.deployment.broker import Deployed, prepared
-from tests.unit.cli.test_cli import call
+from tests.unit.cli.test_commands import call
 
 
 @pytest.fixture(scope="package", params=FLAVOURS)

@@ -26,7 +26,7 @@ from tests.support.rabbitmq.nodes import find
 from tests.support.rabbitmq.ports import LOCALHOST, free_ports
 from tests.support.service import Service
 from tests.system.deployment.broker import Deployed, prepared
-from tests.unit.cli.test_cli import call
+from tests.unit.cli.test_commands import call
 
 AT_ONCE = 500
 WAIT_SECONDS = 300

@@ -18,7 +18,7 @@ from seatwarden.client import (
 from tests.support.service import Service
 from tests.system.deployment.broker import Deployed
 from tests.system.deployment.test_working import heard
-from tests.unit.cli.test_cli import call
+from tests.unit.cli.test_commands import call
 
 TURN = BettingTurn(
     hand_id="kit", turn_id="kit-1", player_id="p1", turn_seconds=1, format="cash",

@@ -14,7 +14,7 @@ from actors.broker.slots import slot_of
 from actors.broker.topology import EVENTS
 from tests.support.service import Service
 from tests.system.deployment.broker import VHOST, Deployed
-from tests.unit.cli.test_cli import call
+from tests.unit.cli.test_commands import call
 
 TABLE = "t1"
 TURN = {

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import pytest
 
+from actors.admin import dead_letters
 from actors.console.projections import audits, journals, layouts, search
 
 QUIETS = (

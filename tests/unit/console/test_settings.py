@@ -8,7 +8,7 @@ import pytest
 
 from actors.cli.settings import SettingsError, effective
 from tests.support.service import Service
-from tests.unit.cli.test_cli import call
+from tests.unit.cli.test_commands import call
 from tests.unit.console.asking import TOKEN
 
 NOWHERE = "amqp://127.0.0.1:1/"

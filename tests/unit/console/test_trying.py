@@ -12,7 +12,7 @@ import yaml
 import statecharts
 from actors.console import trying
 from tests.support.workers import House
-from tests.unit.cli.test_cli import call
+from tests.unit.cli.test_commands import call
 from tests.unit.console.asking import shown
 
 BUNDLED = Path(statecharts.__file__).parent / "policies" / "scenarios"

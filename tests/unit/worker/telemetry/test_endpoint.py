@@ -10,7 +10,7 @@ from actors.cli.settings import SettingsError, effective
 from actors.worker.telemetry.endpoint import HealthError, listen
 from tests.support.rabbitmq.ports import LOCALHOST
 from tests.support.service import Service
-from tests.unit.cli.test_cli import call
+from tests.unit.cli.test_commands import call
 
 NOWHERE = "amqp://127.0.0.1:1/"
 

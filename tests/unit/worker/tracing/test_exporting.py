@@ -26,7 +26,7 @@ from actors.worker.telemetry.tracing import Otlp, Troubles, Watched, exporting
 from tests.support.rabbitmq.ports import LOCALHOST
 from tests.support.service import Service
 from tests.support.workers import House, a_house
-from tests.unit.cli.test_cli import call
+from tests.unit.cli.test_commands import call
 from tests.unit.worker.tracing.collector import PLANTED, collecting, spans_of
 
 START = "00-" + "a" * 32 + "-" + "1" * 16 + "-01"
@@ -348,7 +348,7 @@ def test_the_extra_that_is_missing_is_told(monkeypatch: pytest.MonkeyPatch) -> N
 
 def test_nothing_of_the_library_is_imported_unless_asked() -> None:
     code = (
-        "import sys, actors.cli.app, actors.cli.serve, actors.cli.settings\n"
+        "import sys, actors.cli.app, actors.cli.run, actors.cli.settings\n"
         "actors.cli.app.program()\n"
         "actors.cli.settings.effective()\n"
         "assert not [one for one in sys.modules if one.startswith('opentelemetry')]\n"

@@ -1,19 +1,25 @@
-"""Reading the policies again: all count or none, and the log tells which."""
+"""The worker process: policy reloading and event loop selection."""
 
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable
+import os
+import signal
+from collections.abc import Callable, Iterator
 from functools import partial
 from pathlib import Path
 from typing import cast
 
+import pytest
 import structlog
 from structlog.typing import EventDict, FilteringBoundLogger
+from typer.testing import CliRunner
 
 from actors import policy as policies
-from actors.cli.reload import Reloading
+from actors.cli import hangups, run
+from actors.cli.run import PolicyReloader
 from statecharts.policies.policy import Policies
+from tests.support.cli import app
 
 HOUSE = "name: house\ngrace: [{seconds: 10}]\n"
 OTHER = "name: other\ngrace: []\n"
@@ -24,15 +30,15 @@ class Desk:
 
     def __init__(self, read: Callable[[], Policies], known: Policies) -> None:
         self.used: list[Policies] = []
-        self.reloading = Reloading(known, read, self.used.append, self._log())
+        self.reloader = PolicyReloader(known, read, self.used.append, self._log())
         self._lines: list[EventDict] = []
         self._is_done = asyncio.Event()
 
     async def reload(self, *, times: int = 1) -> list[EventDict]:
         """Ask once; returns what was logged until it was done `times`."""
         self._lines = []
-        running = asyncio.create_task(self.reloading.run())
-        self.reloading.ask()
+        running = asyncio.create_task(self.reloader.run())
+        self.reloader.request()
         async with asyncio.timeout(60):
             for _ in range(times):
                 await self._is_done.wait()
@@ -151,7 +157,7 @@ async def test_asked_while_reading_they_are_read_once_more(tmp_path: Path) -> No
         if reads == 1:
             (tmp_path / "house.yaml").write_text(HOUSE)  # behind our back
             for _ in range(2):
-                loop.call_soon_threadsafe(desk.reloading.ask)
+                loop.call_soon_threadsafe(desk.reloader.request)
         return found
 
     desk = Desk(read, policies.bundled())
@@ -169,3 +175,57 @@ async def test_a_file_that_stands_for_a_bundled_policy_is_warned_of(tmp_path: Pa
     assert told["changed"] == {"relax": f"{was} -> {now}"}
     assert (warned["level"], warned["policy"]) == ("warning", "relax")
     assert (warned["digest"], warned["bundled"]) == (now, was)
+
+
+@pytest.fixture
+def restore_sighup() -> Iterator[None]:
+    before = signal.getsignal(signal.SIGHUP)
+    yield
+    signal.signal(signal.SIGHUP, before)
+
+
+@pytest.mark.usefixtures("restore_sighup")
+async def test_early_sighup_is_deferred_and_handled_once() -> None:
+    hangups.note()
+    os.kill(os.getpid(), signal.SIGHUP)  # would end this process
+    asked = asyncio.Queue[None]()
+    hangups.answer(lambda: asked.put_nowait(None))
+    assert asked.qsize() == 1
+    asked.get_nowait()
+    os.kill(os.getpid(), signal.SIGHUP)
+    await asyncio.wait_for(asked.get(), 5)
+    hangups.answer(lambda: asked.put_nowait(None))
+    assert asked.empty()
+    asyncio.get_running_loop().remove_signal_handler(signal.SIGHUP)
+
+
+@pytest.mark.parametrize(
+    ("name", "installed", "expected"),
+    [
+        ("auto", True, "uvloop"),
+        ("uvloop", True, "uvloop"),
+        ("asyncio", True, "asyncio"),
+        ("auto", False, "asyncio"),
+    ],
+)
+def test_event_loop_selection(
+    monkeypatch: pytest.MonkeyPatch, name: str, installed: bool, expected: str
+) -> None:
+    if not installed:
+        monkeypatch.setattr(run, "find_spec", lambda _: None)
+    assert run.loop_factory(name).__module__.startswith(expected)
+
+
+def test_who_insists_on_what_is_not_there_is_told(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(run, "find_spec", lambda _: None)
+    done = CliRunner().invoke(app, ["run"], env={"SEATWARDEN_LOOP": "uvloop"})
+    assert done.exit_code == 2
+    assert "pip install '.[uvloop]'" in done.output
+
+
+def test_another_loop_is_no_setting(tmp_path: Path) -> None:
+    file = str(tmp_path / "ready")
+    env = {"SEATWARDEN_LOOP": "trio", "SEATWARDEN_READY_FILE": file}
+    done = CliRunner().invoke(app, ["run"], env=env)
+    assert done.exit_code == 2
+    assert "SEATWARDEN_LOOP" in done.output
