@@ -1,1 +1,1 @@
-"""What a worker does: it stands in line for shards, owns them, and works on them."""
+"""The worker: shard ownership, the commit loop, the journal, the outbox and telemetry."""

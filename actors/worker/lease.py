@@ -1,9 +1,8 @@
-"""One lease of a shard: take over; then deliveries in, steps, journal, acknowledgement, messages.
+"""A lease: one worker's ownership of one shard, and its commit loop.
 
-The deliveries that are there are taken as a group, stepped in order, and written to the journal as
-one record.  When that is read back they are acknowledged and their messages sent.  Time comes
-through the queue itself, with the tick.  All that the lease knows ends with it: who comes after,
-here or elsewhere, begins from the journal.
+The loop processes a batch of deliveries in order and writes the result as one journal record. Only
+after reading that record back does it acknowledge the deliveries and publish their outputs. No
+state outlives the lease: the next owner restores the shard from the journal.
 """
 
 from __future__ import annotations
@@ -43,19 +42,26 @@ from statecharts.messages.batches import is_batch
 from statecharts.policies.policy import Policies
 
 MAX_TRIES = 5
-"""What was tried alone in so many leases, each of which ended before its verdict, is parked."""
+"""Attempts at a suspected poison message before it is dead-lettered or, if a batch, split."""
 GROUP_BYTES = batches.MAX_BYTES
-"""No more is added to a group of so many bytes."""
+"""A commit batch is closed once it reaches this size."""
 FIRST_AGE = 0.25
-"""Seconds that a lease has to live before it tries again what was tried; doubled with each try."""
-AGAIN_SECONDS = 0.05
+"""The base lease age in seconds for retrying a suspected poison message; doubles per attempt."""
+TICK_RETRY_SECONDS = 0.05
 DRAIN_SECONDS = 2.0
-"""How long a lease that ends in good order waits for its messages to be confirmed."""
+"""How long a graceful handover waits for publisher confirms."""
+
+
+@dataclass(slots=True)
+class InForce:
+    """The active policies, shared by a worker's shards and read at the start of each batch."""
+
+    policies: Policies
 
 
 @dataclass(frozen=True, slots=True)
 class Work:
-    """What all shards of a worker share."""
+    """The dependencies shared by a worker's shards."""
 
     connection: Connection
     in_force: InForce
@@ -64,45 +70,45 @@ class Work:
     log: FilteringBoundLogger
     figures: Figures
     name: str
-    """The worker's."""
     pulse: Pulse
     trying: asyncio.Lock = field(default_factory=asyncio.Lock)
-    """Held by the shard that tries what is under suspicion."""
+    """Held while a shard processes suspected poison messages."""
     exporter: Exporter | None = None
-    """Who is told of what is traced, if anybody."""
 
 
 class Watch:
-    """Says whether a lease still holds by the clock: a silence may mean that others have it now."""
+    """Ends a lease after `seconds` without a commit, since another worker may have taken over.
+
+    The timer restarts while the broker blocks the connection.
+    """
 
     def __init__(self, connection: Connection, seconds: float) -> None:
-        """A lease is lost after `seconds` without a commit, unless the broker blocks us."""
         self._connection = connection
         self._seconds = seconds
         self._last = asyncio.get_running_loop().time()
 
     def committed(self) -> None:
-        """Something was committed now."""
+        """Restart the timer."""
         self._last = asyncio.get_running_loop().time()
 
     def check(self) -> None:
-        """Raise LeaseLost if it does not hold any more."""
+        """Raise LeaseLost if the timer has expired."""
         now = asyncio.get_running_loop().time()
         if self._connection.is_blocked:
             self._last = now
         if now - self._last > self._seconds:
-            told = f"nothing was committed for {now - self._last:.1f} s"
-            raise LeaseLost(Loss.NO_COMMITS, told)
+            detail = f"nothing was committed for {now - self._last:.1f} s"
+            raise LeaseLost(Loss.NO_COMMITS, detail)
 
     async def keep(self) -> None:
-        """Check again and again."""
+        """Check periodically until cancelled."""
         while True:
             await asyncio.sleep(self._seconds / 10)
             self.check()
 
 
 class Lease:
-    """The loop of one shard, from its first delivery to the end of the lease."""
+    """Runs one shard on the deliveries that `consumer` puts into `mailbox`."""
 
     def __init__(
         self,
@@ -112,26 +118,31 @@ class Lease:
         consumer: Consumer,
         mailbox: Mailbox,
     ) -> None:
-        """`consumer` fills `mailbox`."""
         self._work = work
         self._queue = queue
         self._journal = journal
         self._consumer = consumer
         self._mailbox = mailbox
         self._ticks: set[asyncio.Task[Published]] = set()
-        self._has_begun = False
+        self._is_restored = False
         self._taken = 0
-        """Events taken since the newest tick was sent."""
+        """Events processed since the last tick was sent."""
         self._pace = Pace(work.options.group, from_seconds(work.options.gather_seconds))
 
     async def hold(
         self, release: asyncio.Event, is_live: Callable[[], None], *, test: bool
     ) -> None:
-        """Work until `release` is set, then end in good order.
+        """Restore the shard, process deliveries until released, then drain the outbox.
 
-        `is_live` is called when the first tick is back and committed: the shard publishes, is
-        confirmed, and consumes.  `test`: see `Journal.open`.  Raises LeaseLost, JournalError,
-        ConnectionLost.
+        Args:
+            release: Set to request a handover.
+            is_live: Called after each batch once a tick has completed its round trip.
+            test: Passed to `Journal.open`.
+
+        Raises:
+            LeaseLost: If another worker may have taken over.
+            JournalError: If the journal is missing or unreadable.
+            ConnectionLost: If the connection closes.
         """
         loop = asyncio.get_running_loop()
         began = loop.time()
@@ -141,7 +152,7 @@ class Lease:
         self._work.figures.restores.observe(loop.time() - began)
         try:
             async with asyncio.TaskGroup() as tasks:
-                beside = [
+                background = [
                     tasks.create_task(self._watch.keep()),
                     tasks.create_task(self._keep_ticking(tasks)),
                     tasks.create_task(self._outbox.run(self._work.connection, self._watch.check)),
@@ -150,20 +161,20 @@ class Lease:
                 ]
                 await self._loop(tasks, release, is_live)
                 await self._drain()
-                for task in (*beside, *self._ticks):
+                for task in (*background, *self._ticks):
                     task.cancel()
-        except BaseExceptionGroup as several:
-            raise only(several, (LeaseLost, ConnectionLost)) from None
+        except BaseExceptionGroup as errors:
+            raise only(errors, (LeaseLost, ConnectionLost)) from None
 
     @property
     def seats(self) -> Mapping[State, int]:
-        """How many seats there are, by state; none before `hold` has read the journal."""
-        return self._intake.shard.states if self._has_begun else {}
+        """The number of seats in each state. Empty until the shard is restored."""
+        return self._intake.shard.states if self._is_restored else {}
 
     @property
     def unsent(self) -> int:
-        """How many messages are not confirmed yet; 0 before `hold` has read the journal."""
-        return len(self._outbox) if self._has_begun else 0
+        """The number of unconfirmed outbox messages. Zero until the shard is restored."""
+        return len(self._outbox) if self._is_restored else 0
 
     def _begin(self, restored: Record) -> None:
         work = self._work
@@ -177,14 +188,14 @@ class Lease:
         self._watch = Watch(work.connection, options.lease_seconds)
         self._ticker = Ticker(f"{work.name}-{self._journal.epoch}")
         self._owner = Owner(work.name, clock.now())
-        self._has_begun = True
+        self._is_restored = True
 
     async def _loop(
         self, tasks: asyncio.TaskGroup, release: asyncio.Event, is_live: Callable[[], None]
     ) -> None:
         clock, ticker, deadlines = self._work.clock, self._ticker, self._intake.shard.deadlines
         pace, mailbox = self._pace, self._mailbox
-        await self._commit([])  # proves that the epoch counts
+        await self._commit([])  # Proves that this epoch is the newest.
         quarter = max(1, self._work.options.prefetch // 4)
         while not release.is_set():
             now = clock.now()
@@ -208,45 +219,40 @@ class Lease:
                 mailbox.woken.set()
 
     async def _take_group(self) -> None:
-        """Take what is there, up to a group; acknowledge it, but for the last, when committed.
-
-        The last stays with us: should we die, it goes to who stands by, and wakes him.
-        """
+        """Process the next batch, first journaling any attempt at a suspected poison message."""
         await self._outbox.room()
         group, suspects = self._next_group()
         if not suspects:
             await self._take(group)
             return
-        await self._outlive(suspects)
-        # One shard of a worker at a time: else what is tried here would be blamed for what ends the
-        # worker there.
+        await self._delay_retry(suspects)
+        # One shard at a time, so that a crash is not blamed on another shard's message.
         async with self._work.trying:
             self._intake.try_(suspects)
             await self._commit([])
             await self._take(group)
 
-    async def _outlive(self, suspects: list[Delivery]) -> None:
-        """Wait until this lease is so old that who dies now dies of what is tried.
-
-        A worker that dies soon after its start, whatever the cause, would else be blamed on the
-        first message of its queue, each time.
-        """
+    async def _delay_retry(self, suspects: list[Delivery]) -> None:
+        """Delay a retry, so that an unrelated crash at start-up is not blamed on the message."""
         if tries := max(map(self._intake.tries, suspects)):
             options, clock = self._work.options, self._work.clock
             age = min(FIRST_AGE * 2**tries, options.lease_seconds / 2)
             await clock.wait(asyncio.Event(), self._owner.since + from_seconds(age))
 
     async def _take(self, group: list[Received]) -> None:
-        """Take a group, all of it under the same policies."""
+        """Apply and commit a batch, then acknowledge all but its last delivery.
+
+        If this worker dies, the broker redelivers that last message, which activates a standby.
+        """
         loop, intake = asyncio.get_running_loop(), self._intake
         intake.shard.policies = self._work.in_force.policies
         began = loop.time()
         now, messages = self._work.clock.now(), list[Message]()
-        for place, received in enumerate(group):
+        for index, received in enumerate(group):
             delivery = received.delivery
-            if intake.events >= self._pace.events:  # there were batches among them
-                self._mailbox.put_back(group[place:])
-                del group[place:]
+            if intake.events >= self._pace.events:  # One delivery can hold many events.
+                self._mailbox.put_back(group[index:])
+                del group[index:]
                 break
             tries = intake.tries(delivery)
             if tries <= MAX_TRIES:
@@ -257,7 +263,7 @@ class Lease:
                 messages.extend(intake.park(delivery, now))
         deliveries = [one.delivery for one in group]
         events, ticks = intake.events, sum(map(is_tick, deliveries))
-        # A tick may have the deadlines of many seats behind it.
+        # One tick can fire the deadlines of many seats.
         self._pace.took(loop.time() - began, max(events, intake.shard.changed))
         if messages or not all(map(is_probe, deliveries)):
             await self._commit(messages)
@@ -268,10 +274,9 @@ class Lease:
             await self._consumer.acknowledge(last - 1, multiple=True)
 
     def _next_group(self) -> tuple[list[Received], list[Delivery]]:
-        """Return the next group, and which of it are under suspicion.
+        """Return the next batch and the suspected poison messages in it.
 
-        At first such deliveries are tried together; who has been tried before, is tried alone.  So
-        is, by that, what batches leave out of a group that is tried.
+        Suspects share a batch on their first attempt and are isolated on later attempts.
         """
         group: list[Received] = []
         suspects: list[Delivery] = []
@@ -291,7 +296,7 @@ class Lease:
         return group, suspects
 
     async def _commit(self, messages: list[Message]) -> None:
-        """Write one record; when it is committed, its messages go out."""
+        """Commit one record, then release its messages for publishing."""
         intake = self._intake
         messages.extend(audit_messages(intake.shard.take_timelines()))
         record = Record(
@@ -313,21 +318,21 @@ class Lease:
         figures.journal_bytes.inc(size)
         intake.committed()
         self._outbox.committed()
-        if exporter is not None and spans is not None and (told := spans.take()):
+        if exporter is not None and spans is not None and (finished := spans.take()):
             covered, end = len(record.covered), self._work.clock.now()
-            exporter.committed(told, Commit(self._queue, start, end, covered, size))
+            exporter.committed(finished, Commit(self._queue, start, end, covered, size))
 
     async def _drain(self) -> None:
-        """Have what was decided confirmed, and say so to who comes after."""
+        """Wait for publisher confirms and journal them, so the next owner need not republish."""
         with suppress(TimeoutError):
             async with asyncio.timeout(DRAIN_SECONDS):
                 await self._outbox.empty()
         await self._commit([])
 
     def _send_tick(self, tasks: asyncio.TaskGroup, now: int) -> bool:
-        """Send a tick, unless it is not known that the broker has taken the last one.
+        """Send a tick unless one is both unconfirmed and in flight. Return whether it was sent.
 
-        Who sent them all the same would, when it takes them again, see no silence in the queue.
+        Ticks buffered while the broker is unavailable would hide the outage when it recovers.
         """
         if self._ticks and self._ticker.is_awaited:
             return False
@@ -344,12 +349,12 @@ class Lease:
         self._mailbox.woken.set()
 
     async def _keep_ticking(self, tasks: asyncio.TaskGroup) -> None:
-        """Send the regular ticks while the loop is busy, else it would look like a silence."""
+        """Send periodic ticks while the commit loop is busy, so load is not taken for an outage."""
         clock, never = self._work.clock, asyncio.Event()
         while True:
             await clock.wait(never, self._ticker.regular)
             if not self._send_tick(tasks, clock.now()):
-                await asyncio.sleep(AGAIN_SECONDS)
+                await asyncio.sleep(TICK_RETRY_SECONDS)
 
     async def _end_with_journal(self) -> None:
         raise LeaseLost(*await asyncio.shield(self._journal.lost))
@@ -357,13 +362,3 @@ class Lease:
     async def _wake_on(self, release: asyncio.Event) -> None:
         await release.wait()
         self._mailbox.woken.set()
-
-
-@dataclass(slots=True)
-class InForce:
-    """Every group of deliveries is taken under the policies that stand here when it begins.
-
-    They are for turns that begin: an open one carries its own, in the shard and in the journal.
-    """
-
-    policies: Policies

@@ -1,4 +1,4 @@
-"""What the broker has delivered to a shard and nobody has taken yet."""
+"""A shard's buffer of unprocessed deliveries, and the rules for draining it in commit batches."""
 
 from __future__ import annotations
 
@@ -12,28 +12,65 @@ from actors.broker.clock import Clock
 from actors.broker.transport import Delivery
 from actors.worker.ticks import is_tick
 
+BATCH_BUDGET_SECONDS = 0.03
+"""How long processing one batch should block the event loop at most."""
+MIN_BATCH_SIZE = 16
+SMOOTHING = 0.25
+"""The weight of the latest batch in the moving average of the time per step."""
+
+
+class Pulse:
+    """Detects that the process was frozen or starved of CPU.
+
+    Messages that waited during a stall would otherwise appear to have just arrived.
+
+    Args:
+        clock: The worker's clock.
+        threshold: A gap of more than this many seconds between beats is a stall.
+    """
+
+    def __init__(self, clock: Clock, threshold: float) -> None:
+        self._clock = clock
+        self._threshold = threshold
+        self._loop = asyncio.get_running_loop()
+        self._last = self._loop.time()
+        self._awake_since = 0
+
+    def beat(self) -> int:
+        """Record that the process is running. Return when the last stall ended, or 0."""
+        now = self._loop.time()
+        if now - self._last > self._threshold:
+            self._awake_since = self._clock.now()
+        self._last = now
+        return self._awake_since
+
+    async def run(self) -> None:
+        """Beat until cancelled. Return immediately if the threshold is infinite."""
+        while self._threshold < math.inf:
+            self.beat()
+            await asyncio.sleep(self._threshold / 2)
+
 
 class Received(NamedTuple):
-    """A delivery, and when it came to us, in microseconds since 1970.
+    """A delivery and when the worker received it, in microseconds since the epoch.
 
-    It may be taken later, when others are: that must make nobody late.
+    The time is recorded on receipt, so that waiting in the mailbox cannot make an event late.
     """
 
     at: int
     awake_since: int
-    """Since when the worker has run without a standstill, 0 for ever: it may have come before."""
+    """When the worker's last stall ended, or 0. The delivery may have waited during the stall."""
     delivery: Delivery
 
 
 class Mailbox:
-    """Deliveries in their order."""
+    """Unprocessed deliveries in queue order."""
 
     def __init__(self, clock: Clock, pulse: Pulse) -> None:
-        """Begin empty."""
         self.woken = asyncio.Event()
-        """Set when something has come; whoever has looked clears it."""
+        """Set on every delivery and cleared by the consumer."""
         self.has_tick = asyncio.Event()
-        """Set when a tick has come, with deadlines behind it: it is not kept waiting for others."""
+        """Set when a tick arrives. Ticks fire deadlines, so they do not wait for a batch."""
         self._clock = clock
         self._pulse = pulse
         self._received: deque[Received] = deque()
@@ -42,7 +79,7 @@ class Mailbox:
         return len(self._received)
 
     def put(self, delivery: Delivery) -> None:
-        """Take what has come."""
+        """Append a delivery."""
         self._received.append(Received(self._clock.now(), self._pulse.beat(), delivery))
         self.woken.set()
         if is_tick(delivery):
@@ -50,81 +87,55 @@ class Mailbox:
 
     @property
     def first(self) -> Delivery:
-        """What is to be taken next; IndexError if it is empty."""
+        """The oldest delivery. The mailbox must not be empty."""
         return self._received[0].delivery
 
     def take(self) -> Received:
-        """Take that out."""
+        """Remove and return the oldest delivery."""
         return self._received.popleft()
 
     def put_back(self, received: Iterable[Received]) -> None:
-        """Have these, in their order, taken next."""
+        """Return deliveries to the front of the mailbox, preserving their order."""
         self._received.extendleft(reversed([*received]))
 
 
-BUSY = 0.03
-"""Seconds for which a group may keep the others waiting while it is stepped."""
-LEAST = 16
-WEIGHT = 0.25
-"""Of the newest group, beside all before it."""
-
-
 class Pace:
-    """When the next group is taken, and its size."""
+    """Chooses the size and timing of commit batches.
 
-    def __init__(self, most: int, every: int = 0) -> None:
-        """Begin with as many as there may ever be; `every` is how often, in microseconds."""
-        self.events = most
-        """So many are taken together at the most."""
+    Ticks are only sent and received between batches. Large batches on a slow machine would delay
+    them long enough to look like an outage, so the batch size adapts to the measured speed.
+
+    Every batch costs one commit, so a busy shard waits for the next interval boundary. All shards
+    share these boundaries and therefore run back to back, while the CPU caches are warm.
+
+    Args:
+        max_events: The initial and maximum batch size.
+        interval: Microseconds between batches, or 0 for no delay.
+    """
+
+    def __init__(self, max_events: int, interval: int = 0) -> None:
+        self.events = max_events
+        """The current limit on events per batch."""
         self.at = 0
-        """Not before this instant."""
-        self._every = every
-        self._most = most
-        self._each: float | None = None
+        """The earliest start of the next batch."""
+        self._interval = interval
+        self._max_events = max_events
+        self._average: float | None = None
 
     def takes(self, now: int) -> None:
-        """Take note that a group is taken now."""
-        if self._every:
-            self.at = (now // self._every + 1) * self._every
+        """Record the start of a batch."""
+        if self._interval:
+            self.at = (now // self._interval + 1) * self._interval
 
     def took(self, seconds: float, steps: int) -> None:
-        """Take note of how long it has taken to step so many events and deadlines.
+        """Adjust the batch size after processing `steps` events and deadlines in `seconds`.
 
-        The broker's time is not in it: where a commit is slow, large groups are what helps.
+        `seconds` must exclude the commit, because slow commits call for larger batches.
         """
-        if steps < min(LEAST, self._most):
+        if steps < min(MIN_BATCH_SIZE, self._max_events):
             return
-        each = seconds / steps
-        before = each if self._each is None else self._each
-        self._each = before + WEIGHT * (each - before)
-        fitting = int(BUSY / self._each) if self._each else self._most
-        self.events = min(self._most, max(LEAST, fitting))
-
-
-class Pulse:
-    """Tells a worker since when it has been awake."""
-
-    def __init__(self, clock: Clock, longest: float) -> None:
-        """`longest` (seconds): between two beats that are further apart it has stood still."""
-        self._clock = clock
-        self._longest = longest
-        self._loop = asyncio.get_running_loop()
-        self._last = self._loop.time()
-        self._awake_since = 0
-
-    def beat(self) -> int:
-        """Take note that the worker runs, and return since when it has: microseconds since 1970.
-
-        0: as long as it lives.
-        """
-        now = self._loop.time()
-        if now - self._last > self._longest:
-            self._awake_since = self._clock.now()
-        self._last = now
-        return self._awake_since
-
-    async def run(self) -> None:
-        """Beat often enough, until cancelled; without a limit that is never."""
-        while self._longest < math.inf:
-            self.beat()
-            await asyncio.sleep(self._longest / 2)
+        per_step = seconds / steps
+        before = per_step if self._average is None else self._average
+        self._average = before + SMOOTHING * (per_step - before)
+        fitting = int(BATCH_BUDGET_SECONDS / self._average) if self._average else self._max_events
+        self.events = min(self._max_events, max(MIN_BATCH_SIZE, fitting))

@@ -80,10 +80,10 @@ class Intake:
         """What is to be counted when it is committed: else it might count twice."""
 
     def notice_interruption(self, arrival: int, now: int) -> list[Message]:
-        """Move the deadlines of a time without ticks, before what has arrived after it is applied.
+        """Detect an outage and postpone its deadlines before applying what arrived after it.
 
-        What it promises: (deploy/clients/README.md, "Guarantees").  Told by the queue alone: while a
-        shard is served, a tick stands in it every second, however late it is read.
+        A served queue receives a tick every second, so a gap in arrival times is an outage however
+        late the queue is read. See "Guarantees" in deploy/clients/README.md.
         """
         if self.sign_of_life is None:
             self.sign_of_life = arrival

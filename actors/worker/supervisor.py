@@ -1,12 +1,13 @@
-"""A worker's place in the line for one shard: it stands by, owns the shard, hands it over.
+"""Shard ownership: waiting for a shard, acquiring it, releasing it and rebalancing.
 
-RabbitMQ serves one consumer of a shard's queue at a time, the one that registered first.  So the
-first delivery says: it is your turn.
+Every worker subscribes to every shard queue. RabbitMQ delivers to a single active consumer, so the
+first delivery signals that this worker should take the shard over.
 """
 
 from __future__ import annotations
 
 import asyncio
+import math
 import random
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, replace
@@ -19,7 +20,6 @@ from actors.broker.transport import (
     Connection,
     ConnectionLost,
     Consumer,
-    Delivery,
     Published,
     TransportError,
 )
@@ -32,27 +32,62 @@ from actors.worker.ticks import probe
 from statecharts.base.states import State
 
 PROBE_EVERY = 10.0
-"""Seconds between the probes of who stands by, should a wake-up have gone astray."""
+"""The maximum seconds between a standby's probes, which recover from a missed activation."""
 SERVED_WITHIN = 0.3
-"""Seconds within which the first probe comes back to who is not standing by."""
-AGAIN_AFTER_LOSS = 0.5
-AGAIN_AFTER_FAULT = 5.0
-"""Seconds for which a shard that we cannot serve is left to others."""
+"""Seconds to wait for the first probe before assuming that another worker is active."""
+LOSS_RETRY_SECONDS = 0.5
+ERROR_RETRY_SECONDS = 5.0
+"""How long to leave a shard to other workers after an error."""
+REBALANCE_SECONDS = 1.0
+ROUNDS = 2
+"""Consecutive checks above the fair share before releasing, so a new worker can subscribe first."""
+
+
+class Standing(StrEnum):
+    """A worker's ownership state for one shard."""
+
+    AWAY = "away"
+    STANDING_BY = "standing by"
+    TAKING_OVER = "taking over"
+    LIVE = "live"
+    FAILING = "failing"
+
+
+READY_STATES = frozenset({Standing.STANDING_BY, Standing.LIVE})
+"""A worker is ready when all its shards are in one of these states."""
+
+
+@dataclass(frozen=True, slots=True)
+class Trouble:
+    """A shard that prevents the worker from being ready."""
+
+    shard: int
+    standing: Standing
+    since: int
+    fault: str
+    """The error, or an empty string if the shard is only in transition."""
 
 
 class Station:
-    """One shard, as one worker sees it, for the time of one connection."""
+    """Supervises one shard for the lifetime of a connection.
+
+    Args:
+        work: The dependencies shared by the worker's shards.
+        shard: The shard number.
+        queue: The name of the shard's queue.
+        journal: The name of the shard's journal stream.
+        changed: Called after `standing` is updated.
+    """
 
     def __init__(
         self, work: Work, shard: int, queue: str, journal: str, changed: Callable[[], None]
     ) -> None:
-        """`changed` is called whenever `standing` has changed."""
         self.shard = shard
         self.standing = Standing.AWAY
         self.since = work.clock.now()
-        """When it came to that, in microseconds since 1970."""
+        """When `standing` last changed, in microseconds since the epoch."""
         self.fault = ""
-        """Why it is failing."""
+        """The last error, cleared when the shard becomes live."""
         self._log = work.log.bind(shard=shard)
         self._work = replace(work, log=self._log)
         self._queue = queue
@@ -60,56 +95,64 @@ class Station:
         self._changed = changed
         self._release = asyncio.Event()
         self._lacked_commits = False
-        self._cannot_read = False
+        self._journal_unreadable = False
         self._mailbox = Mailbox(work.clock, work.pulse)
         self._lease: Lease | None = None
 
     @property
     def is_owner(self) -> bool:
-        """Whether the shard is ours, or about to be."""
+        """Whether this worker owns the shard or is taking it over."""
         return self.standing in {Standing.TAKING_OVER, Standing.LIVE}
 
     @property
     def trouble(self) -> Trouble | None:
-        """Why the worker is not ready, as far as it is this shard's affair."""
-        if self.standing in WELL:
+        """Why this shard prevents readiness, if it does."""
+        if self.standing in READY_STATES:
             return None
         fault = self.fault if self.standing is Standing.FAILING else ""
         return Trouble(self.shard, self.standing, self.since, fault)
 
     @property
     def seats(self) -> Mapping[State, int]:
-        """How many seats of the shard we hold, by state."""
+        """The number of seats in each state."""
         return self._lease.seats if self._lease else {}
 
     @property
     def unsent(self) -> int:
-        """How many of the shard's messages are not confirmed yet."""
+        """The number of unconfirmed outbox messages."""
         return self._lease.unsent if self._lease else 0
 
     async def backlog(self) -> int:
-        """How many messages wait in the shard's queue, or here; raises TransportError."""
+        """Return the number of messages waiting in the queue and the mailbox.
+
+        Raises:
+            TransportError: If the broker cannot be queried.
+        """
         survey = await self._work.connection.survey(self._queue)
         return (survey.messages if survey else 0) + len(self._mailbox)
 
     def release(self) -> None:
-        """Hand the shard over, to stand by at the end of the line."""
+        """Hand the shard over and resubscribe as a standby."""
         self._release.set()
 
     async def run(self, stop: asyncio.Event) -> None:
-        """Stand in line until `stop` is set, then hand over; raises ConnectionLost."""
+        """Compete for the shard until `stop` is set, then hand it over.
+
+        Raises:
+            ConnectionLost: If the connection closes.
+        """
         while not stop.is_set():
             self._release = asyncio.Event()
             waiting = asyncio.ensure_future(_set_after(stop, self._release))
             try:
-                pause = await self._stand()
+                pause = await self._subscribe()
             finally:
                 waiting.cancel()
             if pause:
                 await pause_for(pause, stop)
 
-    async def _stand(self) -> float:
-        """Stand in line once; returns how long to stay away from it then."""
+    async def _subscribe(self) -> float:
+        """Subscribe and hold at most one lease. Return the seconds to wait before resubscribing."""
         mailbox = self._mailbox = Mailbox(self._work.clock, self._work.pulse)
         woken = mailbox.woken
         consumer = await self._work.connection.consume(
@@ -118,84 +161,108 @@ class Station:
         try:
             wait = SERVED_WITHIN
             while not woken.is_set() and not self._release.is_set():
-                # Not waited for: who is served may be told so before the probe is confirmed.
-                asking = asyncio.ensure_future(self._work.connection.publish(probe(self._queue)))
-                asking.add_done_callback(_take_note)
+                # Not awaited: the probe may be delivered before it is confirmed.
+                publish = asyncio.ensure_future(self._work.connection.publish(probe(self._queue)))
+                publish.add_done_callback(_discard_result)
                 await _wait_for_either(woken, self._release, wait)
                 if not woken.is_set():
-                    if self._cannot_read and await is_readable(
+                    if self._journal_unreadable and await is_readable(
                         self._work.connection, self._journal
                     ):
-                        self._cannot_read = False  # somebody has begun it anew
-                    self._stands(Standing.STANDING_BY)
-                wait = PROBE_EVERY * random.uniform(0.5, 1)  # noqa: S311 - no secret
+                        self._journal_unreadable = False  # It was recreated.
+                    self._set_state(Standing.STANDING_BY)
+                wait = PROBE_EVERY * random.uniform(0.5, 1)  # noqa: S311 - jitter
             if not self._release.is_set():
-                return await self._own(consumer, mailbox)
+                return await self._hold_lease(consumer, mailbox)
         finally:
             await close(consumer)
             if self.standing is not Standing.FAILING:
-                self._stands(Standing.AWAY)
+                self._set_state(Standing.AWAY)
         return 0
 
-    async def _own(self, consumer: Consumer, mailbox: Mailbox) -> float:
-        self._stands(Standing.TAKING_OVER)
+    async def _hold_lease(self, consumer: Consumer, mailbox: Mailbox) -> float:
+        self._set_state(Standing.TAKING_OVER)
         work = self._work
         journal = Journal(work.connection, self._journal, uuid4().hex, work.options.lease_seconds)
         losses = work.figures.losses
         self._lease = Lease(work, self._queue, journal, consumer, mailbox)
         try:
-            await self._lease.hold(self._release, self._is_live, test=self._lacked_commits)
+            await self._lease.hold(self._release, self._on_live, test=self._lacked_commits)
         except LeaseLost as lost:
             self._lacked_commits = True
             losses.labels(lost.loss).inc()
             self._log.warning("lease lost", reason=str(lost))
-            return AGAIN_AFTER_LOSS * random.uniform(0.5, 1)  # noqa: S311 - no secret
+            return LOSS_RETRY_SECONDS * random.uniform(0.5, 1)  # noqa: S311 - jitter
         except JournalError as error:
-            self._cannot_read = True
+            self._journal_unreadable = True
             losses.labels(Reason.JOURNAL).inc()
-            return self._fails(str(error))
-        except (ConnectionLost, asyncio.CancelledError):  # the worker cancels what it has lost
+            return self._fail(str(error))
+        except (ConnectionLost, asyncio.CancelledError):  # A disconnect also cancels this task.
             losses.labels(Reason.CONNECTION).inc()
             raise
         except TransportError as error:
             losses.labels(Reason.BROKER).inc()
-            return self._fails(str(error))
-        except Exception as error:  # noqa: BLE001 - a fault of ours costs this shard's lease alone
+            return self._fail(str(error))
+        except Exception as error:  # noqa: BLE001 - a bug must not stop the other shards
             self._log.error("a fault of ours ended the lease", exc_info=error)
             losses.labels(Reason.FAULT).inc()
-            return self._fails("a fault of ours; the log has it")
+            return self._fail("a fault of ours; the log has it")
         finally:
             self._lease = None
             await journal.close()
         self._log.info("handed over")
         return 0
 
-    def _is_live(self) -> None:
+    def _on_live(self) -> None:
         if self.standing is not Standing.LIVE:
-            self._lacked_commits = self._cannot_read = False
+            self._lacked_commits = self._journal_unreadable = False
             self.fault = ""
             self._log.info("owns the shard")
-            self._stands(Standing.LIVE)
+            self._set_state(Standing.LIVE)
 
-    def _fails(self, fault: str) -> float:
+    def _fail(self, fault: str) -> float:
         self.fault = fault
         self._log.error("cannot serve the shard", reason=fault)
-        self._stands(Standing.FAILING)
-        return AGAIN_AFTER_FAULT
+        self._set_state(Standing.FAILING)
+        return ERROR_RETRY_SECONDS
 
-    def _stands(self, standing: Standing) -> None:
-        """Take note; who cannot read a journal is failing until he can, standing by or not."""
-        if not self._cannot_read or standing in {Standing.LIVE, Standing.FAILING}:
+    def _set_state(self, standing: Standing) -> None:
+        """Update the state. An unreadable journal keeps the shard failing, even on standby."""
+        if not self._journal_unreadable or standing in {Standing.LIVE, Standing.FAILING}:
             if standing is not self.standing:
                 self.since = self._work.clock.now()
             self.standing = standing
             self._changed()
 
 
-def _take_note(asking: asyncio.Future[Published]) -> None:
-    """A lost connection is told by itself."""
-    if not asking.cancelled():
-        asking.exception()
+async def rebalance(connection: Connection, supervisors: Sequence[Station]) -> None:
+    """Release the shards that exceed this worker's fair share, until cancelled.
+
+    No coordinator is needed: every worker consumes from one empty queue, whose consumer count is
+    therefore the number of workers.
+
+    Raises:
+        ConnectionLost: If the connection closes.
+    """
+    await connection.consume(WORKERS, lambda _: None, prefetch=1)
+    exceeded = 0
+    while True:
+        await asyncio.sleep(REBALANCE_SECONDS)
+        stats = await connection.survey(WORKERS)
+        workers = max(1, stats.consumers if stats else 1)
+        share = math.ceil(len(supervisors) / workers)
+        owned = [supervisor for supervisor in supervisors if supervisor.is_owner]
+        exceeded = exceeded + 1 if len(owned) > share else 0
+        if exceeded >= ROUNDS:
+            exceeded = 0
+            for supervisor in owned[share:]:
+                supervisor.release()
+
+
+def _discard_result(publish: asyncio.Future[Published]) -> None:
+    """Retrieve a probe's exception. The worker detects and logs a lost connection itself."""
+    if not publish.cancelled():
+        publish.exception()
 
 
 async def _set_after(first: asyncio.Event, second: asyncio.Event) -> None:
@@ -210,91 +277,3 @@ async def _wait_for_either(one: asyncio.Event, other: asyncio.Event, seconds: fl
     finally:
         for wait in waits:
             wait.cancel()
-
-
-class Standing(StrEnum):
-    """How a worker stands to a shard."""
-
-    AWAY = "away"
-    STANDING_BY = "standing by"
-    TAKING_OVER = "taking over"
-    LIVE = "live"
-    FAILING = "failing"
-
-
-WELL = frozenset({Standing.STANDING_BY, Standing.LIVE})
-"""A worker that stands so to each of its shards is ready."""
-
-
-@dataclass(frozen=True, slots=True)
-class Trouble:
-    """A shard to which the worker stands otherwise than it should, since when, and why."""
-
-    shard: int
-    standing: Standing
-    since: int
-    """Microseconds since 1970."""
-    fault: str
-    """"" if it is only on its way."""
-
-
-@dataclass(frozen=True, slots=True)
-class Readiness:
-    """The answer; `reason` is "" if the worker is ready."""
-
-    since: int
-    """When it became ready, or stopped being so: microseconds since 1970."""
-    reason: str
-    troubles: tuple[Trouble, ...] = ()
-
-    @property
-    def is_ready(self) -> bool:
-        """Whether the worker is ready."""
-        return not self.reason
-
-
-def of_shards(troubles: tuple[Trouble, ...]) -> str:
-    """Say which shards are in trouble.
-
-    >>> of_shards((Trouble(3, Standing.AWAY, 0, ""), Trouble(5, Standing.FAILING, 0, "no way")))
-    'not at work: shard 3 (away), 5 (failing: no way)'
-    """
-    told = (
-        f"{one.shard} ({one.standing}{f': {one.fault}' if one.fault else ''})" for one in troubles
-    )
-    return f"not at work: shard {', '.join(told)}"
-
-
-REBALANCE_SECONDS = 1.0
-ROUNDS = 2
-"""So often in a row a share must have been exceeded: a worker that joins registers step by step."""
-
-
-class Census:
-    """Counts the workers once a second."""
-
-    def __init__(self, connection: Connection, stations: Sequence[Station]) -> None:
-        """Of the shards that `stations` own, those beyond this worker's share are released."""
-        self._connection = connection
-        self._stations = stations
-        self.workers = 1
-
-    async def run(self) -> None:
-        """Register, and count until cancelled; raises ConnectionLost."""
-        await self._connection.consume(WORKERS, _ignore, prefetch=1)
-        exceeded = 0
-        while True:
-            await asyncio.sleep(REBALANCE_SECONDS)
-            survey = await self._connection.survey(WORKERS)
-            self.workers = max(1, survey.consumers if survey else 1)
-            owned = [station for station in self._stations if station.is_owner]
-            share = -(-len(self._stations) // self.workers)
-            exceeded = exceeded + 1 if len(owned) > share else 0
-            if exceeded >= ROUNDS:
-                exceeded = 0
-                for station in owned[share:]:
-                    station.release()
-
-
-def _ignore(delivery: Delivery) -> None:
-    """Nothing is sent there."""

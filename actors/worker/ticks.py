@@ -1,11 +1,13 @@
-"""The tick: how time comes to a shard through its own queue.
+"""Time as a shard sees it: ticks, probes and arrival times.
 
-One message of the shard's own is always on its way through the queue.  It is sent when the next
-deadline is due, 1 ms after it, so that an event of the same millisecond is in time, and at least
-every second, however busy the shard is; what stands before it in the queue reached the broker
-before it.  Where none stands in the queue for longer, nobody was there.
+A shard's owner sends a tick through the shard's own queue every second, and 1 ms after each
+deadline. Everything that reached the broker earlier is ahead of the tick, so a backlog is always
+processed before overdue deadlines fire. A gap between ticks indicates an outage.
 
-A probe asks who is served: who stands by sends one now and then, and whoever gets it is the owner.
+A probe is an empty message sent by a standby worker. The worker that receives it is the queue's
+active consumer.
+
+Times are in microseconds since the epoch.
 """
 
 from __future__ import annotations
@@ -20,45 +22,51 @@ from statecharts.base.time import MILLISECOND, SECOND
 KIND = "seatwarden.tick"
 PROBE = "seatwarden.probe"
 PROBE_SECONDS = 1.0
-"""How long a probe waits to be read."""
+"""The TTL of a probe."""
 EVERY = SECOND
 AFTER_DEADLINE = MILLISECOND
-MAX_AWAITED = 1000
-AHEAD_OF = 8
-"""So many ticks tell how far our clock is ahead of the broker's."""
+MAX_IN_FLIGHT = 1000
+OFFSET_SAMPLES = 8
+"""The number of recent ticks used to estimate the offset from the broker's clock."""
 MAX_BYTES = 256
+AHEAD = 2 * SECOND
+"""A timestamp further ahead of the worker's clock than this is not trusted."""
+STEP_BACK_TICKS = 3
+"""This many consecutive ticks far behind the watermark mean that a clock stepped back."""
+LATE_TICK = SECOND // 5
+"""A tick in flight for longer than this indicates a backlog."""
 
 
 @dataclass(frozen=True, slots=True)
 class Tick:
-    """One tick: who waits for it, and when it was sent (microseconds since 1970)."""
+    """A tick's unique id and send time."""
 
     nonce: str
     sent: int
 
     def message(self, queue: str) -> Message:
-        """Return the message that brings it to the shard's own queue."""
+        """Return the tick as a message addressed directly to `queue`."""
         body = json.dumps({"nonce": self.nonce, "sent": self.sent}).encode()
         return Message("", queue, body, content_type="application/json", kind=KIND)
 
 
 def is_tick(delivery: Delivery) -> bool:
-    """Say whether a delivery is a tick: sent to the queue itself, as no event is."""
+    """Return whether a delivery is a tick. Unlike events, ticks use the default exchange."""
     return delivery.exchange == "" and delivery.kind == KIND
 
 
 def is_probe(delivery: Delivery) -> bool:
-    """Say whether a delivery is a probe: it says nothing, and whoever sends one loses nothing."""
+    """Return whether a delivery is a probe. Probes have no effect, so any sender is accepted."""
     return delivery.kind == PROBE and not delivery.body
 
 
 def probe(queue: str) -> Message:
-    """Return the message that asks who is served by a queue."""
+    """Return a probe for a queue."""
     return Message("", queue, b"", "application/json", PROBE, expires=PROBE_SECONDS)
 
 
 def read(delivery: Delivery) -> Tick | None:
-    """Read a tick; None if it is none of ours."""
+    """Decode a tick, or return None if it is malformed."""
     if len(delivery.body) > MAX_BYTES:
         return None
     try:
@@ -69,147 +77,159 @@ def read(delivery: Delivery) -> Tick | None:
 
 
 class Ticker:
-    """When to send the next tick, and which one is awaited."""
+    """Schedules a lease's ticks and tracks those in flight.
+
+    Args:
+        prefix: Distinguishes this lease's ticks from all others.
+    """
 
     def __init__(self, prefix: str) -> None:
-        """`prefix` tells this connection's ticks from any other's."""
         self._prefix = prefix
         self._count = 0
-        self._awaited: deque[Tick] = deque(maxlen=MAX_AWAITED)
+        self._in_flight: deque[Tick] = deque(maxlen=MAX_IN_FLIGHT)
         self._last_sent = 0
         self.has_returned = False
-        """Whether a tick has made its way through the queue."""
-        self._ahead: deque[int] = deque(maxlen=AHEAD_OF)
-        """How far the latest ticks were sent after the arrivals that they got."""
+        """Whether any tick has completed the round trip."""
+        self._offsets: deque[int] = deque(maxlen=OFFSET_SAMPLES)
+        """Send time minus arrival time for recent ticks."""
 
     @property
     def is_awaited(self) -> bool:
-        """Whether a tick is on its way."""
-        return bool(self._awaited)
+        """Whether a tick is in flight."""
+        return bool(self._in_flight)
 
     @property
     def oldest(self) -> int | None:
-        """When the oldest one on its way was sent."""
-        return self._awaited[0].sent if self._awaited else None
+        """The send time of the oldest tick in flight."""
+        return self._in_flight[0].sent if self._in_flight else None
 
     @property
     def regular(self) -> int:
-        """When to send the next one, whatever is due."""
+        """When the next periodic tick is due."""
         return self._last_sent + EVERY
 
     def due(self, deadline: int | None) -> int:
-        """Return when to send a tick, for the soonest deadline of the shard."""
-        if self._awaited or deadline is None:
+        """Return when to send the next tick, given the shard's earliest deadline."""
+        if self._in_flight or deadline is None:
             return self.regular
-        ahead = max(self._ahead, default=0)
+        ahead = max(self._offsets, default=0)
         return min(self.regular, deadline + AFTER_DEADLINE + ahead)
 
     def arrived(self, tick: Tick, arrival: int) -> None:
-        """Take note of when a tick of ours arrived, by the clock that decides.
+        """Update the clock offset from the arrival time of one of this lease's ticks.
 
-        If that is not ours, ours is ahead or behind: the tick for a deadline goes out accordingly,
-        else it would come early, and another one after it, until the deadline.
+        Without this correction, a worker whose clock is ahead of the broker's would send the tick
+        for a deadline too early and repeat it until the deadline.
         """
-        self._ahead.append(tick.sent - arrival)
+        self._offsets.append(tick.sent - arrival)
 
     def next(self, now: int) -> Tick:
-        """Return the tick to send now."""
+        """Create a tick and mark it as in flight."""
         self._count += 1
         self._last_sent = now
         tick = Tick(f"{self._prefix}-{self._count}", now)
-        self._awaited.append(tick)
+        self._in_flight.append(tick)
         return tick
 
     def is_back(self, tick: Tick) -> bool:
-        """Take note that a tick came back, and that older ones went astray; False if not ours."""
-        if tick not in self._awaited:
+        """Mark a tick and all older ones as received. Return False if it was not in flight."""
+        if tick not in self._in_flight:
             return False
-        while self._awaited.popleft() != tick:
+        while self._in_flight.popleft() != tick:
             continue
         self.has_returned = True
         return True
 
 
-AHEAD = 2 * SECOND
-"""A stamp further ahead of our clock than this is not believed."""
-BEHIND = 3
-"""So many ticks in a row must be far behind the last arrival for that to be wrong."""
-LATE_TICK = SECOND // 5
-"""A tick that is on its way for so long stands, or has stood, behind a backlog."""
-
-
 class Arrivals:
-    """The arrivals of one queue, in microseconds since 1970."""
+    """Determines when each message of a shard's queue reached the broker.
+
+    A trusted broker timestamp is the arrival time. Without one, it is normally the time of
+    receipt. During a backlog it is the event's own time, but no earlier than the preceding tick or
+    the table's previous event. Other tables are ignored, so they cannot make an event late.
+    See "Time" in deploy/clients/README.md.
+
+    Args:
+        mark: The previous owner's watermark.
+        now: The current time.
+        broker_stamps: Whether the broker overwrites `timestamp_in_ms`, so that it can be trusted.
+    """
 
     def __init__(self, mark: int, now: int, *, broker_stamps: bool) -> None:
-        """`mark` is the last arrival that an earlier owner has read.
-
-        `broker_stamps`: the broker overwrites `timestamp_in_ms`, so that it can be believed.
-        """
         self._broker_stamps = broker_stamps
         self.mark = mark
-        """No message arrives before it."""
+        """The watermark: the lower bound for subsequent arrival times."""
         self.has_stepped_back = mark > now + AHEAD
-        """The last arrival was ahead of the time: whoever asks sets it back."""
+        """Set when a clock error resets the watermark. The caller clears it."""
         if self.has_stepped_back:
             self.mark = now
         self._behind = 0
         self.disbelieved = 0
-        """How many stamps were too far ahead of our clock."""
+        """The number of broker timestamps rejected as too far in the future."""
         self._tick_sent: int | None = None
         self._reads_backlog = True
-        """Until a tick is back in good time."""
+        """True until a tick returns promptly."""
         self._prompt = 0
-        """When the latest such tick was sent."""
+        """The send time of the last tick that returned promptly."""
 
     def tick_sent(self, sent: int) -> None:
-        """The one tick in the queue has been sent (again)."""
+        """Record that a tick was sent."""
         if self._tick_sent is None:
             self._tick_sent = sent
 
     def of_tick(
         self, sent: int, stamp_in_ms: object, now: int, *, ours: bool, awaited: int | None = None
     ) -> int:
-        """Return the arrival of a tick.
+        """Return the arrival time of a tick.
 
-        `ours`: this lease has sent it.  `awaited` is when the oldest that is still on its way was.
+        Args:
+            sent: When the tick was sent.
+            stamp_in_ms: Its `timestamp_in_ms` header, if any.
+            now: When it was received.
+            ours: Whether this lease sent it.
+            awaited: The send time of the oldest tick still in flight.
         """
         if ours:
             self._tick_sent = awaited
             self._reads_backlog = now - sent > LATE_TICK
             if not self._reads_backlog:
                 self._prompt = sent
-        believed = self._believed(stamp_in_ms, now)
-        time = now if believed is None else believed
+        timestamp = self._trusted_timestamp(stamp_in_ms, now)
+        time = now if timestamp is None else timestamp
         if ours:
             self._behind = self._behind + 1 if time < self.mark - AHEAD else 0
-        if self._behind >= BEHIND:
+        if self._behind >= STEP_BACK_TICKS:
             self.mark, self._behind, self.has_stepped_back = time, 0, True
-        return self._marked(min(sent, now) if believed is None else believed)
+        return self._advance(min(sent, now) if timestamp is None else timestamp)
 
     def of_event(
         self, stamp: int, stamp_in_ms: object, now: int, *, last: int = 0, awake_since: int = 0
     ) -> int:
-        """Return the arrival of an event with the `time` `stamp`, received `now`.
+        """Return the arrival time of an event.
 
-        `last` is the arrival of the last event of its table; `awake_since`: see `mailbox.Received`.
+        Args:
+            stamp: The event's own time.
+            stamp_in_ms: Its `timestamp_in_ms` header, if any.
+            now: When it was received.
+            last: The arrival time of the table's previous event.
+            awake_since: When the worker's last stall ended.
         """
-        believed = self._believed(stamp_in_ms, now)
-        if believed is not None:
-            return self._marked(believed)
+        timestamp = self._trusted_timestamp(stamp_in_ms, now)
+        if timestamp is not None:
+            return self._advance(timestamp)
         late = self._tick_sent is not None and now > self._tick_sent + LATE_TICK
         if self._reads_backlog or late or awake_since > self._prompt:
             return max(self.mark, min(max(stamp, last), now))
-        return self._marked(now)
+        return self._advance(now)
 
     def pass_over(self, stamp_in_ms: object, now: int) -> None:
-        """Take note of the stamp of a message that is not applied: time is that far all the same.
+        """Advance the watermark for a message that is not applied.
 
-        A later copy of what is known another owner may have had to take, with the same answer.
+        Later arrival times must not depend on whether an owner skipped a duplicate or applied it.
         """
-        self._marked(self._believed(stamp_in_ms, now) or 0)
+        self._advance(self._trusted_timestamp(stamp_in_ms, now) or 0)
 
-    def _believed(self, stamp_in_ms: object, now: int) -> int | None:
+    def _trusted_timestamp(self, stamp_in_ms: object, now: int) -> int | None:
         if not self._broker_stamps or not isinstance(stamp_in_ms, int):
             return None
         if stamp_in_ms * MILLISECOND > now + AHEAD:
@@ -217,6 +237,6 @@ class Arrivals:
             return now
         return stamp_in_ms * MILLISECOND
 
-    def _marked(self, arrival: int) -> int:
+    def _advance(self, arrival: int) -> int:
         self.mark = max(self.mark, arrival)
         return self.mark

@@ -1,10 +1,11 @@
-"""A worker: stands in line for every shard, connects again when that is lost, stops in order."""
+"""The worker: connects to the broker, supervises every shard and reports readiness."""
 
 from __future__ import annotations
 
 import asyncio
 import random
 from collections import Counter
+from dataclasses import dataclass
 
 from structlog.typing import FilteringBoundLogger
 
@@ -23,7 +24,13 @@ from actors.worker.layout import LayoutError
 from actors.worker.lease import InForce, Work
 from actors.worker.mailbox import Pulse
 from actors.worker.options import Options
-from actors.worker.supervisor import WELL, Census, Readiness, Standing, Station, of_shards
+from actors.worker.supervisor import (
+    READY_STATES,
+    Standing,
+    Station,
+    Trouble,
+    rebalance,
+)
 from actors.worker.tasks import only, pause_for, unless_stopped
 from actors.worker.telemetry.metrics import Figures
 from statecharts.policies.policy import Policies
@@ -31,15 +38,41 @@ from statecharts.policies.policy import Policies
 FIRST_DELAY = 0.1
 MAX_DELAY = 10.0
 STOP_SECONDS = 10.0
-"""So long may it take to finish and to hand over; a broker that is blocked may never answer."""
+"""The timeout for a graceful shutdown. A blocked broker may never respond."""
 
 
 class GivenUp(Exception):
-    """The worker could not do its work for `give_up_seconds`; the message says why."""
+    """The worker was not ready for `give_up_seconds`, or could not shut down gracefully."""
+
+
+@dataclass(frozen=True, slots=True)
+class Readiness:
+    """A worker's readiness. `reason` is empty if it is ready."""
+
+    since: int
+    """When readiness last changed, in microseconds since the epoch."""
+    reason: str
+    troubles: tuple[Trouble, ...] = ()
+
+    @property
+    def is_ready(self) -> bool:
+        """Whether the worker is ready."""
+        return not self.reason
 
 
 class Worker:
-    """One process's part in the service: it holds nothing that is not in the journals."""
+    """One instance of the service. All its durable state is in the journals.
+
+    Args:
+        transport: Opens connections to the broker.
+        policies: The initial policies.
+        clock: The source of wall-clock time.
+        options: Tuning options.
+        log: The logger.
+        name: Identifies the worker in journal records.
+        ready: An event to use as the `ready` attribute.
+        exporter: Receives trace spans after each commit.
+    """
 
     def __init__(
         self,
@@ -52,15 +85,9 @@ class Worker:
         ready: asyncio.Event | None = None,
         exporter: Exporter | None = None,
     ) -> None:
-        """`name` tells it from the others; `ready` is an event to be used as that.
-
-        `exporter` is told of what is traced.
-        """
         self.ready = ready or asyncio.Event()
-        """Set while it stands in line for every shard, and each that it owns is live: it consumes,
-        and is confirmed to."""
+        """Set while every shard is live or on standby and the connection is not blocked."""
         self.figures = Figures()
-        """Of all that it has done."""
         self.stations: list[Station] = []
         self._transport = transport
         self._in_force = InForce(policies)
@@ -70,30 +97,36 @@ class Worker:
         self._name = name
         self._exporter = exporter
         self._since = clock.now()
-        """When it became ready, or stopped being so."""
+        """When readiness last changed."""
         self._idle_since: float | None = None
-        """When it stopped being ready, by the loop's clock."""
+        """The event loop time at which the worker stopped being ready."""
         self._connection: Connection | None = None
         self._is_blocked = False
         self._fault = "it has not begun to work yet"
-        """Why, as far as that is known."""
+        """The last known reason for not being ready."""
         self._delay = 0.0
-        """How long to wait before the next try: not at all before the first."""
+        """The current reconnect backoff in seconds."""
 
     async def run(self, stop: asyncio.Event) -> None:
-        """Work until `stop` is set; raises GivenUp, LayoutError, TopologyConflict."""
+        """Run until `stop` is set, reconnecting as needed.
+
+        Raises:
+            GivenUp: If the worker is not ready for too long, or cannot shut down gracefully.
+            LayoutError: If the shard layout cannot be read or created.
+            TopologyConflict: If a queue or exchange exists with different properties.
+        """
         self._idle_since = asyncio.get_running_loop().time()
         try:
             async with asyncio.TaskGroup() as tasks:
-                beside = [
-                    tasks.create_task(self._give_up_some_time()),
-                    tasks.create_task(self._stop_at_last(stop)),
+                background = [
+                    tasks.create_task(self._monitor_readiness()),
+                    tasks.create_task(self._enforce_stop_timeout(stop)),
                 ]
                 await self._serve(stop)
-                for task in beside:
+                for task in background:
                     task.cancel()
-        except BaseExceptionGroup as several:
-            raise only(several, (GivenUp, LayoutError, TopologyConflict)) from None
+        except BaseExceptionGroup as errors:
+            raise only(errors, (GivenUp, LayoutError, TopologyConflict)) from None
         self._log.info("stopped", **self.counts)
 
     async def _serve(self, stop: asyncio.Event) -> None:
@@ -109,13 +142,13 @@ class Worker:
                 self._fault = str(error)
                 if stop.is_set() and connection is not None:
                     raise GivenUp(f"told to stop, but not done: {error}") from None
-                pause = self._delay * random.uniform(0.5, 1.0)  # noqa: S311 - no secret
+                pause = self._delay * random.uniform(0.5, 1.0)  # noqa: S311 - jitter
                 self._delay = min(max(FIRST_DELAY, 2 * self._delay), MAX_DELAY)
-                told = "cannot reach the broker" if connection is None else "connection lost"
-                self._log.warning(told, reason=str(error), again_in=round(pause, 2))
+                event = "cannot reach the broker" if connection is None else "connection lost"
+                self._log.warning(event, reason=str(error), again_in=round(pause, 2))
             finally:
                 self.stations, self._connection = [], None
-                self._see_whether_ready()
+                self._update_readiness()
                 if connection is not None:
                     await connection.close()
             if not stop.is_set():
@@ -126,7 +159,7 @@ class Worker:
         begin = layout.find_or_begin(connection, options.shards, options.audit, self._clock.now())
         found = await unless_stopped(begin, stop)
         if found is None:
-            return  # nothing is owned yet, and who begins later goes on from what there is
+            return  # No shard is owned yet, and the next worker completes the layout.
         if found.shards != options.shards:
             self._log.warning(
                 "the broker's layout counts, not the setting; `seatwarden reshard` changes it",
@@ -138,51 +171,48 @@ class Worker:
             pulse, exporter=self._exporter,
         )  # fmt: skip
         self.stations = [
-            Station(work, shard, found.queue(shard), found.journal(shard), self._see_whether_ready)
+            Station(work, shard, found.queue(shard), found.journal(shard), self._update_readiness)
             for shard in range(found.shards)
         ]
-        census = Census(connection, self.stations)
         try:
             async with asyncio.TaskGroup() as tasks:
-                beside = [
+                background = [
                     tasks.create_task(self._fail_when_lost(connection)),
-                    tasks.create_task(census.run()),
+                    tasks.create_task(rebalance(connection, self.stations)),
                     tasks.create_task(pulse.run()),
                 ]
                 await asyncio.gather(*(tasks.create_task(one.run(stop)) for one in self.stations))
-                for task in beside:
+                for task in background:
                     task.cancel()
-        except BaseExceptionGroup as several:
-            raise only(several, (TransportError,)) from None
+        except BaseExceptionGroup as errors:
+            raise only(errors, (TransportError,)) from None
 
     def use(self, policies: Policies) -> None:
-        """Have the turns that begin from now on be under these; the open ones keep theirs."""
+        """Apply these policies to new turns. Open turns keep their policy."""
         self._in_force.policies = policies
 
     @property
     def policies(self) -> Policies:
-        """Those in force now."""
+        """The active policies."""
         return self._in_force.policies
 
     def owns(self, shards: int) -> bool:
-        """Say whether it owns so many shards, and all are live."""
+        """Return whether exactly this many shards are live on this worker."""
         return sum(one.standing is Standing.LIVE for one in self.stations) == shards
-
-    # -- What is told
 
     @property
     def counts(self) -> Counter[str]:
-        """Deliveries by what became of them."""
+        """Counter totals by metric name, and events by verdict."""
         return self.figures.summary()
 
     @property
     def readiness(self) -> Readiness:
-        """Whether it is ready, and if not, why."""
+        """Whether the worker is ready, and why not."""
         if self.ready.is_set():
             return Readiness(self._since, "")
         found = (station.trouble for station in self.stations)
         troubles = tuple(trouble for trouble in found if trouble is not None)
-        reason = self._fault if self._is_blocked or not troubles else of_shards(troubles)
+        reason = self._fault if self._is_blocked or not troubles else _describe(troubles)
         return Readiness(self._since, reason, troubles)
 
     @property
@@ -192,18 +222,20 @@ class Worker:
 
     @property
     def is_blocked(self) -> bool:
-        """Whether the broker takes no messages, as of a second ago."""
+        """Whether the broker has blocked the connection. Updated once a second."""
         return self._is_blocked
 
     async def backlogs(self) -> dict[int, int]:
-        """How many messages wait for each shard that is ours; raises TransportError."""
+        """Return the number of waiting messages for each owned shard.
+
+        Raises:
+            TransportError: If the broker cannot be queried.
+        """
         return {one.shard: await one.backlog() for one in self.stations if one.is_owner}
 
-    # -- Readiness
-
-    def _see_whether_ready(self) -> None:
+    def _update_readiness(self) -> None:
         standings = {station.standing for station in self.stations}
-        is_well = standings <= WELL and not self._is_blocked
+        is_well = standings <= READY_STATES and not self._is_blocked
         if standings and is_well:
             if not self.ready.is_set():
                 self._log.info("ready")
@@ -216,17 +248,17 @@ class Worker:
             self._since = self._clock.now()
             self._idle_since = asyncio.get_running_loop().time()
 
-    async def _give_up_some_time(self) -> None:
-        loop, patience = asyncio.get_running_loop(), self._options.give_up_seconds
+    async def _monitor_readiness(self) -> None:
+        loop, timeout = asyncio.get_running_loop(), self._options.give_up_seconds
         while True:
             await asyncio.sleep(1)
-            self._see_whether_blocked()
+            self._update_blocked()
             since = loop.time() if self._idle_since is None else self._idle_since
-            if loop.time() - since > patience:
+            if loop.time() - since > timeout:
                 faults = [station.fault for station in self.stations if station.fault]
                 raise GivenUp("; ".join(faults) or self._fault)
 
-    def _see_whether_blocked(self) -> None:
+    def _update_blocked(self) -> None:
         is_blocked = self._connection is not None and self._connection.is_blocked
         if is_blocked == self._is_blocked:
             return
@@ -236,13 +268,26 @@ class Worker:
             self._log.warning(self._fault)
         else:
             self._log.info("the broker takes messages again")
-        self._see_whether_ready()
+        self._update_readiness()
 
-    async def _stop_at_last(self, stop: asyncio.Event) -> None:
-        """End what cannot be ended in good order: others find it in the journals."""
+    async def _enforce_stop_timeout(self, stop: asyncio.Event) -> None:
+        """Abort a shutdown that takes too long. The next owner recovers from the journals."""
         await stop.wait()
         await asyncio.sleep(STOP_SECONDS)
         raise GivenUp(f"told to stop, but not done within {STOP_SECONDS:g} s: {self._fault}")
 
     async def _fail_when_lost(self, connection: Connection) -> None:
         raise ConnectionLost(await asyncio.shield(connection.lost))
+
+
+def _describe(problems: tuple[Trouble, ...]) -> str:
+    """Summarize the shards that are not ready.
+
+    >>> _describe((Trouble(3, Standing.AWAY, 0, ""), Trouble(5, Standing.FAILING, 0, "timeout")))
+    'not at work: shard 3 (away), 5 (failing: timeout)'
+    """
+    shards = (
+        f"{problem.shard} ({problem.standing}{f': {problem.fault}' if problem.fault else ''})"
+        for problem in problems
+    )
+    return f"not at work: shard {', '.join(shards)}"

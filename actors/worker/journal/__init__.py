@@ -1,4 +1,4 @@
-"""The journal: what a shard has done, in a stream, before anybody is told of it."""
+"""The journal: a stream to which a shard commits its state and outputs before publishing."""
 
 from actors.worker.journal.reader import JournalError
 from actors.worker.journal.records import Outgoing, Owner, Record

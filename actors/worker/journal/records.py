@@ -1,8 +1,8 @@
-"""The records of a shard's journal, and their form in the stream.
+"""Journal records: their contents, their encoding and the rolling checkpoint.
 
-One record is one group of deliveries as a whole: what changed, what is to be sent, which
-deliveries it covers.  It is JSON, in parts of at most `PART` bytes, each a message of its own;
-epoch and number stand in the headers, so that a reader can tell what counts without looking inside.
+A record holds the result of one commit batch: state changes, outgoing messages and deduplication
+keys. It is encoded as JSON and split into messages of at most `PART` bytes. The epoch and sequence
+number are headers, so a reader can apply the fencing rule without decoding the body.
 """
 
 from __future__ import annotations
@@ -18,29 +18,35 @@ import pydantic_core
 from pydantic import ValidationError
 
 from actors.broker.transport import Delivery, Message
-from actors.shard import snapshots as pictures
+from actors.shard import snapshots
 from actors.shard.snapshots import Picture, SeatKey
 from statecharts.model.seat import SnapshotError
 from statecharts.policies.policy import Policies, Policy
 
 VERSION = 4
-"""Of the whole record, snapshots of seats included; see `UPGRADES`."""
+"""The format of a record, including its seat snapshots. Other versions are rejected."""
 
 PART = 1 << 20
 RECORD = "seatwarden.record"
 MARKER = "seatwarden.marker"
 EPOCH, NUMBER, PART_OF, MORE = "epoch", "number", "part", "more"
+AT_LEAST = 8
+"""A record rewrites as many unchanged entries as it has changed ones, but at least this many."""
+KEYS_EVERY = 64
+"""The number of records between full copies of the deduplication keys."""
+Entry = SeatKey | str
+"""The key of a seat or the id of a table."""
 
 
 class Outgoing(NamedTuple):
-    """A message to be sent, numbered in the order of the shard's outputs."""
+    """An outbox message and its sequence number within the shard."""
 
     number: int
     message: Message
 
 
 class Owner(NamedTuple):
-    """Who has written a record: the worker's name, and since when it owns the shard."""
+    """The worker that wrote a record, and when it acquired the shard."""
 
     worker: str
     since: int
@@ -48,164 +54,56 @@ class Owner(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class Record:
-    """One group: seats and tables that changed (with some that did not), and all other facts.
-
-    Instants are microseconds since 1970.
-    """
+    """The result of one commit batch. Times are in microseconds since the epoch."""
 
     changes: Picture
     outbox: tuple[Outgoing, ...] = ()
     sent_through: int = 0
-    """All up to this number has been confirmed."""
+    """Outbox messages up to this number have been confirmed or dropped."""
     covered: tuple[str, ...] = ()
-    """Keys of the deliveries, whatever their verdict; delivered again, they are skipped."""
+    """Deduplication keys of the processed deliveries."""
     keep: int = 0
-    """How many keys are to be kept: as many as can be delivered again."""
+    """The number of keys to retain, which is the number of possible redeliveries."""
     sign_of_life: int | None = None
-    """When a tick was last back: the shard was alive then."""
+    """The arrival time of the last tick."""
     trying: Mapping[str, int] = field(default_factory=dict)
-    """Deliveries under suspicion, by key: how often they were tried without a verdict."""
+    """Attempt counts of suspected poison messages, by deduplication key."""
     owner: Owner | None = None
 
 
 class Place(NamedTuple):
-    """Where a part stands in the order of what counts."""
+    """The position of a record part in the journal."""
 
     epoch: int
     number: int
     part: int
-    """Which part of its record it is, from 0."""
+    """The zero-based index within the record."""
     more: bool
-    """Whether the record goes on in the next part."""
-
-
-def encoded(record: Record, complete_from: int | None, *, all_keys: bool) -> bytes:
-    """Return a record's bytes.
-
-    `complete_from` is the offset from which on the records give the whole picture; None: this one's
-    own.  `all_keys`: its covered keys are all that are kept.
-    """
-    picture = record.changes
-    seats = [known for known in picture.seats.values() if known is not None]
-    turns = (known.value.turn for known in seats if known.value.turn)
-    in_use = {turn.policy.digest: turn.policy for turn in turns}
-    plain = {
-        "version": VERSION,
-        "complete_from": complete_from,
-        "owner": record.owner,
-        "sign_of_life": record.sign_of_life,
-        "facts": pictures.dump_facts(picture),
-        "seats": [pictures.dump_seat(known) for known in seats],
-        "seats_gone": [key for key, known in picture.seats.items() if known is None],
-        "tables": [
-            pictures.dump_table(table_id, known)
-            for table_id, known in picture.tables.items()
-            if known is not None
-        ],
-        "tables_gone": [table_id for table_id, known in picture.tables.items() if known is None],
-        "policies": {
-            digest: policy.model_dump(mode="json", exclude_defaults=True)
-            for digest, policy in in_use.items()
-        },
-        "outbox": [_dump(outgoing) for outgoing in record.outbox],
-        "sent_through": record.sent_through,
-        "covered": record.covered,
-        "all_keys": all_keys,
-        "keep": record.keep,
-        "trying": record.trying,
-    }
-    return pydantic_core.to_json(plain)
-
-
-def messages(stream: str, body: bytes, epoch: int, number: int) -> Iterator[Message]:
-    """Yield the messages that write a record's bytes, the first one with that number."""
-    for part, start in enumerate(range(0, len(body), PART)):
-        more = int(start + PART < len(body))
-        headers = {EPOCH: epoch, NUMBER: number + part, PART_OF: part, MORE: more}
-        yield Message(
-            "", stream, body[start : start + PART], "application/json", RECORD, headers
-        )  # fmt: skip
-
-
-def place(delivery: Delivery) -> Place | None:
-    """Return the place of a part; None if the message is none."""
-    if delivery.kind != RECORD:
-        return None
-    found = [delivery.headers.get(name) for name in (EPOCH, NUMBER, PART_OF, MORE)]
-    epoch, number, part, more = (one if isinstance(one, int) else -1 for one in found)
-    return None if -1 in (epoch, number, part, more) else Place(epoch, number, part, bool(more))
-
-
-def plain(body: bytes) -> dict[str, Any]:
-    """Return a record's JSON in this program's version; raises SnapshotError."""
-    try:
-        record = pydantic_core.from_json(body)
-    except ValueError as error:
-        raise SnapshotError(f"a record that cannot be read: {error}") from None
-    if not isinstance(record, dict):
-        raise SnapshotError("a record that is not a JSON object")
-    if (version := record.get("version")) != VERSION:
-        raise SnapshotError(f"a record of version {version!r}; this program reads {VERSION}")
-    return record
-
-
-def outgoing(entry: list[Any]) -> Outgoing:
-    """Return the message of one entry of a record's `outbox`."""
-    number, exchange, key, body, content_type, kind, headers, id_ = entry
-    data = body.encode() if isinstance(body, str) else b64decode(body[0])
-    return Outgoing(number, Message(exchange, key, data, content_type, kind, headers, id_))
-
-
-def policies(found: Mapping[str, Any], known: Policies) -> dict[str, Policy]:
-    """Return the policies by digest: those that a record brings, and those at hand."""
-    try:
-        told = {digest: Policy.kept(keys) for digest, keys in found.items()}
-    except ValidationError as error:
-        raise SnapshotError(f"a policy in the journal cannot be read: {error}") from None
-    return {**told, **known.by_digest}
-
-
-def _dump(outgoing: Outgoing) -> list[Any]:
-    number, message = outgoing
-    body: str | list[str]
-    try:
-        body = message.body.decode()
-    except UnicodeDecodeError:
-        body = [b64encode(message.body).decode()]
-    return [
-        number, message.exchange, message.routing_key, body,
-        message.content_type, message.kind, dict(message.headers), message.id,
-    ]  # fmt: skip
-
-
-Entry = SeatKey | str
-"""A seat, or a table by its id."""
-
-AT_LEAST = 8
-"""How many old entries go with each record; with a large one, as many as it has of its own."""
-KEYS_EVERY = 64
-"""Each so many records carry all the keys that are kept, not only their own."""
+    """Whether another part follows."""
 
 
 class Checkpoint:
-    """Where each entry, each unsent message and the keys were last written."""
+    """Tracks the oldest journal offset that a restore still needs.
+
+    There are no full snapshots. Instead, each record also rewrites some of the least recently
+    written entries, so that offset keeps advancing.
+    """
 
     def __init__(self) -> None:
-        """Begin with nothing written."""
         self._entries: dict[Entry, int] = {}
-        """In the order of their offsets."""
+        """The offset at which each entry was last written, oldest first."""
         self._unsent: deque[tuple[int, int]] = deque()
-        """The last number of a record's outbox, and its offset."""
+        """The last outbox number and the offset of each record with unconfirmed messages."""
         self._keys_from: int | None = None
         self._since_keys = 0
 
     @property
     def wants_all_keys(self) -> bool:
-        """Whether the next record is to carry all keys."""
+        """Whether the next record must include all deduplication keys."""
         return self._keys_from is None or self._since_keys >= KEYS_EVERY
 
     def oldest(self, changed: Collection[Entry]) -> list[Entry]:
-        """Return what to write along with the entries that have changed."""
+        """Return the unchanged entries to rewrite along with `changed`."""
         many = max(AT_LEAST, len(changed))
         first = islice(self._entries, many + len(changed))
         return [entry for entry in first if entry not in changed][:many]
@@ -213,10 +111,7 @@ class Checkpoint:
     def complete_from(
         self, writing: Collection[Entry], sent_through: int, *, all_keys: bool
     ) -> int | None:
-        """Return from where on the picture is complete once these entries are written anew.
-
-        None: from that record itself on.
-        """
+        """Return the oldest offset needed after the next record, or None if none is needed."""
         offsets = (
             next((at for entry, at in self._entries.items() if entry not in writing), None),
             next((at for last, at in self._unsent if last > sent_through), None),
@@ -234,7 +129,7 @@ class Checkpoint:
         *,
         all_keys: bool,
     ) -> None:
-        """Take note of a record that counts: its offset, and the last number of its outbox or 0."""
+        """Register the record at offset `at`. `outbox` is its last outbox number, or 0."""
         for entry in entries:
             self._entries.pop(entry, None)
             self._entries[entry] = at
@@ -247,3 +142,108 @@ class Checkpoint:
         self._since_keys += 1
         if all_keys:
             self._keys_from, self._since_keys = at, 0
+
+
+def encoded(record: Record, complete_from: int | None, *, all_keys: bool) -> bytes:
+    """Encode a record as JSON.
+
+    Args:
+        record: The record.
+        complete_from: The offset at which a restore must start, or None if this record suffices.
+        all_keys: Whether `record.covered` holds all retained keys rather than only the new ones.
+    """
+    snapshot = record.changes
+    seats = [known for known in snapshot.seats.values() if known is not None]
+    turns = (known.value.turn for known in seats if known.value.turn)
+    in_use = {turn.policy.digest: turn.policy for turn in turns}
+    plain = {
+        "version": VERSION,
+        "complete_from": complete_from,
+        "owner": record.owner,
+        "sign_of_life": record.sign_of_life,
+        "facts": snapshots.dump_facts(snapshot),
+        "seats": [snapshots.dump_seat(known) for known in seats],
+        "seats_gone": [key for key, known in snapshot.seats.items() if known is None],
+        "tables": [
+            snapshots.dump_table(table_id, known)
+            for table_id, known in snapshot.tables.items()
+            if known is not None
+        ],
+        "tables_gone": [table_id for table_id, known in snapshot.tables.items() if known is None],
+        "policies": {
+            digest: policy.model_dump(mode="json", exclude_defaults=True)
+            for digest, policy in in_use.items()
+        },
+        "outbox": [_dump(outgoing) for outgoing in record.outbox],
+        "sent_through": record.sent_through,
+        "covered": record.covered,
+        "all_keys": all_keys,
+        "keep": record.keep,
+        "trying": record.trying,
+    }
+    return pydantic_core.to_json(plain)
+
+
+def messages(stream: str, body: bytes, epoch: int, number: int) -> Iterator[Message]:
+    """Split an encoded record into stream messages, numbered from `number`."""
+    for part, start in enumerate(range(0, len(body), PART)):
+        more = int(start + PART < len(body))
+        headers = {EPOCH: epoch, NUMBER: number + part, PART_OF: part, MORE: more}
+        yield Message(
+            "", stream, body[start : start + PART], "application/json", RECORD, headers
+        )  # fmt: skip
+
+
+def place(delivery: Delivery) -> Place | None:
+    """Return a record part's position, or None for any other message."""
+    if delivery.kind != RECORD:
+        return None
+    found = [delivery.headers.get(name) for name in (EPOCH, NUMBER, PART_OF, MORE)]
+    epoch, number, part, more = (one if isinstance(one, int) else -1 for one in found)
+    return None if -1 in (epoch, number, part, more) else Place(epoch, number, part, bool(more))
+
+
+def plain(body: bytes) -> dict[str, Any]:
+    """Parse a record's JSON and check its version.
+
+    Raises:
+        SnapshotError: If the body is malformed or has a different version.
+    """
+    try:
+        record = pydantic_core.from_json(body)
+    except ValueError as error:
+        raise SnapshotError(f"a record that cannot be read: {error}") from None
+    if not isinstance(record, dict):
+        raise SnapshotError("a record that is not a JSON object")
+    if (version := record.get("version")) != VERSION:
+        raise SnapshotError(f"a record of version {version!r}; this program reads {VERSION}")
+    return record
+
+
+def outgoing(entry: list[Any]) -> Outgoing:
+    """Decode one entry of a record's `outbox`."""
+    number, exchange, key, body, content_type, kind, headers, id_ = entry
+    data = body.encode() if isinstance(body, str) else b64decode(body[0])
+    return Outgoing(number, Message(exchange, key, data, content_type, kind, headers, id_))
+
+
+def policies(found: Mapping[str, Any], known: Policies) -> dict[str, Policy]:
+    """Return the journaled and the loaded policies, by digest."""
+    try:
+        journaled = {digest: Policy.kept(keys) for digest, keys in found.items()}
+    except ValidationError as error:
+        raise SnapshotError(f"a policy in the journal cannot be read: {error}") from None
+    return {**journaled, **known.by_digest}
+
+
+def _dump(outgoing: Outgoing) -> list[Any]:
+    number, message = outgoing
+    body: str | list[str]
+    try:
+        body = message.body.decode()
+    except UnicodeDecodeError:
+        body = [b64encode(message.body).decode()]
+    return [
+        number, message.exchange, message.routing_key, body,
+        message.content_type, message.kind, dict(message.headers), message.id,
+    ]  # fmt: skip

@@ -1,8 +1,8 @@
-"""The journal of a shard, as its owner writes it: the only fence between owners.
+"""Writing a shard's journal, which is also the fence between its owners.
 
-To become the owner is to write a marker; from its offset on, older owners' records are void.  A
-record is committed when its owner has read it back as counting: a confirm says less, since the
-broker confirms a void record too.  Nothing is ever written twice.
+A worker takes ownership by writing a marker, which invalidates later writes by previous owners. A
+record is committed once its writer has read it back with no newer marker before it. A publisher
+confirm is not enough, because the broker also confirms fenced writes. Writes are never retried.
 """
 
 from __future__ import annotations

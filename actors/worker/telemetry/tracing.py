@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import asyncio
 import logging
-import os
 import re
 import threading
 from collections.abc import AsyncIterator, Sequence
@@ -18,7 +17,7 @@ from importlib.metadata import version
 from opentelemetry.context import Context
 from opentelemetry.exporter.otlp.proto.http.trace_exporter import OTLPSpanExporter
 from opentelemetry.sdk.resources import OTELResourceDetector, Resource
-from opentelemetry.sdk.trace import SpanLimits, TracerProvider
+from opentelemetry.sdk.trace import ReadableSpan, SpanLimits, TracerProvider
 from opentelemetry.sdk.trace.export import BatchSpanProcessor, SpanExporter, SpanExportResult
 from opentelemetry.sdk.trace.id_generator import RandomIdGenerator
 from opentelemetry.sdk.trace.sampling import ALWAYS_ON, ParentBased
@@ -185,8 +184,8 @@ class Watched(SpanExporter):
         self._exporter = exporter
         self._troubles = troubles
 
-    def export(self, spans: Sequence[object]) -> SpanExportResult:
-        result = self._exporter.export(spans)  # type: ignore[arg-type]
+    def export(self, spans: Sequence[ReadableSpan]) -> SpanExportResult:
+        result = self._exporter.export(spans)
         if result is SpanExportResult.SUCCESS:
             self._troubles.got_through()
         return result
@@ -224,6 +223,6 @@ def _resource(name: str) -> Resource:
     """
     told = OTELResourceDetector().detect()
     ours = {"service.instance.id": name, "service.version": version("seatwarden")}
-    if not os.environ.get("OTEL_SERVICE_NAME") and "service.name" not in told.attributes:
+    if "service.name" not in told.attributes:
         ours["service.name"] = "seatwarden"
     return told.merge(Resource(ours))

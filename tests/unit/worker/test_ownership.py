@@ -103,7 +103,7 @@ async def test_a_shard_whose_journal_cannot_be_read_is_served_by_nobody_and_that
 async def test_who_stands_by_is_ready_again_when_the_journal_was_begun_anew(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    monkeypatch.setattr("actors.worker.supervisor.AGAIN_AFTER_FAULT", 0.2)
+    monkeypatch.setattr("actors.worker.supervisor.ERROR_RETRY_SECONDS", 0.2)
     monkeypatch.setattr("actors.worker.supervisor.PROBE_EVERY", 0.1)
     async with a_house() as house:
         await house.pass_time(1)

@@ -12,7 +12,7 @@ NOW = 1_000
 
 
 async def test_it_has_been_awake_since_the_end_of_the_last_standstill() -> None:
-    pulse = Pulse(VirtualClock(NOW), longest=0.2)
+    pulse = Pulse(VirtualClock(NOW), threshold=0.2)
     assert pulse.beat() == 0
     time.sleep(0.3)  # noqa: ASYNC251 - that is what it is to notice
     assert pulse.beat() == NOW
@@ -20,7 +20,7 @@ async def test_it_has_been_awake_since_the_end_of_the_last_standstill() -> None:
 
 
 async def test_who_only_waits_does_not_stand_still() -> None:
-    pulse = Pulse(VirtualClock(NOW), longest=30)
+    pulse = Pulse(VirtualClock(NOW), threshold=30)
     beating = asyncio.create_task(pulse.run())
     await asyncio.sleep(0)
     assert pulse.beat() == 0
