@@ -64,7 +64,7 @@ def dead_letter(
 def apart(delivery: Delivery, element: bytes, speaker: str | None = None) -> Message:
     """Return an event of a batch on its way to come again, to the same slot, alone."""
     headers = {**passed_on_for(speaker), **_redriven(delivery)}
-    # What a publisher has put behind the slot may be too long by now: see `actors.broker.rabbitmq.lenient`.
+    # Keep only the slot: replacing invalid UTF-8 may have made the rest of the key too long.
     slot, dot, _ = delivery.routing_key.partition(".")
     return Message(EVENTS, f"{slot}{dot}{'apart' if dot else ''}", element, headers=headers)
 

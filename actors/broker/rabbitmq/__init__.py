@@ -1,14 +1,8 @@
-"""The port `actors.broker.transport` on RabbitMQ 3.10 to 4.x: the only package that speaks AMQP."""
+"""The transport interface on RabbitMQ 3.10 to 4.x, built on aio-pika and its aiormq channels.
 
-import logging
+A process that consumes messages should call `actors.broker.pamqp_patch.patch_pamqp` at start-up.
+"""
 
 from actors.broker.rabbitmq.connection import RabbitConnection, RabbitTransport
-from actors.broker.rabbitmq.lenient import read_leniently
 
 __all__ = ["RabbitConnection", "RabbitTransport"]
-
-read_leniently()
-# What goes wrong is raised, in our words; the library's own lines would stand between those of the
-# log, tracebacks included.
-logging.getLogger("aiormq").addHandler(logging.NullHandler())
-logging.getLogger("aio_pika").addHandler(logging.NullHandler())

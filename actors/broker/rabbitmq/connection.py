@@ -1,207 +1,271 @@
-"""Connecting to RabbitMQ, declaring, publishing."""
+"""Connecting to RabbitMQ and managing its exchanges, queues and bindings."""
 
 import asyncio
 import ssl
-from collections.abc import Callable, Iterable
+from collections.abc import Awaitable, Callable, Iterable
+from functools import partial
+from typing import TypeVar
 from urllib.parse import urlsplit
 
-import aio_pika
-from yarl import URL
+from aiormq.abc import AbstractChannel
+from aiormq.exceptions import AMQPChannelError
+from pamqp.common import FieldTable
 
+from actors.broker import tls
 from actors.broker.address import fault_in, redacted, with_options
-from actors.broker.rabbitmq import errors as faults
-from actors.broker.rabbitmq import looking, topology
-from actors.broker.rabbitmq.consumer import RabbitConsumer
-from actors.broker.rabbitmq.link import Link
-from actors.broker.rabbitmq.publishing import ByTheLibrary, Direct, Publisher
-from actors.broker.rabbitmq.sockets import Sockets
-from actors.broker.tls import TlsError, context
+from actors.broker.rabbitmq import errors
+from actors.broker.rabbitmq.channels import STREAM_OFFSET, Publisher, RabbitConsumer
+from actors.broker.rabbitmq.session import Session
 from actors.broker.transport import (
     Binding,
     CannotConnect,
     ConnectionLost,
     Delivery,
+    Exchange,
     Message,
     Published,
+    Queue,
     Since,
     Survey,
     Topology,
+    TopologyConflict,
+    TransportError,
 )
+
+T = TypeVar("T")
+
+_DELIVERY_LIMIT_VERSION = 4
+"""The first major version whose quorum queues have a delivery limit by default."""
 
 
 class RabbitTransport:
-    """The way to a RabbitMQ."""
+    """A `Transport` that connects to RabbitMQ."""
 
     def __init__(
-        self,
-        url: str,
-        *,
-        heartbeat: int = 5,
-        timeout: float = 10,
-        name: str = "seatwarden",
-        shortcut: bool = True,
+        self, url: str, *, heartbeat: int = 5, timeout: float = 10, name: str = "seatwarden"
     ) -> None:
-        """Take an address like `amqp://user:password@host:5672/vhost`, or `amqps://` for TLS.
+        """Store the connection parameters.
 
-        `heartbeat` (seconds) is how often both sides must be heard from; `timeout` (seconds) how
-        long connecting may take; `name` what the broker's lists of connections show.  `shortcut`:
-        read deliveries (`actors.broker.rabbitmq.shortcut`) and publish past the client library, not by it.
+        Args:
+            url: `amqp://user:password@host:5672/vhost`, or `amqps://` for TLS.
+            heartbeat: The AMQP heartbeat timeout in seconds.
+            timeout: The time allowed for connecting, in seconds.
+            name: The connection name shown by the broker's management tools.
         """
         self._url = url
         self._heartbeat = heartbeat
         self._timeout = timeout
         self._name = name
-        self._shortcut = shortcut
 
     def __repr__(self) -> str:
         return f"RabbitTransport({redacted(self._url)!r})"
 
     async def connect(self) -> "RabbitConnection":
-        """Make one connection; raises CannotConnect, which says why without the password."""
-        if fault := fault_in(self._url):
-            raise CannotConnect(f"cannot connect: the broker's address is wrong, {fault}")
+        """Open a connection.
+
+        Raises:
+            CannotConnect: With the likely cause. The message never contains the password.
+        """
+        if problem := fault_in(self._url):
+            raise CannotConnect(f"cannot connect: the broker's address is wrong, {problem}")
         try:
             async with asyncio.timeout(self._timeout):
                 return await self._connect()
-        except (*faults.GONE, ConnectionLost) as error:
-            raise faults.not_connected(error, redacted(self._url)) from error
+        except (*errors.CONNECTION_ERRORS, ConnectionLost) as error:
+            raise errors.translate_connect_error(error, redacted(self._url)) from error
 
     async def _connect(self) -> "RabbitConnection":
-        sockets = Sockets(await self._context())
-        wire = _Wire(with_options(self._url, heartbeat=self._heartbeat), sockets, self._name)
+        url = with_options(self._url, heartbeat=self._heartbeat)
+        session = await Session.open(url, self._name, await self._load_tls_context())
         try:
-            await wire.connect()
+            channel = await session.run(partial(session.open_channel, confirms=True))
         except BaseException:
-            await wire.close()  # else it would be left for the garbage collector to close
+            await session.end("the publishing channel could not be opened")
             raise
-        link = Link(wire, sockets)
-        try:
-            confirming = await link.channel(publisher_confirms=True, on_return_raises=True)
-        except BaseException:
-            await link.lose("it ended while it was being opened")
-            raise
-        link.watch(confirming)
-        publisher: Publisher
-        if self._shortcut:
-            publisher = direct = Direct(
-                confirming.number, sockets.write, link.user, link.largest_frame
-            )
-            link.reader.open(confirming.number, direct)
-        else:
-            publisher = ByTheLibrary(confirming, link.user)
-        return RabbitConnection(link, publisher, shortcut=self._shortcut)
+        return RabbitConnection(session, Publisher(session, channel))
 
-    async def _context(self) -> ssl.SSLContext | None:
-        """Return what TLS needs, if that is spoken; raises CannotConnect."""
+    async def _load_tls_context(self) -> ssl.SSLContext | None:
         if urlsplit(self._url).scheme != "amqps":
             return None
         try:
-            return await asyncio.to_thread(context, self._url)  # it reads files
-        except TlsError as error:
+            return await asyncio.to_thread(tls.context, self._url)
+        except tls.TlsError as error:
             raise CannotConnect(f"cannot connect to {redacted(self._url)}: {error}") from None
 
 
-class _Wire(aio_pika.Connection):
-    """aio-pika's plain connection: its robust one would hide a loss, and with it a lost shard."""
-
-    def __init__(self, url: str, sockets: Sockets, name: str) -> None:
-        super().__init__(URL(url), client_properties={"connection_name": name})
-        self.kwargs["transport_factory"] = sockets
-
-
 class RabbitConnection:
-    """A connection to a RabbitMQ."""
+    """A connection to RabbitMQ. The `Connection` protocol documents its methods."""
 
-    def __init__(self, link: Link, publisher: Publisher, *, shortcut: bool) -> None:
-        """Use a link, and what publishes on it; both are watched."""
-        self.lost = link.lost
-        self.broker_version = link.broker_version
-        self._link = link
+    def __init__(self, session: Session, publisher: Publisher) -> None:
+        self.lost = session.lost
+        self.broker_version = session.broker_version
+        self._session = session
         self._publisher = publisher
-        self._shortcut = shortcut
 
     @property
     def is_blocked(self) -> bool:
-        """Whether the broker has said that it takes no messages now.
+        return self._session.is_blocked
 
-        It says so to those only who publish, when they do.
-        """
-        return self._link.is_blocked
+    async def declare(self, topology: Topology) -> None:
+        async def declare_all(channel: AbstractChannel) -> None:
+            for exchange in topology.exchanges:
+                await self._declare(channel, exchange)
+            for queue in topology.queues:
+                await self._declare(channel, queue)
+            # The reply to the last binding covers all of them, which saves hundreds of round trips.
+            for binding in topology.bindings[:-1]:
+                await channel.queue_bind(binding.queue, binding.exchange, binding.key, nowait=True)
+            for binding in topology.bindings[-1:]:
+                await channel.queue_bind(binding.queue, binding.exchange, binding.key)
 
-    async def declare(self, wanted: Topology) -> None:
-        """Make sure that all of it exists.
+        await self._request(declare_all)
 
-        Raises TopologyConflict, and TransportError for what else the broker refuses, such as a
-        binding of what does not exist; the connection can be used all the same.  Raises
-        ConnectionLost.
-        """
-        async with self._link.aside() as channel:
-            await topology.declare(channel, wanted, self.broker_version)
-
-    async def differences(self, wanted: Topology) -> list[str]:
-        """Say what of it is missing or other than wanted; raises ConnectionLost."""
-        return await looking.differences(self._link, wanted)
+    async def differences(self, topology: Topology) -> list[str]:
+        entities: list[Exchange | Queue] = [*topology.exchanges, *topology.queues]
+        return [
+            f"{type(entity).__name__.lower()} '{entity.name}': {difference}"
+            for entity in entities
+            if (difference := await self._compare(entity))
+        ]
 
     async def unbind(self, bindings: Iterable[Binding]) -> None:
-        """Make sure that these do not exist; raises ConnectionLost."""
-        async with self._link.aside() as channel:
+        async def unbind_all(channel: AbstractChannel) -> None:
             for binding in bindings:
                 await channel.queue_unbind(binding.queue, binding.exchange, binding.key)
 
+        await self._request(unbind_all)
+
     async def survey(self, queue: str) -> Survey | None:
-        """Look at a queue; raises TransportError if that is not possible now, ConnectionLost."""
-        return await looking.survey(self._link, queue)
+        try:
+            reply = await self._request(lambda channel: channel.queue_declare(queue, passive=True))
+        except errors.NotFoundError:
+            return None
+        return Survey(messages=reply.message_count or 0, consumers=reply.consumer_count or 0)
 
     async def delete(self, queue: str) -> bool:
-        """Delete a queue unless it is used; raises what `survey` does."""
-        # Quorum queues and streams know no deletion on condition, and end the connection over it.
-        # So a message that comes between the look and the deletion is lost.
-        found = await looking.survey(self._link, queue)
-        if found is None:
+        # Quorum queues and streams do not support if-empty or if-unused, so a message that arrives
+        # between the check and the deletion is lost.
+        stats = await self.survey(queue)
+        if stats is None:
             return True
-        if found.messages or found.consumers or await looking.is_stream(self._link, queue):
+        if stats.messages or stats.consumers or await self._is_stream(queue):
             return False
-        async with self._link.aside() as channel:
-            await channel.queue_delete(queue)
+        await self._request(lambda channel: channel.queue_delete(queue))
         return True
 
     async def consume(
         self, queue: str, deliver: Callable[[Delivery], None], *, prefetch: int
     ) -> RabbitConsumer:
-        """Have `deliver` called with each message; raises ConnectionLost.
-
-        The first call may come before this returns.
-        """
-        channel = await self._link.channel(publisher_confirms=False)
-        consumer = RabbitConsumer(self._link, channel, shortcut=self._shortcut)
-        await consumer.start(queue, deliver, prefetch)
+        consumer = RabbitConsumer(self._session, deliver)
+        await consumer.start(queue, prefetch)
         return consumer
 
     async def read(
-        self,
-        stream: str,
-        deliver: Callable[[Delivery], None],
-        *,
-        since: Since,
-        prefetch: int,
+        self, stream: str, deliver: Callable[[Delivery], None], *, since: Since, prefetch: int
     ) -> RabbitConsumer:
-        """Have `deliver` called with each message of a stream; raises ConnectionLost.
-
-        The first call may come before this returns.
-        """
-        channel = await self._link.channel(publisher_confirms=False)
-        consumer = RabbitConsumer(self._link, channel, shortcut=self._shortcut)
-        await consumer.start(stream, deliver, prefetch, {"x-stream-offset": since})
+        consumer = RabbitConsumer(self._session, deliver)
+        await consumer.start(stream, prefetch, {STREAM_OFFSET: since})
         return consumer
 
     async def publish(self, message: Message) -> Published:
-        """Publish and wait for the broker's answer; raises ConnectionLost if there was none.
-
-        While the broker has blocked the connection (it is short of memory or disk) this waits.
-        """
-        with self._link.using():
-            return await self._publisher.publish(message)
+        return await self._publisher.publish(message)
 
     async def close(self) -> None:
-        """Close in good order; twice is once."""
-        await asyncio.shield(self._link.lose("closed by this client"))
+        await asyncio.shield(self._session.end("closed by this client"))
+
+    async def _request(self, request: Callable[[AbstractChannel], Awaitable[T]]) -> T:
+        """Run a request on a temporary channel, because a rejected request closes its channel."""
+
+        async def operation() -> T:
+            channel = await self._session.open_channel()
+            try:
+                return await request(channel)
+            except AMQPChannelError as error:
+                raise errors.translate_channel_error(error) from None
+            finally:
+                await channel.close()
+
+        return await self._session.run(operation)
+
+    async def _declare(
+        self, channel: AbstractChannel, entity: Exchange | Queue, *, passive: bool = False
+    ) -> None:
+        if isinstance(entity, Exchange):
+            await channel.exchange_declare(
+                entity.name, exchange_type=entity.kind, durable=True, passive=passive
+            )
+            return
+        private = entity.kind == "private"
+        await channel.queue_declare(
+            entity.name,
+            passive=passive,
+            durable=not private,
+            exclusive=private,
+            auto_delete=private,
+            arguments=queue_arguments(entity, self.broker_version),
+        )
+
+    async def _compare(self, entity: Exchange | Queue) -> str | None:
+        """Describe how the broker's exchange or queue differs, without creating it."""
+
+        async def redeclare(channel: AbstractChannel) -> None:
+            await self._declare(channel, entity, passive=True)
+            await self._declare(channel, entity)  # A passive declaration compares nothing.
+
+        try:
+            await self._request(redeclare)
+        except ConnectionLost:
+            raise
+        except errors.NotFoundError:
+            return "missing"
+        except TransportError as error:
+            return str(error).removeprefix("PRECONDITION_FAILED - ")
+        return None
+
+    async def _is_stream(self, queue: str) -> bool:
+        """Detect a stream by subscribing at an offset, which other queue types reject."""
+
+        async def subscribe(channel: AbstractChannel) -> None:
+            await channel.basic_qos(prefetch_count=1)
+            await channel.basic_consume(queue, lambda _: None, arguments={STREAM_OFFSET: "next"})
+
+        try:
+            await self._request(subscribe)
+        except TopologyConflict:
+            return False
+        return True
+
+
+def queue_arguments(queue: Queue, version: str) -> FieldTable:
+    """Return the arguments that declare a queue on this version of RabbitMQ.
+
+    Quorum queues must have no delivery limit. That is the default on 3.x. RabbitMQ 4 needs a limit
+    of -1, which 3.10 would treat as a single delivery.
+
+    >>> queue_arguments(Queue("shard"), "3.10.8")
+    {'x-queue-type': 'quorum'}
+    >>> queue_arguments(Queue("shard"), "4.0.5")
+    {'x-queue-type': 'quorum', 'x-delivery-limit': -1}
+    >>> queue_arguments(Queue("journal", kind="stream", max_bytes=10**9, max_days=365), "4.0.5")
+    {'x-queue-type': 'stream', 'x-max-length-bytes': 1000000000, 'x-max-age': '365D'}
+    """
+    arguments: FieldTable = {}
+    if queue.kind == "quorum":
+        arguments["x-queue-type"] = "quorum"
+        if int(version.partition(".")[0]) >= _DELIVERY_LIMIT_VERSION:
+            arguments["x-delivery-limit"] = -1
+    elif queue.kind == "stream":
+        arguments["x-queue-type"] = "stream"
+    if queue.single_active:
+        arguments["x-single-active-consumer"] = True
+    if queue.max_length is not None:
+        arguments["x-max-length"] = queue.max_length
+    if queue.max_bytes is not None:
+        arguments["x-max-length-bytes"] = queue.max_bytes
+    if queue.kind != "stream" and (queue.max_length or queue.max_bytes):
+        arguments["x-overflow"] = "reject-publish"
+    if queue.max_days is not None:
+        arguments["x-max-age"] = f"{queue.max_days}D"
+    if queue.segment_bytes is not None:
+        arguments["x-stream-max-segment-size-bytes"] = queue.segment_bytes
+    return arguments

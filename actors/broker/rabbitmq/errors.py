@@ -1,4 +1,4 @@
-"""The client library's errors in the words of the port."""
+"""Translation of aiormq and socket errors into transport errors."""
 
 import asyncio
 import errno
@@ -25,27 +25,26 @@ from actors.broker.transport import (
     TransportError,
 )
 
-GONE = (AMQPError, OSError, RuntimeError)
-"""What the library raises when a connection or channel is gone; see also `is_gone`."""
+CONNECTION_ERRORS = (AMQPError, OSError, RuntimeError)
 
 _REFUSED = "connection refused, nobody listens there"
 _HUNG_UP = "it hung up; is that a RabbitMQ?"
-# Its reason is lost where it closes the connection before we have read that.
+# The TLS alert is lost if the broker resets the connection before the client reads it.
 _HUNG_UP_IN_TLS = (
     "it hung up once TLS was spoken: it wants a certificate of ours (SEATWARDEN_AMQP_CERT_FILE), or"
     " does not accept the one that was shown; the broker's log says which"
 )
-# The library keeps the broker's words to itself.
-_NO_ENTRY = (
+# aiormq does not expose the broker's reply text for this error.
+_VHOST_DENIED = (
     "the broker does not let this user into the virtual host: it is unknown, or not permitted, or"
     " full; the broker's log says which"
 )
 
-_WHY: tuple[tuple[type[BaseException], str], ...] = (
+_CAUSES: tuple[tuple[type[BaseException], str], ...] = (
     (TimeoutError, "no answer in time"),
     (ProbableAuthenticationError, "wrong user name or password ({})"),
     (AuthenticationError, "the broker and this client share no way to log in ({})"),
-    (InvalidFrameError, _NO_ENTRY),
+    (InvalidFrameError, _VHOST_DENIED),
     (socket.gaierror, "the host's name was not found ({})"),
     (ssl.SSLCertVerificationError, "TLS: the broker's certificate is not accepted: {}"),
     (ssl.SSLError, "TLS failed: {}"),
@@ -55,28 +54,28 @@ _WHY: tuple[tuple[type[BaseException], str], ...] = (
 )
 
 
-class NotFound(TransportError):
-    """The broker has no such queue or exchange (AMQP 404)."""
+class NotFoundError(TransportError):
+    """The queue or exchange does not exist (AMQP 404)."""
 
 
-def is_gone(error: Exception) -> bool:
-    """Whether an error says that the connection or channel is gone.
+def is_connection_error(error: BaseException) -> bool:
+    """Return whether an operation failed because its connection or channel closed.
 
-    A connection that the broker ended without a word fails what waits with a bare Exception
-    (aiormq 7.2, `FutureStore.reject_all`).
+    aiormq cancels pending operations after missed heartbeats, and fails them with a bare
+    `Exception` when the socket closes without a reason.
     """
-    return isinstance(error, GONE) or type(error) is Exception
+    return isinstance(error, (*CONNECTION_ERRORS, asyncio.CancelledError)) or type(error) is Exception
 
 
-def words(error: BaseException | None) -> str:
-    """Return what an error says of the end of a connection or channel."""
+def describe(error: BaseException | None) -> str:
+    """Return the reason why a connection or channel closed."""
     if isinstance(error, asyncio.CancelledError):
         return "the broker gave no sign of life"
-    said = [part for part in error.args if isinstance(part, str)] if error else []
-    return " ".join(said) or "the broker ended the connection without a word"
+    detail = [part for part in error.args if isinstance(part, str)] if error else []
+    return " ".join(detail) or "the broker ended the connection without a word"
 
 
-_OF_CERTIFICATES: tuple[tuple[str, str], ...] = (
+_CERTIFICATE_HINTS: tuple[tuple[str, str], ...] = (
     ("Hostname mismatch", "it is for another host name: use the name that stands in it"),
     ("IP address mismatch", "it is for another address: use a name or address that stands in it"),
     ("expired", "renew it"),
@@ -85,7 +84,7 @@ _OF_CERTIFICATES: tuple[tuple[str, str], ...] = (
     ("self-signed", "name who has signed it in SEATWARDEN_AMQP_CA_FILE"),
     ("self signed", "name who has signed it in SEATWARDEN_AMQP_CA_FILE"),
 )
-_OF_TLS: tuple[tuple[str, str], ...] = (
+_TLS_HINTS: tuple[tuple[str, str], ...] = (
     (
         "CERTIFICATE_REQUIRED",
         "the broker wants a certificate of ours: SEATWARDEN_AMQP_CERT_FILE and ..._KEY_FILE",
@@ -103,51 +102,51 @@ _OF_TLS: tuple[tuple[str, str], ...] = (
 )
 
 
-def _words_of_tls(error: ssl.SSLError) -> str:
-    """Return what is wrong with TLS, and what to do where that is known."""
+def _describe_tls_error(error: ssl.SSLError) -> str:
+    """Describe a TLS failure, with advice if the cause is recognised."""
     if isinstance(error, ssl.SSLCertVerificationError):
-        said = (error.verify_message or words(error)).rstrip(".")
-        to_do = next((told for sign, told in _OF_CERTIFICATES if sign in said), None)
-        return f"{said}; {to_do}" if to_do else said
-    reason = error.reason or words(error)
-    told = next((told for sign, told in _OF_TLS if sign in reason), None)
-    return f"{told} ({reason})" if told else f"does that port speak it? ({reason})"
+        detail = (error.verify_message or describe(error)).rstrip(".")
+        advice = next((hint for marker, hint in _CERTIFICATE_HINTS if marker in detail), None)
+        return f"{detail}; {advice}" if advice else detail
+    reason = error.reason or describe(error)
+    hint = next((hint for marker, hint in _TLS_HINTS if marker in reason), None)
+    return f"{hint} ({reason})" if hint else f"does that port speak it? ({reason})"
 
 
-def why_not_connected(error: BaseException) -> str:
-    """Return why no connection came about, for whoever has to put it right."""
+def _diagnose(error: BaseException) -> str:
+    """Return the likely cause of a failed connection attempt."""
     cause = error.__cause__
-    if f"[Errno {errno.ECONNREFUSED}]" in str(cause):  # of each address that a name stands for
+    if f"[Errno {errno.ECONNREFUSED}]" in str(cause):  # Several addresses were tried.
         return _REFUSED
-    for one in (error, cause):
-        for kind, why in _WHY:
-            if isinstance(one, kind):
-                said = _words_of_tls(one) if isinstance(one, ssl.SSLError) else words(one)
-                return why.format(said)
-    return words(error)
+    for candidate in (error, cause):
+        for kind, message in _CAUSES:
+            if isinstance(candidate, kind):
+                detail = _describe_tls_error(candidate) if isinstance(candidate, ssl.SSLError) else describe(candidate)
+                return message.format(detail)
+    return describe(error)
 
 
-def not_connected(error: BaseException, where: str) -> CannotConnect:
-    """Return the port's error for a connection to `where` that did not come about."""
+def translate_connect_error(error: BaseException, url: str) -> CannotConnect:
+    """Return the transport error for a failed connection attempt. `url` must be redacted."""
     kind = CannotConnect
-    for one in (error, error.__cause__):
-        if isinstance(one, AuthenticationError | ProbableAuthenticationError):
+    for candidate in (error, error.__cause__):
+        if isinstance(candidate, AuthenticationError | ProbableAuthenticationError):
             kind = NotLetIn
-        elif isinstance(one, InvalidFrameError):
+        elif isinstance(candidate, InvalidFrameError):
             kind = NoEntry
-    why = why_not_connected(error)
-    if why == _HUNG_UP and where.startswith("amqps:"):
-        why = _HUNG_UP_IN_TLS
-    return kind(f"cannot connect to {where}: {why}")
+    message = _diagnose(error)
+    if message == _HUNG_UP and url.startswith("amqps:"):
+        message = _HUNG_UP_IN_TLS
+    return kind(f"cannot connect to {url}: {message}")
 
 
-def refused(error: AMQPError) -> TransportError:
-    """Return the port's error for what the broker refused."""
-    # What exists but cannot be used now, as in the second after a node's start, is called so too.
-    if isinstance(error, ChannelNotFoundEntity) and words(error).startswith("NOT_FOUND - no "):
-        return NotFound(words(error))
+def translate_channel_error(error: AMQPError) -> TransportError:
+    """Return the transport error for a request that the broker rejected."""
+    # RabbitMQ also replies 404 for a queue that exists but is unavailable, as during start-up.
+    if isinstance(error, ChannelNotFoundEntity) and describe(error).startswith("NOT_FOUND - no "):
+        return NotFoundError(describe(error))
     if isinstance(error, ChannelPreconditionFailed | ChannelLockedResource):
-        return TopologyConflict(words(error))
+        return TopologyConflict(describe(error))
     if isinstance(error, ChannelAccessRefused):
-        return NotPermitted(f"{words(error)}; the user lacks a permission")
-    return TransportError(words(error))
+        return NotPermitted(f"{describe(error)}; the user lacks a permission")
+    return TransportError(describe(error))

@@ -89,9 +89,8 @@ class MemorySite:
 class RabbitSite:
     quiet = 0.25
 
-    def __init__(self, node: Node, url: str, *, shortcut: bool) -> None:
+    def __init__(self, node: Node, url: str) -> None:
         self.url = url
-        self._shortcut = shortcut
         self._node = node
         self._proxies: dict[Connection, Proxy] = {}
         self._open = AsyncExitStack()
@@ -102,7 +101,7 @@ class RabbitSite:
         proxy = await self._open.enter_async_context(Proxy(parts.port or 0))
         netloc = f"{parts.username}:{parts.password}@127.0.0.1:{proxy.port}"
         address = parts._replace(netloc=netloc).geturl()
-        connection = await RabbitTransport(address, shortcut=self._shortcut).connect()
+        connection = await RabbitTransport(address).connect()
         self._open.push_async_callback(connection.close)
         self._proxies[connection] = proxy
         return connection

@@ -15,7 +15,7 @@ from pamqp import encode
 
 from actors.broker.address import redacted
 from actors.broker.rabbitmq import RabbitTransport
-from actors.broker.rabbitmq.topology import queue_arguments
+from actors.broker.rabbitmq.connection import queue_arguments
 from actors.broker.transport import (
     Binding,
     CannotConnect,

@@ -1,0 +1,192 @@
+"""The publisher and consumers of a connection, each on its own channel."""
+
+import asyncio
+from collections.abc import Callable
+from contextlib import suppress
+from functools import partial
+from itertools import count
+
+from aiormq.abc import AbstractChannel, DeliveredMessage
+from aiormq.exceptions import ChannelInvalidStateError, DeliveryError, PublishError
+from pamqp.commands import Basic
+from pamqp.common import FieldTable
+
+from actors.broker.rabbitmq.session import Session
+from actors.broker.transport import PASSED_ON_FOR, ConnectionLost, Delivery, Message, Published
+
+STREAM_OFFSET = "x-stream-offset"
+
+_PERSISTENT = 2
+_MAX_ID_BYTES = 255
+_PUBLISH_BURST = 4
+"""Publishes started per event loop iteration.
+
+This leaves room in aiormq's write queue of 10 entries. When that queue is full, aiormq drops its
+reply to a channel error, and the broker later closes the whole connection.
+"""
+
+
+class Publisher:
+    """Publishes in call order, with many confirms outstanding at a time."""
+
+    def __init__(self, session: Session, channel: AbstractChannel) -> None:
+        """Take over a channel that is in confirm mode."""
+        self._session = session
+        self._channel = channel
+        self._queue: asyncio.Queue[tuple[Message, asyncio.Future[Published]]] = asyncio.Queue()
+        self._pending_ids: dict[str, asyncio.Future[Published]] = {}
+        channel.closing.add_done_callback(session.on_closed)
+        session.start(self._dispatch)
+
+    async def publish(self, message: Message) -> Published:
+        """Queue a message and wait for its confirm. See `Connection.publish`."""
+        result: asyncio.Future[Published] = self._session.create_result()
+        self._queue.put_nowait((message, result))
+        return await result
+
+    async def _dispatch(self) -> None:
+        for started in count(1):
+            message, result = await self._queue.get()
+            if message.id:
+                await self._reserve_id(message.id, result)
+            # Order is kept: tasks start in order, and each first takes the channel's FIFO lock.
+            self._session.start(partial(self._send, message), result)
+            if started % _PUBLISH_BURST == 0:
+                await asyncio.sleep(0)
+
+    async def _reserve_id(self, message_id: str, result: asyncio.Future[Published]) -> None:
+        """Wait until no earlier caller awaits a confirm for this id.
+
+        aiormq attributes a return to the latest publish with the same id, so an earlier one would
+        be reported as confirmed although no queue received it. A cancelled caller releases its id:
+        a confirm that never arrives must not hold up the retry and everything behind it.
+        """
+        if earlier := self._pending_ids.get(message_id):
+            await asyncio.wait([earlier])
+        self._pending_ids[message_id] = result
+        result.add_done_callback(lambda _: self._pending_ids.pop(message_id))
+
+    async def _send(self, message: Message) -> Published:
+        try:
+            await self._channel.basic_publish(
+                message.body,
+                exchange=message.exchange,
+                routing_key=message.routing_key,
+                properties=_to_properties(message, self._session.user),
+                mandatory=True,
+                wait=False,  # Wait for the confirm only, not for the socket to drain.
+            )
+        except PublishError:
+            return Published.RETURNED
+        except DeliveryError:
+            return Published.NACKED
+        except ChannelInvalidStateError:
+            await self._channel.closing  # Raises the broker's reason, which is more useful.
+            raise
+        return Published.CONFIRMED
+
+
+class RabbitConsumer:
+    """A `Consumer` of a RabbitMQ queue or stream."""
+
+    _channel: AbstractChannel
+
+    def __init__(self, session: Session, deliver: Callable[[Delivery], None]) -> None:
+        self._session = session
+        self._deliver = deliver
+        self._closed = False
+        # Operations outlive cancelled callers, so a later one could otherwise overtake them.
+        self._lock = asyncio.Lock()
+
+    async def start(self, queue: str, prefetch: int, arguments: FieldTable | None = None) -> None:
+        """Open the channel and subscribe. If cancelled, close the channel in the background.
+
+        Raises:
+            ConnectionLost: If the connection is lost or the broker rejects the subscription.
+        """
+        try:
+            await self._session.run(partial(self._subscribe, queue, prefetch, arguments))
+        except asyncio.CancelledError:
+            self._closed = True
+            self._session.start(self._close_channel)
+            raise
+
+    async def acknowledge(self, tag: int, *, multiple: bool = False) -> None:
+        if self._closed:
+            raise ConnectionLost("this consumer was closed")
+        await self._session.run(partial(self._acknowledge, tag, multiple=multiple))
+
+    async def close(self) -> None:
+        if not self._closed:
+            self._closed = True
+            with suppress(ConnectionLost):  # The channel was closed with the connection.
+                await self._session.run(self._close_channel)
+
+    async def _subscribe(self, queue: str, prefetch: int, arguments: FieldTable | None) -> None:
+        async with self._lock:
+            self._channel = await self._session.open_channel()
+            self._channel.closing.add_done_callback(self._on_closed)
+            self._channel.on_consumer_cancel_callbacks.add(self._on_cancelled)
+            await self._channel.basic_qos(prefetch_count=prefetch)
+            if not self._closed:
+                await self._channel.basic_consume(queue, self._on_message, arguments=arguments)
+
+    async def _acknowledge(self, tag: int, *, multiple: bool) -> None:
+        async with self._lock:
+            await self._channel.basic_ack(tag, multiple=multiple)
+
+    async def _close_channel(self) -> None:
+        async with self._lock:
+            await self._channel.close()
+
+    async def _on_message(self, message: DeliveredMessage) -> None:
+        # aiormq starts one task per message, in arrival order. An await here could reorder them.
+        if self._closed or not self._session.is_open:
+            return
+        try:
+            self._deliver(_to_delivery(message))
+        except Exception as error:
+            # aiormq would only log this, and the next multiple ack would discard the message.
+            self._session.end(f"a delivery callback failed with {type(error).__name__}")
+            raise
+
+    def _on_closed(self, closing: asyncio.Future[None]) -> None:
+        if not self._closed:
+            self._session.on_closed(closing)
+
+    def _on_cancelled(self, _: Basic.Cancel) -> None:
+        if not self._closed:
+            self._session.end("the broker cancelled a consumer: its queue is gone or moved")
+
+
+def _to_properties(message: Message, user: str) -> Basic.Properties:
+    """Return the AMQP properties. aiormq generates an id in place of a missing or oversized one."""
+    id_fits = len((message.id or "").encode()) <= _MAX_ID_BYTES
+    return Basic.Properties(
+        content_type=message.content_type,
+        delivery_mode=_PERSISTENT,
+        expiration=None if message.expires is None else str(round(message.expires * 1_000)),
+        headers=dict(message.headers),
+        message_id=message.id if id_fits else None,
+        message_type=message.kind,
+        user_id=user if PASSED_ON_FOR in message.headers else message.user,
+    )
+
+
+def _to_delivery(message: DeliveredMessage) -> Delivery:
+    """Convert a received message, keeping only its string and integer headers."""
+    properties = message.header.properties
+    headers = dict(properties.headers or {})
+    offset = headers.pop(STREAM_OFFSET, None)
+    return Delivery(
+        tag=message.delivery_tag or 0,
+        exchange=message.exchange or "",
+        routing_key=message.routing_key or "",
+        body=message.body,
+        redelivered=bool(message.redelivered),
+        kind=properties.message_type,
+        headers={name: value for name, value in headers.items() if isinstance(value, str | int)},
+        offset=offset if isinstance(offset, int) else None,
+        persistent=properties.delivery_mode == _PERSISTENT,
+        user=properties.user_id or None,
+    )

@@ -1,0 +1,218 @@
+"""The lifetime of an aio-pika connection and of the operations that run on it."""
+
+import asyncio
+import logging
+import ssl
+from collections.abc import Callable, Coroutine
+from functools import partial
+from typing import Any, Self, TypeVar
+
+import aio_pika
+from aiormq import TransportFactory
+from aiormq.abc import AbstractChannel
+from aiormq.exceptions import AMQPConnectionError, ConnectionClosed
+from pamqp.constants import REPLY_SUCCESS
+from yarl import URL
+
+from actors.broker.rabbitmq.errors import describe, is_connection_error
+from actors.broker.transport import ConnectionLost
+
+T = TypeVar("T")
+Operation = Callable[[], Coroutine[Any, Any, T]]
+
+CLOSE_TIMEOUT_SECONDS = 3.0
+_BLOCKED_POLL_SECONDS = 0.1
+_NULL_HANDLER = logging.NullHandler()
+
+
+class _SocketFactory(TransportFactory):
+    """Opens the socket for aiormq and keeps it, so that it can be aborted."""
+
+    writer: asyncio.StreamWriter
+
+    def __init__(self, tls: ssl.SSLContext | None) -> None:
+        self._tls = tls
+
+    async def create(
+        self,
+        url: URL,
+        **options: Any,  # noqa: ANN401 - the signature is aiormq's
+    ) -> tuple[asyncio.StreamReader, asyncio.StreamWriter]:
+        options.pop("ssl_context_provider", None)
+        try:
+            reader, self.writer = await asyncio.open_connection(
+                url.host, url.port, ssl=self._tls, **options
+            )
+        except OSError as error:
+            raise AMQPConnectionError(*error.args) from error
+        return reader, self.writer
+
+
+class Session:
+    """An open connection that fails as a whole, once, with a reason.
+
+    Every operation runs in a task of the session while its caller awaits a separate future. This
+    isolates the two in both directions:
+
+    - Cancelling a caller never interrupts aiormq, which closes the channel when a request is
+      cancelled or a cancelled publish is returned.
+    - Losing the connection always raises `ConnectionLost` in every caller. aiormq raises various
+      errors, including `CancelledError`, and never wakes a task that waits for its write queue.
+
+    Attributes:
+        lost: Resolves to the reason when the session ends.
+        user: The authenticated user.
+        broker_version: The version that the broker announced.
+    """
+
+    def __init__(self, connection: aio_pika.Connection, socket: asyncio.WriteTransport) -> None:
+        if connection.transport is None:
+            raise ValueError("the connection is not open")
+        self._connection = connection
+        self._underlay = connection.transport.connection
+        self._socket = socket
+        self._loop = asyncio.get_running_loop()
+        self.lost: asyncio.Future[str] = self._loop.create_future()
+        self.user = connection.url.user or "guest"
+        self.broker_version = str(self._underlay.server_properties["version"])
+        # Kept apart from `lost`, which is cancelled along with any task that awaits it.
+        self._reason: str | None = None
+        self._blocked = False
+        self._results: dict[asyncio.Future[Any], None] = {}
+        self._tasks: set[asyncio.Task[Any]] = set()
+        self._closing: asyncio.Task[None] | None = None
+        self._underlay.closing.add_done_callback(self.on_closed)
+        self.start(self._poll_blocked)
+
+    @classmethod
+    async def open(cls, url: str, name: str, tls: ssl.SSLContext | None) -> Self:
+        """Connect and authenticate. Errors from aio-pika are not translated."""
+        # The libraries log each failure that they also raise. Without a handler, Python would
+        # print those tracebacks to stderr.
+        for library in ("aio_pika", "aiormq"):
+            logging.getLogger(library).addHandler(_NULL_HANDLER)
+        # Not a RobustConnection: reconnecting silently would hide the loss of a shard.
+        connection = aio_pika.Connection(URL(url), client_properties={"connection_name": name})
+        factory = connection.kwargs["transport_factory"] = _SocketFactory(tls)
+        try:
+            await connection.connect()
+        except BaseException:
+            await connection.close()
+            raise
+        return cls(connection, factory.writer.transport)
+
+    @property
+    def is_open(self) -> bool:
+        """Whether the session is still usable."""
+        return self._reason is None
+
+    @property
+    def is_blocked(self) -> bool:
+        """Whether the broker has blocked the connection, as of the last poll."""
+        return self._blocked and self.is_open
+
+    async def open_channel(self, *, confirms: bool = False) -> AbstractChannel:
+        """Open an aiormq channel. Call this only from within an operation."""
+        # aio-pika 10.2's own channel wrapper leaves a callback on the connection for every channel
+        # ever opened, and workers open one each time they inspect a queue.
+        return await self._underlay.channel(
+            publisher_confirms=confirms,
+            on_return_raises=confirms,
+            # Prefetch already bounds this buffer. With a limit, deliveries to a channel whose
+            # close has timed out would fill it and stall the whole connection.
+            frame_buffer_size=0,
+        )
+
+    async def run(self, operation: Operation[T]) -> T:
+        """Run an operation and return its result. It continues if the caller is cancelled.
+
+        Raises:
+            ConnectionLost: If the session ends before the operation does.
+        """
+        result: asyncio.Future[T] = self.create_result()
+        self.start(operation, result)
+        return await result
+
+    def create_result(self) -> asyncio.Future[Any]:
+        """Return a future that fails with `ConnectionLost` when the session ends.
+
+        Raises:
+            ConnectionLost: If it has already ended.
+        """
+        if self._reason is not None:
+            raise ConnectionLost(self._reason)
+        result = self._loop.create_future()
+        self._results[result] = None
+        result.add_done_callback(self._results.pop)
+        return result
+
+    def start(self, operation: Operation[T], result: asyncio.Future[T] | None = None) -> None:
+        """Start an operation unless the session has ended. Operations start in call order.
+
+        Args:
+            operation: The coroutine function to run.
+            result: Receives the outcome. Without it, any error ends the session.
+        """
+        if self.is_open:
+            task = self._loop.create_task(operation())
+            self._tasks.add(task)
+            task.add_done_callback(partial(self._on_finished, result))
+
+    def end(self, reason: str) -> asyncio.Task[None]:
+        """Fail all callers and close the connection, so that the broker requeues its deliveries.
+
+        Args:
+            reason: Why the session ends. Only the first reason is kept.
+
+        Returns:
+            The task that closes the connection.
+        """
+        if self._closing is None:
+            self._reason = reason
+            if not self.lost.done():
+                self.lost.set_result(reason)
+            for result in self._results:
+                if not result.done():
+                    result.set_exception(ConnectionLost(reason))
+            self._closing = self._loop.create_task(self._close(reason))
+        return self._closing
+
+    def on_closed(self, closing: asyncio.Future[Any]) -> None:
+        """End the session with the reason from a connection's or channel's `closing` future."""
+        self.end(describe(_error_of(closing)))
+
+    def _on_finished(self, result: asyncio.Future[T] | None, task: asyncio.Task[T]) -> None:
+        self._tasks.remove(task)
+        error = _error_of(task)
+        if error is not None and (result is None or is_connection_error(error)):
+            self.end(describe(error))
+        elif result is not None and not result.done():
+            if error is None:
+                result.set_result(task.result())
+            else:
+                result.set_exception(error)
+
+    async def _poll_blocked(self) -> None:
+        # aiormq has no callback for connection.blocked. `ready` suspends only while the connection
+        # is blocked, so only then can another task see the flag set.
+        while True:
+            self._blocked = True
+            await self._underlay.ready()
+            self._blocked = False
+            await asyncio.sleep(_BLOCKED_POLL_SECONDS)
+
+    async def _close(self, reason: str) -> None:
+        # A broker with a resource alarm stops reading, so a graceful close may never finish.
+        abort = self._loop.call_later(CLOSE_TIMEOUT_SECONDS, self._socket.abort)
+        try:
+            await self._connection.close(ConnectionClosed(REPLY_SUCCESS, reason))
+        finally:
+            abort.cancel()
+            for task in self._tasks:
+                task.cancel()
+        if self._tasks:
+            await asyncio.wait(self._tasks, timeout=CLOSE_TIMEOUT_SECONDS)
+
+
+def _error_of(future: asyncio.Future[Any]) -> BaseException | None:
+    return asyncio.CancelledError() if future.cancelled() else future.exception()
