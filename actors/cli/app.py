@@ -15,6 +15,7 @@ from typing import Annotated, TextIO
 
 import typer
 
+from actors.broker.pamqp_patch import patch_pamqp
 from actors.cli.common import UNUSABLE, Commands
 
 COMMANDS = {
@@ -71,7 +72,8 @@ def _options(
         bool, typer.Option("--version", callback=_version, is_eager=True, help="Print the version.")
     ] = False,
 ) -> None:
-    pass
+    # This callback runs before every command, so none can read messages without the patch.
+    patch_pamqp()
 
 
 def asked() -> typer.Typer:

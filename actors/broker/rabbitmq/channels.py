@@ -64,7 +64,11 @@ class Publisher:
         if earlier := self._pending_ids.get(message_id):
             await asyncio.wait([earlier])
         self._pending_ids[message_id] = result
-        result.add_done_callback(lambda _: self._pending_ids.pop(message_id))
+        result.add_done_callback(partial(self._release_id, message_id))
+
+    def _release_id(self, message_id: str, result: asyncio.Future[Published]) -> None:
+        if self._pending_ids.get(message_id) is result:
+            del self._pending_ids[message_id]
 
     async def _send(self, message: Message) -> Published:
         try:

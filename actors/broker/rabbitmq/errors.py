@@ -64,7 +64,9 @@ def is_connection_error(error: BaseException) -> bool:
     aiormq cancels pending operations after missed heartbeats, and fails them with a bare
     `Exception` when the socket closes without a reason.
     """
-    return isinstance(error, (*CONNECTION_ERRORS, asyncio.CancelledError)) or type(error) is Exception
+    return (
+        isinstance(error, (*CONNECTION_ERRORS, asyncio.CancelledError)) or type(error) is Exception
+    )
 
 
 def describe(error: BaseException | None) -> str:
@@ -121,7 +123,11 @@ def _diagnose(error: BaseException) -> str:
     for candidate in (error, cause):
         for kind, message in _CAUSES:
             if isinstance(candidate, kind):
-                detail = _describe_tls_error(candidate) if isinstance(candidate, ssl.SSLError) else describe(candidate)
+                detail = (
+                    _describe_tls_error(candidate)
+                    if isinstance(candidate, ssl.SSLError)
+                    else describe(candidate)
+                )
                 return message.format(detail)
     return describe(error)
 

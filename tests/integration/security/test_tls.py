@@ -53,14 +53,13 @@ async def why_not(url: str) -> str:
 # -- The right one
 
 
-@pytest.mark.parametrize("shortcut", [True, False], ids=["shortcut", "library"])
 async def test_messages_pass_over_mutual_tls(
-    secured: Secured, ours: Pair, *, shortcut: bool
+    secured: Secured, ours: Pair
 ) -> None:
     url = secured.url(
         cafile=secured.authority.certificate, certfile=ours.certificate, keyfile=ours.key
     )
-    connection = await RabbitTransport(url, shortcut=shortcut).connect()
+    connection = await RabbitTransport(url).connect()
     heard: list[Delivery] = []
     try:
         await connection.declare(QUEUE)

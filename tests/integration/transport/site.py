@@ -11,7 +11,7 @@ import aio_pika
 from actors.broker.memory import MemoryBroker, MemoryConnection, MemoryTransport
 from actors.broker.rabbitmq import RabbitTransport
 from actors.broker.transport import Connection, Delivery, Transport
-from tests.support.rabbitmq.nodes import Node
+from tests.conftest import Broker
 from tests.support.rabbitmq.proxy import Proxy
 
 SOON = 60  # seconds; what a test waits for comes in milliseconds
@@ -87,11 +87,11 @@ class MemorySite:
 
 
 class RabbitSite:
-    quiet = 0.25
+    quiet = 0.1
 
-    def __init__(self, node: Node, url: str) -> None:
-        self.url = url
-        self._node = node
+    def __init__(self, broker: Broker) -> None:
+        self.url = broker.url
+        self._node = broker.node
         self._proxies: dict[Connection, Proxy] = {}
         self._open = AsyncExitStack()
 

@@ -14,6 +14,7 @@ import pytest
 from pamqp import encode
 
 from actors.broker.address import redacted
+from actors.broker.pamqp_patch import patch_pamqp
 from actors.broker.rabbitmq import RabbitTransport
 from actors.broker.rabbitmq.connection import queue_arguments
 from actors.broker.transport import (
@@ -367,6 +368,7 @@ def _short_string(text: str) -> bytes:
 async def test_what_is_no_utf8_costs_nobody_the_connection(
     broker: Broker, monkeypatch: pytest.MonkeyPatch, message: Message
 ) -> None:
+    patch_pamqp()
     async with contextlib.AsyncExitStack() as stack:
         publisher = await RabbitTransport(broker.url).connect()
         stack.push_async_callback(publisher.close)
