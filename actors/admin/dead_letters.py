@@ -18,7 +18,6 @@ from typing import Any, NamedTuple
 
 import pydantic_core
 
-from actors.broker.closing import close
 from actors.broker.slots import TO_ALL, routing_key
 from actors.broker.topology import DEAD_LETTERS, EVENTS, common
 from actors.broker.transport import (
@@ -29,6 +28,7 @@ from actors.broker.transport import (
     Message,
     Published,
     Survey,
+    close,
 )
 from actors.worker.messages import FIRST_REFUSED, PUBLISHER, REDRIVEN, passed_on_for
 from statecharts.base.digests import long

@@ -1,1 +1,1 @@
-"""What there is on the broker: names, slots, the layout in force, streams."""
+"""Broker access: the transport interface, its two implementations, topology, TLS and clocks."""

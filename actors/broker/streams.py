@@ -1,4 +1,4 @@
-"""Reading a stream up to where it ends now."""
+"""Reading a stream up to its current end."""
 
 from __future__ import annotations
 
@@ -7,7 +7,6 @@ from contextlib import asynccontextmanager
 from typing import TYPE_CHECKING, Any
 from uuid import uuid4
 
-from actors.broker.closing import close
 from actors.broker.transport import (
     Connection,
     ConnectionLost,
@@ -16,6 +15,7 @@ from actors.broker.transport import (
     Published,
     Since,
     TransportError,
+    close,
 )
 
 if TYPE_CHECKING:
@@ -23,24 +23,25 @@ if TYPE_CHECKING:
 
 PREFETCH = 500
 LOOK = "seatwarden.look"
-"""Kind of a message without meaning, by which a reader finds the end of a stream."""
+"""The type of the marker message that a reader publishes to find the end of a stream."""
 PATIENCE = 10.0
-"""Seconds without a message after which one that exists is not waited for any more: the broker may
-forget a reader when it moves a stream to another node."""
+"""The read timeout in seconds. RabbitMQ may silently drop a reader when it moves a stream."""
 
 
 class StreamMissing(Exception):
-    """There is no such stream, or it takes nothing; the message names it."""
+    """A stream does not exist or does not accept messages."""
 
 
 class StreamSilent(TransportError):
-    """A stream does not give what it has; the message names it."""
+    """A stream stopped delivering before its end."""
 
 
 async def end_of(connection: Connection, stream: str) -> int:
-    """Return an offset behind all that has been confirmed.
+    """Publish a marker and return its offset, which is after every message confirmed so far.
 
-    Raises StreamMissing, StreamSilent, ConnectionLost.
+    Raises:
+        StreamMissing: If the marker cannot be published.
+        TransportError: If reading times out or the connection is lost.
     """
     if await connection.survey(stream) is None:
         raise StreamMissing(f"the stream {stream} is missing")
@@ -48,12 +49,12 @@ async def end_of(connection: Connection, stream: str) -> int:
     arrived: asyncio.Queue[Delivery] = asyncio.Queue()
     reader = await connection.read(stream, arrived.put_nowait, since="next", prefetch=PREFETCH)
     try:
-        look = Message("", stream, nonce.encode(), "text/plain", LOOK)
-        if await connection.publish(look) is not Published.CONFIRMED:
+        marker = Message("", stream, nonce.encode(), "text/plain", LOOK)
+        if await connection.publish(marker) is not Published.CONFIRMED:
             raise StreamMissing(f"the stream {stream} takes no messages")
         while True:
             delivery = await _next(connection, stream, arrived)
-            if delivery.kind == LOOK and delivery.body == look.body:
+            if delivery.kind == LOOK and delivery.body == marker.body:
                 return delivery.offset or 0
             await reader.acknowledge(delivery.tag)
     finally:
@@ -64,9 +65,12 @@ async def end_of(connection: Connection, stream: str) -> int:
 async def messages(
     connection: Connection, stream: str, since: Since, until: int
 ) -> AsyncIterator[AsyncIterator[Delivery]]:
-    """Give the messages of a stream from an offset on, up to the one before `until`.
+    """Provide an iterator over a stream from `since` up to, but excluding, offset `until`.
 
-    A message at `until` or behind it must exist.  Raises StreamSilent, ConnectionLost.
+    A message must exist at or after `until`; see `end_of`.
+
+    Raises:
+        TransportError: If reading times out or the connection is lost.
     """
     arrived: asyncio.Queue[Delivery] = asyncio.Queue()
     reader = await connection.read(stream, arrived.put_nowait, since=since, prefetch=PREFETCH)
@@ -87,7 +91,6 @@ async def messages(
 
 
 async def _next(connection: Connection, stream: str, arrived: asyncio.Queue[Delivery]) -> Delivery:
-    """Return the next message; raises rather than wait for one for ever."""
     if not arrived.empty():
         return arrived.get_nowait()
     get = asyncio.ensure_future(arrived.get())

@@ -1,9 +1,6 @@
-"""The port to the broker: what the service and its clients need of AMQP 0-9-1, and no more.
+"""The transport interface: the subset of AMQP 0-9-1 that the service uses.
 
-Two things stand behind it and pass the same contract tests: `memory` (embedded, for the demo, the
-simulator and tests) and `rabbit` (RabbitMQ 3.10 to 4.x).  A `Connection` lives and dies as a whole:
-what was not acknowledged on it is delivered again on another, in its order; what was not confirmed
-on it must be published again.
+`actors.broker.rabbitmq` and `actors.broker.memory` implement it and pass the same tests.
 """
 
 from __future__ import annotations
@@ -17,40 +14,42 @@ from typing import Literal, Protocol
 
 Headers = Mapping[str, str | int]
 PASSED_ON_FOR = "seatwarden-publisher"
-"""Header of a message that is published again for somebody: his name, as the broker knew him.
+"""The header that names the original publisher of a republished message.
 
-Whoever sends such a message signs it: a connection puts its own user into `user_id`.
+A connection always sends such a message with its own user in `user_id`.
 """
 Since = int | Literal["first", "next"] | datetime
-"""Where to begin to read a stream."""
+"""The position at which to start reading a stream."""
+
+_CLOSE_TIMEOUT_SECONDS = 2.0
 
 
 class TransportError(Exception):
-    """Anything that a broker or the way to it does; the message says what and where."""
+    """The base class of broker and network errors."""
 
 
 class CannotConnect(TransportError):
-    """No connection could be made: nobody listens, or credentials or virtual host are wrong."""
+    """A connection could not be opened."""
 
 
 class NotLetIn(CannotConnect):
-    """The broker does not know this user, or not by this password."""
+    """The user name or password is wrong."""
 
 
 class NoEntry(CannotConnect):
-    """The user is known, but not let into the virtual host, if there is one of that name."""
+    """The virtual host does not exist, or the user has no access to it."""
 
 
 class ConnectionLost(TransportError):
-    """The connection, or one of its channels, is gone; nothing more can be done with it."""
+    """The connection or channel has closed and cannot be used again."""
 
 
 class NotPermitted(TransportError):
-    """The user lacks a permission for this (AMQP 403)."""
+    """The user lacks a required permission (AMQP 403)."""
 
 
 class TopologyConflict(TransportError):
-    """A queue or an exchange exists with other properties, which cannot be changed (AMQP 406)."""
+    """A queue or exchange has other properties, or is exclusive to another connection."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -63,15 +62,17 @@ class Exchange:
 
 @dataclass(frozen=True, slots=True)
 class Queue:
-    """A queue.
+    """A queue or stream.
 
-    `quorum` queues are durable and return a message for ever (no delivery limit, by the broker's
-    version); with `single_active` one consumer gets the messages and the others stand
-    by.  `private` queues die with the connection that declared them (exclusive, not durable).
-    `max_length` and `max_bytes` with overflow `reject-publish`: a full queue nacks its publisher.
-
-    A `stream` keeps what was published, in order, each with its offset, for all who read it
-    (`Connection.read`).  Its oldest segments are dropped beyond `max_bytes` or `max_days`.
+    Attributes:
+        name: The queue name.
+        kind: A `quorum` queue is durable and has no delivery limit. A `private` queue is exclusive
+            and auto-deleted. A `stream` keeps its messages after they are read.
+        single_active: Deliver to one consumer while the others stand by.
+        max_length: The number of messages at which a queue nacks publishers.
+        max_bytes: The size at which a queue nacks publishers or a stream drops old segments.
+        max_days: The age at which a stream drops segments.
+        segment_bytes: The size of a stream segment. RabbitMQ's default is 500 MB.
     """
 
     name: str
@@ -81,12 +82,11 @@ class Queue:
     max_bytes: int | None = None
     max_days: int | None = None
     segment_bytes: int | None = None
-    """How much of a stream is dropped at a time (RabbitMQ: 500 MB if left out)."""
 
 
 @dataclass(frozen=True, slots=True)
 class Binding:
-    """Messages of `exchange` whose routing key matches `key` go to `queue`."""
+    """Routes messages from `exchange` to `queue` when their routing key matches `key`."""
 
     queue: str
     exchange: str
@@ -95,22 +95,22 @@ class Binding:
 
 @dataclass(frozen=True, slots=True)
 class Topology:
-    """What has to exist on the broker; declaring it twice is declaring it once."""
+    """A set of exchanges, queues and bindings."""
 
     exchanges: tuple[Exchange, ...] = ()
     queues: tuple[Queue, ...] = ()
     bindings: tuple[Binding, ...] = ()
 
     def only(self, queue: str) -> Topology:
-        """Return that queue alone."""
-        return Topology(queues=tuple(one for one in self.queues if one.name == queue))
+        """Return a topology with only the named queue."""
+        return Topology(queues=tuple(entry for entry in self.queues if entry.name == queue))
 
 
 @dataclass(frozen=True, slots=True)
 class Message:
-    """A message to publish: always persistent and mandatory.
+    """An outgoing message, always published as persistent and mandatory.
 
-    `exchange` "" is the default exchange, which takes a queue's name for the routing key.
+    An empty `exchange` is the default exchange, where the routing key is a queue name.
     """
 
     exchange: str
@@ -118,29 +118,29 @@ class Message:
     body: bytes
     content_type: str = "application/cloudevents+json"
     kind: str | None = None
-    """The property `type`."""
+    """The `type` property."""
     headers: Headers = field(default_factory=dict)
     id: str | None = None
-    """The property `message_id`."""
+    """The `message_id` property."""
     expires: float | None = None
-    """Seconds after which a queue drops it, once nothing stands before it there."""
+    """The time to live in seconds. An expired message is dropped at the head of the queue."""
     user: str | None = None
-    """The property `user_id`: the connection's own user, else the broker ends the connection."""
+    """The `user_id` property. Naming another user closes the connection."""
 
 
 class Published(Enum):
-    """What became of a published message."""
+    """The outcome of a publish."""
 
     CONFIRMED = "confirmed"
     RETURNED = "returned"
-    """Confirmed, but no queue took it."""
+    """The message was not routed to any queue."""
     NACKED = "nacked"
-    """A queue refused it, being full: publish it again."""
+    """At least one queue rejected the message, usually because it is full."""
 
 
 @dataclass(frozen=True, slots=True)
 class Delivery:
-    """A message received.  `tag` is its place in its consumer's order of delivery, from 1."""
+    """A received message. Each consumer's `tag` counts up from 1."""
 
     tag: int
     exchange: str
@@ -150,23 +150,19 @@ class Delivery:
     kind: str | None = None
     headers: Headers = field(default_factory=dict)
     offset: int | None = None
-    """Its place in the stream that it was read from; None if it comes from a queue.
-
-    Offsets begin with 0 and rise, but not always by one: a stream takes some for itself.
-    """
+    """The stream offset, or None for a queue. Offsets increase from 0 but can have gaps."""
     persistent: bool | None = None
-    """Whether it was published so; None where that was not looked at."""
+    """Whether the message was published as persistent, if known."""
     user: str | None = None
-    """The property `user_id`: who published it, of which the broker has seen to it that it is so.
-    None if he did not say."""
+    """The `user_id` property, if the publisher set it. The broker has validated it."""
 
 
 @dataclass(frozen=True, slots=True)
 class Survey:
-    """What a queue shows: messages ready to be delivered, and registered consumers.
+    """A queue's counts of ready messages and consumers.
 
-    Of a single-active queue RabbitMQ counts the one active consumer alone; of a stream it counts no
-    reader, and its messages seconds late.
+    RabbitMQ counts only the active consumer of a single-active queue. For a stream it counts no
+    consumers, and the message count lags by seconds.
     """
 
     messages: int
@@ -174,69 +170,87 @@ class Survey:
 
 
 class Consumer(Protocol):
-    """A consumer of one queue, on a channel of its own."""
+    """A subscription to one queue or stream, on its own channel."""
 
     async def acknowledge(self, tag: int, *, multiple: bool = False) -> None:
-        """Acknowledge a delivery, with `multiple` all up to it; raises ConnectionLost.
+        """Acknowledge a delivery or, with `multiple`, all deliveries up to it.
 
-        Returns when the broker has been sent it, not when it has seen it.
+        Returns once the acknowledgement is sent. An unknown tag closes the connection.
+
+        Raises:
+            ConnectionLost: If the consumer or its connection is closed.
         """
 
     async def close(self) -> None:
-        """Close the channel: what is not acknowledged goes back to the queue, in its order."""
+        """Close the channel if it is open. Unacknowledged deliveries are requeued in order."""
 
 
 class Connection(Protocol):
-    """One connection to the broker."""
+    """A connection to the broker.
+
+    A connection fails as a whole and never reconnects. Pending and later calls, except `close`,
+    then raise `ConnectionLost`. The broker redelivers unacknowledged messages, and the caller must
+    publish unconfirmed messages again.
+    """
 
     lost: asyncio.Future[str]
-    """Done, with the reason, as soon as the connection or one of its channels is gone; closing it
-    deliberately is a reason too."""
+    """Resolves to the reason when the connection fails or is closed."""
 
     @property
     def broker_version(self) -> str:
-        """The version that the broker announces, such as `3.10.8`."""
+        """The version that the broker announced, such as `3.10.8`."""
 
     @property
     def is_blocked(self) -> bool:
-        """Whether the broker has said that it takes no messages now (short of memory or disk).
+        """Whether the broker has blocked this connection because of a memory or disk alarm.
 
-        RabbitMQ says so to a connection when that next publishes; from then on it reads nothing of
-        what comes on it, acknowledgements included.
+        RabbitMQ blocks a connection when it next publishes, and then reads nothing from it, not
+        even acknowledgements.
         """
 
     async def declare(self, topology: Topology) -> None:
-        """Make sure that all of it exists; raises TopologyConflict, ConnectionLost."""
+        """Create the missing parts of a topology. A rejection leaves the connection usable.
+
+        Raises:
+            TopologyConflict: If a queue or exchange exists with other properties.
+            TransportError: If the broker rejects a declaration for another reason.
+        """
 
     async def differences(self, topology: Topology) -> list[str]:
-        """Say what of it is missing or other than wanted, one line each; nothing is changed.
+        """Return one line for each missing or mismatched exchange or queue, changing nothing.
 
-        Bindings cannot be seen this way (AMQP 0-9-1).  Raises ConnectionLost.
+        AMQP 0-9-1 cannot inspect bindings.
         """
 
     async def unbind(self, bindings: Iterable[Binding]) -> None:
-        """Make sure that these do not exist; raises ConnectionLost."""
+        """Remove these bindings if they exist."""
 
     async def survey(self, queue: str) -> Survey | None:
-        """Look at a queue; None if there is no such queue.
+        """Return a queue's counts, or None if it does not exist.
 
-        Raises TransportError if it cannot be looked at now (its node is down, or has just started)
-        or belongs to another connection; raises ConnectionLost.
+        Raises:
+            TransportError: If the queue is unavailable or exclusive to another connection.
         """
 
     async def delete(self, queue: str) -> bool:
-        """Delete a queue that is empty and has no consumer; False if it is not so (it is left).
+        """Delete a queue if it has no messages or consumers, and return whether it is gone.
 
-        A stream is always left: RabbitMQ does not say whether it is empty.  Raises what `survey`
-        does.
+        Streams are never deleted, because RabbitMQ does not reliably report them as empty.
+
+        Raises:
+            TransportError: As for `survey`.
         """
 
     async def consume(
         self, queue: str, deliver: Callable[[Delivery], None], *, prefetch: int
     ) -> Consumer:
-        """Have `deliver` called with each message, in order, at most `prefetch` unacknowledged.
+        """Subscribe to a queue. A rejected subscription closes the connection.
 
-        `deliver` must only put the message somewhere: it is never awaited.  Raises ConnectionLost.
+        Args:
+            queue: The queue name.
+            deliver: Called with each message in order, possibly before this method returns. It
+                must not block or raise.
+            prefetch: The maximum number of unacknowledged deliveries, or 0 for no limit.
         """
 
     async def read(
@@ -247,26 +261,48 @@ class Connection(Protocol):
         since: Since,
         prefetch: int,
     ) -> Consumer:
-        """Have `deliver` called with each message of a stream from an offset on, those to come too.
+        """Subscribe to a stream. Acknowledgements allow more deliveries and remove nothing.
 
-        `next`: only those to come.  A time: those published from then on, and perhaps some earlier
-        ones.  What lies before the stream's oldest message begins with that.
-        Acknowledging makes room for more and removes nothing.  `prefetch` is at least 1; RabbitMQ
-        3.10 exceeds it by what was published in one go.  Raises ConnectionLost.
+        Args:
+            stream: The stream name.
+            deliver: As for `consume`.
+            since: An offset, `first`, `next` or a time. A time may also yield earlier messages. A
+                position that is no longer retained starts at the oldest message.
+            prefetch: At least 1. RabbitMQ may exceed it by one chunk of messages.
         """
 
     async def publish(self, message: Message) -> Published:
-        """Publish and wait for the broker's answer; raises ConnectionLost if there was none.
+        """Publish a message and wait for its confirm, also while the connection is blocked.
 
-        Calls may overlap; messages go out in the order of the calls.
+        Calls may overlap, and messages are sent in call order. Cancelling a call does not withdraw
+        its message.
         """
 
     async def close(self) -> None:
-        """Close in good order; twice is once."""
+        """Close the connection if it is open."""
 
 
 class Transport(Protocol):
-    """A way to a broker."""
+    """A factory for connections to one broker."""
 
     async def connect(self) -> Connection:
-        """Make one connection; raises CannotConnect.  Trying again is the caller's affair."""
+        """Open a connection, without retrying.
+
+        Raises:
+            CannotConnect: If the attempt fails.
+        """
+
+
+async def close(consumer: Consumer) -> None:
+    """Close a consumer with a timeout, because a blocked broker never replies.
+
+    Raises:
+        ConnectionLost: On timeout, unless the calling task is already being cancelled.
+    """
+    try:
+        async with asyncio.timeout(_CLOSE_TIMEOUT_SECONDS):
+            await consumer.close()
+    except TimeoutError:
+        task = asyncio.current_task()
+        if task is None or not task.cancelling():
+            raise ConnectionLost("the broker does not answer when a channel is closed") from None

@@ -14,7 +14,6 @@ from dataclasses import dataclass, replace
 from enum import StrEnum
 from uuid import uuid4
 
-from actors.broker.closing import close
 from actors.broker.topology import WORKERS
 from actors.broker.transport import (
     Connection,
@@ -22,6 +21,7 @@ from actors.broker.transport import (
     Consumer,
     Published,
     TransportError,
+    close,
 )
 from actors.worker.journal import Journal, JournalError, LeaseLost, is_readable
 from actors.worker.lease import Lease, Work

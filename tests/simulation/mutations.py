@@ -15,7 +15,7 @@ from unittest import mock
 from weakref import WeakKeyDictionary
 
 from actors.broker.memory import MemoryConsumer
-from actors.broker.memory.streams import Reader
+from actors.broker.memory.queues import Reader
 from actors.broker.transport import Delivery, Message
 from actors.worker.journal import Journal
 from actors.worker.journal.records import RECORD

@@ -17,9 +17,9 @@ from typing import Any
 from actors.broker.clock import Clock
 from actors.broker.memory import MemoryBroker, MemoryConnection, MemoryTransport
 from actors.broker.memory.broker import Consumer, Peer
+from actors.broker.memory.client import Pipe
 from actors.broker.memory.directory import Store
-from actors.broker.memory.pipes import Pipe
-from actors.broker.memory.streams import Stream
+from actors.broker.memory.queues import Stream
 from actors.broker.transport import CannotConnect, Delivery, Message, Published, Since
 from tests.simulation.loop import context_of
 

@@ -12,7 +12,7 @@ from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, field, replace
 from typing import Any
 
-from actors.broker.memory.streams import Stream
+from actors.broker.memory.queues import Stream
 from actors.broker.slots import is_addressed_right
 from actors.broker.topology import DEAD, DEAD_LETTERS, DECISIONS
 from actors.broker.transport import Delivery, Message

@@ -1,12 +1,10 @@
-"""A broker in this process: no network, no disk, no chance and no time but the clock it is given.
+"""A deterministic in-process broker for the demo and for tests.
 
-It behaves as RabbitMQ does with durable quorum queues, redelivery and refusals included, and passes
-the same contract tests (`tests/integration/transport`).  Tests make it misbehave with the levers of
-`MemoryBroker`.
+It follows RabbitMQ's behaviour and passes the same tests (`tests/integration/transport`).
+`MemoryBroker` also provides fault injection.
 """
 
 from actors.broker.memory.broker import MemoryBroker
-from actors.broker.memory.client import MemoryConnection, MemoryTransport
-from actors.broker.memory.consumer import MemoryConsumer
+from actors.broker.memory.client import MemoryConnection, MemoryConsumer, MemoryTransport
 
 __all__ = ["MemoryBroker", "MemoryConnection", "MemoryConsumer", "MemoryTransport"]

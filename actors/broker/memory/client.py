@@ -1,19 +1,16 @@
-"""The client's side: the port `actors.broker.transport` on a broker in memory.
+"""The transport interface on a `MemoryBroker`, with a simulated network in between."""
 
-What a client sends reaches the broker at the loop's next turn (or after a latency), and what the
-broker sends the client likewise; each in order, and neither once the connection is lost.
-"""
+from __future__ import annotations
 
 import asyncio
+from collections import deque
 from collections.abc import Callable, Iterable
 from contextlib import suppress
 from dataclasses import replace
 from functools import partial
 from typing import Any, TypeVar
 
-from actors.broker.memory.broker import MemoryBroker
-from actors.broker.memory.consumer import MemoryConsumer
-from actors.broker.memory.pipes import Pipe
+from actors.broker.memory.broker import Consumer, MemoryBroker
 from actors.broker.transport import (
     PASSED_ON_FOR,
     Binding,
@@ -29,12 +26,61 @@ from actors.broker.transport import (
 )
 
 T = TypeVar("T")
-
 _CLOSED = "closed by this client"
 
 
+class Pipe:
+    """One direction of a connection: runs actions in order, after an optional latency.
+
+    Each scheduled callback runs the oldest action rather than its own, so order does not depend on
+    how the event loop schedules callbacks.
+    """
+
+    def __init__(self, latency: Callable[[], float] | None) -> None:
+        self._loop = asyncio.get_running_loop()
+        self._latency = latency
+        self._latest = 0.0
+        self._waiting: deque[Callable[[], object]] = deque()
+        self._closed = False
+        self.is_held = False
+        self._overdue = 0
+
+    def put(self, action: Callable[..., object], *arguments: object) -> None:
+        """Queue an action to run at the other end."""
+        if self._closed:
+            return
+        self._waiting.append(partial(action, *arguments))
+        if self._latency is None:
+            self._loop.call_soon(self._let_through)
+        else:
+            self._latest = max(self._latest, self._loop.time() + self._latency())
+            self._loop.call_at(self._latest, self._let_through)
+
+    def close(self) -> None:
+        """Discard queued and future actions."""
+        self._closed = True
+        self._waiting.clear()
+
+    def hold(self) -> None:
+        """Pause the pipe until `release`."""
+        self.is_held = True
+
+    def release(self) -> None:
+        """Resume the pipe."""
+        self.is_held = False
+        while self._overdue:
+            self._overdue -= 1
+            self._loop.call_soon(self._let_through)
+
+    def _let_through(self) -> None:
+        if self.is_held:
+            self._overdue += 1
+        elif self._waiting:
+            self._waiting.popleft()()
+
+
 class MemoryTransport:
-    """The way to a broker in memory."""
+    """A `Transport` that connects to a `MemoryBroker`."""
 
     def __init__(
         self,
@@ -42,16 +88,19 @@ class MemoryTransport:
         latency: Callable[[], float] | None = None,
         user: str = "guest",
     ) -> None:
-        """Lead to a broker; `latency` is asked how many seconds each thing sent takes either way.
+        """Store the connection parameters.
 
-        Nothing overtakes what was sent before it.  `user` is by which name it knows us.
+        Args:
+            broker: The broker to connect to.
+            latency: Returns the one-way delay of each transmission, in seconds. The default is
+                one event loop iteration.
+            user: The authenticated user.
         """
         self._broker = broker
         self._latency = latency
         self._user = user
 
-    async def connect(self) -> "MemoryConnection":
-        """Make one connection; raises CannotConnect while the broker is stopped."""
+    async def connect(self) -> MemoryConnection:
         await asyncio.sleep(self._latency() if self._latency else 0)
         if not self._broker.is_running:
             raise CannotConnect("connection refused: the broker in memory is stopped")
@@ -59,7 +108,7 @@ class MemoryTransport:
 
 
 class MemoryConnection:
-    """A connection to a broker in memory."""
+    """A `Connection` to a `MemoryBroker`, and that broker's `Peer`."""
 
     broker_version = "memory"
 
@@ -70,132 +119,105 @@ class MemoryConnection:
         user: str = "guest",
     ) -> None:
         self.user = user
-        """By which name the broker knows this connection."""
         self._loop = asyncio.get_running_loop()
         self.lost: asyncio.Future[str] = self._loop.create_future()
-        # Not read from `lost`, which is cancelled along with a task that awaits it.
-        self._lost_by: str | None = None
+        # Kept apart from `lost`, which is cancelled along with a task that awaits it.
+        self._reason: str | None = None
         self._broker = broker
         self._sent = Pipe(latency)
         self._received = Pipe(latency)
         self._blocked = False
-        self._unanswered: dict[asyncio.Future[Any], None] = {}
+        self._pending: dict[asyncio.Future[Any], None] = {}
         broker.accept(self)
 
     @property
     def is_blocked(self) -> bool:
-        """Whether the broker has said that it takes nothing now."""
         return self._blocked
 
     async def declare(self, topology: Topology) -> None:
-        """Make sure that all of it exists.
-
-        Raises TopologyConflict, and TransportError for a binding of what does not exist; the
-        connection can be used all the same.  Raises ConnectionLost.
-        """
         await self.request(lambda: self._broker.declare(self, topology))
 
     async def differences(self, topology: Topology) -> list[str]:
-        """Say what of it is missing or other than wanted; raises ConnectionLost."""
         return await self.request(lambda: self._broker.differences(self, topology))
 
     async def unbind(self, bindings: Iterable[Binding]) -> None:
-        """Make sure that these do not exist; raises ConnectionLost."""
-        undone = tuple(bindings)
-        await self.request(lambda: self._broker.unbind(undone))
+        to_remove = tuple(bindings)
+        await self.request(lambda: self._broker.unbind(to_remove))
 
     async def survey(self, queue: str) -> Survey | None:
-        """Look at a queue; raises ConnectionLost, TopologyConflict if it is another's."""
         return await self.request(lambda: self._broker.survey(self, queue))
 
     async def delete(self, queue: str) -> bool:
-        """Delete a queue unless it is used; raises ConnectionLost, TopologyConflict."""
         return await self.request(lambda: self._broker.remove(self, queue))
 
     async def consume(
         self, queue: str, deliver: Callable[[Delivery], None], *, prefetch: int
     ) -> MemoryConsumer:
-        """Have `deliver` called with each message; raises ConnectionLost.
-
-        The first call may come before this returns.
-        """
         return await self._consume(queue, deliver, None, prefetch)
 
     async def read(
         self, stream: str, deliver: Callable[[Delivery], None], *, since: Since, prefetch: int
     ) -> MemoryConsumer:
-        """Have `deliver` called with each message of a stream; raises ConnectionLost.
-
-        The first call may come before this returns.
-        """
         return await self._consume(stream, deliver, since, prefetch)
 
     async def publish(self, message: Message) -> Published:
-        """Publish and wait for the broker's answer; raises ConnectionLost if there was none."""
-        answer: asyncio.Future[Published] = self._expect()
+        reply: asyncio.Future[Published] = self._create_reply()
         if PASSED_ON_FOR in message.headers:
             message = replace(message, user=self.user)
         self.send(
             self._broker.publish,
             self,
             message,
-            lambda published: self.receive(_settle, answer, published),
+            lambda published: self.receive(_resolve, reply, published),
         )
-        return await answer
+        return await reply
 
     async def close(self) -> None:
-        """Close, when all that was sent before has arrived; twice is once.
-
-        What a broker that takes nothing has not taken by then is lost.
-        """
-        if self._sent.is_held and self._lost_by is None:
+        if self._sent.is_held and self._reason is None:
             self._broker.cut(self, _CLOSED)
-        with suppress(ConnectionLost):  # which it comes to in any case
+        with suppress(ConnectionLost):  # Closing fails this request too.
             await self.request(lambda: self._broker.cut(self, _CLOSED))
 
     def sever(self, *, deliver_sent: bool) -> None:
-        """End this side at once, as `kill -9` or a broken network does; the broker learns nothing.
+        """End the client side, as a crash does. The broker is unaware until it cuts the connection.
 
-        What was sent and is on its way arrives only with `deliver_sent`.  The broker takes the
-        connection to be alive until it is cut there.
+        Args:
+            deliver_sent: Whether data already in transit still reaches the broker.
         """
         if not deliver_sent:
             self._sent.close()
         self._end("severed from the broker")
 
     def drop(self, reason: str) -> None:
-        """Learn from the broker that the connection is gone."""
         self._sent.close()
         self._end(reason)
 
     def block(self) -> None:
-        """Learn from the broker that it takes nothing more, with all else that it sends."""
         self._sent.hold()
-        self.receive(partial(self._note, blocked=True))
+        self.receive(partial(self._set_blocked, blocked=True))
 
     def unblock(self) -> None:
-        """Learn from the broker that it takes what is sent."""
         self._sent.release()
-        self.receive(partial(self._note, blocked=False))
+        self.receive(partial(self._set_blocked, blocked=False))
 
     def check(self) -> None:
-        """Raise ConnectionLost if it is."""
-        if self._lost_by is not None:
-            raise ConnectionLost(self._lost_by)
+        """Raise `ConnectionLost` if the connection has ended."""
+        if self._reason is not None:
+            raise ConnectionLost(self._reason)
 
     def send(self, action: Callable[..., object], *arguments: object) -> None:
-        """Have something happen at the broker, unless the connection is lost before."""
+        """Queue an action to run at the broker."""
         self._sent.put(action, *arguments)
 
     def receive(self, action: Callable[..., object], *arguments: object) -> None:
-        """Have something of the broker's happen here, unless the connection is lost before."""
+        """Queue an action to run at the client."""
         self._received.put(action, *arguments)
 
     async def request(self, action: Callable[[], T]) -> T:
-        """Have the broker do something and return what came of it; raises what it raises."""
-        answer: asyncio.Future[T] = self._expect()
-        self.send(self._perform, action, answer)
-        return await answer
+        """Run an action at the broker, and return its result or raise its `TransportError`."""
+        reply: asyncio.Future[T] = self._create_reply()
+        self.send(self._perform, action, reply)
+        return await reply
 
     async def _consume(
         self,
@@ -208,46 +230,88 @@ class MemoryConnection:
         try:
             await self.request(lambda: consumer.subscribe(queue, prefetch, since))
         except asyncio.CancelledError:
-            await consumer.close()  # nobody else could
+            await consumer.close()  # The caller never receives it.
             raise
         return consumer
 
-    def _expect(self) -> asyncio.Future[Any]:
+    def _create_reply(self) -> asyncio.Future[Any]:
         self.check()
-        answer = self._loop.create_future()
-        self._unanswered[answer] = None
-        answer.add_done_callback(self._unanswered.pop)
-        return answer
+        reply = self._loop.create_future()
+        self._pending[reply] = None
+        reply.add_done_callback(self._pending.pop)
+        return reply
 
     def _end(self, reason: str) -> None:
-        if self._lost_by is not None:
+        if self._reason is not None:
             return
-        self._lost_by = reason
+        self._reason = reason
         self._received.close()
         self._blocked = False
         if not self.lost.done():
             self.lost.set_result(reason)
-        for answer in tuple(self._unanswered):
-            if not answer.done():
-                answer.set_exception(ConnectionLost(reason))
+        for reply in tuple(self._pending):
+            if not reply.done():
+                reply.set_exception(ConnectionLost(reason))
 
-    def _note(self, *, blocked: bool) -> None:
+    def _set_blocked(self, *, blocked: bool) -> None:
         self._blocked = blocked
 
-    def _perform(self, action: Callable[[], T], answer: asyncio.Future[T]) -> None:
+    def _perform(self, action: Callable[[], T], reply: asyncio.Future[T]) -> None:
         try:
             result = action()
         except TransportError as error:
-            self.receive(_fail, answer, error)
+            self.receive(_fail, reply, error)
         else:
-            self.receive(_settle, answer, result)
+            self.receive(_resolve, reply, result)
 
 
-def _settle(answer: asyncio.Future[T], result: T) -> None:
-    if not answer.done():  # else whoever asked was cancelled
-        answer.set_result(result)
+def _resolve(reply: asyncio.Future[T], result: T) -> None:
+    if not reply.done():  # The caller may have been cancelled.
+        reply.set_result(result)
 
 
-def _fail(answer: asyncio.Future[Any], error: TransportError) -> None:
-    if not answer.done():
-        answer.set_exception(error)
+def _fail(reply: asyncio.Future[Any], error: TransportError) -> None:
+    if not reply.done():
+        reply.set_exception(error)
+
+
+class MemoryConsumer:
+    """A `Consumer` on a `MemoryBroker`."""
+
+    def __init__(
+        self,
+        connection: MemoryConnection,
+        broker: MemoryBroker,
+        deliver: Callable[[Delivery], None],
+    ) -> None:
+        self._connection = connection
+        self._broker = broker
+        self._deliver = deliver
+        self._registered: Consumer | None = None
+        self._closed = False
+
+    def subscribe(self, queue: str, prefetch: int, since: Since | None) -> None:
+        """Register with the broker. This runs at the broker's end of the connection."""
+        deliver = partial(self._connection.receive, self._receive)
+        self._registered = self._broker.subscribe(self._connection, queue, prefetch, deliver, since)
+
+    async def acknowledge(self, tag: int, *, multiple: bool = False) -> None:
+        self._connection.check()
+        if self._closed:
+            raise ConnectionLost("this consumer was closed")
+        acknowledge = partial(self._broker.acknowledge, multiple=multiple)
+        self._connection.send(acknowledge, self._connection, self._registered, tag)
+
+    async def close(self) -> None:
+        if not self._closed:
+            self._closed = True
+            with suppress(ConnectionLost):
+                await self._connection.request(self._unsubscribe)
+
+    def _receive(self, delivery: Delivery) -> None:
+        if not self._closed:
+            self._deliver(delivery)
+
+    def _unsubscribe(self) -> None:
+        if self._registered:
+            self._broker.unsubscribe(self._connection, self._registered)

@@ -1,11 +1,11 @@
-"""What exists on a broker: exchanges, queues, streams, and what is bound to what."""
+"""The in-memory broker's exchanges, bindings and queue registry."""
 
-from collections.abc import Callable, Iterable
-from dataclasses import fields
+from __future__ import annotations
 
-from actors.broker.memory.queues import MessageQueue
-from actors.broker.memory.streams import Stream
-from actors.broker.memory.topics import Router
+from collections.abc import Callable, Iterable, Iterator
+from dataclasses import dataclass, field, fields
+
+from actors.broker.memory.queues import MessageQueue, Stream
 from actors.broker.transport import (
     Binding,
     Exchange,
@@ -20,14 +20,86 @@ from actors.broker.transport import (
 Store = MessageQueue | Stream
 
 
-class Directory:
-    """Everything that has a name.
+@dataclass(slots=True)
+class _Node:
+    """One word of a binding pattern, with the queues whose patterns end at it."""
 
-    Who asks matters only for private queues: `by` is the connection, whatever that is.
+    children: dict[str, _Node] = field(default_factory=dict)
+    queues: dict[str, None] = field(default_factory=dict)
+
+
+class Router:
+    """The bindings of one exchange, stored as a trie.
+
+    >>> router = Router("topic")
+    >>> router.bind("shard-0", "4.#")
+    >>> router.bind("shard-0", "all")
+    >>> router.bind("watcher", "*.a.b")
+    >>> router.route("4"), router.route("4.a.b"), router.route("all.a")
+    (['shard-0'], ['shard-0', 'watcher'], [])
+    >>> router.unbind("shard-0", "4.#")
+    >>> router.route("4.a.b")
+    ['watcher']
+    """
+
+    def __init__(self, kind: str) -> None:
+        self.kind = kind
+        self._root = _Node()
+        self._bound: dict[tuple[str, str], None] = {}
+
+    def bind(self, queue: str, pattern: str) -> None:
+        """Add a binding. `*` matches one word and `#` zero or more; fanout ignores the pattern."""
+        self._bound[queue, pattern] = None
+        self._node(pattern).queues[queue] = None
+
+    def unbind(self, queue: str, pattern: str) -> None:
+        """Remove a binding if it exists."""
+        self._bound.pop((queue, pattern), None)
+        node = self._node(pattern)
+        if not any(name == queue and self._node(other) is node for name, other in self._bound):
+            node.queues.pop(queue, None)
+
+    def forget(self, queue: str) -> None:
+        """Remove all of a queue's bindings."""
+        for name, pattern in tuple(self._bound):
+            if name == queue:
+                del self._bound[name, pattern]
+                self._node(pattern).queues.pop(queue, None)
+
+    def route(self, key: str) -> list[str]:
+        """Return the distinct queues that match a routing key."""
+        return list(dict.fromkeys(_matches(self._root, _words(key), 0)))
+
+    def _node(self, pattern: str) -> _Node:
+        node = self._root
+        for word in ["#"] if self.kind == "fanout" else _words(pattern):
+            node = node.children.setdefault(word, _Node())
+        return node
+
+
+def _words(key: str) -> list[str]:
+    return key.split(".") if key else []
+
+
+def _matches(node: _Node, words: list[str], index: int) -> Iterator[str]:
+    if index == len(words):
+        yield from node.queues
+    elif child := node.children.get(words[index]):
+        yield from _matches(child, words, index + 1)
+    if index < len(words) and (child := node.children.get("*")):
+        yield from _matches(child, words, index + 1)
+    if child := node.children.get("#"):
+        for skipped in range(index, len(words) + 1):
+            yield from _matches(child, words, skipped)
+
+
+class Directory:
+    """Exchanges, queues and streams by name.
+
+    The `connection` arguments identify the caller, to enforce exclusive access to private queues.
     """
 
     def __init__(self, now: Callable[[], int]) -> None:
-        """Make an empty one; `now` gives the time by which messages expire, in microseconds."""
         self._now = now
         self._routers: dict[str, Router] = {}
         self._stores: dict[str, Store] = {}
@@ -36,15 +108,15 @@ class Directory:
         return self._stores[name]
 
     def get(self, name: str) -> Store | None:
-        """Return a queue or stream, if there is one of that name."""
+        """Return the named queue or stream, if it exists."""
         return self._stores.get(name)
 
-    def owned(self, by: object) -> list[str]:
+    def owned(self, connection: object) -> list[str]:
         """Return the names of a connection's private queues."""
-        return [name for name, store in self._stores.items() if store.owner is by]
+        return [name for name, store in self._stores.items() if store.owner is connection]
 
     def targets(self, message: Message) -> list[Store] | None:
-        """Return where a message goes; None if there is no such exchange."""
+        """Return the queues that a message is routed to, or None if its exchange is missing."""
         names = [message.routing_key]
         if message.exchange:
             router = self._routers.get(message.exchange)
@@ -53,15 +125,15 @@ class Directory:
             names = router.route(message.routing_key)
         return [self._stores[name] for name in names if name in self._stores]
 
-    def declare(self, by: object, topology: Topology) -> None:
-        """Make what does not exist; raises TopologyConflict, TransportError for unknown names."""
+    def declare(self, connection: object, topology: Topology) -> None:
+        """Implement `Connection.declare`."""
         for exchange in topology.exchanges:
             self._check_exchange(exchange)
             self._routers.setdefault(exchange.name, Router(exchange.kind))
         for queue in topology.queues:
-            self._check_queue(by, queue)
+            self._check_queue(connection, queue)
             if queue.name not in self._stores:
-                self._stores[queue.name] = self._make(by, queue)
+                self._stores[queue.name] = self._create(connection, queue)
         for binding in topology.bindings:
             router = self._routers.get(binding.exchange)
             if router is None or binding.queue not in self._stores:
@@ -70,60 +142,60 @@ class Directory:
                 raise TransportError(f"NOT_FOUND - no {missing} '{name}'")
             router.bind(binding.queue, binding.key)
 
-    def differences(self, by: object, topology: Topology) -> list[str]:
-        """Say what is missing or other than wanted."""
+    def differences(self, connection: object, topology: Topology) -> list[str]:
+        """Implement `Connection.differences`."""
         found = []
         for exchange in topology.exchanges:
-            what = f"exchange '{exchange.name}'"
+            label = f"exchange '{exchange.name}'"
             if exchange.name not in self._routers:
-                found.append(f"{what}: missing")
+                found.append(f"{label}: missing")
             try:
                 self._check_exchange(exchange)
             except TopologyConflict as conflict:
-                found.append(f"{what}: {_plain(conflict)}")
+                found.append(f"{label}: {_strip_reply_code(conflict)}")
         for queue in topology.queues:
-            what = f"queue '{queue.name}'"
+            label = f"queue '{queue.name}'"
             if queue.name not in self._stores:
-                found.append(f"{what}: missing")
+                found.append(f"{label}: missing")
             try:
-                self._check_queue(by, queue)
+                self._check_queue(connection, queue)
             except TopologyConflict as conflict:
-                found.append(f"{what}: {_plain(conflict)}")
+                found.append(f"{label}: {_strip_reply_code(conflict)}")
         return found
 
     def unbind(self, bindings: Iterable[Binding]) -> None:
-        """Undo what of it exists."""
+        """Implement `Connection.unbind`."""
         for binding in bindings:
             if router := self._routers.get(binding.exchange):
                 router.unbind(binding.queue, binding.key)
 
-    def survey(self, by: object, name: str) -> Survey | None:
-        """Look at a queue; raises TopologyConflict if it is another's."""
+    def survey(self, connection: object, name: str) -> Survey | None:
+        """Implement `Connection.survey`."""
         store = self._stores.get(name)
         if store is None:
             return None
-        if store.owner not in {None, by}:
+        if store.owner not in {None, connection}:
             raise TopologyConflict(locked(name))
         return Survey(messages=store.ready, consumers=store.consumers)
 
-    def delete(self, by: object, name: str) -> bool:
-        """Delete a queue that shows neither messages nor consumers, and is no stream."""
-        found = self.survey(by, name)
+    def delete(self, connection: object, name: str) -> bool:
+        """Implement `Connection.delete`."""
+        found = self.survey(connection, name)
         if found and (found.messages or found.consumers or isinstance(self[name], Stream)):
             return False
         self.forget(name)
         return True
 
     def forget(self, name: str) -> None:
-        """Delete a queue, whatever it holds."""
+        """Delete a queue and its bindings unconditionally."""
         if self._stores.pop(name, None):
             for router in self._routers.values():
                 router.forget(name)
 
-    def _make(self, by: object, queue: Queue) -> Store:
+    def _create(self, connection: object, queue: Queue) -> Store:
         if queue.kind == "stream":
             return Stream(queue)
-        return MessageQueue(queue, by if queue.kind == "private" else None, self._now)
+        return MessageQueue(queue, connection if queue.kind == "private" else None, self._now)
 
     def _check_exchange(self, exchange: Exchange) -> None:
         router = self._routers.get(exchange.name)
@@ -133,25 +205,27 @@ class Directory:
                 f" received '{exchange.kind}' but current is '{router.kind}'"
             )
 
-    def _check_queue(self, by: object, queue: Queue) -> None:
+    def _check_queue(self, connection: object, queue: Queue) -> None:
         store = self._stores.get(queue.name)
         if store is None:
             return
-        if store.owner not in {None, by}:
+        if store.owner not in {None, connection}:
             raise TopologyConflict(locked(queue.name))
-        for field in fields(queue):
-            wanted, is_so = (getattr(one, field.name) for one in (queue, store.properties))
-            if wanted != is_so:
+        for attribute in fields(queue):
+            requested, current = (
+                getattr(side, attribute.name) for side in (queue, store.properties)
+            )
+            if requested != current:
                 raise TopologyConflict(
-                    f"PRECONDITION_FAILED - inequivalent arg '{field.name}' for queue"
-                    f" '{queue.name}': received '{wanted}' but current is '{is_so}'"
+                    f"PRECONDITION_FAILED - inequivalent arg '{attribute.name}' for queue"
+                    f" '{queue.name}': received '{requested}' but current is '{current}'"
                 )
 
 
 def locked(queue: str) -> str:
-    """Return the words about a queue that is another's."""
+    """Return the reply text for access to another connection's private queue."""
     return f"RESOURCE_LOCKED - queue '{queue}' is private to another connection"
 
 
-def _plain(conflict: TopologyConflict) -> str:
+def _strip_reply_code(conflict: TopologyConflict) -> str:
     return str(conflict).removeprefix("PRECONDITION_FAILED - ")

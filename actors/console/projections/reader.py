@@ -11,8 +11,7 @@ from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from typing import Any
 
-from actors.broker.closing import close
-from actors.broker.transport import Connection, ConnectionLost, Consumer, Delivery, Since
+from actors.broker.transport import Connection, ConnectionLost, Consumer, Delivery, Since, close
 
 WAITED = 0.005
 """Seconds: whoever has waited so long for what comes next has read all that there is."""

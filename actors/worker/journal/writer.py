@@ -19,7 +19,6 @@ from typing import Any, NamedTuple, TypeVar
 from uuid import uuid4
 
 from actors.broker import streams
-from actors.broker.closing import close
 from actors.broker.transport import (
     Connection,
     ConnectionLost,
@@ -27,6 +26,7 @@ from actors.broker.transport import (
     Delivery,
     Message,
     Published,
+    close,
 )
 from actors.shard.snapshots import Picture
 from actors.worker.journal import reader as reading

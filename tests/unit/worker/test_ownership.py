@@ -10,8 +10,7 @@ import structlog
 
 from actors import policy as policies
 from actors.broker.memory import MemoryTransport
-from actors.broker.memory.client import MemoryConnection
-from actors.broker.memory.consumer import MemoryConsumer
+from actors.broker.memory.client import MemoryConnection, MemoryConsumer
 from actors.broker.topology import EVENTS, Layout
 from actors.broker.transport import Delivery, Message, Since, Survey
 from actors.shard.shard import Shard
