@@ -42,7 +42,7 @@ x-worker: &worker
 services:
   broker:
     <<: *confined
-    image: rabbitmq:4.0.5
+    image: rabbitmq:4.2.5
     # Messages are kept under the node's name, and that is made of this one.
     hostname: broker
     user: "999:999"

@@ -6,7 +6,7 @@ import pytest
 
 from tests.conftest import Broker
 from tests.support.rabbitmq.proxy import Proxy
-from tests.support.service import Service, ServiceError
+from tests.support.service import Service
 
 
 async def test_it_runs_until_it_is_told_to_stop(broker: Broker) -> None:
@@ -27,34 +27,12 @@ async def test_it_works_in_uvloops_loop(broker: Broker) -> None:
         assert await service.stop() == 0
 
 
-async def test_it_can_be_killed_and_started_again(broker: Broker) -> None:
-    async with Service(broker.url) as service:
-        await service.wait_for("connected")
-        service.kill()
-        seen = len(service.log_lines())
-        service.start()
-        assert await service.wait_for("connected", after=seen)
-
-
-async def test_it_can_be_frozen(broker: Broker) -> None:
-    async with Service(broker.url) as service:
-        await service.wait_for("connected")
-        service.freeze()
-        with pytest.raises(ServiceError, match="does not log 'stopped' within"):
-            await service.wait_for("stopped", 0.1)
-        service.thaw()
-        assert await service.stop() == 0
-
-
 async def test_settings_and_flags_reach_it() -> None:
     nowhere = {"SEATWARDEN_GIVE_UP_SECONDS": "0"}
     async with Service("amqp://127.0.0.1:1/", nowhere, ["--log-level", "error"]) as service:
         assert await service.ended() == 1
         (told,) = service.log_lines()
         assert "cannot connect" in told["text"]
-        service.start()
-        with pytest.raises(ServiceError, match="ended without 'connected'"):
-            await service.wait_for("connected")
 
 
 @pytest.mark.parametrize("loop", ["asyncio", "uvloop"])

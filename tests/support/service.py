@@ -1,4 +1,4 @@
-"""The real command as a process of its own, which tests may end, stop and freeze."""
+"""The `seatwarden` command as a child process that tests can stop, kill and freeze."""
 
 import asyncio
 import json
@@ -9,25 +9,22 @@ import tempfile
 import time
 from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
-from types import TracebackType
 from typing import Any, Self
 
 from tests.support.rabbitmq.nodes import ProcessGroup
 
-STOP_SECONDS = 30
-SOON = 60  # seconds; a process starts within one, on a busy machine within a few
+TIMEOUT_SECONDS = 60
 ROOT = Path(__file__).parents[2]
 
-# Not the installed command: the one of these sources.
-_MAIN = "from actors.__main__ import main; main()"
+_MAIN = ("-c", "from actors.__main__ import main; main()")
 
 
 class ServiceError(Exception):
-    """The service did not do what a test waits for; the message has its log."""
+    """The service did not do what a test waited for. The message includes its log."""
 
 
 class Service:
-    """`seatwarden run`, from the start of the `async with` until its end at the latest."""
+    """An async context manager that starts the command on entry and kills it on exit."""
 
     def __init__(
         self,
@@ -36,122 +33,122 @@ class Service:
         args: Sequence[str] = (),
         command: str = "run",
     ) -> None:
-        """`env` are further environment variables, `args` further flags."""
-        self._argv = (sys.executable, "-c", _MAIN, command, "--amqp", url, *args)
-        # Settings of whoever runs the tests are not the tests'.
-        inherited = {k: v for k, v in os.environ.items() if not k.startswith("SEATWARDEN_")}
-        ours = {
+        """Prepare `seatwarden COMMAND --amqp URL ARGS`. Settings come only from `env`."""
+        self._arguments = (command, "--amqp", url, *args)
+        self._environment = {
+            **{k: v for k, v in os.environ.items() if not k.startswith("SEATWARDEN_")},
             "PYTHONPATH": str(ROOT),
             "SEATWARDEN_LOG_FORMAT": "json",
-            "SEATWARDEN_LOOP": "asyncio",  # which most have, installed with the tests is uvloop too
+            "SEATWARDEN_LOOP": "asyncio",  # uvloop is installed for the tests, but is optional
+            **(env or {}),
         }
-        self._environment = {**inherited, **ours, **(env or {})}
         self._process: ProcessGroup | None = None
 
     async def __aenter__(self) -> Self:
-        self._folder = tempfile.TemporaryDirectory(prefix="seatwarden-service-")
-        self.log = Path(self._folder.name) / "log"
+        self._directory = tempfile.TemporaryDirectory(prefix="seatwarden-service-")
+        self.log = Path(self._directory.name) / "log"
         self.start()
         return self
 
-    async def __aexit__(
-        self,
-        kind: type[BaseException] | None,
-        error: BaseException | None,
-        trace: TracebackType | None,
-    ) -> None:
+    async def __aexit__(self, *_: object) -> None:
         self.kill()
-        self._folder.cleanup()
-
-    def start(self) -> None:
-        """Start it, again if need be: its log goes on."""
-        assert self._process is None
-        self._process = ProcessGroup(self._argv, self._environment, self.log)
+        self._directory.cleanup()
 
     @property
     def pid(self) -> int:
-        """The number of its process."""
-        return self._running.leader.pid
+        """The process id."""
+        return self._started.leader.pid
 
     @property
     def status(self) -> int | None:
-        """With what it has ended by itself, negative for a signal; None while it runs."""
-        return self._running.leader.poll()
+        """The exit status, negative for a signal, or None while the process runs."""
+        return self._started.leader.poll()
+
+    @property
+    def is_running(self) -> bool:
+        """Whether the process has neither exited nor been killed."""
+        return self._process is not None and self.status is None
+
+    def start(self, entry_point: Sequence[str] = _MAIN) -> None:
+        """Start or restart the process. `entry_point` is the arguments for the interpreter."""
+        assert self._process is None, "the service is already running"
+        argv = (sys.executable, *entry_point, *self._arguments)
+        self._process = ProcessGroup(argv, self._environment, self.log)
 
     async def stop(self) -> int:
-        """End it as an operator does, and return its exit status; ServiceError."""
-        self._running.leader.terminate()
-        return await self.ended(STOP_SECONDS)
+        """Send SIGTERM and return the exit status."""
+        self._started.leader.terminate()
+        return await self.ended()
 
-    def reload(self) -> None:
-        """Have it read its policies again, as an operator does."""
-        self._running.leader.send_signal(signal.SIGHUP)
-
-    async def ended(self, seconds: float = SOON) -> int:
-        """Wait until it ends by itself, and return its exit status; ServiceError."""
-        await self._until(lambda: self.status is not None, seconds, "does not end")
-        status = self.status
-        assert status is not None
+    async def ended(self, seconds: float = TIMEOUT_SECONDS) -> int:
+        """Wait for the process to exit and return its status."""
+        await self._until(lambda: not self.is_running, seconds, "did not exit")
+        status = self._started.leader.wait()
         self.kill()
         return status
 
+    def reload(self) -> None:
+        """Send SIGHUP, which reloads the policies."""
+        self._started.leader.send_signal(signal.SIGHUP)
+
     def kill(self) -> None:
-        """End it as `kill -9` does, if it runs."""
+        """Send SIGKILL, if the process is running."""
         process, self._process = self._process, None
         if process is not None:
             process.kill()
 
     def freeze(self) -> None:
-        """Stop it in the middle of what it does: its connection stays open."""
-        self._running.freeze()
+        """Suspend the process. Its connection stays open."""
+        self._started.freeze()
 
     def thaw(self) -> None:
-        """Let it go on after `freeze`."""
-        self._running.thaw()
+        """Resume after `freeze`."""
+        self._started.thaw()
 
     def log_lines(self) -> list[dict[str, Any]]:
-        """Return the log, of all starts."""
-        whole, _, _ = self.log.read_text().rpartition("\n")
-        return [_parsed(line) for line in whole.splitlines()]
+        """Return the log, across restarts. A line that is not JSON becomes `{"text": line}`."""
+        complete, _, _ = self.log.read_text().rpartition("\n")
+        return [_parse(line) for line in complete.splitlines()]
+
+    def logged(self, event: str, *, after: int = 0) -> list[dict[str, Any]]:
+        """Return the log lines for `event`, ignoring the first `after` lines of the log."""
+        return [line for line in self.log_lines()[after:] if line.get("event") == event]
 
     async def wait_for(
-        self, event: str, seconds: float = SOON, *, after: int = 0
+        self, event: str, seconds: float = TIMEOUT_SECONDS, *, after: int = 0
     ) -> dict[str, Any]:
-        """Return the first line of the log about `event`, leaving out the first `after` lines.
+        """Wait for the first log line for `event`, ignoring the first `after` lines of the log.
 
-        `len(service.log_lines())`, taken before something is done, makes an `after`. Raises
-        ServiceError when no such line comes, or cannot come as the process has ended.
+        Raises:
+            ServiceError: If the process exits or the time runs out first.
         """
-        found: list[dict[str, Any]] = []
-
-        def logged() -> bool:
-            alive = self._process is not None and self.status is None
-            found.extend(line for line in self.log_lines()[after:] if line.get("event") == event)
-            if not found and not alive:
-                raise ServiceError(self._told(f"ended without {event!r}"))
-            return bool(found)
-
-        await self._until(logged, seconds, f"does not log {event!r}")
-        return found[0]
+        await self._until(
+            lambda: not self.is_running or bool(self.logged(event, after=after)),
+            seconds,
+            f"did not log {event!r}",
+        )
+        if lines := self.logged(event, after=after):
+            return lines[0]
+        raise self._error(f"exited without logging {event!r}")
 
     @property
-    def _running(self) -> ProcessGroup:
-        assert self._process is not None, "it was killed or never started"
+    def _started(self) -> ProcessGroup:
+        assert self._process is not None, "the service was killed or never started"
         return self._process
 
-    async def _until(self, condition: Callable[[], bool], seconds: float, otherwise: str) -> None:
+    async def _until(self, condition: Callable[[], bool], seconds: float, failure: str) -> None:
         deadline = time.monotonic() + seconds
         while not condition():
             if time.monotonic() > deadline:
-                raise ServiceError(self._told(f"{otherwise} within {seconds} s"))
+                raise self._error(f"{failure} within {seconds} s")
             await asyncio.sleep(0.02)
 
-    def _told(self, what: str) -> str:
-        return f"the service {what}; its log:\n{self.log.read_text(errors='replace')[-5000:]}"
+    def _error(self, failure: str) -> ServiceError:
+        log = self.log.read_text(errors="replace")[-5000:]
+        return ServiceError(f"the service {failure}; its log:\n{log}")
 
 
-def _parsed(line: str) -> dict[str, Any]:
-    """Return a line of the log; a line that is none, such as of a traceback, under `text`."""
+def _parse(line: str) -> dict[str, Any]:
     try:
         parsed = json.loads(line)
     except ValueError:

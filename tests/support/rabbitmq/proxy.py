@@ -6,7 +6,6 @@ import socket
 import ssl
 import struct
 from collections import deque
-from types import TracebackType
 from typing import Self
 
 from tests.support.rabbitmq.ports import LOCALHOST, free_ports
@@ -36,12 +35,7 @@ class Proxy:
         await self.restore()
         return self
 
-    async def __aexit__(
-        self,
-        kind: type[BaseException] | None,
-        error: BaseException | None,
-        trace: TracebackType | None,
-    ) -> None:
+    async def __aexit__(self, *_: object) -> None:
         await self.refuse()
         await asyncio.gather(*self._tasks)
 

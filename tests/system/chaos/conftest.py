@@ -1,11 +1,16 @@
-"""The table at the end of the run."""
+"""Fixtures for the chaos tests."""
+
+from collections.abc import AsyncIterator
+from pathlib import Path
 
 import pytest
 
-from tests.system.chaos.report import printed
+from tests.conftest import Broker
+from tests.system.chaos.harness import Harness
 
 
-def pytest_terminal_summary(terminalreporter: pytest.TerminalReporter) -> None:
-    if told := printed():
-        terminalreporter.section("chaos")
-        terminalreporter.write(told)
+@pytest.fixture
+async def harness(broker: Broker, tmp_path: Path) -> AsyncIterator[Harness]:
+    """A harness on the shared node."""
+    async with Harness([broker.node], [broker.url], tmp_path) as harness:
+        yield harness

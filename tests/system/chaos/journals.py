@@ -2,7 +2,6 @@
 
 from collections import defaultdict
 from collections.abc import Iterator, Sequence
-from itertools import pairwise
 from typing import Any, NamedTuple
 
 from actors.broker import streams
@@ -10,9 +9,7 @@ from actors.broker.rabbitmq import RabbitTransport
 from actors.broker.topology import Layout
 from actors.broker.transport import Connection, ConnectionLost
 from actors.worker import layout
-from actors.worker.journal import reader
-from actors.worker.journal import records
-from statecharts.base.time import SECOND
+from actors.worker.journal import reader, records
 from statecharts.model.context import Interruption
 
 
@@ -81,24 +78,6 @@ class Journals(NamedTuple):
             touched = {table: at for table, at, *_ in entry.plain["tables"]}
             for key in entry.keys:
                 found[key].append(touched)
-        return found
-
-    def silence(self, since: int) -> float:
-        """Return for how many seconds a shard's deadlines stood still at the most, from then on."""
-        longest = 0
-        for entries in self.shards:
-            signs = sorted({entry.alive for entry in entries})
-            for earlier, later in pairwise(signs):
-                if later > since:
-                    longest = max(longest, later - max(earlier, since))
-        return longest / SECOND
-
-    def owners(self, shard: int) -> list[str]:
-        """Return who has owned a shard, one after the other."""
-        found: list[str] = []
-        for entry in self.shards[shard]:
-            if entry.owner and found[-1:] != [entry.owner]:
-                found.append(entry.owner)
         return found
 
     def faults(self) -> Iterator[str]:

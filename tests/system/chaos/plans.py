@@ -1,4 +1,4 @@
-"""What happens in the turns that a crowd plays: a seeded mix of all that the policy tells apart."""
+"""Seeded scripts of turns, covering every case that the policy distinguishes."""
 
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
@@ -15,7 +15,7 @@ LARGE_POT = 6000
 
 
 class Word(NamedTuple):
-    """An event to be published `at` seconds after the start of the crowd; that is its `time`."""
+    """An event to be published `at` seconds after the start of the backend; that is its `time`."""
 
     at: float
     name: str
@@ -33,11 +33,6 @@ class Plan:
     turn: str
     kind: str
     words: tuple[Word, ...]
-
-    @property
-    def acts(self) -> bool:
-        """Whether the player ends the turn himself, if nobody decides before."""
-        return any(word.name == "turn.acted" for word in self.words)
 
 
 def mixed(

@@ -15,11 +15,10 @@ import aio_pika
 from aio_pika.abc import AbstractChannel, AbstractConnection
 from aio_pika.exceptions import AMQPError
 
-from tests.support.rabbitmq.nodes import Installation, Node, home
+from tests.support.rabbitmq.nodes import TIMESTAMPS_CONFIG, Installation, Node, home
 from tests.support.rabbitmq.ports import LOCALHOST, free_ports
 
 RABBITMQ = Path(__file__).parents[3] / "deploy" / "rabbitmq"
-STAMPING = "message_interceptors.incoming.set_header_timestamp.overwrite = true\n"
 VHOST = "seatwarden"
 DEFINITIONS = "definitions.json"
 # Where the node listens is told by its environment, and what it logs a test reads.  A machine for
@@ -32,7 +31,6 @@ prometheus.tcp.ip = 127.0.0.1
 prometheus.tcp.port = {port}
 """
 _DISK = ("disk_free_limit.absolute = 4GB", "disk_free_limit.absolute = 50MB")
-_NAME = "rabbit"
 _PATH = "/etc/rabbitmq/definitions.json"
 
 
@@ -67,8 +65,6 @@ class Deployed:
 
     node: Node
     folder: Path
-    inside: str
-    """The path by which the node knows that folder."""
     figures: str
     """Where the node tells its figures to Prometheus."""
 
@@ -79,7 +75,7 @@ class Deployed:
 
     def imported(self, name: str) -> str:
         """Import definitions from the folder into the running node; returns Erlang's answer."""
-        file = f"{self.inside}/{name}"
+        file = f"{self.folder}/{name}"
         read = f'element(2, file:read_file("{file}"))'
         return self.node.eval(f"rabbit_definitions:import_raw({read})")
 
@@ -102,28 +98,25 @@ def make_passwords(folder: Path) -> str:
     return done.stdout
 
 
-def configuration(definitions: str, *, stamping: bool) -> str:
-    """Return rabbitmq.conf as it is for a version that stamps, or does not, for the tests' node."""
-    text = (RABBITMQ / "rabbitmq.conf").read_text()
-    for known, other in ((_PATH, definitions), _DISK, *([] if stamping else [(STAMPING, "")])):
-        assert text.count(known) == 1, known
-        text = text.replace(known, other)
-    return text
-
-
 @contextmanager
-def prepared(installation: Installation, *, stamping: bool) -> Iterator[Deployed]:
-    """Give a node that has not been started."""
-    with home(installation) as place:
-        node = Node(place, _NAME)
-        kept = place.data / _NAME
-        make_passwords(kept / "secrets")
-        inside = f"{place.inside}/{_NAME}/secrets"
-        text = configuration(f"{inside}/{DEFINITIONS}", stamping=stamping)
+def deploy(installation: Installation) -> Iterator[Deployed]:
+    """Run a node with the files in `deploy/rabbitmq`, adapted as the operator's guide describes."""
+    with home(installation) as node_home:
+        node = Node(node_home)
+        secrets = node.directory / "secrets"
+        make_passwords(secrets)
+        config = (RABBITMQ / "rabbitmq.conf").read_text()
+        replacements = [(_PATH, str(secrets / DEFINITIONS)), _DISK]
+        if not installation.has_timestamps:
+            replacements.append((TIMESTAMPS_CONFIG, ""))
+        for old, new in replacements:
+            assert config.count(old) == 1, old
+            config = config.replace(old, new)
         (port,) = free_ports(1)
-        (kept / "rabbitmq.conf").write_text(_FOR_TESTS.format(port=port) + text)
-        shutil.copy(RABBITMQ / "enabled_plugins", kept)
+        (node.directory / "rabbitmq.conf").write_text(_FOR_TESTS.format(port=port) + config)
+        shutil.copy(RABBITMQ / "enabled_plugins", node.directory)
         try:
-            yield Deployed(node, kept / "secrets", inside, f"http://{LOCALHOST}:{port}")
+            node.start()
+            yield Deployed(node, secrets, f"http://{LOCALHOST}:{port}")
         finally:
             node.kill()

@@ -24,6 +24,11 @@ def compose() -> Plain:
     return read("compose.yaml")
 
 
+def alerts() -> list[Plain]:
+    """Return the Prometheus alerting rules."""
+    return [rule for group in read("prometheus/alerts.yaml")["groups"] for rule in group["rules"]]
+
+
 def manifests() -> list[Plain]:
     """Return all of Kubernetes' objects, the pattern of a secret among them."""
     files = sorted((DEPLOY / "kubernetes").glob("*.yaml"))

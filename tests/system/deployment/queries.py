@@ -1,15 +1,10 @@
-"""What a query for Prometheus names: metrics, and labels with their values; and `promtool`."""
+"""What a query for Prometheus names: metrics, and labels with their values."""
 
 from __future__ import annotations
 
-import os
 import re
-import shutil
-import subprocess
 from collections.abc import Iterable, Iterator, Mapping
 from typing import NamedTuple
-
-import pytest
 
 from tests.support.telemetry import samples, scrape
 from tests.support.workers import a_house
@@ -77,14 +72,3 @@ async def told_by_a_worker() -> Told:
         for label, value in labels:
             values.setdefault(label, set()).add(value)
     return found
-
-
-def promtool(*arguments: str) -> subprocess.CompletedProcess[str]:
-    program = shutil.which("promtool")
-    if program is None:
-        told = "promtool is missing (Debian's package prometheus has it)"
-        # As with brokers: where the result counts, a test that did not run has failed.
-        if os.environ.get("CI") == "true":
-            pytest.fail(told)
-        pytest.skip(told)
-    return subprocess.run((program, *arguments), capture_output=True, text=True, check=False)

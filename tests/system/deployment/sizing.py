@@ -1,4 +1,4 @@
-"""`python -m tests.system.deployment.sizing`: how much a worker and its broker take, for `deploy/README.md`.
+"""Measure the sizing figures in `deploy/README.md`: `python -m tests.system.deployment.sizing`.
 
 A private RabbitMQ 4 with the configuration of `deploy/`, one worker, on the machine that this runs
 on.  A quarter of the players are lost on their turn and back in time; each turn is four messages at
@@ -25,7 +25,7 @@ from actors.broker.topology import EVENTS
 from tests.support.rabbitmq.nodes import find
 from tests.support.rabbitmq.ports import LOCALHOST, free_ports
 from tests.support.service import Service
-from tests.system.deployment.broker import Deployed, prepared
+from tests.system.deployment.broker import Deployed, deploy
 from tests.unit.cli.test_commands import call
 
 AT_ONCE = 500
@@ -154,8 +154,7 @@ def main() -> None:
     parser.add_argument("--turns", type=int, default=20_000)
     parser.add_argument("--tables", type=int, default=1_000)
     options = parser.parse_args()
-    with prepared(find("4.x"), stamping=True) as deployed:
-        deployed.node.start()
+    with deploy(find()) as deployed:
         applied = call("topology", "apply", "--amqp", deployed.url("operator"))
         assert applied.exit_code == 0, applied.output
         for line in asyncio.run(measure(deployed, options.turns, options.tables)):

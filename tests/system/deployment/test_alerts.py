@@ -4,26 +4,16 @@ from __future__ import annotations
 
 import re
 from pathlib import Path
-from typing import Any
 
-import yaml
+from tests.support.tools import run_tool
+from tests.system.deployment.files import ROOT, alerts
+from tests.system.deployment.queries import faults, told_by_a_worker
 
-from tests.system.deployment.queries import faults, promtool, told_by_a_worker
-
-ROOT = Path(__file__).parents[3]
-RULES = ROOT / "deploy" / "prometheus" / "alerts.yaml"
 PLAYED = Path(__file__).parent / "alerts.yaml"
 
 
-def alerts() -> list[dict[str, Any]]:
-    return [
-        rule for group in yaml.safe_load(RULES.read_text())["groups"] for rule in group["rules"]
-    ]
-
-
 def test_the_alerts_fire_when_they_should() -> None:
-    played = promtool("test", "rules", str(PLAYED))
-    assert played.returncode == 0, played.stdout + played.stderr
+    run_tool("promtool", "test", "rules", PLAYED)
 
 
 def test_each_alert_is_played_firing_and_quiet() -> None:

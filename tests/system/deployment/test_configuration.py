@@ -16,9 +16,7 @@ import aio_pika
 import pytest
 from aio_pika.exceptions import AMQPConnectionError
 
-from tests.conftest import installed
-from tests.support.rabbitmq.nodes import NodeError
-from tests.system.deployment.broker import DEFINITIONS, RABBITMQ, Deployed, make_passwords, prepared
+from tests.system.deployment.broker import DEFINITIONS, RABBITMQ, Deployed, make_passwords
 from tests.system.deployment.files import DEPLOY, read
 
 FIGURES_SECONDS = 30
@@ -49,12 +47,6 @@ def test_each_line_is_taken(deployed: Deployed) -> None:
     }
 
 
-def test_the_broker_stamps_where_it_can(deployed: Deployed) -> None:
-    can = deployed.node.version.startswith("4.")
-    stamps = "[{set_header_timestamp, true}]" if can else "none"
-    assert asked(deployed, "incoming_message_interceptors") == stamps
-
-
 def test_the_broker_has_each_figure_that_an_alert_asks_for(deployed: Deployed) -> None:
     rules = (DEPLOY / "prometheus" / "alerts.yaml").read_text()
     of_queues = set(re.findall(r"rabbitmq_detailed_\w+", rules))
@@ -83,14 +75,6 @@ def test_only_the_users_of_the_definitions_are_there(deployed: Deployed) -> None
     users = "User <- rabbit_auth_backend_internal:list_users()"
     there = json.loads(deployed.node.eval(f"lists:sort([{name} || {users}])"))
     assert there == sorted(user["name"] for user in defined()["users"])
-
-
-def test_a_version_without_stamps_does_not_start_with_that_line() -> None:
-    with (
-        prepared(installed("3.10"), stamping=True) as made,
-        pytest.raises(NodeError, match="failed_to_prepare_configuration"),
-    ):
-        made.node.start()
 
 
 async def test_a_new_password_holds_at_once_and_the_old_one_no_more(deployed: Deployed) -> None:

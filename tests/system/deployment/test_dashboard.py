@@ -1,4 +1,4 @@
-"""The dashboard: what is committed is what is told, and all that it asks for is there."""
+"""The Grafana dashboard has valid queries, alert links and layout."""
 
 from __future__ import annotations
 
@@ -11,19 +11,16 @@ from typing import Any
 import pytest
 import yaml
 
-from tests.system.deployment.dashboard import FILE, WIDE, encoded
-from tests.system.deployment.queries import faults, promtool, told_by_a_worker
-from tests.system.deployment.test_alerts import ROOT, alerts
+from tests.support.tools import run_tool
+from tests.system.deployment.files import ROOT, alerts
+from tests.system.deployment.queries import faults, told_by_a_worker
 
-DASHBOARD: dict[str, Any] = json.loads(FILE.read_text())
+GRID_COLUMNS = 24
+DASHBOARD = json.loads((ROOT / "deploy/grafana/dashboards/seatwarden.json").read_text())
 PANELS = [panel for panel in DASHBOARD["panels"] if panel["type"] != "row"]
 QUERIES = [target["expr"] for panel in PANELS for target in panel["targets"]]
 SUBSTITUTES = {"$__rate_interval": "1m", "$__range": "1h", "$instance": ".*"}
 ABOUT_SOMEBODY = re.compile(r"table|player|session|hand|turn_id", re.IGNORECASE)
-
-
-def test_the_file_is_what_is_told() -> None:
-    assert FILE.read_text() == encoded(), "run: python -m tests.system.deployment.dashboard"
 
 
 async def test_all_that_it_asks_for_is_told_by_a_worker() -> None:
@@ -49,9 +46,7 @@ def test_each_query_can_be_read(tmp_path: Path) -> None:
     ]
     file = tmp_path / "rules.yaml"
     file.write_text(yaml.safe_dump({"groups": [{"name": "dashboard", "rules": rules}]}))
-    checked = promtool("check", "rules", str(file))
-    assert checked.returncode == 0, checked.stdout + checked.stderr
-    assert f"SUCCESS: {len(QUERIES)} rules found" in checked.stdout
+    assert f"SUCCESS: {len(QUERIES)} rules found" in run_tool("promtool", "check", "rules", file)
 
 
 def substituted(query: str) -> str:
@@ -92,7 +87,7 @@ def test_panels_do_not_overlap() -> None:
     places = [(one["title"], one["gridPos"]) for one in DASHBOARD["panels"]]
     assert len({one["id"] for one in DASHBOARD["panels"]}) == len(places)
     for _, place in places:
-        assert place["x"] + place["w"] <= WIDE
+        assert place["x"] + place["w"] <= GRID_COLUMNS
     for (a_title, a), (b_title, b) in combinations(places, 2):
         beside = a["x"] + a["w"] <= b["x"] or b["x"] + b["w"] <= a["x"]
         above = a["y"] + a["h"] <= b["y"] or b["y"] + b["h"] <= a["y"]

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import http.server
 import json
-import os
 import shutil
 import subprocess
 import sys
@@ -16,29 +15,8 @@ from pathlib import Path
 
 import pytest
 
+from tests.support.tools import run_tool
 from tests.system.deployment.files import ROOT, dockerfile, final_stage
-
-STEP_SECONDS = 180
-
-
-def run(*command: str | Path, cwd: Path | None = None) -> str:
-    """Run a step as a stranger would: with no setting of ours, and not among the sources."""
-    clean = {
-        name: value
-        for name, value in os.environ.items()
-        if not name.startswith("SEATWARDEN_") and name not in {"PYTHONPATH", "VIRTUAL_ENV"}
-    }
-    done = subprocess.run(
-        command,
-        cwd=cwd,
-        env=clean,
-        capture_output=True,
-        text=True,
-        timeout=STEP_SECONDS,
-        check=False,
-    )
-    assert done.returncode == 0, f"{command}: {done.stdout}{done.stderr}"
-    return done.stdout
 
 
 @pytest.fixture(scope="module")
@@ -56,30 +34,30 @@ def installed(tmp_path_factory: pytest.TempPathFactory) -> Path:
                     shutil.copy(held, copy)
     pip = (sys.executable, "-m", "pip", "--disable-pip-version-check", "--quiet")
     build = ("--no-deps", "--no-build-isolation", "--wheel-dir", wheels)
-    run(*pip, "wheel", *build, ".", cwd=source)
+    run_tool(*pip, "wheel", *build, ".", cwd=source)
     (wheel,) = wheels.glob("*.whl")
     venv.create(target, symlinks=True)
     into = (*pip, "--python", target / "bin" / "python", "install", "--no-compile")
-    run(*into, "--no-deps", "--require-hashes", "-r", source / "deploy" / "requirements.lock")
-    run(*into, "--no-deps", "--no-index", wheel)
+    run_tool(*into, "--no-deps", "--require-hashes", "-r", source / "deploy" / "requirements.lock")
+    run_tool(*into, "--no-deps", "--no-index", wheel)
     return target / "bin"
 
 
 def test_the_program_works_with_what_the_image_has(installed: Path) -> None:
-    assert "seatwarden 0." in run(installed / "seatwarden", "--version", cwd=installed)
-    assert "Run the service" in run(installed / "seatwarden", "--help", cwd=installed)
-    assert "adda52" in run(installed / "seatwarden", "policy", "list", cwd=installed)
+    assert "seatwarden 0." in run_tool(installed / "seatwarden", "--version", cwd=installed)
+    assert "Run the service" in run_tool(installed / "seatwarden", "--help", cwd=installed)
+    assert "adda52" in run_tool(installed / "seatwarden", "policy", "list", cwd=installed)
 
 
 def test_it_has_what_health_and_amqp_need_and_no_tools_of_ours(installed: Path) -> None:
-    run(
+    run_tool(
         installed / "python",
         "-c",
         "import actors.worker.telemetry.server, actors.broker.rabbitmq",
         cwd=installed,
     )
     there = "import importlib.util as u; print([n for n in ('pytest', 'mypy') if u.find_spec(n)])"
-    assert run(installed / "python", "-c", there, cwd=installed) == "[]\n"
+    assert run_tool(installed / "python", "-c", there, cwd=installed) == "[]\n"
 
 
 def test_it_runs_as_nobody_in_particular() -> None:

@@ -60,7 +60,7 @@ def test_a_queue_that_was_deleted_is_made_again_and_bound_by_the_definitions(
     deployed.node.ctl("delete_queue", "engine.decisions", "-p", VHOST)
     assert "engine.decisions" not in deployed.node.ctl(*listing)
     assert imports[:2] == ["rabbitmqctl", "import_definitions"]
-    deployed.node.ctl(imports[1], f"{deployed.inside}/{DEFINITIONS}")
+    deployed.node.ctl(imports[1], f"{deployed.folder}/{DEFINITIONS}")
     assert sorted(deployed.node.ctl(*listing).splitlines()) == sorted(before.splitlines())
 
 

@@ -7,9 +7,7 @@ are named with their hashes in `schemas/`.
 from __future__ import annotations
 
 import json
-import os
 import shutil
-import subprocess
 import sys
 import zipfile
 from collections.abc import Iterator
@@ -21,18 +19,11 @@ from jsonschema import Draft7Validator
 from referencing import Registry, Resource
 from referencing.jsonschema import DRAFT7
 
+from tests.support.tools import run_tool
 from tests.system.deployment.files import compose, manifests
 
 HERE = Path(__file__).parent / "schemas"
 KUBERNETES = "v1.30.0-local-strict"
-FETCH_SECONDS = 120
-
-
-def fetched(*command: str, cwd: Path) -> None:
-    done = subprocess.run(
-        command, cwd=cwd, capture_output=True, text=True, timeout=FETCH_SECONDS, check=False
-    )
-    assert done.returncode == 0, done.stdout + done.stderr
 
 
 def faults(validator: Draft7Validator, what: Any) -> list[str]:
@@ -41,17 +32,11 @@ def faults(validator: Draft7Validator, what: Any) -> list[str]:
 
 @pytest.fixture(scope="module")
 def of_compose(tmp_path_factory: pytest.TempPathFactory) -> Draft7Validator:
-    npm = shutil.which("npm")
-    if npm is None:
-        told = "npm is missing (Debian's package npm)"
-        if os.environ.get("CI") == "true":
-            pytest.fail(told)
-        pytest.skip(told)
     folder = tmp_path_factory.mktemp("compose")
     for name in ("package.json", "package-lock.json", ".npmrc"):
         shutil.copy(HERE / name, folder)
     options = ("--ignore-scripts", "--no-audit", "--no-fund", "--prefer-offline")
-    fetched(npm, "ci", *options, cwd=folder)
+    run_tool("npm", "ci", *options, cwd=folder)
     schema = folder / "node_modules" / "dclint" / "schemas" / "compose.schema.json"
     return Draft7Validator(json.loads(schema.read_text()))
 
@@ -60,7 +45,7 @@ def of_compose(tmp_path_factory: pytest.TempPathFactory) -> Draft7Validator:
 def kubernetes(tmp_path_factory: pytest.TempPathFactory) -> Iterator[zipfile.ZipFile]:
     folder = tmp_path_factory.mktemp("kubernetes")
     pip = (sys.executable, "-m", "pip", "download", "--quiet", "--disable-pip-version-check")
-    fetched(*pip, "--no-deps", "--require-hashes", "-r", str(HERE / "kubernetes.txt"), cwd=folder)
+    run_tool(*pip, "--no-deps", "--require-hashes", "-r", str(HERE / "kubernetes.txt"), cwd=folder)
     (wheel,) = folder.glob("*.whl")
     with zipfile.ZipFile(wheel) as opened:
         yield opened

@@ -14,7 +14,6 @@ from collections import defaultdict
 from collections.abc import AsyncIterator, Callable, Coroutine, Iterable
 from contextlib import asynccontextmanager, suppress
 from dataclasses import dataclass, field
-from types import TracebackType
 from typing import Any, NamedTuple, Self
 
 from actors.broker.rabbitmq import RabbitTransport
@@ -33,7 +32,7 @@ from actors.broker.transport import (
 from statecharts.base.time import SECOND, to_rfc3339
 from tests.system.chaos.plans import Plan, Word, mixed
 
-TOLD, SAID = "crowd.told", "crowd.said"
+TOLD, SAID = "backend.told", "backend.said"
 FINISH_SECONDS = 60.0
 AFTER_SECONDS = 1.5
 """So long it listens for what should not come, after all that should have."""
@@ -62,7 +61,6 @@ class Turn:
 
     plan: Plan
     decisions: list[Copy] = field(default_factory=list)
-    has_begun: bool = False
     has_acted: bool = False
     repeated: bool = False
     """An event of it had to be published again."""
@@ -72,7 +70,7 @@ class Turn:
         return self.has_acted or bool(self.decisions)
 
 
-class Crowd:
+class Backend:
     """All tables together, from the start of the `async with` to its end."""
 
     def __init__(self, *urls: str, heartbeat: int = 5) -> None:
@@ -83,8 +81,6 @@ class Crowd:
         """All that the service has published, by the `type` of the event."""
         self.overhears = True
         """Whether it hears the events from the exchange, with the broker's stamps."""
-        self.began = 0
-        """When the first `play` began, in microseconds since 1970."""
         self._transports = [RabbitTransport(url, heartbeat=heartbeat, timeout=3) for url in urls]
         self._preferred = 0
         self._connection: Connection | None = None
@@ -109,12 +105,7 @@ class Crowd:
         self._begin(self._listen(SAID, self._overhear))
         return self
 
-    async def __aexit__(
-        self,
-        kind: type[BaseException] | None,
-        error: BaseException | None,
-        trace: TracebackType | None,
-    ) -> None:
+    async def __aexit__(self, *_: object) -> None:
         for task in [*self._players, *self._tasks]:
             task.cancel()
         await asyncio.gather(*self._players, *self._tasks, return_exceptions=True)
@@ -134,7 +125,6 @@ class Crowd:
     def play(self, plans: Iterable[Plan]) -> None:
         """Begin to play these turns now."""
         begins = now()
-        self.began = self.began or begins
         for plan in plans:
             self.turns[plan.turn] = turn = Turn(plan)
             self._players.append(asyncio.create_task(self._play(turn, begins)))
@@ -175,10 +165,10 @@ class Crowd:
                 while self._is_behind():  # noqa: ASYNC110
                     await asyncio.sleep(0.05)
         if self._failure is not None:
-            raise RuntimeError("the crowd could not go on") from self._failure
+            raise RuntimeError("the backend could not go on") from self._failure
         if self._is_behind():
             raise RuntimeError(
-                f"of {len(self.said)} events the crowd has not overheard {len(self._unheard)}"
+                f"of {len(self.said)} events the backend has not overheard {len(self._unheard)}"
             )
 
     def _is_over(self) -> bool:
@@ -202,7 +192,6 @@ class Crowd:
                 body = _event(plan, word, at, f"{plan.turn}-{number}")
             previous = word
             await self.say(turn, body)
-            turn.has_begun |= word.name == "turn.started"
             turn.has_acted |= word.name == "turn.acted"
 
     async def say(self, turn: Turn, body: bytes) -> None:
@@ -222,10 +211,6 @@ class Crowd:
                         return
                 turn.repeated = True
                 await asyncio.sleep(random.uniform(0.5, 1.5) * wait)
-
-    def open_turns(self) -> int:
-        """Return how many turns have begun and are not over."""
-        return sum(turn.has_begun and not turn.is_over for turn in self.turns.values())
 
     # -- Hearing
 

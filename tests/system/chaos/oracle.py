@@ -1,14 +1,14 @@
-"""What should have been decided, and what was: missing, doubled, different.
+"""Compute the expected decisions and compare them with those that the backend received.
 
-The same events, with their arrivals, go through a shard in virtual time, with the interruptions
-that the journals tell of, and without.  With the broker's stamps there is one answer; without them
-an arrival lies between the event's own time and when it was received, and either answer is right.
+The events are replayed through a shard in virtual time, with and without the journaled outages.
+With broker timestamps there is one correct result. Without them, an event arrived at some point
+between its own time and its receipt by the backend, and any result in that range is accepted.
 """
 
 import json
 from collections import Counter, defaultdict
 from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 from typing import NamedTuple
 
 from actors import policy as policies
@@ -21,7 +21,7 @@ from statecharts.base.time import MILLISECOND, SECOND, from_rfc3339
 from statecharts.messages.events import Event, decode
 from statecharts.messages.outputs import DecisionMade
 from statecharts.model.context import Interruption
-from tests.system.chaos.crowd import Crowd, Heard, Turn
+from tests.system.chaos.backend import Backend, Heard, Turn
 from tests.system.chaos.journals import Journals, Noticed
 from tests.system.chaos.plans import POLICY
 
@@ -29,7 +29,7 @@ MAX_CLOCK_LAG = 2 * SECOND
 CLOSE = SECOND // 10
 """Arrivals of different queues, and so deadlines that hang on them, may be so far apart."""
 SLOW = SECOND // 2
-"""So much later than the crowd a worker on a busy machine may read an event."""
+"""So much later than the backend a worker on a busy machine may read an event."""
 TICK = SECOND
 """So far behind the last event the last tick may have arrived."""
 FOR_EVER = 1 << 62
@@ -45,53 +45,35 @@ class Decision(NamedTuple):
 
 @dataclass
 class Verdict:
-    """Turns, and what is wrong with them, one line for each."""
+    """The result of the comparison.
 
-    turns: int
-    decisions: int = 0
-    again: int = 0
-    """Copies of decisions beyond the first, with the same bytes."""
-    moved: int = 0
-    """Turns whose deadline an interruption has moved."""
-    missing: list[str] = field(default_factory=list)
-    doubled: list[str] = field(default_factory=list)
-    different: list[str] = field(default_factory=list)
+    Attributes:
+        errors: One line for each missing, conflicting or wrong output.
+        moved: The number of turns whose deadline an outage moved.
+        resent: The number of decisions received again, which is allowed after a failure.
+    """
 
-    @property
-    def counts(self) -> tuple[int, int, int]:
-        """Missing, doubled, different."""
-        return len(self.missing), len(self.doubled), len(self.different)
-
-    @property
-    def faults(self) -> list[str]:
-        """All that is wrong."""
-        return [
-            *(f"missing: {one}" for one in self.missing),
-            *(f"doubled: {one}" for one in self.doubled),
-            *(f"different: {one}" for one in self.different),
-        ]
+    errors: list[str]
+    moved: int
+    resent: int = 0
 
 
-def judge(crowd: Crowd, journals: Journals, *, stamps: bool) -> Verdict:
-    """Compare what a crowd was told with what it should have been told."""
-    moved = _moved(crowd)
-    verdict = Verdict(len(crowd.turns), moved=len(moved))
-    histories = _histories(crowd, crowd.heard, journals, stamps=stamps)
-    taken = _histories(crowd, [*_taken(crowd, journals)], journals, stamps=stamps)
-    for name, turn in crowd.turns.items():
-        verdict.decisions += bool(turn.decisions)
-        verdict.again += max(0, len(turn.decisions) - 1)
-        told = f"{name} ({turn.plan.kind})"
+def judge(backend: Backend, journals: Journals, *, stamps: bool) -> Verdict:
+    """Check every turn. `stamps` is whether the backend saw the broker's timestamps."""
+    verdict = Verdict(errors=[*_conflicting_outputs(backend)], moved=len(_moved(backend)))
+    observed = _histories(backend, backend.heard, journals, stamps=stamps)
+    journaled = _histories(backend, [*_taken(backend, journals)], journals, stamps=stamps)
+    for name, turn in backend.turns.items():
+        verdict.resent += max(0, len(turn.decisions) - 1)
+        label = f"{name} ({turn.plan.kind})"
         if len({(copy.id, copy.body) for copy in turn.decisions}) > 1:
-            verdict.doubled.append(f"{told}: {turn.decisions}")
+            verdict.errors.append(f"{label}: conflicting decisions: {turn.decisions}")
         table = turn.plan.table
-        fault = _fault(turn, histories.get(table, _NOTHING), stamps=stamps)
-        if fault and turn.repeated:
-            fault = _fault(turn, taken.get(table, _NOTHING), stamps=stamps)
-        if fault:
-            wrong = verdict.different if turn.decisions else verdict.missing
-            wrong.append(f"{told}: {fault}")
-    verdict.doubled += _said_differently(crowd)
+        error = _fault(turn, observed.get(table, _NOTHING), stamps=stamps)
+        if error and turn.repeated:
+            error = _fault(turn, journaled.get(table, _NOTHING), stamps=stamps)
+        if error:
+            verdict.errors.append(f"{label}: {error}")
     return verdict
 
 
@@ -120,7 +102,7 @@ def _compared(
     name = turn.plan.turn
     allowed = {_played(history.events, each, cut).get(name) for each in arrivals for cut in cuts}
     if not turn.decisions:
-        return None if None in allowed else f"{allowed}"
+        return None if None in allowed else f"no decision instead of {allowed}"
     came = _decision(turn.decisions[0].body)
     alike = [one.deadline for one in allowed if one and one[:2] == came[:2]]
     if not alike or not min(alike) - CLOSE <= came.deadline <= max(alike) + CLOSE:
@@ -158,22 +140,22 @@ def _decision(body: bytes) -> Decision:
     return Decision(data["action"], data["rule"], from_rfc3339(data["deadline"]))
 
 
-def _moved(crowd: Crowd) -> set[str]:
-    changes = [json.loads(copy.body)["data"] for copy in crowd.outputs["seat.changed"]]
+def _moved(backend: Backend) -> set[str]:
+    changes = [json.loads(copy.body)["data"] for copy in backend.outputs["seat.changed"]]
     return {data["turn_id"] for data in changes if data["trigger"] == "interruption"}
 
 
-def _said_differently(crowd: Crowd) -> Iterator[str]:
-    """Find what two minds have said: one number of one seat, and not the same bytes."""
+def _conflicting_outputs(backend: Backend) -> Iterator[str]:
+    """Report different outputs that have the same seat and sequence number."""
     said: dict[tuple[str, int, int], set[bytes]] = defaultdict(set)
-    for copies in crowd.outputs.values():
+    for copies in backend.outputs.values():
         for copy in copies:
             data = json.loads(copy.body)["data"]
             if "seq" in data:
                 said[data["table_id"], data["seat"], data["seq"]].add(copy.body)
     for key, bodies in said.items():
         if len(bodies) > 1:
-            yield f"{key}: {bodies}"
+            yield f"{key}: conflicting outputs: {bodies}"
 
 
 # -- Virtual time
@@ -197,7 +179,7 @@ _NOTHING = _History([], [], [])
 
 
 def _histories(
-    crowd: Crowd, heard: Sequence[Heard], journals: Journals, *, stamps: bool
+    backend: Backend, heard: Sequence[Heard], journals: Journals, *, stamps: bool
 ) -> Mapping[str, _History]:
     shards = range(journals.layout.shards)
     interruptions = [journals.interruptions(shard) for shard in shards]
@@ -208,7 +190,7 @@ def _histories(
         event = decode(one.body)
         tables[event.table_id].append((one, event))
     decided = {
-        turn.plan.table: turn.decisions[0].id for turn in crowd.turns.values() if turn.decisions
+        turn.plan.table: turn.decisions[0].id for turn in backend.turns.values() if turn.decisions
     }
     histories = {}
     for table, told in tables.items():
@@ -228,14 +210,14 @@ def _histories(
     return histories
 
 
-def _taken(crowd: Crowd, journals: Journals) -> Iterator[Heard]:
-    """Yield what the service took of what the crowd has said, and when, by its journals.
+def _taken(backend: Backend, journals: Journals) -> Iterator[Heard]:
+    """Yield what the service took of what the backend has said, and when, by its journals.
 
-    Where an event has to be published again, the crowd may hear what the shard's queue never had,
+    Where an event has to be published again, the backend may hear what the shard's queue never had,
     or not hear what it had: either queue may be the one that has lost its leader.
     """
     arrivals = [journals.arrivals(shard) for shard in range(journals.layout.shards)]
-    for body, said in crowd.said.items():
+    for body, said in backend.said.items():
         table = decode(body).table_id
         covered = arrivals[journals.layout.shard_of(table)].get(_key(table, body))
         if covered:
@@ -324,11 +306,3 @@ def _played(
 
 
 _POLICIES = policies.find(str(POLICY))
-
-
-def kinds(crowd: Crowd) -> Counter[str]:
-    """Count the turns by their kind and what came of them, to look at."""
-    return Counter(
-        f"{turn.plan.kind}: {_decision(turn.decisions[0].body)[:2] if turn.decisions else None}"
-        for turn in crowd.turns.values()
-    )

@@ -1,0 +1,82 @@
+"""A standby worker takes over an open turn when its owner is killed."""
+
+import asyncio
+import json
+from datetime import UTC, datetime
+from typing import Any
+
+import aio_pika
+from aio_pika.abc import AbstractExchange, AbstractQueueIterator
+
+from actors.broker.slots import routing_key
+from actors.broker.topology import DECISIONS, EVENTS
+from tests.conftest import Broker
+from tests.support.service import Service
+
+SETTINGS = {"SEATWARDEN_SHARDS": "1", "SEATWARDEN_ALL_CHANGES": "true"}
+TURN = {
+    "hand_id": "h1",
+    "turn_id": "h1-1",
+    "player_id": "p1",
+    "turn_seconds": 3,
+    "format": "cash",
+    "to_call": 100,
+    "contributed": 0,
+    "pots": [300],
+    "big_blind": 100,
+}
+
+
+async def publish(exchange: AbstractExchange, name: str, data: dict[str, Any]) -> None:
+    event = {
+        "specversion": "1.0",
+        "id": name,
+        "source": "/tests",
+        "type": f"seatwarden.{name}.v1",
+        "time": datetime.now(UTC).isoformat(),
+        "subject": "t1/1",
+        "data": data,
+    }
+    await exchange.publish(aio_pika.Message(json.dumps(event).encode()), routing_key("t1"))
+
+
+async def read_until(outputs: AbstractQueueIterator, **fields: str) -> list[dict[str, Any]]:
+    """Return the outputs up to and including the first whose data has these fields."""
+    events = []
+    while True:
+        events.append(json.loads((await anext(outputs)).body))
+        if fields.items() <= events[-1]["data"].items():
+            return events
+
+
+async def test_standby_decides_a_turn_that_the_killed_owner_opened(broker: Broker) -> None:
+    async with Service(broker.url, SETTINGS) as owner:
+        await owner.wait_for("owns the shard")
+        async with (
+            Service(broker.url, SETTINGS) as standby,
+            await aio_pika.connect(broker.url) as connection,
+        ):
+            await standby.wait_for("ready")
+            channel = await connection.channel()
+            exchange = await channel.get_exchange(EVENTS)
+            queue = await channel.declare_queue(exclusive=True)
+            await queue.bind(DECISIONS, "#")
+            async with asyncio.timeout(60), queue.iterator(no_ack=True) as outputs:
+                session = {"player_id": "p1", "session_id": "s1"}
+                await publish(exchange, "player.disconnected", session)
+                await publish(exchange, "turn.started", TURN)
+                # An output proves that the turn is in the journal.
+                events = await read_until(outputs, turn_id="h1-1")
+                assert not standby.logged("owns the shard")
+
+                owner.kill()
+
+                events += await read_until(outputs, action="fold")
+                acted = {"hand_id": "h1", "turn_id": "h1-1", "action": "fold", "by": "decision"}
+                await publish(exchange, "turn.acted", acted)
+                events += await read_until(outputs, to="idle", turn_id="h1-1")
+            await standby.wait_for("decision")
+
+    (decision,) = [event for event in events if event["type"] == "seatwarden.decision.made.v1"]
+    # This rule applies only to a disconnected player, so presence was restored as well.
+    assert decision["data"]["rule"] == "nothing-in-pot"

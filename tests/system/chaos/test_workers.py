@@ -1,0 +1,154 @@
+"""Workers are killed, frozen, added and removed."""
+
+import asyncio
+import random
+import signal
+from itertools import product
+
+import pytest
+
+from tests.support.service import Service
+from tests.system.chaos import crash_points
+from tests.system.chaos.crash_points import KINDS, CrashPoint
+from tests.system.chaos.harness import Harness
+from tests.system.chaos.plans import mixed, one
+
+
+async def run_until_crash(worker: Service, point: CrashPoint) -> None:
+    worker.start(["-m", crash_points.__name__, *map(str, point)])
+    assert await worker.ended() == -signal.SIGKILL
+
+
+async def restart(worker: Service, until: str = "ready") -> None:
+    seen = len(worker.log_lines())
+    worker.start()
+    await worker.wait_for(until, after=seen)
+
+
+async def test_nothing_is_resent_without_a_failure(harness: Harness) -> None:
+    await harness.start_worker()
+    harness.backend.play(mixed(60, 3))
+    verdict = await harness.verify()
+    assert not verdict.resent
+
+
+@pytest.mark.parametrize(
+    ("turns", "seconds"), [pytest.param(60, 2, marks=pytest.mark.smoke), (2000, 6)]
+)
+async def test_one_of_two_workers_killed(harness: Harness, turns: int, seconds: int) -> None:
+    victim = await harness.start_worker()
+    await harness.start_worker()
+    await harness.wait_for_owners(balanced=True)
+    harness.backend.play(mixed(turns, seconds, turn_seconds=seconds + 3))
+    await asyncio.sleep(seconds + 1)  # every turn has started, and none has timed out
+    victim.kill()
+    await harness.verify()
+    await harness.wait_for_owners()
+
+
+async def test_only_worker_killed_and_restarted(harness: Harness) -> None:
+    worker = await harness.start_worker()
+    harness.backend.play(mixed(60, 3))
+    await asyncio.sleep(3)
+    worker.kill()
+    worker.start()
+    await harness.verify()
+    await harness.wait_for_owners()
+
+
+async def test_crash_before_and_after_each_broker_call(harness: Harness) -> None:
+    worker = await harness.start_worker()
+    async with harness.backend.playing(16, 2):
+        await asyncio.sleep(2)
+        worker.kill()
+        for kind, when in product(KINDS, ("before", "after")):
+            await run_until_crash(worker, CrashPoint(when, kind, 2))
+        await restart(worker)
+    await harness.verify()
+    assert await harness.dead_letter_count() == 0
+
+
+async def test_crashes_beside_a_healthy_worker(harness: Harness) -> None:
+    await harness.start_worker()
+    victim = await harness.start_worker()
+    async with harness.backend.playing(16, 2):
+        await asyncio.sleep(2)
+        victim.kill()
+        for when, kind in product(("before", "after"), ("record", "output", "acknowledge")):
+            await run_until_crash(victim, CrashPoint(when, kind))
+    await harness.verify()
+    assert await harness.dead_letter_count() == 0
+
+
+async def test_crash_loop_loses_no_events(harness: Harness) -> None:
+    """The same events are redelivered more often than RabbitMQ 4's default limit of 20."""
+    points = [
+        *[CrashPoint("before", "write")] * 12,
+        *[CrashPoint("before", "acknowledge")] * 6,
+        *[CrashPoint("before", "record")] * 3,
+        *[None] * 6,  # at a random time
+    ]
+    rng = random.Random(1)
+    rng.shuffle(points)
+    worker = await harness.start_worker()
+    await worker.stop()
+    harness.backend.play(mixed(60, 2))
+    await asyncio.sleep(3)
+    for point in points:
+        if point:
+            await run_until_crash(worker, point)
+        else:
+            await restart(worker, until="connected")
+            await asyncio.sleep(rng.uniform(0, 0.5))
+            worker.kill()
+    await restart(worker)
+    await harness.verify()
+    await harness.wait_for_owners()
+    assert await harness.dead_letter_count() == 0
+
+
+async def test_backlog_is_processed_before_overdue_deadlines(harness: Harness) -> None:
+    worker = await harness.start_worker()
+    await asyncio.sleep(3)  # a slow start counts as an outage, which would move the deadlines
+    harness.backend.play(
+        one(f"s{number}", "acts in time", 0.5, random.Random(number), 1.4) for number in range(60)
+    )
+    await asyncio.sleep(1.5)  # the players act at 1.7 s, and their deadline is at 3.4 s
+    worker.freeze()
+    await asyncio.sleep(2)  # too short to count as an outage
+    worker.thaw()
+    await harness.verify()
+    assert not any(turn.decisions for turn in harness.backend.turns.values())
+
+
+@pytest.mark.smoke
+async def test_frozen_owner_is_fenced(harness: Harness) -> None:
+    frozen = await harness.start_worker()
+    await harness.wait_for_owners()
+    standby = await harness.start_worker()
+    harness.backend.play(mixed(60, 3))
+    await asyncio.sleep(3)
+    frozen.freeze()
+    await harness.wait_for_owners(standby)  # once the broker has missed two heartbeats
+    seen = len(frozen.log_lines())
+    frozen.thaw()
+    await frozen.wait_for("connection lost", after=seen)
+    events = [line.get("event") for line in frozen.log_lines()[seen:]]
+    assert "decision" not in events[: events.index("connection lost")]
+    verdict = await harness.verify()
+    assert not verdict.resent
+    await harness.wait_for_owners()
+
+
+async def test_shards_are_rebalanced_as_workers_join_and_leave(harness: Harness) -> None:
+    harness.shards = 6
+    await harness.start_worker()
+    async with harness.backend.playing(10, 2):
+        second = await harness.start_worker()
+        await harness.wait_for_owners(balanced=True)
+        third = await harness.start_worker()
+        await harness.wait_for_owners(balanced=True)
+        assert await second.stop() == 0
+        assert await third.stop() == 0
+        await harness.wait_for_owners()
+    await harness.verify()
