@@ -8,44 +8,6 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping
 
 from statecharts.effects import timeouts, timers, turns
-from statecharts.effects.timeouts import (
-    back_to_buffer,
-    come_back,
-    decide,
-    enter_buffer,
-    enter_grace,
-    enter_grace_at_once,
-    enter_returned,
-    hold,
-    hold_at_end,
-    keep,
-    leave_again,
-    leave_for_good,
-    start_bank,
-)
-from statecharts.effects.timers import (
-    extend_turn,
-    keep_extension,
-    move_deadlines,
-    move_turn_end,
-    start_clock,
-    stop_clock,
-)
-from statecharts.effects.turns import (
-    act,
-    act_elsewhere,
-    answer_at_once,
-    choose,
-    close_turn,
-    forget,
-    forget_and_go_on,
-    keep_choice,
-    leave,
-    note_status,
-    open_turn,
-    remember_turn,
-    tell_uncovered,
-)
 from statecharts.model.step import Step
 from statecharts.model.transitions import Row
 

@@ -313,8 +313,8 @@ def _check_with_grace(policy: PolicyKeys) -> Iterator[Contradiction]:
     if maximum is not None and maximum < policy.buffer_seconds:
         yield Contradiction(
             "max_seconds_after_return",
-            f"{maximum:g} is below buffer_seconds, {policy.buffer_seconds:g}: who comes back in the "
-            "buffer would be decided for before it is over",
+            f"{maximum:g} is below buffer_seconds, {policy.buffer_seconds:g}: who comes back in "
+            "the buffer would be decided for before it is over",
             other=_BUFFER,
         )
     if maximum is not None and maximum < policy.min_seconds_after_return:
