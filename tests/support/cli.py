@@ -1,5 +1,12 @@
 """The program with all its commands, for tests that call it within their own process."""
 
+from typer.testing import CliRunner, Result
+
 from actors.cli.app import program
 
 app = program()
+
+
+def invoke(*arguments: str, stdin: str | None = None, **environment: str) -> Result:
+    """Run a command in this process. An exception that would print a traceback is raised."""
+    return CliRunner().invoke(app, arguments, input=stdin, env=environment, catch_exceptions=False)

@@ -9,17 +9,10 @@ import sys
 from pathlib import Path
 
 import pytest
-from typer.testing import CliRunner, Result
 
-from tests.support.cli import app
+from tests.support.cli import invoke
 
 POLICY_FILES = Path(__file__).parents[3] / "statecharts" / "policies"
-
-
-def call(*arguments: str, given: str = "", **environment: str) -> Result:
-    result = CliRunner().invoke(app, arguments, input=given, env=environment)
-    assert result.exception is None or isinstance(result.exception, SystemExit)
-    return result
 
 
 def event(name: str, seconds: int, **data: object) -> str:
@@ -43,7 +36,9 @@ TURN = event(
 
 
 def test_policy_test_passes_with_status_0() -> None:
-    result = call("policy", "test", *map(str, sorted((POLICY_FILES / "scenarios").glob("*.yaml"))))
+    result = invoke(
+        "policy", "test", *map(str, sorted((POLICY_FILES / "scenarios").glob("*.yaml")))
+    )
     assert result.exit_code == 0
     assert result.stdout.splitlines()[-1].endswith(" passed, 0 failed")
 
@@ -55,7 +50,7 @@ def test_policy_test_fails_with_status_1_and_says_what_was_expected_and_what_cam
     file.write_text(
         "scenarios: [{name: wrong, events: [[0, turn.started, {}]], decisions: [[20, fold]]}]"
     )
-    result = call("policy", "test", str(file))
+    result = invoke("policy", "test", str(file))
     assert result.exit_code == 1
     assert "decisions expected: [[20, 'fold']]" in result.stdout
     assert "decisions came:     [[20.0, 'check'" in result.stdout
@@ -66,13 +61,13 @@ def test_policy_test_cannot_read_a_file_with_status_2(tmp_path: Path, text: str 
     file = tmp_path / "broken.yaml"
     if text is not None:
         file.write_text(text)
-    result = call("policy", "test", str(file))
+    result = invoke("policy", "test", str(file))
     assert result.exit_code == 2
     assert "broken.yaml" in result.stderr
 
 
 def test_simulate_gives_the_same_bytes_twice() -> None:
-    first, second = (call("simulate", given=f"{TURN}\n\n") for _ in range(2))
+    first, second = (invoke("simulate", stdin=f"{TURN}\n\n") for _ in range(2))
     assert first.exit_code == 0
     assert first.stdout_bytes == second.stdout_bytes
     made = [json.loads(line) for line in first.stdout.splitlines()]
@@ -86,7 +81,7 @@ def test_simulate_gives_the_same_bytes_twice() -> None:
 
 
 def test_simulate_refuses_a_bad_line_and_goes_on() -> None:
-    result = call("simulate", given=f"nonsense\n{TURN}")
+    result = invoke("simulate", stdin=f"nonsense\n{TURN}")
     types = [json.loads(line)["type"] for line in result.stdout.splitlines()]
     assert types[0] == "seatwarden.event.refused.v1"
     assert "seatwarden.decision.made.v1" in types
@@ -95,7 +90,7 @@ def test_simulate_refuses_a_bad_line_and_goes_on() -> None:
 def test_simulate_of_something_that_is_no_record_is_status_2(tmp_path: Path) -> None:
     file = tmp_path / "picture"
     file.write_bytes(b"\x89PNG\r\n\x1a\n\x00\n")
-    result = call("simulate", str(file))
+    result = invoke("simulate", str(file))
     assert result.exit_code == 2
     assert f"{file}: none of its 3 lines is an event; the output says why" in result.stderr
     assert len(result.stdout.splitlines()) == 3
@@ -108,7 +103,7 @@ def test_every_fault_of_a_scenario_file_is_told_with_its_line(tmp_path: Path) ->
         "  - name: x\n    events: [[0]]\n    decisions: []\n    colour: red\n"
         "  - name: y\n"
     )
-    result = call("policy", "test", str(file))
+    result = invoke("policy", "test", str(file))
     assert result.exit_code == 2
     assert result.stderr.replace("seatwarden: ", "").splitlines() == [
         f"{file}:1: policy: must be a policy's name, a path, or a mapping of keys",
@@ -120,15 +115,17 @@ def test_every_fault_of_a_scenario_file_is_told_with_its_line(tmp_path: Path) ->
 
 
 def test_a_file_that_is_not_there_is_told_in_plain_words() -> None:
-    result = call("policy", "test", "nowhere.yaml")
+    result = invoke("policy", "test", "nowhere.yaml")
     assert result.stderr == "seatwarden: nowhere.yaml: cannot be read: No such file or directory\n"
 
 
 def test_simulate_believes_an_arrival() -> None:
     late = json.loads(event("turn.acted", 19, hand_id="h", turn_id="u"))
     late["arrival"] = "2026-01-01T00:00:21Z"
-    in_time = call("simulate", given=f"{TURN}\n{event('turn.acted', 19, hand_id='h', turn_id='u')}")
-    too_late = call("simulate", given=f"{TURN}\n{json.dumps(late)}")
+    in_time = invoke(
+        "simulate", stdin=f"{TURN}\n{event('turn.acted', 19, hand_id='h', turn_id='u')}"
+    )
+    too_late = invoke("simulate", stdin=f"{TURN}\n{json.dumps(late)}")
     assert "decision.made" not in in_time.stdout
     assert "decision.made" in too_late.stdout
 
@@ -145,13 +142,13 @@ def test_simulate_believes_an_arrival() -> None:
     ],
 )
 def test_what_cannot_be_used_is_status_2_with_a_reason(arguments: tuple[str, ...]) -> None:
-    result = call(*arguments)
+    result = invoke(*arguments)
     assert result.exit_code == 2
     assert result.stderr.startswith("seatwarden: ")
 
 
 def test_config_shows_the_effective_settings_without_secrets() -> None:
-    result = call(
+    result = invoke(
         "config",
         SEATWARDEN_AMQP_URL="amqps://me:s3cret@broker.example/games",
         SEATWARDEN_PREFETCH="10",
@@ -165,7 +162,7 @@ def test_config_shows_the_effective_settings_without_secrets() -> None:
 
 
 def test_a_bad_setting_is_named_with_the_reason_and_no_secret() -> None:
-    result = call(
+    result = invoke(
         "config",
         SEATWARDEN_AMQP_URL="amqp://me:s3cret@host:port/",
         SEATWARDEN_SETTLE_SECONDS="soon",

@@ -18,7 +18,7 @@ from actors.broker.topology import DEAD_LETTERS, EVENTS
 from actors.broker.transport import Binding, Message, Queue, Topology
 from actors.console import letters as shown_letters
 from statecharts.messages.errors import Code
-from tests.integration.dead_letters.letters import NOW, event, letter, start
+from tests.support.dead_letters import NOW, event, letter, start
 from tests.support.workers import House, a_house, settle
 from tests.unit.console.asking import LOG, TOKEN, Answer, Shown, shown
 

@@ -12,7 +12,7 @@ from actors.console.projections.breath import Breath
 from actors.console.projections.search import Found, Place, anything_called, search
 from actors.shard.timeline import KIND
 from tests.conftest import Broker
-from tests.integration.dead_letters.letters import furnish
+from tests.support.dead_letters import furnish
 from tests.unit.console.audited import record
 
 

@@ -1,4 +1,4 @@
-"""The demo on a broker: embedded with accelerated time, and on RabbitMQ in real time."""
+"""The demo on the in-memory broker, in accelerated time."""
 
 from __future__ import annotations
 
@@ -10,9 +10,7 @@ from typing import Any
 
 import pytest
 
-from actors.broker.clock import Clock, SystemClock
 from actors.broker.memory import MemoryBroker, MemoryTransport
-from actors.broker.rabbitmq import RabbitTransport
 from actors.broker.topology import DECISIONS, EVENTS, common
 from actors.broker.transport import Binding, ConnectionLost, Exchange, Message, Queue, Topology
 from actors.demo import game, records, script
@@ -20,17 +18,10 @@ from actors.demo.engine import Engine, rehearse
 from actors.demo.events import Sent
 from actors.demo.live import Live, NoWorkerError, PacedClock, Tally, embedded
 from actors.demo.runner import START
-from actors.demo.script import Pace
 from actors.policy import bundled
 from actors.shard.shard import Shard
-from actors.worker.options import Options
-from actors.worker.telemetry.logs import make_log
-from actors.worker.worker import Worker
 from statecharts.base.states import Trigger
-from statecharts.base.time import MILLISECOND, SECOND
-from statecharts.policies.fields import GraceStep
-from statecharts.policies.policy import Policies, Policy
-from tests.conftest import Broker
+from statecharts.base.time import SECOND
 
 KNOWN = bundled()
 RECORDS = {record.name: record for record in records.bundled()}
@@ -39,14 +30,10 @@ A_FEW = game.all_of(
 )
 
 
-def engine(
-    dealt: game.Deals = A_FEW,
-    start: int = START,
-    pace_: Pace = script.ACCELERATED,
-    policy: Policy = KNOWN.default,
-    run: str = "test",
-) -> Engine:
-    return Engine(dealt, run=run, seed=3, pace=pace_, policy=policy, start=start)
+def engine() -> Engine:
+    return Engine(
+        A_FEW, run="test", seed=3, pace=script.ACCELERATED, policy=KNOWN.default, start=START
+    )
 
 
 async def play_embedded(speed: float) -> Tally:
@@ -118,7 +105,7 @@ class Pretender:
         task.add_done_callback(self._tasks.discard)
 
 
-async def play_with(answer: Mapping[str, Any] | None) -> tuple[Tally, Engine]:
+async def play_with(answer: Mapping[str, Any] | None) -> Tally:
     one, tally, clock = engine(), Tally(), PacedClock(START, 5000)
     broker = MemoryBroker(clock)
     pretender = Pretender(broker, answer)
@@ -126,18 +113,18 @@ async def play_with(answer: Mapping[str, Any] | None) -> tuple[Tally, Engine]:
     connection = await MemoryTransport(broker).connect()
     clock.hold(one.next())
     await Live(one, connection, clock, [tally], clock.hold).run()
-    return tally, one
+    return tally
 
 
 async def test_what_simulate_decides_otherwise_is_told() -> None:
-    tally, _ = await play_with({"action": "fold", "rule": "grace-expired"})
+    tally = await play_with({"action": "fold", "rule": "grace-expired"})
     differences = tally.compare(KNOWN).differences
     assert differences
     assert all(difference.endswith("only the service decides") for difference in differences)
 
 
 async def test_a_service_that_says_nothing_is_told_and_ends_the_demo_all_the_same() -> None:
-    tally, _ = await play_with(None)
+    tally = await play_with(None)
     differences = tally.compare(KNOWN).differences
     assert differences
     assert all("the service decides nothing" in difference for difference in differences)
@@ -145,7 +132,7 @@ async def test_a_service_that_says_nothing_is_told_and_ends_the_demo_all_the_sam
 
 async def test_decisions_about_other_tables_are_let_pass() -> None:
     elsewhere = {"table_id": "elsewhere", "action": "fold", "rule": "grace-expired"}
-    tally, _ = await play_with(elsewhere)
+    tally = await play_with(elsewhere)
     assert not tally.decisions
 
 
@@ -191,48 +178,3 @@ async def test_a_paced_clock_loses_no_deadline_when_the_process_stands_still() -
     clock = PacedClock(START, 1000)
     await asyncio.sleep(0.05)  # 50 s of its time, at which nobody looks
     assert clock.now() <= START + SECOND
-
-
-QUICK = Policy(name="quick", buffer_seconds=3, grace=(GraceStep(seconds=3),))
-"""As adda52, but for a grace that a test can wait for."""
-
-
-SLOW_MS = 100
-"""A decision that is so late tells of a machine that stood still, which makes players late too."""
-
-
-async def test_on_rabbitmq_the_decisions_are_those_of_simulate(broker: Broker) -> None:
-    policies = Policies({**KNOWN.by_name, QUICK.name: QUICK}, KNOWN.default.name)
-    for run in ("first", "second", "third"):
-        tally = await play_on(broker, policies, run)
-        if all(decision["late_ms"] < SLOW_MS for decision in tally.decisions.values()):
-            break
-    assert tally.turns == 55
-    assert len(tally.decisions) > 20
-    comparison = tally.compare(policies)
-    assert (comparison.differences, comparison.gap_ms) == ([], 0)
-
-
-async def play_on(broker: Broker, policies: Policies, run: str) -> Tally:
-    """Play all turns in real time, with a worker beside."""
-    hands = [record for record in RECORDS.values() if record.name.startswith("made")]
-    clock: Clock = SystemClock()
-    stamps = broker.node.version.startswith("4.")
-    worker = Worker(
-        RabbitTransport(broker.url),
-        policies,
-        clock,
-        Options(broker_stamps=stamps, settle_seconds=60),
-        make_log("json", "error"),
-    )
-    stop, tally = asyncio.Event(), Tally()
-    async with asyncio.TaskGroup() as tasks:
-        tasks.create_task(worker.run(stop))
-        await worker.ready.wait()
-        connection = await RabbitTransport(broker.url).connect()
-        start = clock.now() // MILLISECOND * MILLISECOND + SECOND
-        one = engine(game.every_turn(hands), start, script.REAL, QUICK, run)
-        await Live(one, connection, clock, [tally]).run()
-        await connection.close()
-        stop.set()
-    return tally

@@ -76,13 +76,14 @@ def played(one: Engine) -> tuple[Tally, list[Output]]:
     return tally, outputs
 
 
-def test_a_seed_always_gives_the_same_events() -> None:
-    once, again = played(engine(7))[0], played(engine(7))[0]
-    assert once.lines == again.lines
+@pytest.fixture(scope="module")
+def default_run() -> Tally:
+    return played(engine(7))[0]
 
 
-def test_another_seed_gives_other_events() -> None:
-    assert played(engine(7))[0].lines != played(engine(8))[0].lines
+def test_events_depend_only_on_the_seed(default_run: Tally) -> None:
+    assert played(engine(7))[0].lines == default_run.lines
+    assert played(engine(8))[0].lines != default_run.lines
 
 
 @pytest.mark.parametrize("seed", [7, 8, 9])
@@ -142,14 +143,18 @@ def test_in_real_time_every_step_keeps_away_from_the_deadlines(seed: int) -> Non
             assert abs(sent.arrival - deadline) >= near, sent
 
 
-def test_all_instants_are_whole_milliseconds_which_is_what_brokers_stamp() -> None:
-    for sent in played(engine(7))[0].events:
+def test_all_instants_are_whole_milliseconds_which_is_what_brokers_stamp(
+    default_run: Tally,
+) -> None:
+    for sent in default_run.events:
         assert sent.stamp % MILLISECOND == sent.arrival % MILLISECOND == 0
 
 
-def test_events_of_a_table_are_sent_in_order_and_none_before_it_happened() -> None:
+def test_events_of_a_table_are_sent_in_order_and_none_before_it_happened(
+    default_run: Tally,
+) -> None:
     last: dict[str, int] = defaultdict(int)
-    for sent in played(engine(7))[0].events:
+    for sent in default_run.events:
         assert sent.stamp <= sent.arrival
         assert last[sent.table_id] <= sent.arrival
         last[sent.table_id] = sent.arrival

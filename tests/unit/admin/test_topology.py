@@ -1,38 +1,36 @@
-"""What an operator sees, makes and checks on a broker; here on the embedded one."""
+"""Creating and checking the topology, and previewing the loss of a journal."""
 
 from __future__ import annotations
 
 import asyncio
-from collections.abc import AsyncIterator
+import json
 
 import pytest
 
 from actors import policy as policies
 from actors.admin import owners, topology
-from actors.admin.topology import TopologySpec
+from actors.admin.topology import MAX_TURNS_SHOWN, DataLoss, TopologySpec, preview_loss
 from actors.broker.memory import MemoryBroker, MemoryConnection, MemoryTransport
 from actors.broker.slots import routing_key
-from actors.broker.topology import EVENTS, FIVE_YEARS, LAYOUT, Layout, Retention
+from actors.broker.topology import AUDIT, EVENTS, FIVE_YEARS, LAYOUT, OUTPUTS, Layout, Retention
 from actors.broker.transport import Exchange, Message, Queue, Topology
 from actors.worker import layout
 from actors.worker.journal import Journal
 from actors.worker.journal.records import RECORD
+from actors.worker.outbox import BATCH
+from statecharts.base.time import SECOND
+from tests.support.audit import publish
+from tests.support.histories import FOLDED, START, TURN, Played, Told
 
 SPEC = TopologySpec(4, FIVE_YEARS)
 KNOWN = policies.bundled()
-NOW = 1_772_000_000_000_000
-
-
-@pytest.fixture
-def broker() -> MemoryBroker:
-    return MemoryBroker()
-
-
-@pytest.fixture
-async def connection(broker: MemoryBroker) -> AsyncIterator[MemoryConnection]:
-    connection = await MemoryTransport(broker).connect()
-    yield connection
-    await connection.close()
+NOW = START + 30 * SECOND
+THE_SHARD = Layout(1, 4).shard_of("t1")
+GRACED = Played().tell(*FOLDED[:3]).pass_time(30)
+TURN_LINE = "  t1/4  turn h77-12 of hand h77, player p9: disconnection grace until 20:15:48.250"
+UNSEEN = (
+    "it does not show turns that have never left `acting` or `discarding`, which the engines know"
+)
 
 
 async def apply(
@@ -186,3 +184,107 @@ def test_every_slot_has_one_shard() -> None:
     for shards in (1, 3, 8, 256):
         slots = [slot for shard in range(shards) for slot in Layout(1, shards).slots(shard)]
         assert slots == list(range(256))
+
+
+@pytest.fixture
+async def four_shards(connection: MemoryConnection) -> None:
+    await apply(connection)
+
+
+async def loss(broker: MemoryBroker, *played: Played, shard: int = THE_SHARD) -> list[str]:
+    """Return what is told when a shard's journal is lost and this is in the audit."""
+    connection = await MemoryTransport(broker).connect()
+    for one in played:
+        await publish(connection, one)
+    broker.delete(Layout(1, 4).journal(shard))
+    found = await preview_loss(connection, KNOWN, NOW)
+    assert found is not None
+    await connection.close()
+    return list(topology.describe_loss(found))
+
+
+@pytest.mark.usefixtures("four_shards")
+async def test_nothing_is_given_up_where_all_journals_can_be_read(
+    connection: MemoryConnection,
+) -> None:
+    await publish(connection, GRACED)
+    assert await preview_loss(connection, KNOWN, NOW) is None
+
+
+@pytest.mark.usefixtures("four_shards")
+async def test_the_open_turns_of_a_lost_journal_are_named(broker: MemoryBroker) -> None:
+    told = await loss(broker, GRACED)
+    slots = Layout(1, 4).slots(THE_SHARD)
+    assert told == [
+        f"to be begun anew: the journal {Layout(1, 4).journal(THE_SHARD)} is missing",
+        f"given up is every turn that is open at the tables of slots {slots[0]}-{slots[-1]}",
+        TURN_LINE,
+        f"  of the last hour the audit shows those above; {UNSEEN}",
+    ]
+
+
+@pytest.mark.parametrize(
+    ("shard", "played"),
+    [
+        ((THE_SHARD + 1) % 4, [GRACED]),
+        (THE_SHARD, [GRACED, Played().tell(*FOLDED[:3]).end()]),
+        (THE_SHARD, [GRACED, Played().tell(*FOLDED).end()]),
+    ],
+    ids=["of another shard", "decided", "played"],
+)
+@pytest.mark.usefixtures("four_shards")
+async def test_turns_of_other_shards_and_those_that_are_over_are_not_named(
+    broker: MemoryBroker, shard: int, played: list[Played]
+) -> None:
+    told = await loss(broker, *played, shard=shard)
+    assert told[2:] == [f"  of the last hour the audit shows none; {UNSEEN}"]
+
+
+@pytest.mark.usefixtures("four_shards")
+async def test_what_others_have_named_cannot_act_on_the_terminal(broker: MemoryBroker) -> None:
+    strange = {**TURN, "player_id": "p\x1b[31m\u202e", "connected": False}
+    told = await loss(broker, Played().tell(Told("turn.started", 0, strange)).pass_time(30))
+    assert any(r"player p\x1b[31m\u202e: disconnection grace" in one for one in told)
+
+
+@pytest.mark.usefixtures("four_shards")
+async def test_strange_messages_of_the_audit_are_passed_over(
+    broker: MemoryBroker, connection: MemoryConnection
+) -> None:
+    event = {"type": "seatwarden.seat.changed.v1", "data": {}}
+    for body in (b"\xff seatwarden.seat.changed.v1", json.dumps(event).encode(),
+                 json.dumps([event, 7]).encode()):  # fmt: skip
+        await connection.publish(Message("", AUDIT, body, BATCH, OUTPUTS))
+    assert TURN_LINE in await loss(broker, GRACED)
+
+
+@pytest.mark.usefixtures("four_shards")
+async def test_without_the_audit_it_is_said_that_none_can_be_told(broker: MemoryBroker) -> None:
+    broker.delete(AUDIT)
+    assert (await loss(broker))[-1] == (
+        "  which ones cannot be told: the stream seatwarden.audit is missing"
+    )
+
+
+@pytest.mark.usefixtures("four_shards")
+async def test_without_a_layout_the_turns_of_all_tables_are_given_up(
+    broker: MemoryBroker, connection: MemoryConnection
+) -> None:
+    await publish(connection, GRACED)
+    broker.delete(LAYOUT)
+    connection = await MemoryTransport(broker).connect()
+    found = await preview_loss(connection, KNOWN, NOW)
+    assert found is not None
+    assert found.slots == ["0-255"]
+    assert TURN_LINE in topology.describe_loss(found)
+    assert await preview_loss(await MemoryTransport(MemoryBroker()).connect(), KNOWN, NOW) is None
+
+
+def test_of_many_turns_some_are_named_and_the_rest_counted() -> None:
+    played = GRACED
+    change = json.loads(played.outputs[-1].encoded())
+    told = list(
+        topology.describe_loss(DataLoss(["lost"], ["0-63"], [change] * (MAX_TURNS_SHOWN + 3)))
+    )
+    assert told.count(TURN_LINE) == MAX_TURNS_SHOWN
+    assert "  and 3 more" in told

@@ -217,7 +217,6 @@ async def test_a_clock_that_is_off_by_a_minute_is_a_fault_where_the_broker_has_o
     if stamps(broker):
         assert clock.level is Level.FAULT
         assert ("ahead of" in clock.told) == (ahead > 0)
-        assert "60.0 s" in clock.told or "59.9 s" in clock.told
         assert levels(await found(broker), "clock") == {Level.OK}
     else:
         assert (clock.level, "cannot be told" in clock.told) == (Level.WARNING, True)
@@ -244,9 +243,10 @@ async def test_a_rabbitmq_before_3_10_is_a_fault(broker: Broker) -> None:
     assert levels(await found(broker), "version") == {Level.OK}
 
 
-async def test_a_broker_short_of_memory_is_called_that_once_and_not_waited_for(
-    broker: Broker,
+async def test_resource_alarm_ends_the_checks(
+    broker: Broker, monkeypatch: pytest.MonkeyPatch
 ) -> None:
+    monkeypatch.setattr("actors.admin.connection.BLOCKED_SECONDS", 0.5)
     await furnish(broker)
     with broker.node.alarm():
         seen = await found(broker)

@@ -11,15 +11,15 @@ from urllib.parse import urlsplit
 import pytest
 from typer.testing import CliRunner, Result
 
-from actors.admin.dead_letters import Wanted, hold, redrive
+from actors.admin.dead_letters import Wanted, hold
 from actors.broker.rabbitmq import RabbitTransport
 from actors.broker.topology import DEAD_LETTERS, Layout
-from actors.broker.transport import Connection, ConnectionLost, Delivery, Message
+from actors.broker.transport import Connection, Delivery, Message
 from actors.worker.messages import REDRIVEN
 from statecharts.messages.errors import Code
 from tests.conftest import Broker
-from tests.integration.dead_letters.letters import event, furnish, letter
 from tests.support.cli import app
+from tests.support.dead_letters import event, furnish, letter
 from tests.support.rabbitmq.proxy import Proxy
 
 
@@ -84,44 +84,6 @@ async def test_who_is_cut_off_while_he_looks_has_changed_nothing(broker: Broker)
             await looking.close()
             await returned(direct)
     assert [one.body for one in await taken(direct, DEAD_LETTERS)] == BODIES
-    await direct.close()
-
-
-class Deadly:
-    """A consumer of whom nothing is heard again as soon as he acknowledges."""
-
-    def __init__(self, proxy: Proxy, connection: Connection) -> None:
-        self._proxy = proxy
-        self._connection = connection
-
-    async def acknowledge(self, _: int, *, multiple: bool = False) -> None:
-        assert not multiple
-        self._proxy.cut()
-        raise ConnectionLost(await self._connection.lost)
-
-    async def close(self) -> None:
-        raise AssertionError("the dead do not close")
-
-
-async def test_who_is_cut_off_between_publishing_and_acknowledging_leaves_both(
-    broker: Broker,
-) -> None:
-    direct = await RabbitTransport(broker.url).connect()
-    await furnish(direct, [letter(body) for body in BODIES])
-    async with Proxy(broker.node.port) as proxy:
-        way = urlsplit(broker.url)._replace(netloc=f"guest:guest@127.0.0.1:{proxy.port}").geturl()
-        connection = await RabbitTransport(way).connect()
-        async with hold(connection, Wanted()) as held:
-            with pytest.raises(ConnectionLost):
-                await redrive(connection, Deadly(proxy, connection), held.letters)
-        await connection.close()
-    await returned(direct)
-    async with hold(direct, Wanted()) as held:
-        assert [one.body for one in held.letters] == BODIES
-        assert await redrive(direct, held.consumer, held.letters) == len(BODIES)
-    shard = Layout(1, 2).queue(0)  # that of t1
-    assert [one.body for one in await taken(direct, shard)] == [BODIES[0], *BODIES]
-    assert await taken(direct, DEAD_LETTERS) == []
     await direct.close()
 
 
@@ -255,15 +217,6 @@ def test_a_queue_from_before_an_upgrade_is_not_looked_at_until_its_limit_is_lift
     for _ in range(25):
         assert call(broker, "list", "--limit-lifted").exit_code == 0
     assert [one.body for one in lying(broker)] == BODIES
-
-
-@pytest.mark.parametrize("command", [("list",), ("show",), ("redrive",), ("drop", "--all")])
-def test_a_broker_that_is_not_there_is_told_in_one_line(command: tuple[str, ...]) -> None:
-    url = "amqp://guest:hush@127.0.0.1:1/"
-    result = CliRunner().invoke(app, ["dead-letters", *command, "--amqp", url])
-    assert result.exit_code == 1
-    assert result.stderr.startswith("seatwarden: cannot connect to amqp://guest:***@127.0.0.1:1/")
-    assert result.stderr.count("\n") == 1
 
 
 def test_a_stamp_that_is_none_is_unusable() -> None:

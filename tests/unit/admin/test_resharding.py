@@ -19,6 +19,7 @@ from tests.support.workers import House, a_house, settle
 @pytest.fixture(autouse=True)
 def _quickly(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(resharding, "WATCH_SECONDS", 0.1)
+    monkeypatch.setattr(resharding, "POLL_SECONDS", 0.05)
     monkeypatch.setattr(resharding, "QUIET_SECONDS", 0.05)
 
 

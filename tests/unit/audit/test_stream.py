@@ -1,26 +1,31 @@
-"""`seatwarden explain --since ... --until ...`: all decisions of a time, for what was missed."""
+"""Audit stream queries and the `explain` command."""
 
 from __future__ import annotations
 
 import json
+from functools import partial
 from typing import Any
 
 import pytest
-from typer.testing import CliRunner, Result
 
+from actors.audit.answer import answer
 from actors.audit.formatting import format_decision, format_moved_deadline
-from actors.audit.stream import Span, moved_deadlines, scan_decisions
+from actors.audit.stream import Span, TurnFilter, moved_deadlines, scan_decisions, search
 from actors.broker.memory import MemoryBroker, MemoryTransport
-from actors.broker.topology import AUDIT, OUTPUTS, common
-from actors.broker.transport import Connection, Message
+from actors.broker.streams import StreamMissing
+from actors.broker.topology import AUDIT, OUTPUTS
+from actors.broker.transport import Message
 from actors.cli import explain
 from actors.shard.timeline import KIND
 from actors.worker.outbox import BATCH
 from statecharts.base.time import SECOND, to_rfc3339
 from statecharts.messages.outputs import DecisionMade
 from statecharts.model.context import Interruption
-from tests.support.cli import app
+from tests.support.audit import audit_with
+from tests.support.cli import invoke
 from tests.support.histories import FOLDED, FREE, PLAYED, START, Played, Told, play
+
+call = partial(invoke, "explain")
 
 OTHER = (
     Told("turn.started", 100, {**FREE, "turn_id": "h78-1", "hand_id": "h78"}, subject="t2/5"),
@@ -29,26 +34,8 @@ OTHER = (
 DEADLINE, LATER = START + 48 * SECOND + SECOND // 4, START + 120 * SECOND
 
 
-def published(played: Played) -> list[Message]:
-    """Return what the audit has of it: the outputs, and the timelines."""
-    outputs = b"[" + b",".join(one.encoded() for one in played.outputs) + b"]"
-    records = json.dumps(played.records).encode()
-    return [
-        Message("", AUDIT, outputs, BATCH, OUTPUTS),
-        Message("", AUDIT, records, BATCH, KIND),
-    ]
-
-
-async def connected(*messages: Message) -> Connection:
-    connection = await MemoryTransport(MemoryBroker()).connect()
-    await connection.declare(common())
-    for message in messages:
-        await connection.publish(message)
-    return connection
-
-
-async def lines(span: Span, *messages: Message) -> list[str]:
-    come = await scan_decisions(await connected(*messages), span)
+async def lines(span: Span, *messages: Played | Message) -> list[str]:
+    come = await scan_decisions(await audit_with(*messages), span)
     return [format_decision(one) for one in come.decisions()]
 
 
@@ -76,7 +63,7 @@ CHECK = (
 async def test_all_decisions_of_a_time_are_listed_each_once(
     span: Span, expected: list[str]
 ) -> None:
-    messages = published(play(*OTHER)) + published(play(*FOLDED))
+    messages = [play(*OTHER), play(*FOLDED)]
     assert await lines(span, *messages, *messages) == expected
 
 
@@ -96,13 +83,13 @@ async def test_all_decisions_of_a_time_are_listed_each_once(
     ],
 )
 async def test_what_became_of_a_decision_is_told(last: list[Told], became: str) -> None:
-    [told] = await lines(Span(START), *published(play(*FOLDED[:3], *last)))
+    [told] = await lines(Span(START), play(*FOLDED[:3], *last))
     assert told.endswith(f"; {became}")
 
 
 async def test_what_others_have_named_cannot_act_on_the_terminal() -> None:
     turn = {**FREE, "player_id": "p\x1b[31m\u202e"}
-    [told] = await lines(Span(START), *published(play(Told("turn.started", 0, turn))))
+    [told] = await lines(Span(START), play(Told("turn.started", 0, turn)))
     assert r"player p\x1b[31m\u202e, " in told
 
 
@@ -110,20 +97,20 @@ async def test_a_strange_message_of_the_audit_is_passed_over() -> None:
     strange = [b"\xff seatwarden.decision.made.v1", b'{"type":"seatwarden.decision.made.v1"}',
                b'[{"type":"seatwarden.decision.made.v1","data":{}},7]']  # fmt: skip
     messages = [Message("", AUDIT, one, BATCH, OUTPUTS) for one in strange]
-    assert await lines(Span(START), *messages, *published(play(*FOLDED))) == [FOLD]
+    assert await lines(Span(START), *messages, play(*FOLDED)) == [FOLD]
 
 
 async def test_reading_ends_an_hour_behind_the_time_asked_for() -> None:
-    messages = published(play(*FOLDED)) + published(play(*OTHER))
-    come = await scan_decisions(await connected(*messages), Span(None, START - 4000 * SECOND))
+    messages = [play(*FOLDED), play(*OTHER)]
+    come = await scan_decisions(await audit_with(*messages), Span(None, START - 4000 * SECOND))
     assert come.latest == DEADLINE
-    come = await scan_decisions(await connected(*messages), Span(None, START))
+    come = await scan_decisions(await audit_with(*messages), Span(None, START))
     assert come.latest == START + 130 * SECOND
 
 
 async def test_no_more_is_read_than_is_wanted() -> None:
-    messages = published(play(*FOLDED)) + published(play(*OTHER))
-    come = await scan_decisions(await connected(*messages), Span(START), limit=2)
+    messages = [play(*FOLDED), play(*OTHER)]
+    come = await scan_decisions(await audit_with(*messages), Span(START), limit=2)
     assert [format_decision(one) for one in come.decisions()] == [FOLD]
 
 
@@ -159,23 +146,48 @@ MOVED = (
 async def test_the_deadlines_that_interruptions_moved_are_listed_each_once(
     span: Span, expected: list[str]
 ) -> None:
-    messages = published(interrupted()) + published(play(*FOLDED))
-    found = await moved_deadlines(await connected(*messages, *messages), span)
+    messages = [interrupted(), play(*FOLDED)]
+    found = await moved_deadlines(await audit_with(*messages, *messages), span)
     assert [format_moved_deadline(one) for one in found] == expected
 
 
 async def test_moved_deadlines_are_read_to_an_hour_behind_the_time_asked_for() -> None:
-    messages = published(play(*FOLDED)) + published(interrupted())
-    assert not await moved_deadlines(await connected(*messages), Span(None, START - 4000 * SECOND))
+    messages = [play(*FOLDED), interrupted()]
+    assert not await moved_deadlines(await audit_with(*messages), Span(None, START - 4000 * SECOND))
+
+
+# -- Turn search
+@pytest.mark.parametrize(
+    ("turns", "expected"),
+    [
+        (TurnFilter(turn="h77-12"), ["h77-12"]),
+        (TurnFilter(table="t1"), ["h77-12", "h77-13"]),
+        (TurnFilter(table="t1", hand="h77"), ["h77-12", "h77-13"]),
+        (TurnFilter(table="t1", hand="h7"), []),
+        (TurnFilter(turn="h77-12", table="t2"), []),
+        (TurnFilter(table="t1", since=START + 40 * SECOND), ["h77-12"]),
+    ],
+)
+async def test_search_filters_by_id_and_time(turns: TurnFilter, expected: list[str]) -> None:
+    invalid = Message("", AUDIT, b"\xff", kind=KIND)
+    checked = play(Told("turn.started", 0, {**FREE, "turn_id": "h77-13"}))
+    found = await search(await audit_with(invalid, play(*FOLDED), checked), turns)
+    assert [record["data"]["turn_id"] for record in found] == expected
+
+
+async def test_search_returns_the_most_complete_record_from_a_long_stream() -> None:
+    filler = [Message("", AUDIT, b"{}", kind=KIND)] * 3000
+    [record] = await search(await audit_with(*filler, play(*FOLDED)), TurnFilter(turn="h77-12"))
+    assert record["data"]["entries"][-1]["to"] == "idle"
+
+
+async def test_search_fails_without_the_stream() -> None:
+    connection = await MemoryTransport(MemoryBroker()).connect()
+    with pytest.raises(StreamMissing):
+        await search(connection, TurnFilter(turn="h77-12"))
 
 
 # -- The command
-
-
-def call(*arguments: str) -> Result:
-    result = CliRunner().invoke(app, ["explain", *arguments])
-    assert result.exception is None or isinstance(result.exception, SystemExit)
-    return result
 
 
 SINCE = ("--since", to_rfc3339(START))
@@ -187,7 +199,7 @@ def audit(monkeypatch: pytest.MonkeyPatch) -> list[DecisionMade]:
     fold, check = play(*FOLDED), play(*OTHER)
 
     async def connected_(_transport: object, act: Any) -> Any:
-        return await act(await connected(*published(fold), *published(check)))
+        return await act(await audit_with(fold, check))
 
     monkeypatch.setattr(explain, "with_connection", connected_)
     return [one for one in fold.outputs + check.outputs if isinstance(one, DecisionMade)]
@@ -236,7 +248,7 @@ def test_moved_deadlines_are_told_with_the_number_of_tables(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     async def connected_(_transport: object, act: Any) -> Any:
-        return await act(await connected(*published(interrupted()), *published(interrupted("u"))))
+        return await act(await audit_with(interrupted(), interrupted("u")))
 
     monkeypatch.setattr(explain, "with_connection", connected_)
     result = call("--moved", *SINCE)
@@ -255,6 +267,9 @@ def test_moved_deadlines_are_told_with_the_number_of_tables(
 @pytest.mark.parametrize(
     ("arguments", "expected"),
     [
+        ([], "--turn ID, or --table T"),
+        (["--turn", "u", "--amqp", "http://x"], "SEATWARDEN_AMQP_URL"),
+        (["--turn", "u", "--amqp", "amqp://127.0.0.1:1/"], "127.0.0.1:1"),
         (["--table", "t", "--moved"], "--moved lists all of a time: leave out --turn"),
         ([*SINCE, "--moved", "--unplayed"], "one of the two"),
         (["--hand", "h", *SINCE], "--table T with or without --hand H"),
@@ -267,3 +282,19 @@ def test_unusable_input_is_status_2(arguments: list[str], expected: str) -> None
     result = call(*arguments)
     assert result.exit_code == 2
     assert expected in result.stderr
+
+
+@pytest.mark.usefixtures("audit")
+def test_turn_is_printed_as_text_or_json() -> None:
+    record = play(*FOLDED).records[-1]
+    result = call("--turn", "h77-12")
+    assert result.exit_code == 0
+    assert answer(record["data"]) in result.stdout
+    assert json.loads(call("--table", "t1", "--json").stdout)["timeline"] == record
+
+
+@pytest.mark.usefixtures("audit")
+def test_unknown_turn_exits_with_1() -> None:
+    result = call("--table", "t1", "--hand", "h1")
+    assert result.exit_code == 1
+    assert "table t1, hand h1" in result.stderr

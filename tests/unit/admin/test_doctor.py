@@ -2,50 +2,25 @@
 
 from __future__ import annotations
 
-import json
-
 import pytest
 
 from actors import policy as policies
 from actors.admin import doctor
 from actors.admin.doctor import CheckContext, Finding, Level, check_decisions, check_policies
-from actors.broker.clock import SystemClock
-from actors.broker.memory import MemoryBroker, MemoryConnection, MemoryTransport
-from actors.broker.topology import AUDIT, OUTPUTS, common
-from actors.broker.transport import Message
+from actors.broker.clock import VirtualClock
+from actors.broker.memory import MemoryBroker, MemoryTransport
 from actors.shard.shard import Shard
-from actors.shard.timeline import KIND
 from actors.worker.options import Options
-from actors.worker.outbox import BATCH
 from statecharts.base.time import SECOND
 from statecharts.policies.policy import Policies
+from tests.support.audit import audit_with
 from tests.support.histories import FOLDED, FREE, PLAYED, START, Played, Told, play
 
 
-class Clock(SystemClock):
-    """A clock that stands, so many seconds after the turns' start."""
-
-    def __init__(self, seconds: float) -> None:
-        super().__init__()
-        self._seconds = seconds
-
-    def now(self) -> int:
-        return START + round(self._seconds * SECOND)
-
-
 def context(seconds: float = 120, known: Policies | None = None) -> CheckContext:
-    return CheckContext(Options(), known or policies.bundled(), Clock(seconds))
-
-
-async def connected(*played: Played) -> MemoryConnection:
-    """Return a connection to a broker whose audit has this."""
-    connection = await MemoryTransport(MemoryBroker()).connect()
-    await connection.declare(common())
-    for one in played:
-        outputs = b"[" + b",".join(output.encoded() for output in one.outputs) + b"]"
-        await connection.publish(Message("", AUDIT, outputs, BATCH, OUTPUTS))
-        await connection.publish(Message("", AUDIT, json.dumps(one.records).encode(), BATCH, KIND))
-    return connection
+    return CheckContext(
+        Options(), known or policies.bundled(), VirtualClock(START + round(seconds * SECOND))
+    )
 
 
 def unplayed(turn: str) -> Played:
@@ -58,7 +33,7 @@ def own(name: str = "night") -> Policies:
 
 
 async def decisions(*played: Played, seconds: float = 120) -> Finding:
-    [finding] = await check_decisions(await connected(*played), context(seconds))
+    [finding] = await check_decisions(await audit_with(*played), context(seconds))
     return finding
 
 
@@ -103,7 +78,7 @@ async def test_what_was_not_read_counts_for_nothing(monkeypatch: pytest.MonkeyPa
 async def test_a_policy_that_these_settings_do_not_have_is_a_warning() -> None:
     known = own()
     house = Played(Shard(known, timelines=True), Shard(known))
-    connection = await connected(house.tell(Told("turn.started", 0, FREE)).end())
+    connection = await audit_with(house.tell(Told("turn.started", 0, FREE)).end())
     [finding] = await check_policies(connection, context())
     assert finding.level is Level.WARNING
     assert f"the workers play by night ({known.default.digest}), which these" in finding.told
@@ -113,7 +88,7 @@ async def test_a_policy_that_these_settings_do_not_have_is_a_warning() -> None:
 
 
 async def test_another_default_than_all_turns_were_played_by_is_a_warning() -> None:
-    connection = await connected(play(*FOLDED))
+    connection = await audit_with(play(*FOLDED))
     [finding] = await check_policies(connection, context(known=own()))
     assert finding.level is Level.WARNING
     assert "turns that name no policy were played by adda52 (" in finding.told
@@ -127,7 +102,7 @@ async def test_one_worker_with_another_default_is_a_warning() -> None:
     house = Played(Shard(known, timelines=True), Shard(known))
     both = known.by_name.values()
     everyone = Policies({one.name: one for one in both}, "adda52")
-    connection = await connected(
+    connection = await audit_with(
         play(*FOLDED), house.tell(Told("turn.started", 0, {**FREE, "turn_id": "other"})).end()
     )
     [finding] = await check_policies(connection, context(known=everyone))
@@ -139,13 +114,13 @@ async def test_a_policy_that_a_turn_names_is_no_other_default() -> None:
     known = own()
     house = Played(Shard(known, timelines=True), Shard(known))
     named = {**FREE, "turn_id": "other", "policy": "adda52"}
-    connection = await connected(house.tell(Told("turn.started", 0, named)).end())
+    connection = await audit_with(house.tell(Told("turn.started", 0, named)).end())
     [well] = await check_policies(connection, context(known=known))
     assert well.level is Level.OK
 
 
 async def test_without_turns_or_an_audit_nothing_is_said_of_policies() -> None:
-    [nothing] = await check_policies(await connected(), context())
+    [nothing] = await check_policies(await audit_with(), context())
     assert (nothing.level, "no turn has closed" in nothing.told) == (Level.OK, True)
     connection = await MemoryTransport(MemoryBroker()).connect()
     assert not await check_policies(connection, context())

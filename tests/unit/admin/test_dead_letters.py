@@ -1,37 +1,36 @@
-"""Looking at the dead letters and redriving them, on the embedded broker."""
+"""Reading and redriving dead letters on the in-memory broker."""
 
 from __future__ import annotations
 
 import asyncio
-from collections.abc import AsyncIterator
 from typing import Any
 
 import pytest
 
 from actors.admin import dead_letters
-from actors.admin.dead_letters import CannotHold, Letter, Stopped, Wanted, hold, planned, redrive
+from actors.admin.dead_letters import (
+    CannotHold,
+    Letter,
+    Stopped,
+    Wanted,
+    hold,
+    planned,
+    read,
+    redrive,
+)
 from actors.broker.memory import MemoryBroker, MemoryConnection, MemoryTransport
-from actors.broker.topology import DEAD_LETTERS, Layout
-from actors.broker.transport import ConnectionLost, Message
-from actors.worker.messages import REDRIVEN
+from actors.broker.slots import routing_key
+from actors.broker.topology import DEAD_LETTERS, EVENTS, Layout
+from actors.broker.transport import ConnectionLost, Delivery, Message
+from actors.shard.shard import Shard
+from actors.worker.messages import FIRST_REFUSED, REDRIVEN, moved
 from statecharts.base.time import SECOND
 from statecharts.messages.errors import Code
-from tests.integration.dead_letters.letters import NOW, event, furnish, letter, start
-from tests.support.workers import settle
+from tests.support.dead_letters import NOW, event, furnish, letter, start
+from tests.support.workers import House, a_house, settle
 
 SHARDS = [Layout(1, 2).queue(shard) for shard in range(2)]
-
-
-@pytest.fixture
-def broker() -> MemoryBroker:
-    return MemoryBroker()
-
-
-@pytest.fixture
-async def connection(broker: MemoryBroker) -> AsyncIterator[MemoryConnection]:
-    connection = await MemoryTransport(broker).connect()
-    yield connection
-    await connection.close()
+BY_CODE = Wanted(codes=tuple(Code))
 
 
 async def look(connection: MemoryConnection, wanted: Wanted | None = None) -> list[Letter]:
@@ -219,3 +218,87 @@ async def test_where_there_is_no_queue_the_way_out_is_named(
 ) -> None:
     with pytest.raises(CannotHold, match="seatwarden topology apply"):
         await look(connection)
+
+
+async def redriven(house: House, *, again: bool = False) -> int:
+    connection = await MemoryTransport(house.broker).connect()
+    async with hold(connection, BY_CODE) as held:
+        plan = planned(held.letters, BY_CODE, house.clock.now(), again=again)
+        done = await redrive(connection, held.consumer, plan.to_send)
+    await connection.close()
+    await settle()
+    return done
+
+
+async def test_what_a_fault_of_ours_has_refused_is_taken_when_that_is_mended(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    async with a_house() as house:
+        with monkeypatch.context() as broken:
+            broken.setattr(Shard, "apply", lambda *_: 1 / 0)
+            await house.turn("u1")
+        await settle()
+        assert [one.headers["code"] for one in house.dead_letters()] == ["failed"]
+        assert await redriven(house) == 1
+        assert house.broker.depth(DEAD_LETTERS) == 0
+        await house.pass_time(60)
+        assert [turn for turn, *_ in house.decisions()] == ["u1"]
+
+
+async def test_a_redriven_event_that_was_applied_already_changes_nothing() -> None:
+    async with a_house() as house:
+        start_, lost = start(house.clock.now(), "u1"), event("player.disconnected", session_id="s1")
+        for body in (start_, lost):
+            await house.publish_raw(body, routing_key("t1"))
+        await house.pass_time(60)
+        before = list(house.told)
+        assert len(house.decisions()) == 1
+        connection = await MemoryTransport(house.broker).connect()
+        for body in (start_, lost):
+            await connection.publish(letter(body))
+        assert await redriven(house) == 2
+        await house.pass_time(60)
+        assert house.told == before
+        assert house.dead_letters() == []
+
+
+async def test_what_was_refused_again_is_not_redriven_for_ever() -> None:
+    async with a_house() as house:
+        await house.publish_raw(b"no event", "55.t1")
+        assert await redriven(house) == 1
+        assert await redriven(house) == 0
+        assert await redriven(house, again=True) == 1
+        [letter] = house.dead_letters()
+        assert letter.headers[REDRIVEN] == 2
+
+
+async def test_when_it_was_refused_first_is_kept_however_often_it_is_refused() -> None:
+    async with a_house() as house:
+        await house.publish_raw(b"no event", "55.t1")
+        [first] = house.dead_letters()
+        assert FIRST_REFUSED not in first.headers
+        for _ in range(2):
+            await house.pass_time(60)
+            assert await redriven(house, again=True) == 1
+        [last] = house.dead_letters()
+        assert last.headers[FIRST_REFUSED] == first.headers["received"]
+        assert str(last.headers["received"]) > str(first.headers["received"])
+        letter = read(Delivery(1, "", "", last.body, headers=last.headers))
+        assert letter.first_refused == first.headers["received"]
+
+
+@pytest.mark.parametrize("given", ["<script>", "", 7, "x" * 70, "2026-02-30T00:00:00Z"])
+def test_a_first_refusal_that_is_no_stamp_counts_as_not_known(given: str | int) -> None:
+    headers = {REDRIVEN: 1, FIRST_REFUSED: given, "received": "2026-03-01T12:00:00Z"}
+    assert read(Delivery(1, "", "", b"", headers=headers)).first_refused == ""
+
+
+def test_an_event_that_is_moved_to_its_slot_keeps_its_mark() -> None:
+    delivery = Delivery(1, EVENTS, "4.t1", b"", headers={REDRIVEN: 3})
+    assert moved(delivery, "t1").headers[REDRIVEN] == 3
+    assert REDRIVEN not in moved(Delivery(1, EVENTS, "4.t1", b""), "t1").headers
+    stamp = "2026-03-01T12:00:00.000000Z"
+    for given, kept in ((stamp, stamp), ("x" * 1_000, None), (7, None)):
+        headers = {REDRIVEN: 3, FIRST_REFUSED: given}
+        delivery = Delivery(1, EVENTS, "4.t1", b"", headers=headers)
+        assert moved(delivery, "t1").headers.get(FIRST_REFUSED) == kept

@@ -1,28 +1,19 @@
-"""`seatwarden explain`: what a player who complains can be told, and who may be told what."""
+"""The text of turn histories."""
 
 from __future__ import annotations
 
 import json
 from io import StringIO
 from pathlib import Path
-from typing import Any
 
 import pytest
 from rich.console import Console
-from typer.testing import CliRunner, Result
 
 from actors.audit.formatting import explained, told
-from actors.audit.stream import TurnFilter, fullest, search
-from actors.broker.memory import MemoryBroker, MemoryTransport
-from actors.broker.streams import StreamMissing
-from actors.broker.topology import AUDIT, common
-from actors.broker.transport import Connection, Message
-from actors.cli import explain
+from actors.audit.stream import fullest
 from actors.cli.explain import print_turns
-from actors.shard.timeline import KIND, Timeline, audit_messages
 from statecharts.base.time import SECOND
 from statecharts.model.context import Interruption
-from tests.support.cli import app
 from tests.support.histories import (
     DISCARD,
     FOLDED,
@@ -275,143 +266,3 @@ def test_json_has_the_answer_beside_the_record() -> None:
     told_ = json.loads(json.dumps(explained(record)))
     assert told_["timeline"] == record
     assert told_["answer"] == answer(*FOLDED)
-
-
-# -- Reading the stream
-
-
-def body(*events: Told) -> bytes:
-    return audit_messages(_timelines(*events))[0].body
-
-
-def _timelines(*events: Told) -> list[Timeline]:
-    played = Played()
-    shard, taken = played.shard, list[Timeline]()
-    take = shard.take_timelines
-
-    def keep() -> list[Timeline]:
-        taken.extend(come := take())
-        return come
-
-    shard.take_timelines = keep  # type: ignore[method-assign]
-    played.tell(*events).end()
-    return taken
-
-
-OTHER = (
-    Told("turn.started", 0, {**TURN, "turn_id": "h77-13"}),
-    Told("turn.acted", 3, {**PLAYED, "turn_id": "h77-13"}),
-)
-
-
-async def connected(*bodies: bytes) -> Connection:
-    """Return a connection to a broker with these messages in the audit stream."""
-    connection = await MemoryTransport(MemoryBroker()).connect()
-    await connection.declare(common())
-    for one in bodies:
-        await connection.publish(Message("", AUDIT, one, kind=KIND))
-    return connection
-
-
-async def found(*bodies: bytes, **wanted: Any) -> list[str]:
-    come = await search(await connected(*bodies), TurnFilter(**wanted))
-    return [record["data"]["turn_id"] for record in come]
-
-
-@pytest.mark.parametrize(
-    ("wanted", "expected"),
-    [
-        ({"turn": "h77-12"}, ["h77-12"]),
-        ({"table": "t1"}, ["h77-12", "h77-13"]),
-        ({"table": "t1", "hand": "h77"}, ["h77-12", "h77-13"]),
-        ({"table": "t1", "hand": "h7"}, []),
-        ({"table": "t2"}, []),
-        ({"turn": "h77-12", "table": "t2"}, []),
-        ({"table": "t1", "since": START + 40 * SECOND}, ["h77-12"]),
-    ],
-)
-async def test_turns_are_found_by_turn_table_hand_and_time(
-    wanted: dict[str, Any], expected: list[str]
-) -> None:
-    bodies = (b"\xff", body(*FOLDED), body(*OTHER), b"{}")
-    assert await found(*bodies, **wanted) == expected
-
-
-async def test_a_long_stream_is_read_to_its_end() -> None:
-    assert await found(*[b"{}"] * 3000, body(*FOLDED), turn="h77-12") == ["h77-12"]
-
-
-async def test_the_fuller_record_of_a_turn_is_the_one_that_is_told() -> None:
-    connection = await connected()
-    for message in (*audit_messages(_timelines(*OTHER)), *audit_messages(_timelines(*FOLDED))):
-        await connection.publish(message)
-    (record,) = await search(connection, TurnFilter(turn="h77-12"))
-    assert record["data"]["entries"][-1]["to"] == "idle"
-
-
-async def test_a_missing_stream_is_told() -> None:
-    connection = await MemoryTransport(MemoryBroker()).connect()
-    with pytest.raises(StreamMissing, match=f"{AUDIT} is missing"):
-        await search(connection, TurnFilter(turn="h77-12"))
-
-
-# -- The command
-
-
-def call(*arguments: str) -> Result:
-    result = CliRunner().invoke(app, ["explain", *arguments])
-    assert result.exception is None or isinstance(result.exception, SystemExit)
-    return result
-
-
-@pytest.fixture
-def stream(monkeypatch: pytest.MonkeyPatch) -> list[dict[str, Any]]:
-    records = play(*FOLDED).records
-
-    async def in_memory(_transport: object, query: Any) -> Any:
-        return await query(await connected(json.dumps(records).encode()))
-
-    monkeypatch.setattr(explain, "with_connection", in_memory)
-    return records
-
-
-@pytest.mark.usefixtures("stream")
-def test_what_is_found_is_told_with_status_0() -> None:
-    result = call("--turn", "h77-12")
-    assert result.exit_code == 0
-    assert answer(*FOLDED) in result.stdout
-
-
-def test_json_is_one_record_a_line(stream: list[dict[str, Any]]) -> None:
-    result = call("--table", "t1", "--json")
-    assert result.exit_code == 0
-    (line,) = result.stdout.splitlines()
-    assert json.loads(line)["timeline"] == stream[-1]
-
-
-@pytest.mark.usefixtures("stream")
-def test_nothing_found_is_status_1_with_what_to_check() -> None:
-    result = call("--table", "t1", "--hand", "h1")
-    assert result.exit_code == 1
-    assert "no closed turn is known of table t1, hand h1. To check:" in result.stderr
-
-
-@pytest.mark.parametrize(
-    ("arguments", "expected"),
-    [
-        ([], "--turn ID, or --table T"),
-        (["--hand", "h"], "--turn ID, or --table T"),
-        (["--turn", "u", "--since", "yesterday"], "--since: must be an RFC 3339 stamp"),
-        (["--turn", "u", "--amqp", "http://x"], "SEATWARDEN_AMQP_URL"),
-    ],
-)
-def test_unusable_input_is_status_2(arguments: list[str], expected: str) -> None:
-    result = call(*arguments)
-    assert result.exit_code == 2
-    assert expected in result.stderr
-
-
-def test_unreachable_broker_exits_with_2() -> None:
-    result = call("--turn", "u", "--amqp", "amqp://127.0.0.1:1/")
-    assert result.exit_code == 2
-    assert "127.0.0.1:1" in result.stderr

@@ -6,11 +6,12 @@ import io
 import json
 import random
 import sys
+from functools import partial
 from pathlib import Path
 
 import pytest
 from rich.console import Console
-from typer.testing import CliRunner, Result
+from typer.testing import CliRunner
 
 from actors import policy as policies
 from actors.broker.clock import VirtualClock
@@ -23,7 +24,9 @@ from actors.policy.diff import given
 from actors.shard.shard import Shard
 from statecharts.base.states import State
 from statecharts.base.time import SECOND
-from tests.support.cli import app
+from tests.support.cli import app, invoke
+
+call = partial(invoke, "demo")
 
 KNOWN = policies.bundled()
 
@@ -42,7 +45,7 @@ def show_all(*watchers: View | PlainView, clock: VirtualClock | None = None) -> 
                 watcher.sent(each)
             else:
                 watcher.received(each.cloudevent())
-            if clock and isinstance(watcher, View) and number % 5 == 0:
+            if clock and isinstance(watcher, View) and number % 7 == 0:
                 at = each.arrival if isinstance(each, Sent) else each.at
                 clock.advance(max(0, at - clock.now()))
                 frames.append(drawn(watcher))
@@ -113,12 +116,6 @@ def test_without_a_terminal_each_decision_is_one_plain_line() -> None:
     first = text.getvalue().splitlines()[0]
     assert first.startswith("20:00:12.6  demo-7-1/3   Edna  fold       nothing-in-pot")
     assert first.endswith("away, nothing in the pot (I.ii.A)")
-
-
-def call(*arguments: str) -> Result:
-    result = CliRunner().invoke(app, ["demo", *arguments])
-    assert result.exception is None or isinstance(result.exception, SystemExit)
-    return result
 
 
 def test_the_demo_ends_with_decisions_of_every_rule_and_none_that_differs(tmp_path: Path) -> None:

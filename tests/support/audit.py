@@ -1,0 +1,28 @@
+"""In-memory audit streams filled from played turns."""
+
+import json
+
+from actors.broker.memory import MemoryBroker, MemoryTransport
+from actors.broker.topology import AUDIT, OUTPUTS, common
+from actors.broker.transport import Connection, Message
+from actors.shard.timeline import KIND
+from tests.support.histories import Played
+
+
+async def publish(connection: Connection, played: Played) -> None:
+    """Write outputs and turn histories to the audit stream, as a worker does."""
+    outputs = b"[" + b",".join(output.encoded() for output in played.outputs) + b"]"
+    await connection.publish(Message("", AUDIT, outputs, kind=OUTPUTS))
+    await connection.publish(Message("", AUDIT, json.dumps(played.records).encode(), kind=KIND))
+
+
+async def audit_with(*contents: Played | Message) -> Connection:
+    """Connect to a new broker whose audit stream holds these turns and raw messages."""
+    connection = await MemoryTransport(MemoryBroker()).connect()
+    await connection.declare(common())
+    for item in contents:
+        if isinstance(item, Message):
+            await connection.publish(item)
+        else:
+            await publish(connection, item)
+    return connection
