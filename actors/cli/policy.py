@@ -1,9 +1,10 @@
-"""The commands `seatwarden policy ...`.  Exit status: 0 fine, 2 unusable."""
+"""The `seatwarden policy` commands."""
 
 from __future__ import annotations
 
 import json
 import os
+import sys
 import textwrap
 from pathlib import Path
 from typing import Annotated
@@ -13,28 +14,26 @@ import yaml
 
 from actors import policy as policies
 from actors.cli.common import UNUSABLE, FolderOption, stop
-from actors.cli.compare import compare
 from actors.cli.simulate import play
-from actors.policy import PolicyError
+from actors.policy import PolicyError, comparison, report
+from actors.policy.descriptions import explained
 from actors.policy.diff import differences
-from actors.policy.files import SUFFIXES, read_file, read_folder
-from actors.policy.sentences import explained
+from actors.policy.registry import SUFFIXES, read_file, read_folder
+from actors.policy.replay import Format, RecordingError, read_recording
+from statecharts.base.time import from_seconds
 from statecharts.policies.policy import Policy
 
 _WIDTH = 100
 _INDENT = 22
-_NOT_TOLD = "Not told by the room, assumed here (not to be quoted as its words):"
-_NOT_IN_THE_FILE = "Left out by the file, or named there as assumed:"
+_ROOM_ASSUMPTIONS = "Not told by the room, assumed here (not to be quoted as its words):"
+_FILE_ASSUMPTIONS = "Left out by the file, or named there as assumed:"
 _INSTEAD = " (instead of the bundled one)"
 
 Name = Annotated[str, typer.Argument(metavar="NAME|FILE", help="A policy, or a policy file.")]
 
 
 def list_(folder: FolderOption = None) -> None:
-    """List the policies: name, formats, and where the room has published its own.
-
-    For those of your folder the last column tells the file.
-    """
+    """List policies with their game formats and source."""
     try:
         own = policies.own(folder)
     except PolicyError as error:
@@ -50,28 +49,27 @@ def list_(folder: FolderOption = None) -> None:
 
 
 def show(policy: Name, folder: FolderOption = None) -> None:
-    """Print a policy's effective keys as YAML, those too that its file leaves out."""
-    found = _found(policy, folder)
-    keys = found.model_dump(mode="json")
-    keys["grace"] = [step.model_dump(mode="json", exclude_none=True) for step in found.grace]
-    typer.echo(f"# digest {found.digest}")
-    for key, value in keys.items():  # one by one: short lists stand in their line
+    """Print a policy as YAML, including default values."""
+    loaded = _load(policy, folder)
+    keys = loaded.model_dump(mode="json")
+    keys["grace"] = [step.model_dump(mode="json", exclude_none=True) for step in loaded.grace]
+    typer.echo(f"# digest {loaded.digest}")
+    for key, value in keys.items():  # Dump keys separately to keep short lists inline.
         flow = None if isinstance(value, list) else False
-        typer.echo(yaml.safe_dump({key: _plain(value)}, default_flow_style=flow), nl=False)
+        typer.echo(
+            yaml.safe_dump({key: _drop_zero_fractions(value)}, default_flow_style=flow), nl=False
+        )
 
 
 def explain(policy: Name, folder: FolderOption = None) -> None:
-    """Tell a policy in plain sentences, with its numbers.
-
-    What the room's text does not say is told apart: it must not be quoted as its words.
-    """
-    found = _found(policy, folder)
-    typer.echo(f"{found.name}{f'  ({found.source})' if found.source else ''}")
-    for heading, told in explained(found, assumed=False):
-        typer.echo(_wrapped(heading, told))
-    typer.echo(f"\n{_NOT_TOLD if found.source else _NOT_IN_THE_FILE}")
-    for heading, told in explained(found, assumed=True):
-        typer.echo(_wrapped(heading, told))
+    """Describe a policy in sentences, separating the room's rules from assumptions."""
+    loaded = _load(policy, folder)
+    typer.echo(f"{loaded.name}{f'  ({loaded.source})' if loaded.source else ''}")
+    for heading, text in explained(loaded, assumed=False):
+        typer.echo(_wrap(heading, text))
+    typer.echo(f"\n{_ROOM_ASSUMPTIONS if loaded.source else _FILE_ASSUMPTIONS}")
+    for heading, text in explained(loaded, assumed=True):
+        typer.echo(_wrap(heading, text))
 
 
 def check(
@@ -79,13 +77,10 @@ def check(
         str, typer.Argument(metavar="FILE|DIR", help="A policy file, or a folder of such.")
     ],
 ) -> None:
-    """Tell every fault: line, key, what is allowed.  Exit 2 if there is any.
-
-    Those of a folder are checked together: two with the same name are a fault too.
-    """
+    """Validate a policy file or folder. Exit status 2 means that there are errors."""
     if not path:
         stop("give a policy file or a folder of such: . is this one")
-    is_folder = os.path.isdir(path)  # noqa: PTH112 - Path's raises where it may not look
+    is_folder = os.path.isdir(path)  # noqa: PTH112 - Path.is_dir raises PermissionError
     if is_folder:
         files, faults = read_folder(Path(path))
     else:
@@ -104,55 +99,103 @@ def check(
 
 
 def diff(one: Name, other: Name, folder: FolderOption = None) -> None:
-    """Tell in plain words in what two policies differ, and which rules that concerns."""
-    left, right = _found(one, folder), _found(other, folder)
+    """Show how two policies differ and which rules are affected."""
+    left, right = _load(one, folder), _load(other, folder)
     different = [*differences(left, right)]
     if not different:
         typer.echo(f"{one} and {other} have the same rules: they decide alike.")
-    for found in different:
-        typer.echo(f"{found.heading} ({', '.join(found.keys)})")
+    for difference in different:
+        typer.echo(f"{difference.heading} ({', '.join(difference.keys)})")
         names = (left.name, right.name) if left.name != right.name else (one, other)
-        for name, told in zip(names, (found.one, found.other), strict=True):
-            typer.echo(_wrapped(f"  {name}", told))
-        typer.echo(_wrapped("  rules", ", ".join(found.rules) or "none"))
+        for name, text in zip(names, (difference.one, difference.other), strict=True):
+            typer.echo(_wrap(f"  {name}", text))
+        typer.echo(_wrap("  rules", ", ".join(difference.rules) or "none"))
+
+
+def compare(
+    a: Annotated[str, typer.Argument(metavar="A", help="The baseline: a policy name or file.")],
+    b: Annotated[str, typer.Argument(metavar="B", help="The alternative.")],
+    *,
+    events: Annotated[
+        str,
+        typer.Option(
+            metavar="FILE",
+            help="CloudEvents, one per line in arrival order, as written by `demo --record`; "
+            "- is standard input.",
+        ),
+    ],
+    folder: FolderOption = None,
+    format_: Annotated[
+        Format | None, typer.Option("--format", help="Override the game format of every turn.")
+    ] = None,
+    acts_after: Annotated[
+        float,
+        typer.Option(
+            min=0,
+            max=600,
+            help="Seconds that a reconnected player is assumed to need to act, if the recorded "
+            "turn ended before they could.",
+        ),
+    ] = 5,
+    examples: Annotated[
+        int, typer.Option(min=0, help="Example turns to show for each kind of change.")
+    ] = 1,
+    as_json: Annotated[
+        bool, typer.Option("--json", help="Print JSON, including every changed turn.")
+    ] = False,
+) -> None:
+    """Replay recorded events under two policies and show which outcomes change, and why."""
+    policy_a, policy_b = _load(a, folder), _load(b, folder)
+    try:
+        with sys.stdin.buffer if events == "-" else Path(events).open("rb") as lines:
+            recording = read_recording(lines, events, format_)
+    except OSError as error:
+        stop(f"{events}: cannot be read: {error.strerror}")
+    except RecordingError as error:
+        stop(str(error))
+    result = comparison.compare(recording, policy_a, policy_b, from_seconds(acts_after))
+    if as_json:
+        typer.echo(json.dumps(report.as_json(result), indent=2))
+    else:
+        typer.echo("\n".join(report.as_text(result, examples)))
 
 
 def schema() -> None:
     """Print the JSON Schema of policy files, for editors."""
-    told = {
+    document = {
         "$schema": "https://json-schema.org/draft/2020-12/schema",
         **Policy.model_json_schema(),
         "title": "A disconnection policy of seatwarden",
     }
-    typer.echo(json.dumps(told, indent=2))
+    typer.echo(json.dumps(document, indent=2))
 
 
-def _plain(value: object) -> object:
-    """Write whole numbers without a point."""
+def _drop_zero_fractions(value: object) -> object:
+    """Convert whole floats to integers, recursively."""
     if isinstance(value, float) and value == int(value):
         return int(value)
     if isinstance(value, list):
-        return [_plain(one) for one in value]
+        return [_drop_zero_fractions(one) for one in value]
     if isinstance(value, dict):
-        return {key: _plain(one) for key, one in value.items()}
+        return {key: _drop_zero_fractions(one) for key, one in value.items()}
     return value
 
 
-def _wrapped(heading: str, told: str) -> str:
+def _wrap(heading: str, text: str) -> str:
     head = f"{heading:<{_INDENT - 1}} "
     return textwrap.fill(
-        told, _WIDTH, initial_indent=head, subsequent_indent=" " * _INDENT, break_on_hyphens=False
+        text, _WIDTH, initial_indent=head, subsequent_indent=" " * _INDENT, break_on_hyphens=False
     )
 
 
-def _found(name_or_path: str, folder: Path | None) -> Policy:
+def _load(name_or_path: str, folder: Path | None) -> Policy:
     try:
         return policies.find(name_or_path, folder).default
     except PolicyError as error:
         stop(str(error))
 
 
-policy = typer.Typer(help="Policies, and an operator's tests of them.", no_args_is_help=True)
+policy = typer.Typer(help="Inspect, test and compare policies.", no_args_is_help=True)
 policy.command("list")(list_)
 policy.command()(show)
 policy.command()(explain)

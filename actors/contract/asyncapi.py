@@ -6,7 +6,7 @@ from typing import Any
 
 from actors.broker.slots import SLOTS, TO_ALL
 from actors.broker.topology import DEAD_LETTERS, DECISIONS, EVENTS
-from actors.contract import examples, inputs, outputs
+from actors.contract import examples, schemas
 from actors.contract.messages import (
     BATCH,
     DEAD_LETTER,
@@ -43,7 +43,7 @@ def document() -> Schema:
             "loses his connection on his turn. Every message is a CloudEvent 1.0 in structured "
             "JSON mode. Fields and messages are added and never taken away: ignore what you do not "
             "know. A message may be refused although it is valid, for what these schemas cannot "
-            f"say: {'; '.join(inputs.NOT_SAID)}.",
+            f"say: {'; '.join(schemas.EXTRA_CONSTRAINTS)}.",
             "license": {"name": "MIT"},
         },
         "defaultContentType": events.CONTENT_TYPE,
@@ -198,12 +198,12 @@ def _messages() -> Schema:
     found[_named(BATCH)] = {
         "name": BATCH,
         "title": BATCH,
-        "summary": inputs.batch()["description"],
+        "summary": schemas.batch_schema()["description"],
         "contentType": batches.CONTENT_TYPE,
         "payload": {"$ref": f"#/components/schemas/{_named(BATCH)}"},
         "examples": [{"payload": examples.BATCH}],
     }
-    letter = outputs.dead_letter()
+    letter = schemas.dead_letter_schema()
     found[_named(DEAD_LETTER)] = {
         "name": DEAD_LETTER,
         "title": DEAD_LETTER,
@@ -216,17 +216,17 @@ def _messages() -> Schema:
 
 
 def _schema(name: str) -> Schema:
-    return inputs.of_input(name) if name in INPUTS else outputs.of_output(name)
+    return schemas.input_schema(name) if name in INPUTS else schemas.output_schema(name)
 
 
 def _schemas() -> Schema:
     """Return the schemas, in the dialect of the document (which knows all their keywords)."""
     found: dict[str, Any] = {_named(name): _schema(name) for name in (*INPUTS, *OUTPUTS)}
     found[_named(BATCH)] = {
-        **inputs.batch(),
+        **schemas.batch_schema(),
         "items": {"oneOf": [{"$ref": f"#/components/schemas/{_named(name)}"} for name in INPUTS]},
     }
-    found[_named(DEAD_LETTER)] = outputs.dead_letter()
+    found[_named(DEAD_LETTER)] = schemas.dead_letter_schema()
     for schema in found.values():
         del schema["$schema"], schema["examples"]
     return found

@@ -8,8 +8,8 @@ from functools import cache
 from typing import Any
 
 from actors.contract import files
-from actors.contract.inputs import NOT_SAID
 from actors.contract.messages import BATCH, DEAD_LETTER, INPUTS, NAMES, Schema
+from actors.contract.schemas import EXTRA_CONSTRAINTS
 
 _NULL = {"type": "null"}
 
@@ -17,7 +17,7 @@ _NULL = {"type": "null"}
 @cache
 def contract() -> dict[str, Any]:
     """Return all messages, as JSON types: `parts` are the fields, for a turn by its `kind`."""
-    return {"messages": [_message(name) for name in NAMES], "not_said": [*NOT_SAID]}
+    return {"messages": [_message(name) for name in NAMES], "not_said": [*EXTRA_CONSTRAINTS]}
 
 
 def _message(name: str) -> dict[str, Any]:

@@ -6,7 +6,7 @@ import json
 from collections.abc import Iterator
 from pathlib import Path
 
-from actors.contract import asyncapi, inputs, outputs
+from actors.contract import asyncapi, schemas
 from actors.contract.messages import BATCH, DEAD_LETTER, INPUTS, OUTPUTS, Schema
 
 FOLDER = Path(__file__).parent / "files"
@@ -53,11 +53,11 @@ def check(folder: Path = FOLDER) -> list[str]:
 
 def _schemas() -> Iterator[tuple[str, Schema]]:
     for name in INPUTS:
-        yield file_of(name), inputs.of_input(name)
-    yield file_of(BATCH), inputs.batch()
+        yield file_of(name), schemas.input_schema(name)
+    yield file_of(BATCH), schemas.batch_schema()
     for name in OUTPUTS:
-        yield file_of(name), outputs.of_output(name)
-    yield file_of(DEAD_LETTER), outputs.dead_letter()
+        yield file_of(name), schemas.output_schema(name)
+    yield file_of(DEAD_LETTER), schemas.dead_letter_schema()
     yield DOCUMENT, asyncapi.document()
 
 

@@ -1,4 +1,4 @@
-"""Policies as people write and choose them: those at hand, their files, the commands about them."""
+"""Load, describe, test, simulate and compare policies."""
 
 from actors.policy.registry import (
     DEFAULT,

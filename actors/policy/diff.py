@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 from typing import NamedTuple
 
-from actors.policy.sentences import HEADINGS, under
+from actors.policy.descriptions import HEADINGS, under
 from statecharts.policies.policy import Policy
 from statecharts.policies.rules import Rule
 

@@ -1,19 +1,35 @@
-"""YAML texts that people write: what they say, where it stands, and what is wrong with them."""
+"""Read YAML files safely, keeping line numbers for error messages."""
 
 from __future__ import annotations
 
+import os
 import re
+import stat
 from collections.abc import Iterator
+from pathlib import Path
 from typing import Any, NamedTuple
 
 import yaml
 
 Place = tuple[str | int, ...]
-"""Where a value stands: keys, and places in lists."""
+"""The path to a value: mapping keys and list indexes."""
 
 
-class Wrong(NamedTuple):
-    """One thing that is wrong; `line` counts from 1."""
+MAX_BYTES = 256 * 1024
+_TEXT = "tag:yaml.org,2002:str"
+
+_NUMBERS = ("tag:yaml.org,2002:int", "tag:yaml.org,2002:float")
+
+_DECIMAL = re.compile(r"-?(0|[1-9][0-9]*)(\.[0-9]+)?|[-+]?\.(inf|nan)", re.IGNORECASE)
+"""Infinity and NaN match because the model rejects them with a better message."""
+
+
+class UnreadableFileError(Exception):
+    """A file cannot be read. The message gives the reason but not the path."""
+
+
+class Problem(NamedTuple):
+    """An error at a key of a document. Lines count from 1."""
 
     line: int
     key: str
@@ -21,7 +37,7 @@ class Wrong(NamedTuple):
 
 
 class DocumentError(Exception):
-    """A text that is not YAML, or not YAML that can be read."""
+    """The text is not valid YAML, or uses an unsupported feature."""
 
     def __init__(self, line: int, reason: str) -> None:
         """`line` counts from 1."""
@@ -30,24 +46,23 @@ class DocumentError(Exception):
         self.reason = reason
 
 
-class Spelt(NamedTuple):
-    """A number that is not written as people write one."""
+class Scalar(NamedTuple):
+    """A scalar as it was written and as YAML interprets it."""
 
     place: Place
     line: int
     written: str
-    read: object
-    """What YAML makes of it."""
+    value: object
 
 
 class Document(NamedTuple):
-    """What a text says, and the nodes that know its lines; None and None of an empty one."""
+    """A parsed value and its YAML node tree. Both are None for an empty document."""
 
     value: Any
     root: yaml.Node | None
 
     def line_of(self, place: Place) -> int:
-        """Return the line of a key, or of the nearest thing around it that the text has."""
+        """Return the line of a key or, if it is missing, of its nearest ancestor."""
         node, line = self.root, 0
         if node is not None:
             line = node.start_mark.line
@@ -58,53 +73,52 @@ class Document(NamedTuple):
                     break
                 line, node = pair[0].start_mark.line, pair[1]
             elif isinstance(node, yaml.SequenceNode) and isinstance(part, int):
-                if part >= len(node.value):  # what is missing
+                if part >= len(node.value):
                     break
                 node = node.value[part]
                 line = node.start_mark.line
         return line + 1
 
-    def given_twice(self) -> Iterator[Wrong]:
-        """Yield keys that a mapping has twice: YAML would silently take the last."""
-        if self.root is not None:
-            yield from _given_twice(self.root, frozenset())
+    def duplicate_keys(self) -> Iterator[Problem]:
+        """Yield repeated keys, of which YAML silently keeps the last."""
+        for _, node in _mappings(self.root, ()):
+            lines: dict[str, int] = {}
+            for key, _ in node.value:
+                name, line = _key(key), key.start_mark.line + 1
+                if name in lines:
+                    yield Problem(line, name, f"stands in line {lines[name]} already")
+                lines.setdefault(name, line)
 
-    def odd_numbers(self, within: Place = ()) -> Iterator[Spelt]:
-        """Yield numbers that are no plain decimals: 1:30 is 90 to YAML, 010 is 8, 0x10 is 16."""
+    def non_decimal_numbers(self, within: Place = ()) -> Iterator[Scalar]:
+        """Yield numbers that are not plain decimals: YAML reads 1:30 as 90 and 010 as 8."""
         for place, node in _scalars(self.root, ()):
             if place[: len(within)] != within or node.tag not in _NUMBERS:
                 continue
             if not _DECIMAL.fullmatch(node.value):
-                read = yaml.SafeLoader("").construct_document(node)
-                yield Spelt(place[len(within) :], node.start_mark.line + 1, node.value, read)
+                value = yaml.SafeLoader("").construct_document(node)
+                yield Scalar(place[len(within) :], node.start_mark.line + 1, node.value, value)
 
-    def odd_keys(self, within: Place = ()) -> Iterator[Spelt]:
-        """Yield keys that are no text."""
+    def non_string_keys(self, within: Place = ()) -> Iterator[Scalar]:
+        """Yield keys that YAML does not read as strings, such as `5` or `on`."""
         for place, node in _mappings(self.root, ()):
             for key, _ in node.value:
                 if place[: len(within)] == within and key.tag != _TEXT:
-                    read = yaml.SafeLoader("").construct_document(key)
-                    yield Spelt(place[len(within) :], key.start_mark.line + 1, key.value, read)
+                    value = yaml.SafeLoader("").construct_document(key)
+                    yield Scalar(place[len(within) :], key.start_mark.line + 1, key.value, value)
 
 
-_TEXT = "tag:yaml.org,2002:str"
-_NUMBERS = ("tag:yaml.org,2002:int", "tag:yaml.org,2002:float")
-_DECIMAL = re.compile(r"-?(0|[1-9][0-9]*)(\.[0-9]+)?|[-+]?\.(inf|nan)", re.IGNORECASE)
-"""The infinite are told by who reads the value: no number can be that."""
-
-
-class _NotTakenError(yaml.MarkedYAMLError):
-    """YAML that can be read, and is not taken here."""
+class _UnsupportedError(yaml.MarkedYAMLError):
+    """Valid YAML that this loader rejects."""
 
 
 class _Loader(yaml.SafeLoader):
-    """Takes no aliases: a short text could stand for a huge value."""
+    """Rejects aliases, with which a short text can expand to a huge value."""
 
     def compose_node(self, parent: yaml.Node | None, index: int) -> yaml.Node | None:
         event = self.peek_event()  # type: ignore[no-untyped-call]
         if name := getattr(event, "anchor", None):
             sign = "*" if isinstance(event, yaml.AliasEvent) else "&"
-            raise _NotTakenError(
+            raise _UnsupportedError(
                 problem=f"anchors and aliases ({sign}{name}) are not taken here: write it out",
                 problem_mark=event.start_mark if event else None,
             )
@@ -113,15 +127,56 @@ class _Loader(yaml.SafeLoader):
     def flatten_mapping(self, node: yaml.MappingNode) -> None:
         for key, _ in node.value:
             if key.tag == "tag:yaml.org,2002:merge":
-                raise _NotTakenError(
+                raise _UnsupportedError(
                     problem="merge keys (<<) are not taken here: write the keys out",
                     problem_mark=key.start_mark,
                 )
         super().flatten_mapping(node)
 
 
+def read_text(path: Path) -> str:
+    """Read a regular UTF-8 file of at most `MAX_BYTES`, without blocking on a pipe.
+
+    Raises:
+        UnreadableFileError: If the path is anything else or cannot be read.
+
+    """
+    try:
+        # A path with a NUL in it is a ValueError.
+        descriptor = os.open(path, os.O_RDONLY | os.O_NONBLOCK | os.O_CLOEXEC)
+    except (OSError, ValueError) as error:
+        raise UnreadableFileError(f"cannot be read: {describe_os_error(error)}") from None
+    try:
+        mode = os.fstat(descriptor).st_mode
+        if not stat.S_ISREG(mode):
+            what = "a folder" if stat.S_ISDIR(mode) else "a pipe, a socket or a device"
+            raise UnreadableFileError(f"cannot be read: it is {what}, and no file")
+        with os.fdopen(descriptor, "rb", closefd=False) as file:
+            content = file.read(MAX_BYTES + 1)
+    except OSError as error:
+        raise UnreadableFileError(f"cannot be read: {describe_os_error(error)}") from None
+    finally:
+        os.close(descriptor)
+    if len(content) > MAX_BYTES:
+        raise UnreadableFileError(f"is larger than {MAX_BYTES // 1024} KiB, and so not read")
+    try:
+        return content.decode()
+    except UnicodeDecodeError as error:
+        raise UnreadableFileError(f"cannot be read: it is not UTF-8: {error.reason}") from None
+
+
+def describe_os_error(error: OSError | ValueError) -> str:
+    """Return the operating system's message without the path."""
+    return (error.strerror if isinstance(error, OSError) else None) or str(error)
+
+
 def load(text: str) -> Document:
-    """Read a text, which may have no aliases in it; raises DocumentError."""
+    """Parse a YAML document.
+
+    Raises:
+        DocumentError: If it is invalid or uses anchors, aliases or merge keys.
+
+    """
     loader = None
     try:
         loader = _Loader(text)
@@ -130,12 +185,12 @@ def load(text: str) -> Document:
     except yaml.YAMLError as error:
         mark = getattr(error, "problem_mark", None)
         problem = getattr(error, "problem", None) or str(error).partition("\n")[0]
-        told = problem if isinstance(error, _NotTakenError) else f"not YAML: {problem}"
-        raise DocumentError(mark.line + 1 if mark else 1, told) from None
+        reason = problem if isinstance(error, _UnsupportedError) else f"not YAML: {problem}"
+        raise DocumentError(mark.line + 1 if mark else 1, reason) from None
     except RecursionError:
         raise DocumentError(1, "not YAML that can be read: nested too deeply") from None
     except (ArithmeticError, AttributeError, LookupError, TypeError, ValueError) as error:
-        # A value that is not what its form or its tag says, such as the date 2026-02-31.
+        # PyYAML raises these for invalid scalars, such as the date 2026-02-31.
         raise DocumentError(1, f"not YAML that can be read: {error}") from None
     finally:
         if loader is not None:
@@ -143,7 +198,7 @@ def load(text: str) -> Document:
 
 
 def _nodes(node: yaml.Node | None, place: Place) -> Iterator[tuple[Place, yaml.Node]]:
-    """Yield everything that a text has, with its place."""
+    """Yield a node and its descendants, each with its path."""
     if node is None:
         return
     yield place, node
@@ -151,8 +206,8 @@ def _nodes(node: yaml.Node | None, place: Place) -> Iterator[tuple[Place, yaml.N
         for key, value in node.value:
             yield from _nodes(value, (*place, _key(key)))
     elif isinstance(node, yaml.SequenceNode):
-        for number, one in enumerate(node.value):
-            yield from _nodes(one, (*place, number))
+        for number, child in enumerate(node.value):
+            yield from _nodes(child, (*place, number))
 
 
 def _key(node: yaml.Node) -> str:
@@ -160,26 +215,8 @@ def _key(node: yaml.Node) -> str:
 
 
 def _scalars(node: yaml.Node | None, place: Place) -> Iterator[tuple[Place, yaml.ScalarNode]]:
-    return ((at, one) for at, one in _nodes(node, place) if isinstance(one, yaml.ScalarNode))
+    return ((at, child) for at, child in _nodes(node, place) if isinstance(child, yaml.ScalarNode))
 
 
 def _mappings(node: yaml.Node | None, place: Place) -> Iterator[tuple[Place, yaml.MappingNode]]:
-    return ((at, one) for at, one in _nodes(node, place) if isinstance(one, yaml.MappingNode))
-
-
-def _given_twice(node: yaml.Node, seen: frozenset[int]) -> Iterator[Wrong]:
-    if id(node) in seen:
-        return
-    seen |= {id(node)}
-    if isinstance(node, yaml.MappingNode):
-        lines: dict[str, int] = {}
-        for key, value in node.value:
-            line = key.start_mark.line + 1
-            if key.value in lines:
-                yield Wrong(line, str(key.value), f"stands in line {lines[key.value]} already")
-            elif isinstance(key.value, str):
-                lines[key.value] = line
-            yield from _given_twice(value, seen)
-    elif isinstance(node, yaml.SequenceNode):
-        for one in node.value:
-            yield from _given_twice(one, seen)
+    return ((at, child) for at, child in _nodes(node, place) if isinstance(child, yaml.MappingNode))

@@ -1,4 +1,4 @@
-"""The policies at hand: the bundled ones, a folder of an operator's, and the one that is named."""
+"""Load bundled policies and an operator's policy files."""
 
 from __future__ import annotations
 
@@ -6,26 +6,60 @@ from collections.abc import Mapping, Sequence
 from functools import cache
 from importlib import resources
 from pathlib import Path
+from typing import NamedTuple
 
-from actors.policy import files
-from actors.policy import validation as reading
+from actors.policy import documents, validation
 from actors.policy.documents import Document, Place
-from actors.policy.files import FileFault, PolicyFile
 from statecharts.policies.policy import Policies, Policy
 
 DEFAULT = "adda52"
 
+SUFFIXES = (".yaml", ".yml")
+
+
+class FileProblem(NamedTuple):
+    """An error in a file or folder. If it has no position, `line` is 0 and `key` is empty."""
+
+    file: str
+    line: int
+    key: str
+    reason: str
+
+    def __str__(self) -> str:
+        place = f"{self.file}:{self.line}: {self.key}" if self.line else self.file
+        return f"{place}: {self.reason}"
+
+
+class PolicyFile(NamedTuple):
+    """A valid policy file. `line` is the line of its `name` key."""
+
+    path: Path
+    policy: Policy
+    line: int
+
+    def clashes_with(self, other: PolicyFile) -> FileProblem:
+        """Return the error for two files that define the same policy name."""
+        name = self.policy.name
+        reason = f"{name} is the policy in {other.path} already, and a name stands for one file"
+        return FileProblem(str(self.path), self.line, "name", reason)
+
+
+class Folder(NamedTuple):
+    """The valid policy files in a folder, and the errors in the others."""
+
+    files: tuple[PolicyFile, ...]
+    faults: tuple[FileProblem, ...]
+
 
 class PolicyError(Exception):
-    """Policies that cannot be used; the message has a line for each fault: file, key, reason."""
+    """Policies cannot be loaded. The message has one line per problem."""
 
-    def __init__(self, found: Sequence[FileFault]) -> None:
-        """`found` is all that is wrong."""
-        super().__init__("\n".join(map(str, found)))
-        self.faults = tuple(found)
+    def __init__(self, problems: Sequence[FileProblem]) -> None:
+        super().__init__("\n".join(map(str, problems)))
+        self.faults = tuple(problems)
 
 
-@cache  # those of the program that runs, should an upgrade change the files under it
+@cache  # An upgrade may replace the files while the process is running.
 def bundled() -> Policies:
     """Return the policies that come with the product."""
     folder = resources.files("statecharts") / "policies"
@@ -38,74 +72,125 @@ def bundled() -> Policies:
 
 
 def own(folder: Path | None) -> Mapping[str, PolicyFile]:
-    """Return the policies of an operator's folder, if there is one, by name; raises PolicyError."""
-    found = files.Folder((), ()) if folder is None else files.read_folder(folder)
-    if found.faults:
-        raise PolicyError(found.faults)
-    return {file.policy.name: file for file in found.files}
+    """Return the policy files in an operator's folder by policy name.
+
+    Raises:
+        PolicyError: If the folder or any policy in it is invalid.
+
+    """
+    contents = Folder((), ()) if folder is None else read_folder(folder)
+    if contents.faults:
+        raise PolicyError(contents.faults)
+    return {file.policy.name: file for file in contents.files}
 
 
 def find(name_or_path: str, folder: Path | None = None, *, beside: Path | None = None) -> Policies:
-    """Return the policies at hand with the named one, or that of a file, as the default.
+    """Return the available policies, with the given one as the default.
 
-    At hand are the bundled ones and those of `folder`, which stand for bundled ones of the same
-    names.  A path is looked up from the folder `beside` if one is given, and its policy stands for
-    whichever has the same name.  Raises PolicyError.
+    Args:
+        name_or_path: A policy name, or a file, which overrides any policy of the same name.
+        folder: The operator's policies, which override bundled ones of the same name.
+        beside: The base for a relative path; by default the working directory.
+
+    Raises:
+        PolicyError: If the policy does not exist or any file is invalid.
+
     """
-    return _with_default(name_or_path, own(folder), beside)[0]
+    return _resolve(name_or_path, own(folder), beside)[0]
 
 
 def for_service(name_or_path: str, folder: Path | None = None) -> Policies:
-    """Do the same for turns that may name any of them: no two files may have the same name."""
-    known = own(folder)
-    found, file = _with_default(name_or_path, known, None)
-    other = known.get(found.default.name)
+    """Like `find`, but reject a file whose policy name is already used in `folder`."""
+    custom = own(folder)
+    policies, file = _resolve(name_or_path, custom, None)
+    other = custom.get(policies.default.name)
     if file and other and file.path.resolve() != other.path.resolve():
         raise PolicyError([file.clashes_with(other)])
-    return found
+    return policies
 
 
 def with_default(policy: Policy, folder: Path | None = None) -> Policies:
-    """Return the policies at hand and one more, which is the default; raises PolicyError."""
-    return _with(policy, _at_hand(own(folder)))
-
-
-def _with_default(
-    name_or_path: str, known: Mapping[str, PolicyFile], beside: Path | None
-) -> tuple[Policies, PolicyFile | None]:
-    """Return the policies with the named default, and its file where a path was given."""
-    at_hand = _at_hand(known)
-    if name_or_path in at_hand:
-        return Policies(at_hand, name_or_path), None
-    file, found = files.read_file((beside or Path()) / name_or_path)
-    if file is not None:
-        return _with(file.policy, at_hand), file
-    if not found[0].line:  # it is no file at all: a name was meant
-        names = ", ".join(sorted(at_hand))
-        reason = f"there is no such policy ({names}), and as a file it {found[0].reason}"
-        found = (FileFault(name_or_path, 0, "", reason),)
-    raise PolicyError(found)
-
-
-def _with(policy: Policy, at_hand: Mapping[str, Policy]) -> Policies:
-    return Policies({**at_hand, policy.name: policy}, policy.name)
-
-
-def _at_hand(known: Mapping[str, PolicyFile]) -> Mapping[str, Policy]:
-    return {**bundled().by_name, **{name: file.policy for name, file in known.items()}}
+    """Like `find`, but with a policy object as the default."""
+    return _add_default(policy, _available(own(folder)))
 
 
 def parse(text: str, file: str) -> Policy:
-    """Read a policy file's text; raises PolicyError."""
-    policy, found = reading.read(text)
+    """Parse the text of a policy file, using `file` in error messages.
+
+    Raises:
+        PolicyError: If the policy is invalid.
+
+    """
+    policy, problems = validation.read(text)
     if policy is None:
-        raise PolicyError([FileFault(file, *fault) for fault in found])
+        raise PolicyError([FileProblem(file, *problem) for problem in problems])
     return policy
 
 
 def written_in(document: Document, within: Place, file: str) -> Policy:
-    """Return the policy that is written out within a document; raises PolicyError."""
-    policy, found = reading.of_document(document, within)
+    """Like `parse`, but for a policy embedded in a document at the path `within`."""
+    policy, problems = validation.of_document(document, within)
     if policy is None:
-        raise PolicyError([FileFault(file, *fault) for fault in found])
+        raise PolicyError([FileProblem(file, *problem) for problem in problems])
     return policy
+
+
+def read_file(path: Path) -> tuple[PolicyFile | None, tuple[FileProblem, ...]]:
+    """Return a policy file, or None and all of its problems."""
+    try:
+        text = documents.read_text(path)
+    except documents.UnreadableFileError as error:
+        return None, (FileProblem(str(path), 0, "", str(error)),)
+    policy, problems = validation.read(text)
+    faults = tuple(FileProblem(str(path), *problem) for problem in problems)
+    if policy is None:
+        return None, faults
+    return PolicyFile(path, policy, validation.line_of("name", text)), faults
+
+
+def read_folder(folder: Path) -> Folder:
+    """Read the YAML files in a folder in name order, skipping hidden files and subfolders."""
+    files: dict[str, PolicyFile] = {}
+    faults: list[FileProblem] = []
+    try:
+        paths = sorted(path for path in folder.iterdir() if _is_policy_file(path))
+    except (OSError, ValueError) as error:
+        reason = f"cannot be read: {documents.describe_os_error(error)}"
+        return Folder((), (FileProblem(str(folder), 0, "", reason),))
+    for path in paths:
+        file, problems = read_file(path)
+        faults += problems
+        if file is not None:
+            other = files.setdefault(file.policy.name, file)
+            if other is not file:
+                faults.append(file.clashes_with(other))
+    return Folder(tuple(files.values()), tuple(faults))
+
+
+def _resolve(
+    name_or_path: str, custom: Mapping[str, PolicyFile], beside: Path | None
+) -> tuple[Policies, PolicyFile | None]:
+    """Return the policies and, if the default was given as a path, its file."""
+    available = _available(custom)
+    if name_or_path in available:
+        return Policies(available, name_or_path), None
+    file, problems = read_file((beside or Path()) / name_or_path)
+    if file is not None:
+        return _add_default(file.policy, available), file
+    if not problems[0].line:  # Not a readable file, so probably a mistyped name.
+        names = ", ".join(sorted(available))
+        reason = f"there is no such policy ({names}), and as a file it {problems[0].reason}"
+        problems = (FileProblem(name_or_path, 0, "", reason),)
+    raise PolicyError(problems)
+
+
+def _add_default(policy: Policy, available: Mapping[str, Policy]) -> Policies:
+    return Policies({**available, policy.name: policy}, policy.name)
+
+
+def _available(custom: Mapping[str, PolicyFile]) -> Mapping[str, Policy]:
+    return {**bundled().by_name, **{name: file.policy for name, file in custom.items()}}
+
+
+def _is_policy_file(path: Path) -> bool:
+    return path.suffix in SUFFIXES and not path.name.startswith(".") and not path.is_dir()

@@ -16,9 +16,9 @@ from typing import Annotated, Any
 
 from pydantic import BaseModel, ConfigDict, Field, TypeAdapter, ValidationError, field_validator
 
-from actors import policy as policies
-from actors.policy import documents, texts
+from actors.policy import documents, registry
 from actors.policy.documents import Document
+from actors.policy.simulate import END_OF_TIME
 from actors.shard.shard import Shard, refused
 from statecharts.base.states import Trigger
 from statecharts.base.time import SECOND, from_rfc3339, from_seconds, to_rfc3339
@@ -37,7 +37,6 @@ from statecharts.messages.payloads import OF_A_TABLE
 from statecharts.policies.policy import Policies, Policy
 
 START = from_rfc3339("2026-01-01T00:00:00Z")
-_FOR_EVER = 1 << 62
 
 
 class ScenarioError(Exception):
@@ -103,7 +102,7 @@ class Scenario(BaseModel):
 class _File(BaseModel):
     model_config = ConfigDict(extra="forbid")
 
-    policy: Any = policies.DEFAULT
+    policy: Any = registry.DEFAULT
     scenarios: Annotated[tuple[Scenario, ...], Field(min_length=1)]
 
     @field_validator("policy")
@@ -129,12 +128,12 @@ def load(path: Path, folder: Path | None = None) -> tuple[Policies, tuple[Scenar
 
     def choose(policy: str | Policy) -> Policies:
         if isinstance(policy, str):
-            return policies.find(policy, folder, beside=path.parent)
-        return policies.with_default(policy, folder)
+            return registry.find(policy, folder, beside=path.parent)
+        return registry.with_default(policy, folder)
 
     try:
-        text = texts.read(path)
-    except texts.TextError as error:
+        text = documents.read_text(path)
+    except documents.UnreadableFileError as error:
         raise ScenarioError(f"{path}: {error}") from None
     known, found = read(document_of(text, str(path)), str(path), choose)
     for scenario in found:
@@ -150,7 +149,7 @@ def document_of(text: str, name: str) -> Document:
         document = documents.load(text)
     except documents.DocumentError as error:
         raise ScenarioError(f"{name}:{error.line}: cannot be read: {error.reason}") from None
-    for line, key, reason in document.given_twice():
+    for line, key, reason in document.duplicate_keys():
         raise ScenarioError(f"{name}:{line}: {key}: {reason}")
     return document
 
@@ -171,7 +170,7 @@ def read(
         raise ScenarioError("\n".join(told)) from None
     if isinstance(file.policy, str):
         return choose(file.policy), file.scenarios
-    return choose(policies.written_in(document, ("policy",), name)), file.scenarios
+    return choose(registry.written_in(document, ("policy",), name)), file.scenarios
 
 
 def play(scenario: Scenario, known: Policies) -> list[Difference]:
@@ -226,7 +225,7 @@ def played(scenario: Scenario, shard: Shard) -> Iterator[list[Output]]:
             yield [*fired, refused(refusal, arrival)]
         else:
             yield [*fired, *shard.apply(event, arrival).outputs]
-    yield shard.fire(_FOR_EVER)
+    yield shard.fire(END_OF_TIME)
     if shard.faults:
         raise shard.faults[0]
 

@@ -14,7 +14,7 @@ from statecharts.messages.errors import Code, Refusal
 from statecharts.messages.events import decode
 from statecharts.messages.outputs import Output
 
-_FOR_EVER = 1 << 62
+END_OF_TIME = 1 << 62
 
 
 @dataclass(slots=True)
@@ -52,6 +52,6 @@ def outputs(lines: Iterable[bytes], shard: Shard, read: Read | None = None) -> I
         now = max(now, event.stamp if event.arrival is None else event.arrival)
         yield from shard.fire(now)
         yield from shard.apply(event, now).outputs
-    yield from shard.fire(_FOR_EVER)
+    yield from shard.fire(END_OF_TIME)
     if shard.faults:
         raise shard.faults[0]

@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
 from difflib import get_close_matches
-from typing import Any, NamedTuple
+from typing import Any
 
 from pydantic import ValidationError
 
 from actors.policy import documents
-from actors.policy.documents import Document, DocumentError, Place
+from actors.policy.documents import Document, DocumentError, Place, Problem
 from statecharts.policies import fields as ladder
 from statecharts.policies import policy as assumptions
 from statecharts.policies.fields import GraceStep, PlacedFaults
@@ -22,36 +22,27 @@ _ANY_LADDER = ({"pot_below_big_blinds": 1, "seconds": 1}, {"seconds": 2})
 """In the place of a `grace` that cannot be read."""
 
 
-class Fault(NamedTuple):
-    """One thing that is wrong; `line` counts from 1."""
-
-    line: int
-    key: str
-    reason: str
-
-    def __str__(self) -> str:
-        return f"line {self.line}: {self.key}: {self.reason}"
-
-
-def read(text: str) -> tuple[Policy | None, tuple[Fault, ...]]:
+def read(text: str) -> tuple[Policy | None, tuple[Problem, ...]]:
     """Read a policy file's text: the policy, or all that is wrong with it, in order of lines."""
     try:
         document = documents.load(text)
     except DocumentError as error:
-        return None, (Fault(error.line, "policy", error.reason),)
+        return None, (Problem(error.line, "policy", error.reason),)
     return of_document(document)
 
 
-def of_document(document: Document, within: Place = ()) -> tuple[Policy | None, tuple[Fault, ...]]:
+def of_document(
+    document: Document, within: Place = ()
+) -> tuple[Policy | None, tuple[Problem, ...]]:
     """Make the policy of a document, or of what stands `within` it, or tell what is wrong."""
     keys = document.value
     for part in within:
         keys = keys[part]
     if not isinstance(keys, dict):
         reason = "a policy is a mapping of keys, such as `buffer_seconds: 3`"
-        return None, (Fault(document.line_of(within), "policy", reason),)
+        return None, (Problem(document.line_of(within), "policy", reason),)
     policy, found = _Reading(document, within, _with_words_as_keys(keys)).result()
-    found = [*(Fault(*one) for one in document.given_twice()), *found]
+    found = [*document.duplicate_keys(), *found]
     return (None if found else policy), tuple(sorted(found))
 
 
@@ -69,7 +60,7 @@ class _Reading:
         self._keys = keys
         self._wrong: set[Place] = set()
 
-    def result(self) -> tuple[Policy | None, list[Fault]]:
+    def result(self) -> tuple[Policy | None, list[Problem]]:
         """Return the policy, or all that is wrong."""
         found = [*self._odd()]
         policy = None
@@ -86,20 +77,20 @@ class _Reading:
         assumed = assumptions.in_effect(policy, self._keys)
         return policy.model_copy(update={"assumed": assumed}), []
 
-    def _odd(self) -> Iterator[Fault]:
+    def _odd(self) -> Iterator[Problem]:
         """Yield keys that are no words, and numbers that are not written as such."""
-        for place, line, written, _ in self._document.odd_keys(self._within):
+        for place, line, written, _ in self._document.non_string_keys(self._within):
             told = "a key is a word, and this is none"
-            yield Fault(line, _named((*place, written)), told)
-        for place, line, written, read in self._document.odd_numbers(self._within):
+            yield Problem(line, _named((*place, written)), told)
+        for place, line, written, read in self._document.non_decimal_numbers(self._within):
             self._wrong.add(place)
             told = f"is written {written}, which YAML reads as {read}: write a plain decimal number"
-            yield Fault(line, _named(place), told)
+            yield Problem(line, _named(place), told)
 
-    def _fault(self, place: Place, reason: str) -> Fault:
-        return Fault(self._document.line_of((*self._within, *place)), _named(place), reason)
+    def _fault(self, place: Place, reason: str) -> Problem:
+        return Problem(self._document.line_of((*self._within, *place)), _named(place), reason)
 
-    def _faults(self, error: ValidationError) -> Iterator[Fault]:
+    def _faults(self, error: ValidationError) -> Iterator[Problem]:
         """Yield what each key has wrong with it, and what contradicts itself."""
         told = 0
         odd = frozenset(self._wrong)
@@ -123,7 +114,7 @@ class _Reading:
             else:
                 yield self._fault(place, _reason(one, place))
 
-    def _of_the_steps(self) -> Iterator[Fault]:
+    def _of_the_steps(self) -> Iterator[Problem]:
         """Yield what is wrong between steps of the ladder, if some of them cannot be read."""
         steps = self._keys.get("grace")
         inside = [place for place in self._wrong if place[:1] == ("grace",)]
@@ -132,7 +123,7 @@ class _Reading:
         known = [_step(step) for step in steps]
         yield from (self._fault(("grace", *inner), why) for inner, why in ladder.faults(known))
 
-    def _contradictions(self) -> Iterator[Fault]:
+    def _contradictions(self) -> Iterator[Problem]:
         """Yield what contradicts itself among the keys that are right.
 
         The model only looks for that where all of them are.
@@ -151,7 +142,7 @@ class _Reading:
                 continue
             yield self._fault((one.key, *one.within), one.reason)
 
-    def _of_the_assumed(self) -> Iterator[Fault]:
+    def _of_the_assumed(self) -> Iterator[Problem]:
         """Yield assumed keys that the file has not."""
         named = self._keys.get("assumed")
         for number, name in enumerate(named if isinstance(named, list) else []):

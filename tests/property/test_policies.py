@@ -20,12 +20,11 @@ from hypothesis import strategies as st
 
 import statecharts
 from actors import policy as policies
-from actors.policy import scenarios
-from actors.policy import validation as reading
+from actors.policy import scenarios, validation
+from actors.policy.descriptions import HEADINGS, explained, under
 from actors.policy.diff import differences
 from actors.policy.diff import given as given_by
 from actors.policy.scenarios import Scenario
-from actors.policy.sentences import HEADINGS, explained, under
 from statecharts.policies.policy import Policy
 from statecharts.policies.rules import Rule
 from tests.property.rooms import ADDA52_LADDER, VALUES, nested
@@ -192,7 +191,7 @@ def test_a_policy_is_refused_for_a_contradiction_or_works(part: int) -> None:
     worked = 0
     for number, keys in enumerate(MADE[part::PARTS]):
         file = _file(keys)
-        policy, faults = reading.read(yaml.safe_dump(file, sort_keys=False))
+        policy, faults = validation.read(yaml.safe_dump(file, sort_keys=False))
         if policy is None:
             assert faults
             named = {fault.key.partition(",")[0] for fault in faults if fault.reason}
@@ -245,14 +244,14 @@ def test_whatever_a_file_holds_it_is_a_policy_or_has_faults(
     for place, length, piece in changes:
         at = place % (len(text) + 1)
         text = text[:at] + piece + text[at + length :]
-    policy, faults = reading.read(text)
+    policy, faults = validation.read(text)
     assert (policy is None) == bool(faults)
     lines = text.count("\n") + 2 + sum(map(text.count, "\r\x85\u2028\u2029"))
     assert all(1 <= fault.line <= lines and fault.key and fault.reason for fault in faults)
 
 
 def test_each_value_of_each_key_works_somewhere() -> None:
-    working = [keys for keys in MADE if reading.read(yaml.safe_dump(_file(keys)))[0]]
+    working = [keys for keys in MADE if validation.read(yaml.safe_dump(_file(keys)))[0]]
     for key, values in VALUES.items():
         for value in values:
             if not _is_usual(key, value):

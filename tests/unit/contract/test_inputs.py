@@ -11,13 +11,13 @@ import pytest
 from hypothesis import example, given
 from hypothesis import strategies as st
 
-from actors.contract.inputs import NOT_SAID
+from actors.contract.schemas import EXTRA_CONSTRAINTS
 from statecharts.messages.errors import Code
 from tests.property.test_fuzz import mutated, stamps, valid
 from tests.unit.contract.validating import is_valid, refusal_of
 from tests.unit.contract.wrong import WRONG, Event, enveloped, the
 
-# What JSON Schema cannot say, by what the decoder then says of it.  Each stands in NOT_SAID.
+# The decoder's errors for the rules in EXTRA_CONSTRAINTS.
 BEYOND = (
     "at most 65536 are taken",
     "nested deeper than 16",
@@ -38,7 +38,7 @@ def test_what_the_decoder_refuses_the_schema_refuses(what: str, event: Event) ->
 
 
 def unsaid() -> Iterator[tuple[str, Event]]:
-    """Messages that are refused and valid: of each kind that NOT_SAID has, one at the least."""
+    """Yield events that match their schema but break one of EXTRA_CONSTRAINTS."""
     yield "the bounds", enveloped(unknown=["x" * 200] * 400)
     deep: Any = "x"
     for _ in range(17):
@@ -62,12 +62,12 @@ def test_what_the_schema_cannot_say_is_listed(what: str, event: Event) -> None:
     refusal = refusal_of(json.dumps(event).encode())
     assert refusal is not None
     assert is_valid(event)
-    assert any(what in one for one in NOT_SAID)
+    assert any(what in one for one in EXTRA_CONSTRAINTS)
     assert any(told in refusal.detail for told in BEYOND), refusal.detail
 
 
 def test_what_depends_on_the_seat_is_listed() -> None:
-    told = " ".join(NOT_SAID)
+    told = " ".join(EXTRA_CONSTRAINTS)
     assert all(f"`{code}`" in told for code in LEFT_TO_THE_SHARD)
     assert {*Code} - {*LEFT_TO_THE_SHARD} >= {
         Code.MALFORMED, Code.UNKNOWN_TYPE, Code.INVALID, Code.TOO_LARGE, Code.FAILED,
@@ -125,7 +125,7 @@ def test_what_the_decoder_takes_is_valid(event: Event) -> None:
 
 
 def agrees(event: Any, body: bytes) -> None:
-    """Hold both against each other: more is refused only for what NOT_SAID lists."""
+    """Hold both against each other: more is refused only for what EXTRA_CONSTRAINTS lists."""
     refusal, fits = refusal_of(body), is_valid(event)
     if refusal is None:
         assert fits, "the decoder takes what is not valid"

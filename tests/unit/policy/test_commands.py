@@ -10,9 +10,9 @@ import yaml
 from typer.testing import CliRunner
 
 from actors import policy as policies
-from actors.policy import validation as reading
+from actors.policy import validation
+from actors.policy.descriptions import HEADINGS, explained, under
 from actors.policy.diff import CONCERNS, differences
-from actors.policy.sentences import HEADINGS, explained, under
 from statecharts.policies.policy import Policy
 from statecharts.policies.rules import Rule
 from tests.support.cli import app
@@ -35,7 +35,7 @@ def test_the_list_has_every_bundled_policy_with_formats_and_source() -> None:
 @pytest.mark.parametrize("name", KNOWN)
 def test_what_is_shown_is_the_same_policy(name: str) -> None:
     shown = call("show", name)
-    policy, faults = reading.read(shown)
+    policy, faults = validation.read(shown)
     assert faults == ()
     assert policy == KNOWN[name]
     assert list(yaml.safe_load(shown)) == list(Policy.model_fields)
@@ -175,7 +175,7 @@ def test_a_policy_is_told_in_sentences_with_its_numbers_and_what_is_ours_apart(n
 
 def test_every_assumed_key_that_says_anything_is_told_apart() -> None:
     """Whatever is changed in a file: the sentences of a key that it leaves out are assumed."""
-    policy, _ = reading.read("name: house\ngrace: [{seconds: 10}]\nbuffer_seconds: 1\n")
+    policy, _ = validation.read("name: house\ngrace: [{seconds: 10}]\nbuffer_seconds: 1\n")
     assert policy is not None
     assert {"grace", "buffer_seconds"}.isdisjoint(policy.assumed)
     told = dict(explained(policy, assumed=False))
@@ -192,7 +192,7 @@ def test_what_stands_in_a_file_and_is_named_as_assumed_is_so_its_parts_too() -> 
         "name: house\ngrace: [{seconds: 10}]\nbuffer_seconds: 0\n"
         "budget: {seconds: 60, per: table}\nassumed: [budget.per]\n"
     )
-    policy, _ = reading.read(text)
+    policy, _ = validation.read(text)
     assert policy is not None
     assert "60 seconds" in dict(explained(policy, assumed=False))["Budget"]
     assert "for one table" in dict(explained(policy, assumed=True))["Budget"]

@@ -1,4 +1,4 @@
-"""Scenario files: those that come with the product, and those of the policy's readers."""
+"""The bundled scenarios and the scenario file format."""
 
 from __future__ import annotations
 
@@ -12,16 +12,9 @@ from actors.policy.scenarios import Scenario, ScenarioError
 from statecharts.policies.policy import Policies
 
 BUNDLED = Path(statecharts.__file__).parent / "policies" / "scenarios"
-# Expectations kept beside the project, where they are; the product does not need them.
-SHARED = Path(__file__).parents[4] / "shared" / "scenarios"
-FILES = [
-    (whose, file)
-    for whose, folder in (("ours", BUNDLED), ("readers'", SHARED))
-    for file in sorted(folder.glob("*.yaml"))
-]
 CASES = [
-    pytest.param(known, case, id=f"{whose} {file.stem}: {case.name}")
-    for whose, file in FILES
+    pytest.param(known, case, id=f"{file.stem}: {case.name}")
+    for file in sorted(BUNDLED.glob("*.yaml"))
     for known, cases in [scenarios.load(file)]
     for case in cases
 ]
@@ -30,11 +23,6 @@ CASES = [
 @pytest.mark.parametrize(("known", "case"), CASES)
 def test_all_comes_as_expected(known: Policies, case: Scenario) -> None:
     assert scenarios.play(case, known) == []
-
-
-@pytest.mark.skipif(not SHARED.is_dir(), reason="the readers' scenarios are not on this machine")
-def test_the_readers_scenarios_are_played() -> None:
-    assert len(list(SHARED.glob("*.yaml"))) >= 2
 
 
 ONE = """

@@ -9,8 +9,7 @@ import yaml
 
 import statecharts
 from actors import policy as policies
-from actors.policy import PolicyError
-from actors.policy import validation as reading
+from actors.policy import PolicyError, validation
 from statecharts.policies.fields import GraceStep
 from statecharts.policies.policy import Policy
 
@@ -124,7 +123,7 @@ MALFORMED = [
 def test_a_malformed_file_is_told_with_line_key_and_reason(
     text: str, fault: tuple[int, str, str]
 ) -> None:
-    policy, faults = reading.read(text)
+    policy, faults = validation.read(text)
     assert policy is None
     assert faults == (fault,)
 
@@ -174,14 +173,14 @@ def test_what_contradicts_itself_is_refused_with_key_and_reason(
 ) -> None:
     lines = ["name: x", *grace.removeprefix("{").split(", buffer_"), key]
     lines = [f"buffer_{line}" if line.startswith("seconds") else line for line in lines]
-    _, [fault] = reading.read("\n".join(lines))
+    _, [fault] = validation.read("\n".join(lines))
     assert (fault.line, fault.key.partition(",")[0]) == (len(lines), key.partition(":")[0])
     assert reason in fault.reason
 
 
 def test_every_fault_of_a_file_is_told_in_order_of_lines() -> None:
     text = "name: X\ngrace: []\ncolour: red\ngrace_needs: nothing\nbuffer_seconds: 3\nfree_check: 1"
-    _, faults = reading.read(text)
+    _, faults = validation.read(text)
     assert [(fault.line, fault.key) for fault in faults] == [
         (1, "name"),
         (3, "colour"),
@@ -199,7 +198,7 @@ def test_a_file_that_the_service_is_to_use_is_refused_with_the_lines(tmp_path: P
 
 
 def test_without_a_grace_the_keys_that_belong_to_it_need_not_be_given() -> None:
-    policy, _ = reading.read("name: x\ngrace: []\n")
+    policy, _ = validation.read("name: x\ngrace: []\n")
     assert policy is not None
     assert (policy.buffer_seconds, policy.time_bank_while_away) == (0, "never")
     kept = policy.model_dump(mode="json", exclude_defaults=True)  # as the journal keeps it

@@ -8,8 +8,7 @@ from pathlib import Path
 import pytest
 
 from actors import policy as policies
-from actors.policy import PolicyError, files, scenarios, texts
-from actors.policy import validation as reading
+from actors.policy import PolicyError, documents, registry, scenarios, validation
 from actors.policy.scenarios import ScenarioError
 from statecharts.policies.policy import Policy
 
@@ -24,7 +23,7 @@ BOMB = (
 
 
 def told(text: str) -> list[tuple[int, str, str]]:
-    policy, faults = reading.read(text)
+    policy, faults = validation.read(text)
     assert policy is None
     return [(fault.line, fault.key, fault.reason) for fault in faults]
 
@@ -36,7 +35,7 @@ def test_a_pipe_is_no_file_and_nobody_waits_for_it(tmp_path: Path) -> None:
     pipe = tmp_path / "pipe.yaml"
     os.mkfifo(pipe)
     reason = f"{pipe}: cannot be read: it is a pipe, a socket or a device, and no file"
-    assert [*map(str, files.read_file(pipe)[1])] == [reason]
+    assert [*map(str, registry.read_file(pipe)[1])] == [reason]
     with pytest.raises(ScenarioError, match="a pipe, a socket or a device"):
         scenarios.load(pipe)
     with pytest.raises(PolicyError, match="a pipe, a socket or a device"):
@@ -45,7 +44,7 @@ def test_a_pipe_is_no_file_and_nobody_waits_for_it(tmp_path: Path) -> None:
 
 def test_a_folder_is_no_file(tmp_path: Path) -> None:
     reason = f"{tmp_path}: cannot be read: it is a folder, and no file"
-    assert [*map(str, files.read_file(tmp_path)[1])] == [reason]
+    assert [*map(str, registry.read_file(tmp_path)[1])] == [reason]
     with pytest.raises(ScenarioError, match="it is a folder"):
         scenarios.load(tmp_path)
 
@@ -53,10 +52,10 @@ def test_a_folder_is_no_file(tmp_path: Path) -> None:
 def test_a_file_has_at_most_256_kib(tmp_path: Path) -> None:
     file = tmp_path / "long.yaml"
     text = "name: long\ngrace: []\n"
-    file.write_text(text + "#" * (texts.MOST_BYTES - len(text)))
-    assert files.read_file(file)[1] == ()
-    file.write_text(text + "#" * (texts.MOST_BYTES - len(text) + 1))
-    assert [*map(str, files.read_file(file)[1])] == [
+    file.write_text(text + "#" * (documents.MAX_BYTES - len(text)))
+    assert registry.read_file(file)[1] == ()
+    file.write_text(text + "#" * (documents.MAX_BYTES - len(text) + 1))
+    assert [*map(str, registry.read_file(file)[1])] == [
         f"{file}: is larger than 256 KiB, and so not read"
     ]
     with pytest.raises(ScenarioError, match="larger than 256 KiB"):
@@ -64,21 +63,21 @@ def test_a_file_has_at_most_256_kib(tmp_path: Path) -> None:
 
 
 def test_a_path_that_cannot_be_one_is_a_fault() -> None:
-    [fault] = files.read_file(Path("a\0b"))[1]
+    [fault] = registry.read_file(Path("a\0b"))[1]
     assert "cannot be read: " in fault.reason
 
 
 def test_a_short_text_that_stands_for_a_huge_one_is_refused_at_once(tmp_path: Path) -> None:
     file = tmp_path / "bomb.yaml"
     file.write_text(BOMB)
-    [fault] = files.read_file(file)[1]
+    [fault] = registry.read_file(file)[1]
     assert (fault.line, fault.reason) == (
         1,
         "anchors and aliases (&a) are not taken here: write it out",
     )
     with pytest.raises(ScenarioError, match=r"bomb\.yaml:1: .*anchors and aliases"):
         scenarios.load(file)
-    assert files.read_folder(tmp_path).faults == (fault,)
+    assert registry.read_folder(tmp_path).faults == (fault,)
 
 
 def test_merged_keys_are_refused_with_their_line() -> None:
@@ -241,7 +240,7 @@ def test_what_can_have_no_effect_is_refused(line: str, key: str) -> None:
     ],
 )
 def test_what_may_have_an_effect_is_not(line: str) -> None:
-    policy, faults = reading.read(f"name: x\ngrace: [{{seconds: 15}}]\n{line}\n")
+    policy, faults = validation.read(f"name: x\ngrace: [{{seconds: 15}}]\n{line}\n")
     assert faults == ()
     assert policy is not None
 
@@ -271,7 +270,7 @@ def test_a_policy_that_a_journal_has_kept_is_read_whatever_files_may_say_since()
 
 def test_what_is_assumed_changes_no_digest() -> None:
     text = "name: x\ngrace: [{seconds: 20}]\n"
-    plain, marked = (reading.read(text + more)[0] for more in ("", "assumed: [grace]\n"))
+    plain, marked = (validation.read(text + more)[0] for more in ("", "assumed: [grace]\n"))
     assert plain is not None
     assert marked is not None
     assert plain.digest == marked.digest

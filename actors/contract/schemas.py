@@ -1,0 +1,301 @@
+"""Generate JSON Schemas from the message models.
+
+Input schemas accept what the decoder accepts, apart from `EXTRA_CONSTRAINTS`. Output schemas take
+their types from the models; the examples determine which fields are optional or nullable.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Any
+
+from pydantic import TypeAdapter
+
+from actors.contract import examples
+from actors.contract.messages import (
+    BATCH,
+    DEAD_LETTER,
+    INPUTS,
+    OUTPUTS,
+    About,
+    Input,
+    Schema,
+    full_type,
+    said_of,
+)
+from statecharts.base import time as instants
+from statecharts.base.states import Trigger
+from statecharts.messages.batches import MAX_EVENTS
+from statecharts.messages.errors import Code
+from statecharts.messages.events import MAX_BYTES, MAX_DEPTH, TABLE
+from statecharts.messages.outputs import SOURCE, ConnectionStorm, EventRefused, OfATurn, Output
+from statecharts.messages.payloads import MAX_STRING, TURNS
+
+_DIALECT = "https://json-schema.org/draft/2020-12/schema"
+
+_SPECVERSION: Schema = {"const": "1.0", "description": "The version of CloudEvents."}
+EXTRA_CONSTRAINTS = (
+    f"the bounds of a message ({MAX_BYTES // 1024} KiB, {MAX_DEPTH} levels)",
+    f"that names and unknown strings in it have at most {MAX_STRING} characters",
+    "that a stamp is a time that there is, in the years 1970 to 8999, and no leap second",
+    "that an integer is not written as 100.0 or 1e2",
+    "that `contributed` is not above the sum of `pots`",
+    "what depends on what was heard before (`unknown-card`, `stale`)",
+    "that a betting turn has chips (`no-decision-to-make`), and that its policy is known",
+)
+"""Reasons for refusing an event that JSON Schema cannot express."""
+
+_INPUT_TIME: Schema = {"type": "string", "format": "date-time", "pattern": f"^{instants.FORM}$"}
+
+_TEXT: Schema = {"type": "string", "minLength": 1, "maxLength": MAX_STRING}
+
+_SUBJECTS: dict[About, Schema] = {
+    "seat": {
+        "type": "string",
+        "pattern": f"^{TABLE}/(10|[1-9])$",
+        "description": "`<table_id>/<seat>`, seats 1 to 10.",
+    },
+    "table": {"type": "string", "pattern": f"^{TABLE}$", "description": "`<table_id>`."},
+}
+
+_OUTPUT_TIME: Schema = {
+    "type": "string",
+    "format": "date-time",
+    "pattern": r"^[0-9]{4}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}\.[0-9]{6}Z$",
+}
+"""In UTC, always with six digits."""
+
+_MODEL_FIELDS = {"from": "from_", "deadline": "at"}
+"""Wire field names that differ from the model attribute."""
+
+_OUTPUT_ENVELOPE: Schema = {
+    "specversion": _SPECVERSION,
+    "id": {
+        "type": "string",
+        "minLength": 1,
+        "description": "The same for the same message, published again: drop repeats by it.",
+    },
+    "source": {"const": SOURCE, "description": "The service."},
+}
+
+_TRACE: Schema = {
+    "traceparent": {
+        "type": "string",
+        "pattern": "^00-[0-9a-f]{32}-[0-9a-f]{16}-[0-9a-f]{2}$",
+        "description": "W3C Trace Context of the event, or the turn, that has led to it.",
+    },
+    "tracestate": {"type": "string", "description": "W3C Trace Context, as it came."},
+}
+
+
+def input_schema(name: str) -> Schema:
+    """Return the CloudEvent schema of an input event, such as `turn.started`."""
+    message = INPUTS[name]
+    data, needs_data = _input_data(message)
+    subject = _SUBJECTS.get(message.about)
+    properties: Schema = {
+        "specversion": _SPECVERSION,
+        "id": {**_TEXT, "description": "Unique per `source`; the same when it is published again."},
+        "source": {
+            **_TEXT,
+            "description": "Who says it: a URI reference such as `/engines/ring-3`.",
+        },
+        "type": _type_attribute(full_type(name)),
+        "time": {
+            **_INPUT_TIME,
+            "description": "When it happened, by the source's clock: RFC 3339 with an offset.",
+        },
+        **({} if subject is None else {"subject": subject}),
+        "traceparent": {
+            "description": "W3C Trace Context, passed on; what is none is left out, never refused."
+        },
+        "tracestate": {"description": "W3C Trace Context, passed on."},
+        "arrival": {
+            **_INPUT_TIME,
+            "description": "For `seatwarden simulate` alone: when it arrives, if not at `time`.",
+        },
+        "data": data,
+    }
+    required = ["specversion", "id", "source", "type", "time"]
+    required += [] if subject is None else ["subject"]
+    required += ["data"] if needs_data else []
+    return _object_schema(
+        full_type(name), said_of(message.model), properties, required, examples.of_input(name)
+    )
+
+
+def batch_schema() -> Schema:
+    """Return the schema of a batch of input events."""
+    schemas = [input_schema(name) for name in INPUTS]
+    for schema in schemas:
+        del schema["$schema"], schema["examples"]
+    return {
+        "$schema": _DIALECT,
+        "title": BATCH,
+        "description": "Many events of one slot in one message, taken in their order. Each has its "
+        "own verdict: one that is refused leaves the others as they are.",
+        "type": "array",
+        "minItems": 1,
+        "maxItems": MAX_EVENTS,
+        "items": {"oneOf": schemas},
+        "examples": [examples.BATCH],
+    }
+
+
+def output_schema(name: str) -> Schema:
+    """Return the CloudEvent schema of an output, such as `decision.made`."""
+    output = OUTPUTS[name]
+    required = [*_OUTPUT_ENVELOPE, "type", "time", "datacontenttype", "data"]
+    properties: Schema = {
+        **_OUTPUT_ENVELOPE,
+        "type": _type_attribute(full_type(name)),
+        "time": {**_OUTPUT_TIME, "description": "When it was due."},
+        **_output_subject(output),
+        **_TRACE,
+        "datacontenttype": {"const": "application/json", "description": "Of `data`."},
+        "data": _output_data(output),
+    }
+    if issubclass(output, OfATurn):
+        required.append("subject")
+    samples = [item.cloudevent() for item in examples.OF_OUTPUTS[name]]
+    return _object_schema(full_type(name), said_of(output), properties, required, samples)
+
+
+def dead_letter_schema() -> Schema:
+    """Return the schema of a dead letter's headers."""
+    code = _simplify(TypeAdapter(Code).json_schema())
+    return _object_schema(
+        DEAD_LETTER,
+        "The headers of a message that was refused; its body is the bytes that came.",
+        {
+            "code": {**code, "description": "Why, for programs."},
+            "detail": {"type": "string", "description": "What is wrong, in words."},
+            "received": {**_OUTPUT_TIME, "description": "When it was refused."},
+            "seatwarden-redriven": {
+                "type": "integer",
+                "minimum": 1,
+                "description": "How often it has been redriven from here.",
+            },
+        },
+        ["code", "detail", "received"],
+        [examples.DEAD_LETTER],
+    )
+
+
+def _input_data(message: Input) -> tuple[Schema, bool]:
+    """Return the payload schema and whether the payload is required."""
+    if message.name == Trigger.TURN_STARTED:
+        kinds = [_simplify(model.model_json_schema()) for model in TURNS.values()]
+        return {"description": "By its `kind`.", "oneOf": kinds}, True
+    data = _simplify(message.model.model_json_schema())
+    del data["description"]  # The envelope already has it.
+    if data.get("required"):
+        return data, True
+    return _nullable(data), False
+
+
+def _output_subject(output: type[Output]) -> Schema:
+    if issubclass(output, ConnectionStorm):
+        return {}
+    if issubclass(output, EventRefused):
+        description = "`<table_id>/<seat>` of the refused message, as much of it as could be read."
+        return {"subject": {"type": "string", "description": description}}
+    pattern = f"^{TABLE}/(10|[1-9])$"
+    return {
+        "subject": {"type": "string", "pattern": pattern, "description": "`<table_id>/<seat>`."}
+    }
+
+
+def _output_data(output: type[Output]) -> Schema:
+    samples = [(item, item.data()) for item in examples.OF_OUTPUTS[output.name]]
+    longest = max((data for _, data in samples), key=len)
+    names = dict.fromkeys([*longest, *(name for _, data in samples for name in data)])
+    return {
+        "type": "object",
+        "required": [name for name in names if all(name in data for _, data in samples)],
+        "properties": {name: _output_property(output, name, samples) for name in names},
+    }
+
+
+def _output_property(
+    output: type[Output], name: str, samples: list[tuple[Any, dict[str, Any]]]
+) -> Schema:
+    field = _MODEL_FIELDS.get(name, name)
+    schema = _simplify(output.model_json_schema(by_alias=False))["properties"][field]
+    schema.pop("default", None)
+    values = [
+        (getattr(item, field), data[name]) for item, data in samples if data.get(name) is not None
+    ]
+    if any(isinstance(value, int) and isinstance(encoded, str) for value, encoded in values):
+        schema = {**_OUTPUT_TIME, "description": schema["description"]}
+    can_be_null = any(name in data and data[name] is None for _, data in samples)
+    return _nullable(schema) if can_be_null else _non_nullable(schema)
+
+
+def _non_nullable(schema: Schema) -> Schema:
+    """Remove null from the schema of a field that is omitted instead."""
+    if "anyOf" not in schema:
+        return schema
+    branches = [item for item in schema["anyOf"] if item != {"type": "null"}]
+    rest = {name: item for name, item in schema.items() if name != "anyOf"}
+    return {**branches[0], **rest} if len(branches) == 1 else {"anyOf": branches, **rest}
+
+
+def _type_attribute(name: str) -> Schema:
+    """Return the schema of the attribute `type`."""
+    return {"const": name, "description": "Which message it is."}
+
+
+def _simplify(schema: Mapping[str, Any]) -> Schema:
+    """Inline references, so that the schema can be embedded, and drop pydantic's titles."""
+    result: Schema = _simplify_value(schema, schema.get("$defs", {}))
+    return result
+
+
+def _simplify_value(value: Any, defs: Mapping[str, Any]) -> Any:  # noqa: ANN401 - any part of a schema
+    if isinstance(value, list | tuple):
+        return [_simplify_value(item, defs) for item in value]
+    if not isinstance(value, Mapping):
+        return value
+    if (reference := value.get("$ref")) is not None:
+        target = defs[reference.removeprefix("#/$defs/")]
+        rest = {name: item for name, item in value.items() if name != "$ref"}
+        return _simplify_value({**target, **rest}, defs)
+    result: Schema = {}
+    for name, item in value.items():
+        if name == "description":
+            result[name] = " ".join(item.split())
+        elif name == "properties":  # Its keys are field names, not schema keywords.
+            result[name] = {key: _simplify_value(inner, defs) for key, inner in item.items()}
+        elif name not in ("$defs", "title") or (name == "title" and item.startswith("All ")):
+            result[name] = _simplify_value(item, defs)
+    return result
+
+
+def _nullable(schema: Schema) -> Schema:
+    """Allow null, keeping the description at the top level."""
+    inner = {name: item for name, item in schema.items() if name != "description"}
+    outer = {name: schema[name] for name in ("description",) if name in schema}
+    branches = inner["anyOf"] if inner.keys() == {"anyOf"} else [inner]
+    if {"type": "null"} in branches:
+        return schema
+    return {"anyOf": [*branches, {"type": "null"}], **outer}
+
+
+def _object_schema(
+    title: str,
+    description: str,
+    properties: Schema,
+    required: list[str],
+    examples: list[dict[str, Any]],
+) -> Schema:
+    """Return a top-level object schema that allows additional properties."""
+    return {
+        "$schema": _DIALECT,
+        "title": title,
+        "description": description,
+        "type": "object",
+        "required": required,
+        "properties": properties,
+        "examples": examples,
+    }

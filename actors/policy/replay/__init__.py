@@ -1,1 +1,0 @@
-"""What another policy would decide: the same events replayed under two, and compared."""
