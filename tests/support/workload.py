@@ -19,7 +19,7 @@ TURNS_PER_HAND = 12
 RECONNECT_SHARE = 0.05
 ENGINE_DELAY = 2.0
 """Time from a decision's deadline until the engine closes the turn."""
-GRACE_PERIOD = 8.0
+GRACE_PERIOD = 18.0
 """Extra time that the default policy grants for the pot used here, including its buffer."""
 
 FREE_CHECK = {"to_call": 0, "contributed": 100}

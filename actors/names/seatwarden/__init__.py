@@ -1,1 +1,0 @@
-"""seatwarden, for those who use it: see `seatwarden.client`."""

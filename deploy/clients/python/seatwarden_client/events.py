@@ -1,0 +1,340 @@
+"""Models of the events that a backend publishes and receives.
+
+The service's JSON Schemas (`seatwarden schema NAME`) describe every field.
+"""
+
+import re
+from collections.abc import Sequence
+from datetime import datetime
+from fractions import Fraction
+from typing import Annotated, Any, ClassVar, Literal, Self
+
+from pydantic import AfterValidator, BaseModel, ConfigDict, Field, model_validator
+
+MAX_STRING_LENGTH = 256
+MAX_AMOUNT_DIGITS = 18
+
+
+def _check_amount(amount: int | str) -> int | str:
+    text = str(amount)
+    if len(text) > MAX_STRING_LENGTH or not re.fullmatch(r"[0-9]+(\.[0-9]+)?", text):
+        raise ValueError('must be a non-negative integer or a decimal string such as "0.50"')
+    if len(text.replace(".", "").lstrip("0")) > MAX_AMOUNT_DIGITS:
+        raise ValueError(f"must have at most {MAX_AMOUNT_DIGITS} significant digits")
+    return amount
+
+
+Amount = Annotated[int | str, AfterValidator(_check_amount)]
+Identifier = Annotated[str, Field(min_length=1, max_length=MAX_STRING_LENGTH)]
+Card = Annotated[str, Field(min_length=1, max_length=8)]
+TurnSeconds = Annotated[float, Field(gt=0, le=600)]
+TimeBankSeconds = Annotated[float, Field(ge=0, le=10**9)]
+
+
+class InputEvent(BaseModel):
+    """Base class of the events that a backend publishes."""
+
+    model_config = ConfigDict(strict=True, frozen=True, extra="forbid", allow_inf_nan=False)
+
+    name: ClassVar[str]
+    """The event type without its prefix and version, such as `turn.started`."""
+
+    def payload(self) -> dict[str, Any]:
+        """Return the CloudEvent's `data` attribute."""
+        return self.model_dump(mode="json", exclude_defaults=True, exclude={"table_id", "seat"})
+
+
+class TableEvent(InputEvent):
+    """Base class of the events that concern one table."""
+
+    table_id: Annotated[str, Field(pattern=r"^[A-Za-z0-9_.:-]{1,64}$")]
+
+    @property
+    def subject(self) -> str:
+        """The CloudEvent's `subject` attribute."""
+        return self.table_id
+
+
+class SeatEvent(TableEvent):
+    """Base class of the events that concern one seat."""
+
+    seat: Annotated[int, Field(ge=1, le=10)]
+
+    @property
+    def subject(self) -> str:
+        """The CloudEvent's `subject` attribute."""
+        return f"{self.table_id}/{self.seat}"
+
+
+class TurnStarted(SeatEvent):
+    """Base class of the four kinds of turn. A `turn_id` must never be reused at a table."""
+
+    name = "turn.started"
+    kind: ClassVar[str]
+
+    hand_id: Identifier
+    turn_id: Identifier
+    player_id: Identifier
+    turn_seconds: TurnSeconds
+    format: Literal["cash", "tournament"]
+    variant: Identifier | None = None
+    street: Identifier | None = None
+    policy: Identifier | None = None
+    connected: bool | None = None
+    stack: Amount | None = None
+
+    def payload(self) -> dict[str, Any]:
+        """Return the CloudEvent's `data` attribute, including the kind of turn."""
+        return {"kind": self.kind, **super().payload()}
+
+
+class BettingTurn(TurnStarted):
+    """The player must check, bet, call, raise or fold.
+
+    Amounts are either all integers in minor units or all decimal strings.
+
+    Attributes:
+        to_call: The cost of calling, or 0 if the player can check.
+        contributed: Everything the player has put in during this hand.
+        pots: Everything all players have put in, including current bets. Main pot first.
+        contributed_voluntarily: The part of `contributed` that was not a forced bet.
+        protection_left: Remaining all-in protections, if the engine counts them.
+    """
+
+    kind = "betting"
+
+    to_call: Amount
+    contributed: Amount
+    pots: Annotated[Sequence[Amount], Field(min_length=1)]
+    big_blind: Amount
+    contributed_voluntarily: Amount | None = None
+    time_bank_seconds: TimeBankSeconds = 0
+    protection_left: Annotated[int, Field(ge=0, le=1_000_000)] | None = None
+
+    @model_validator(mode="after")
+    def _check_amounts(self) -> Self:
+        required = (self.to_call, self.contributed, self.big_blind, *self.pots)
+        amounts = (*required, self.stack, self.contributed_voluntarily)
+        if len({isinstance(amount, str) for amount in amounts if amount not in (0, None)}) > 1:
+            raise ValueError("amounts must be all integers or all decimal strings")
+        if Fraction(self.big_blind) == 0:
+            raise ValueError("big_blind must be positive")
+        if Fraction(self.contributed) > sum(map(Fraction, self.pots)):
+            raise ValueError("contributed must not exceed the sum of pots")
+        return self
+
+
+class DiscardTurn(TurnStarted):
+    """The player must discard one of `cards`, listed left to right as displayed."""
+
+    kind = "discard"
+
+    cards: Annotated[Sequence[Card], Field(min_length=2, max_length=5)]
+    chosen: Card | None = None
+
+    @model_validator(mode="after")
+    def _check_cards(self) -> Self:
+        if len(set(self.cards)) < len(self.cards):
+            raise ValueError("cards must be distinct")
+        return self
+
+
+class BringInTurn(TurnStarted):
+    """The player must post the bring-in."""
+
+    kind = "bring_in"
+
+    time_bank_seconds: TimeBankSeconds = 0
+
+
+class DrawTurn(TurnStarted):
+    """The player must draw or stand pat."""
+
+    kind = "draw"
+
+    time_bank_seconds: TimeBankSeconds = 0
+
+
+class TurnActed(SeatEvent):
+    """An action closed the turn."""
+
+    name = "turn.acted"
+
+    hand_id: Identifier
+    turn_id: Identifier
+    action: Identifier | None = None
+    by: Literal["player", "decision", "engine"] = "player"
+
+
+class TurnCancelled(SeatEvent):
+    """The engine closed the turn without an action."""
+
+    name = "turn.cancelled"
+
+    turn_id: Identifier
+    hand_id: Identifier | None = None
+
+
+class TurnExtended(SeatEvent):
+    """The engine added time to the turn."""
+
+    name = "turn.extended"
+
+    turn_id: Identifier
+    seconds: TurnSeconds
+    hand_id: Identifier | None = None
+
+
+class CardChosen(SeatEvent):
+    """The player selected a card to discard. `None` clears the selection."""
+
+    name = "card.chosen"
+
+    hand_id: Identifier
+    card: Card | None
+    turn_id: Identifier | None = None
+
+
+class PlayerConnected(SeatEvent):
+    """A session opened. With `sole`, it replaces the player's other sessions at this seat."""
+
+    name = "player.connected"
+
+    player_id: Identifier
+    session_id: Identifier
+    sole: bool = False
+
+
+class PlayerDisconnected(SeatEvent):
+    """A session ended. Publish it with the time of the session's last heartbeat."""
+
+    name = "player.disconnected"
+
+    player_id: Identifier
+    session_id: Identifier
+    reason: Identifier | None = None
+
+
+class PlayerAway(SeatEvent):
+    """The player set their status to away."""
+
+    name = "player.away"
+
+    player_id: Identifier
+
+
+class PlayerBack(SeatEvent):
+    """The player cleared their away status."""
+
+    name = "player.back"
+
+    player_id: Identifier
+
+
+class SeatVacated(SeatEvent):
+    """The player left the seat."""
+
+    name = "seat.vacated"
+
+    player_id: Identifier
+
+
+class HandEnded(TableEvent):
+    """The hand ended. It counts towards replenishing the time budgets of `players`."""
+
+    name = "hand.ended"
+
+    hand_id: Identifier
+    players: Sequence[Identifier] | None = None
+
+
+class TableClosed(TableEvent):
+    """The table closed, which cancels its open turns."""
+
+    name = "table.closed"
+
+
+class TablePaused(TableEvent):
+    """The table's turn timers were paused."""
+
+    name = "table.paused"
+
+
+class TableResumed(TableEvent):
+    """The table's turn timers were resumed."""
+
+    name = "table.resumed"
+
+
+class ProtectionReset(TableEvent):
+    """All-in protection was restored for one player or, by default, for the whole table."""
+
+    name = "protection.reset"
+
+    player_id: Identifier | None = None
+
+
+class GatewayReset(InputEvent):
+    """All earlier sessions ended on the gateway whose CloudEvent `source` is `gateway`."""
+
+    name = "gateway.reset"
+
+    gateway: Identifier
+
+
+class OutputEvent(BaseModel):
+    """Any CloudEvent that the service publishes."""
+
+    model_config = ConfigDict(frozen=True)
+
+    id: str
+    type: str
+    time: datetime
+    subject: str | None = None
+    data: dict[str, Any]
+
+    @property
+    def name(self) -> str:
+        """The event type without its prefix and version, such as `seat.changed`."""
+        return self.type.removeprefix("seatwarden.").removesuffix(".v1")
+
+
+class Decision(BaseModel):
+    """The action to take for a player whose time has run out.
+
+    Unknown fields are ignored, and `action` and `rule` are plain strings, because a newer service
+    may add to them.
+    """
+
+    model_config = ConfigDict(frozen=True)
+
+    event_id: str
+    table_id: str
+    seat: int
+    hand_id: str
+    turn_id: str
+    player_id: str
+    action: str
+    rule: str
+    connected: bool
+    deadline: datetime
+    late_ms: int
+    card: str | None = None
+    to_call: int | str | None = None
+    time_bank_used_ms: int = 0
+
+    @classmethod
+    def from_event(cls, event: OutputEvent) -> Self:
+        """Parse a `decision.made` event."""
+        return cls.model_validate({**event.data, "event_id": event.id})
+
+    def applied(self) -> TurnActed:
+        """Return the event to publish once the engine has applied this decision."""
+        return TurnActed(
+            table_id=self.table_id,
+            seat=self.seat,
+            hand_id=self.hand_id,
+            turn_id=self.turn_id,
+            action=self.action,
+            by="decision",
+        )
