@@ -1,29 +1,39 @@
-"""The client kit with the users of a deployment, who make nothing and have keys of their own."""
+"""The Python client with the restricted broker users of the shipped deployment."""
 
 from __future__ import annotations
 
 import asyncio
 
 import pytest
-from seatwarden.client import (
+
+from seatwarden_client import (
     BettingTurn,
     Decision,
-    Decisions,
+    DecisionConsumer,
+    GatewayReset,
     PlayerConnected,
     PlayerDisconnected,
     Publisher,
-    TurnActed,
+    TableClosed,
 )
-
 from tests.support.service import Service
 from tests.system.deployment.broker import Deployed
 from tests.system.deployment.test_working import heard
 from tests.unit.cli.test_commands import call
 
 TURN = BettingTurn(
-    hand_id="kit", turn_id="kit-1", player_id="p1", turn_seconds=1, format="cash",
-    to_call=100, contributed=0, pots=(300,), big_blind=100,
-)  # fmt: skip
+    table_id="kit",
+    seat=1,
+    hand_id="kit",
+    turn_id="kit-1",
+    player_id="p1",
+    turn_seconds=1,
+    format="cash",
+    to_call=100,
+    contributed=0,
+    pots=(300,),
+    big_blind=100,
+)
 
 
 async def test_an_engine_and_a_gateway_play_a_turn(deployed: Deployed) -> None:
@@ -31,26 +41,25 @@ async def test_an_engine_and_a_gateway_play_a_turn(deployed: Deployed) -> None:
     ours = deployed.url("engine"), deployed.url("gateway")
     async with (
         Service(deployed.url("seatwarden")) as service,
-        Publisher(ours[0], "/engines/1", key="engine") as engine,
-        Publisher(ours[1], "/gateways/1", key="gateway") as gateway,
+        Publisher(ours[0], "/engines/1", role="engine") as engine,
+        Publisher(ours[1], "/gateways/1", role="gateway") as gateway,
         asyncio.timeout(40),
     ):
         await service.wait_for("ready")
-        decisions = Decisions(ours[0], "engine.decisions", played.put, declare=False)
+        decisions = DecisionConsumer(ours[0], "engine.decisions", played.put, declare=False)
         reading = asyncio.create_task(decisions.run())
         await decisions.ready.wait()
-        up = PlayerConnected(player_id="p1", session_id="kit")
-        await gateway.player_connected("kit", 1, up)
-        await engine.turn_started("kit", 1, TURN)
-        lost = PlayerDisconnected(player_id="p1", session_id="kit")
-        await gateway.player_disconnected("kit", 1, lost)
-        await gateway.gateway_reset()
+        up = PlayerConnected(table_id="kit", seat=1, player_id="p1", session_id="kit")
+        await gateway.publish(up)
+        await engine.publish(TURN)
+        lost = PlayerDisconnected(table_id="kit", seat=1, player_id="p1", session_id="kit")
+        await gateway.publish(lost)
+        await gateway.publish(GatewayReset(gateway="/gateways/1"))
         decision = await played.get()
         while decision.turn_id != "kit-1":  # of another test
             decision = await played.get()
         assert decision.rule == "nothing-in-pot"
-        acted = TurnActed(hand_id="kit", turn_id="kit-1", action=decision.action, by="decision")
-        await engine.turn_acted("kit", 1, acted)
+        await engine.publish(decision.applied())
         while (await heard(deployed, "reader", "seat.changed"))["data"]["to"] != "idle":
             pass  # nothing may be left in the queues to the tests that follow
         reading.cancel()
@@ -61,9 +70,9 @@ async def test_an_engine_and_a_gateway_play_a_turn(deployed: Deployed) -> None:
 async def test_a_key_that_is_not_theirs_is_told_in_the_log(
     deployed: Deployed, caplog: pytest.LogCaptureFixture
 ) -> None:
-    publisher = Publisher(deployed.url("engine"), "/engines/1", key="gateway")
+    publisher = Publisher(deployed.url("engine"), "/engines/1", role="gateway")
     await publisher.__aenter__()
-    publisher.table_closed("kit")
+    publisher.publish(TableClosed(table_id="kit"))
     async with asyncio.timeout(60):
         while "ACCESS_REFUSED" not in caplog.text:  # noqa: ASYNC110 - the log has no event
             await asyncio.sleep(0.01)

@@ -129,7 +129,9 @@ def _prepare_url(url: str) -> str:
     except ValueError:  # Its message can contain part of the password.
         valid = False
     if not valid:
-        raise ValueError("the broker URL must have the form amqp[s]://user:password@host:port/vhost")
+        raise ValueError(
+            "the broker URL must have the form amqp[s]://user:password@host:port/vhost"
+        )
     if "heartbeat" in parse_qs(parts.query):
         return url
     query = f"{parts.query}&heartbeat={HEARTBEAT_SECONDS}".removeprefix("&")

@@ -79,6 +79,7 @@ class DecisionConsumer:
 
     Raises:
         ValueError: If the URL is invalid.
+
     """
 
     def __init__(
@@ -110,6 +111,7 @@ class DecisionConsumer:
 
         Raises:
             QueueNotFoundError: If `declare` is false and the queue does not exist.
+
         """
         try:
             await self._connector.run(self._use_session)

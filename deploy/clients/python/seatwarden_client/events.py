@@ -99,6 +99,7 @@ class BettingTurn(TurnStarted):
         pots: Everything all players have put in, including current bets. Main pot first.
         contributed_voluntarily: The part of `contributed` that was not a forced bet.
         protection_left: Remaining all-in protections, if the engine counts them.
+
     """
 
     kind = "betting"

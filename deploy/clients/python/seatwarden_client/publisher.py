@@ -36,6 +36,7 @@ def encode(event: InputEvent, source: str, event_id: str, time: datetime) -> byt
 
     Raises:
         ValueError: If an attribute is invalid or the event exceeds the service's size limit.
+
     """
     for name, value in (("source", source), ("event_id", event_id)):
         if not 0 < len(value) <= MAX_STRING_LENGTH:
@@ -112,6 +113,7 @@ class Publisher:
 
     Raises:
         ValueError: If the URL is invalid.
+
     """
 
     def __init__(
@@ -175,6 +177,7 @@ class Publisher:
             ValueError: If an argument is invalid or the event is too large.
             BufferFullError: If `max_pending` events are unconfirmed.
             PublisherClosedError: If the publisher is not open.
+
         """
         if self._runner is None:
             raise PublisherClosedError("publish() must be called inside `async with publisher`")
@@ -203,6 +206,7 @@ class Publisher:
 
         Returns:
             The number of events left unconfirmed. Their futures raise `PublisherClosedError`.
+
         """
         runner, self._runner = self._runner, None
         if runner is None:

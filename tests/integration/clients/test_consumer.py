@@ -1,0 +1,156 @@
+"""The client's decision consumer against RabbitMQ."""
+
+import asyncio
+import json
+from importlib.resources import files
+from unittest.mock import AsyncMock
+
+import pytest
+from aio_pika import Message
+from aio_pika.abc import AbstractChannel
+
+from actors.broker.topology import DECISIONS
+from seatwarden_client import (
+    Decision,
+    DecisionConsumer,
+    MemoryIdStore,
+    OutputEvent,
+    QueueNotFoundError,
+)
+from tests.support.clients import consuming, until
+from tests.support.rabbitmq.proxy import Proxy
+
+QUEUE = "engine.decisions"
+SCHEMAS = files("actors.contract") / "files"
+
+
+class Handler:
+    """Records decisions. The decision with the id `slow` blocks until `release` is set."""
+
+    def __init__(self, *errors: BaseException) -> None:
+        self.started: list[str] = []
+        self.finished: list[str] = []
+        self.release = asyncio.Event()
+        self._errors = list(errors)
+
+    async def __call__(self, decision: Decision) -> None:
+        self.started.append(decision.event_id)
+        if self._errors:
+            raise self._errors.pop()
+        if decision.event_id == "slow":
+            await self.release.wait()
+        self.finished.append(decision.event_id)
+
+    async def wait_for(self, event_id: str) -> None:
+        await until(lambda: event_id in self.finished)
+
+
+async def send(
+    channel: AbstractChannel, *ids: str, table: str = "t1", name: str = "decision.made"
+) -> None:
+    event = json.loads((SCHEMAS / f"{name}.v1.json").read_text())["examples"][0]
+    event["data"]["table_id"] = table
+    exchange = await channel.get_exchange(DECISIONS)
+    for event_id in ids:
+        body = json.dumps({**event, "id": event_id}).encode()
+        await exchange.publish(Message(body), f"{name}.{table}.1")
+
+
+async def test_duplicates_are_acknowledged_and_skipped(url: str, channel: AbstractChannel) -> None:
+    handler = Handler()
+    async with consuming(DecisionConsumer(url, QUEUE, handler, prefetch=1)):
+        await send(channel, "a", "a", "b", "a", "c")
+        await handler.wait_for("c")
+    assert handler.started == ["a", "b", "c"]
+
+
+async def test_slow_handler_blocks_only_its_table(url: str, channel: AbstractChannel) -> None:
+    handler = Handler()
+    async with consuming(DecisionConsumer(url, QUEUE, handler)):
+        await send(channel, "slow", "next")
+        await send(channel, "other", table="t2")
+        await handler.wait_for("other")
+        handler.release.set()
+        await handler.wait_for("next")
+    assert handler.finished == ["other", "slow", "next"]
+
+
+async def test_connection_loss_neither_repeats_nor_reorders(
+    url: str, proxy: Proxy, channel: AbstractChannel
+) -> None:
+    handler = Handler()
+    async with consuming(DecisionConsumer(url, QUEUE, handler)):
+        await send(channel, "slow", "a", "b")
+        await until(lambda: handler.started)
+        proxy.cut()
+        await send(channel, "reconnected", table="t2")
+        await handler.wait_for("reconnected")
+        handler.release.set()
+        await handler.wait_for("b")
+    assert handler.started == ["slow", "reconnected", "a", "b"]
+
+
+async def test_failing_handler_is_retried_in_order(
+    url: str, channel: AbstractChannel, caplog: pytest.LogCaptureFixture
+) -> None:
+    handler = Handler(RuntimeError("engine is busy"), asyncio.CancelledError())
+    async with consuming(DecisionConsumer(url, QUEUE, handler)):
+        await send(channel, "a", "b")
+        await handler.wait_for("b")
+    assert handler.started == ["a", "a", "a", "b"]
+    assert "engine is busy" in caplog.text
+
+
+async def test_failing_store_does_not_repeat_a_decision(url: str, channel: AbstractChannel) -> None:
+    handler, store = Handler(), AsyncMock(MemoryIdStore)
+    store.contains.return_value = False
+    store.add.side_effect = [OSError(), None]
+    async with consuming(DecisionConsumer(url, QUEUE, handler, store=store)):
+        await send(channel, "a")
+        await until(lambda: store.add.await_count == 2)
+    assert handler.started == ["a"]
+
+
+async def test_restart_handles_only_unfinished_events(url: str, channel: AbstractChannel) -> None:
+    first, second, store = Handler(), Handler(), MemoryIdStore()
+    async with consuming(DecisionConsumer(url, QUEUE, first, store=store)):
+        await send(channel, "a", "slow", "a", "b")
+        await until(lambda: "slow" in first.started)
+    second.release.set()
+    async with consuming(DecisionConsumer(url, QUEUE, second, store=store, declare=False)):
+        await second.wait_for("slow")
+        await second.wait_for("b")
+    assert sorted(second.started) == ["b", "slow"]
+
+
+async def test_other_outputs_and_malformed_messages(
+    url: str, channel: AbstractChannel, caplog: pytest.LogCaptureFixture
+) -> None:
+    handler, events = Handler(), asyncio.Queue[OutputEvent]()
+    consumer = DecisionConsumer(
+        url, QUEUE, handler, on_event=events.put, binding_keys=["#"], prefetch=1
+    )
+    async with consuming(consumer):
+        await channel.default_exchange.publish(Message(b"\xff"), QUEUE)
+        await send(channel, "a", name="seat.changed")
+        await until(events.qsize)
+    assert events.get_nowait().name == "seat.changed"
+    assert handler.started == []
+    assert "malformed" in caplog.text
+
+
+async def test_deleted_queue_is_declared_again(
+    url: str, channel: AbstractChannel, caplog: pytest.LogCaptureFixture
+) -> None:
+    handler = Handler()
+    consumer = DecisionConsumer(url, QUEUE, handler)
+    async with consuming(consumer):
+        await channel.queue_delete(QUEUE)
+        await until(lambda: "reconnecting" in caplog.text and consumer.ready.is_set())
+        await send(channel, "a")
+        await handler.wait_for("a")
+
+
+async def test_missing_queue_is_an_error_without_declare(url: str) -> None:
+    with pytest.raises(QueueNotFoundError):
+        await asyncio.wait_for(DecisionConsumer(url, QUEUE, Handler(), declare=False).run(), 30)

@@ -1,0 +1,141 @@
+"""The client's models agree with the published schemas and with the service's decoder."""
+
+import json
+from datetime import UTC, datetime
+from importlib.resources import files
+from typing import Any
+
+import pytest
+from jsonschema import Draft202012Validator
+from pydantic import ValidationError
+
+import seatwarden_client
+from actors.broker.slots import slot_of
+from seatwarden_client import Decision, HandEnded, InputEvent, OutputEvent
+from seatwarden_client.publisher import encode, routing_key
+from statecharts.messages.errors import Refusal
+from statecharts.messages.events import decode
+from tests.support.clients import CLIENTS
+
+SCHEMAS = {
+    file.name.removesuffix(".v1.json"): json.loads(file.read_text())
+    for file in (files("actors.contract") / "files").iterdir()
+    if file.name not in ("asyncapi.json", "batch.v1.json", "dead-letter.v1.json")
+}
+OUTPUTS = sorted(name for name in SCHEMAS if "const" in SCHEMAS[name]["properties"]["source"])
+INPUTS = sorted(SCHEMAS.keys() - OUTPUTS)
+MODELS = {
+    (model.name, getattr(model, "kind", None)): model
+    for model in vars(seatwarden_client).values()
+    if isinstance(model, type) and issubclass(model, InputEvent) and model is not InputEvent
+}
+BOUNDARY_VALUES: list[object] = [
+    *(None, True, -1, 0, 1, 1.5, 600, 601, 10**6 + 1, 10**9 + 1, 10**18 - 1, 10**18),
+    *("", "0", "0.50", "1e3", "1\n", "9" * 19, "x" * 9, "x" * 256, "x" * 257),
+    *("cash", "tournament", "player", "decision", "engine"),
+    *([], [1], [1000], [1000.0], ["1000"], ["As", "As"], ["As", "Kd"], list("abcdef")),
+]
+NOW = datetime(2026, 3, 1, tzinfo=UTC)
+
+
+def to_model(name: str, event: dict[str, Any]) -> InputEvent:
+    fields = dict(event.get("data", {}))
+    kind = fields.pop("kind", "betting") if name == "turn.started" else None
+    if "subject" in event:
+        fields["table_id"], _, seat = event["subject"].partition("/")
+        if seat:
+            fields["seat"] = int(seat)
+    return MODELS[name, kind](**fields)
+
+
+def client_accepts(name: str, event: dict[str, Any]) -> bool:
+    try:
+        to_model(name, event)
+    except ValidationError:
+        return False
+    return True
+
+
+def service_accepts(event: dict[str, Any]) -> bool:
+    try:
+        decode(json.dumps(event).encode())
+    except Refusal:
+        return False
+    return True
+
+
+def test_schema_examples_cover_every_model() -> None:
+    used = {type(to_model(name, event)) for name in INPUTS for event in SCHEMAS[name]["examples"]}
+    assert used == set(MODELS.values())
+
+
+@pytest.mark.parametrize("name", INPUTS)
+def test_encoded_events_match_the_schema(name: str) -> None:
+    for example in SCHEMAS[name]["examples"]:
+        time = datetime.fromisoformat(example["time"])
+        body = encode(to_model(name, example), example["source"], example["id"], time)
+        Draft202012Validator(SCHEMAS[name]).validate(json.loads(body))
+        actual, expected = decode(body), decode(json.dumps(example).encode())
+        for attribute in ("id", "source", "name", "stamp", "table_id", "seat"):
+            assert getattr(actual, attribute) == getattr(expected, attribute)
+        assert actual.data.model_dump() == expected.data.model_dump()
+
+
+@pytest.mark.parametrize("name", INPUTS)
+def test_client_and_service_accept_the_same_values(name: str) -> None:
+    for example in SCHEMAS[name]["examples"]:
+        data = example.get("data", {})
+        for field in decode(json.dumps(example).encode()).data.model_dump().keys() - {"kind"}:
+            variants = [{**data, field: value} for value in BOUNDARY_VALUES]
+            variants.append({key: value for key, value in data.items() if key != field})
+            for variant in variants:
+                event = {**example, "data": variant}
+                assert client_accepts(name, event) == service_accepts(event), variant
+
+
+@pytest.mark.parametrize(
+    "subject", ["t1/0", "t1/11", "t1", "/1", "a b/1", "t\n/1", "x" * 65 + "/1"]
+)
+def test_invalid_subject_is_rejected(subject: str) -> None:
+    event = {**SCHEMAS["turn.acted"]["examples"][0], "subject": subject}
+    assert not client_accepts("turn.acted", event)
+
+
+@pytest.mark.parametrize(
+    ("argument", "value"),
+    [
+        ("source", ""),
+        ("event_id", "x" * 257),
+        ("time", NOW.replace(tzinfo=None)),
+        ("event", HandEnded(table_id="t1", hand_id="h1", players=["p" * 256] * 256)),
+    ],
+)
+def test_invalid_envelope_is_rejected(argument: str, value: Any) -> None:
+    event = HandEnded(table_id="t1", hand_id="h1")
+    valid: dict[str, Any] = {"event": event, "source": "/s", "event_id": "e1", "time": NOW}
+    with pytest.raises(ValueError, match=argument):
+        encode(**{**valid, argument: value})
+
+
+@pytest.mark.parametrize("name", OUTPUTS)
+def test_outputs_are_parsed(name: str) -> None:
+    for example in SCHEMAS[name]["examples"]:
+        event = OutputEvent.model_validate(example)
+        assert (event.name, event.data) == (name, example["data"])
+
+
+@pytest.mark.parametrize("example", SCHEMAS["decision.made"]["examples"])
+def test_decisions_tolerate_new_fields_and_rules(example: dict[str, Any]) -> None:
+    data = {**example["data"], "rule": "new-rule", "new_field": 1}
+    decision = Decision.from_event(OutputEvent.model_validate({**example, "data": data}))
+    fields = decision.model_dump(exclude={"event_id", "deadline"})
+    assert fields == {field: data.get(field) for field in fields}
+    acted = decision.applied()
+    assert (acted.subject, acted.turn_id) == (example["subject"], data["turn_id"])
+    assert (acted.action, acted.by) == (data["action"], "decision")
+
+
+def test_slots_match_the_published_vectors() -> None:
+    for table_id, slot in json.loads((CLIENTS / "slots.json").read_text()):
+        assert slot_of(table_id) == slot
+        assert routing_key(table_id, "engine") == f"{slot}.engine"

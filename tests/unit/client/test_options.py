@@ -1,0 +1,20 @@
+"""Client options that can be checked without a broker."""
+
+import pytest
+
+from seatwarden_client import MemoryIdStore, Publisher
+
+
+@pytest.mark.parametrize("url", ["http://u:secret@host", "amqp://u:secret/x@host", "amqp://", ""])
+def test_invalid_url_is_rejected_without_showing_the_password(url: str) -> None:
+    with pytest.raises(ValueError, match="URL") as raised:
+        Publisher(url, "/engines/1", role="engine")
+    assert "secret" not in str(raised.value)
+    assert raised.value.__context__ is None
+
+
+async def test_memory_store_evicts_the_oldest_id() -> None:
+    store = MemoryIdStore(capacity=2)
+    for event_id in "abc":
+        await store.add(event_id)
+    assert [await store.contains(event_id) for event_id in "abc"] == [False, True, True]
