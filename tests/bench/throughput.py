@@ -1,0 +1,102 @@
+"""How fast one worker drains a backlog, with its decisions checked against the simulator.
+
+The backlog lies in the past and contains a tick for every second, as it would behind a slow
+worker. Deadlines therefore fire in order, and the worker detects no outage within it.
+"""
+
+import asyncio
+import json
+import time
+from bisect import bisect_left
+from collections.abc import Awaitable, Sequence
+from datetime import datetime
+from pathlib import Path
+
+import seatwarden_client as client
+from actors.broker.rabbitmq import RabbitTransport
+from actors.broker.topology import EVENTS
+from actors.broker.transport import Message
+from actors.worker.ticks import Tick
+from statecharts.base.time import SECOND, from_seconds
+from tests.bench import harness
+from tests.bench.report import BenchmarkError, Result
+from tests.support.rabbitmq.nodes import Node
+from tests.support.workload import Mix, TimedEvent
+
+CLIENT_MODELS: dict[str, type[client.InputEvent]] = {
+    "seatwarden.turn.started.v1": client.BettingTurn,
+    "seatwarden.turn.acted.v1": client.TurnActed,
+    "seatwarden.player.connected.v1": client.PlayerConnected,
+    "seatwarden.player.disconnected.v1": client.PlayerDisconnected,
+}
+
+
+def measure(node: Node, executable: Path, mix: Mix, *, batch: bool = False) -> list[Result]:
+    """Return the drain rate, followed by the CPU time and journal size per event."""
+    with harness.service_vhost(node, executable) as url:
+        end = from_seconds(time.time())
+        start = end - from_seconds(mix.duration)
+        events = mix.events(start)
+        asyncio.run(_fill(url, events, range(start + SECOND, end, SECOND), batch=batch))
+        with harness.running_worker(url, executable) as worker:
+            first, last = _watch_drain(worker, len(events))
+            _check_decisions(url, events)
+
+    name = "client batches" if batch else "single messages"
+    count = last.events - first.events
+    return [
+        Result(name, count / (last.time - first.time), "events/s"),
+        Result(f"{name}: CPU", (last.cpu_seconds - first.cpu_seconds) / count * 1e6, "µs/event"),
+        Result(f"{name}: journal", last.journal_bytes / last.events, "bytes/event"),
+    ]
+
+
+async def _fill(url: str, events: Sequence[TimedEvent], ticks: range, *, batch: bool) -> None:
+    connection = await RabbitTransport(url).connect()
+    try:
+        async with client.Publisher(url, "/engines/ring-3", role="engine", batch=True) as publisher:
+
+            def publish(event: TimedEvent) -> Awaitable[object]:
+                if batch:
+                    return _publish_with_client(publisher, event)
+                return connection.publish(Message(EVENTS, event.routing_key, event.body))
+
+            queues = [harness.LAYOUT.queue(shard) for shard in range(harness.LAYOUT.shards)]
+            sent = 0
+            for tick_time in ticks:
+                due = bisect_left(events, tick_time, key=lambda event: event.time)
+                await asyncio.gather(*map(publish, events[sent:due]))
+                tick = Tick(f"bench-{tick_time}", tick_time)
+                await asyncio.gather(*(connection.publish(tick.message(queue)) for queue in queues))
+                sent = due
+    finally:
+        await connection.close()
+
+
+def _publish_with_client(publisher: client.Publisher, event: TimedEvent) -> Awaitable[str]:
+    envelope = json.loads(event.body)
+    table_id, seat = envelope["subject"].split("/")
+    fields = {**envelope["data"], "table_id": table_id, "seat": int(seat)}
+    return publisher.publish(
+        CLIENT_MODELS[envelope["type"]].model_validate(fields),
+        time=datetime.fromisoformat(envelope["time"]),
+        event_id=envelope["id"],
+    )
+
+
+def _watch_drain(worker: harness.Worker, count: int) -> tuple[harness.Sample, harness.Sample]:
+    """Return samples from before the worker's first commit and after its last."""
+    samples = worker.watch()
+    first = next(samples)
+    if first.events >= count:
+        raise BenchmarkError("the backlog is too small to measure")
+    return first, next(sample for sample in samples if sample.events >= count)
+
+
+def _check_decisions(url: str, events: Sequence[TimedEvent]) -> None:
+    expected = harness.simulated_decisions(events)
+    listener = harness.DecisionListener(url)
+    listener.stopping = True
+    listener.run()
+    if wrong := harness.wrong_turns(listener.decisions, expected, ("action", "rule", "deadline")):
+        raise BenchmarkError(f"{len(wrong)} decisions differ from the simulation: {wrong[:3]}")
