@@ -13,7 +13,7 @@ from tests.support.rabbitmq.nodes import Node
 from tests.support.rabbitmq.ports import LOCALHOST
 from tests.support.service import Service
 from tests.support.telemetry import Answer, ask, samples
-from tests.unit.cli.test_commands import TURN
+from tests.support.workers import turn_started
 
 ENVIRONMENT = {"SEATWARDEN_HEALTH": f"{LOCALHOST}:0", "SEATWARDEN_SHARDS": "2"}
 A_WHILE = 60
@@ -33,7 +33,7 @@ async def test_it_tells_how_it_is_before_while_and_after_its_broker_is_away(own_
         port = (await service.wait_for(listening, after=seen))["port"]
         ready = await until(port, "/ready", lambda answer: answer.status == 200)
         assert ready.json == {**ready.json, "ready": True, "reason": "", "shards": []}
-        await publish(own_node.url, TURN.replace("2026-01-01T00:00:00Z", "2026-01-01T00:00:00"))
+        await publish(own_node.url, turn_started().replace(b'Z"', b'"'))
 
         page = await until(port, "/metrics", knows_backlogs)
         assert page.value("seatwarden_ready") == 1
@@ -81,7 +81,7 @@ async def until(port: int, path: str, holds: Callable[[Answer], bool]) -> Answer
             await asyncio.sleep(0.05)
 
 
-async def publish(url: str, event: str) -> None:
+async def publish(url: str, event: bytes) -> None:
     """Publish an event, and wait until the service has told what it makes of it."""
     connection = await RabbitTransport(url).connect()
     heard = asyncio.Event()
@@ -90,7 +90,7 @@ async def publish(url: str, event: str) -> None:
         Topology(queues=(queue,), bindings=(Binding(queue.name, DECISIONS, "#"),))
     )
     await connection.consume(queue.name, lambda _: heard.set(), prefetch=10)
-    message = Message(EVENTS, routing_key("t1"), event.encode())
+    message = Message(EVENTS, routing_key("t1"), event)
     assert await connection.publish(message) is Published.CONFIRMED
     async with asyncio.timeout(A_WHILE):
         await heard.wait()

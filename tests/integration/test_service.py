@@ -1,51 +1,154 @@
-"""The command as a child process."""
+"""`seatwarden run` as a subprocess: signals, reconnection, policy reloads and tracing."""
 
+from __future__ import annotations
+
+import asyncio
+import json
+from collections import defaultdict
+from collections.abc import AsyncIterator
+from pathlib import Path
+from typing import Any
 from urllib.parse import urlsplit
 
 import pytest
 
+from actors import policy as policies
+from actors.broker.clock import SystemClock
+from actors.broker.rabbitmq import RabbitTransport
+from actors.broker.slots import routing_key
+from actors.broker.topology import DECISIONS, EVENTS, common
+from actors.broker.transport import (
+    Binding,
+    Connection,
+    Delivery,
+    Message,
+    Published,
+    Queue,
+    Topology,
+)
 from tests.conftest import Broker
+from tests.support.otlp import collecting, spans_of
 from tests.support.rabbitmq.proxy import Proxy
 from tests.support.service import Service
+from tests.support.workers import TURN, encode_event
+
+ONE_SHARD = {"SEATWARDEN_SHARDS": "1"}
+OLD_POLICY = "name: house\ngrace: [{seconds: 20}]\n"
+NEW_POLICY = "name: house\ngrace: [{seconds: 30}]\n"
+OTHER_POLICY = "name: other\ngrace: []\n"
 
 
-async def test_it_runs_until_it_is_told_to_stop(broker: Broker) -> None:
-    async with Service(broker.url) as service:
-        connected = await service.wait_for("connected")
-        assert connected["broker"] == broker.node.version
-        assert await service.stop() == 0
-        assert service.log_lines()[-1]["event"] == "stopped"
+class Engine:
+    """Plays short turns and collects their outcomes."""
+
+    def __init__(self, connection: Connection) -> None:
+        self._connection = connection
+        self._outcomes: dict[str, asyncio.Queue[dict[str, Any]]] = defaultdict(asyncio.Queue)
+
+    async def play(self, turn: str, policy: str, **attributes: str) -> dict[str, Any]:
+        """Start a turn and return its decision or rejection."""
+        data = {**TURN, "turn_id": turn, "turn_seconds": 1, "to_call": 0, "policy": policy}
+        body = encode_event("turn.started", turn, data, "t1/1", SystemClock().now(), **attributes)
+        message = Message(EVENTS, routing_key("t1"), body)
+        assert await self._connection.publish(message) is Published.CONFIRMED
+        return await asyncio.wait_for(self._outcomes[turn].get(), 60)
+
+    def receive(self, delivery: Delivery) -> None:
+        if delivery.routing_key.startswith(("decision.made", "event.refused")):
+            event = json.loads(delivery.body)
+            self._outcomes[event["data"]["turn_id"]].put_nowait(event)
 
 
-async def test_it_works_in_uvloops_loop(broker: Broker) -> None:
-    async with Service(broker.url, {"SEATWARDEN_LOOP": "uvloop"}) as service:
-        starting = await service.wait_for("starting")
-        assert starting["loop"] == "uvloop"
-        await service.wait_for("ready")
-        service.reload()
-        await service.wait_for("policies reloaded")
-        assert await service.stop() == 0
-
-
-async def test_settings_and_flags_reach_it() -> None:
-    nowhere = {"SEATWARDEN_GIVE_UP_SECONDS": "0"}
-    async with Service("amqp://127.0.0.1:1/", nowhere, ["--log-level", "error"]) as service:
-        assert await service.ended() == 1
-        (told,) = service.log_lines()
-        assert "cannot connect" in told["text"]
+@pytest.fixture
+async def engine(broker: Broker) -> AsyncIterator[Engine]:
+    connection = await RabbitTransport(broker.url).connect()
+    engine = Engine(connection)
+    binding = Binding("engine", DECISIONS)
+    await connection.declare(Topology(common().exchanges, (Queue("engine"),), (binding,)))
+    await connection.consume("engine", engine.receive, prefetch=1000)
+    yield engine
+    await connection.close()
 
 
 @pytest.mark.parametrize("loop", ["asyncio", "uvloop"])
-async def test_it_comes_back_through_a_restored_proxy(broker: Broker, loop: str) -> None:
-    parts = urlsplit(broker.url)
-    async with Proxy(parts.port or 0) as proxy:
-        url = broker.url.replace(str(parts.port), str(proxy.port))
-        async with Service(url, {"SEATWARDEN_LOOP": loop}) as service:
-            await service.wait_for("connected")
+async def test_reconnects_and_handles_signals(broker: Broker, loop: str) -> None:
+    port = urlsplit(broker.url).port or 0
+    async with Proxy(port) as proxy:
+        url = broker.url.replace(f":{port}", f":{proxy.port}")
+        async with Service(url, {**ONE_SHARD, "SEATWARDEN_LOOP": loop}) as service:
+            assert (await service.wait_for("starting"))["loop"] == loop
+            assert (await service.wait_for("connected"))["broker"] == broker.node.version
+            await service.wait_for("ready")
+
             await proxy.refuse()
             await service.wait_for("connection lost")
             await service.wait_for("cannot reach the broker")
             seen = len(service.log_lines())
             await proxy.restore()
-            await service.wait_for("connected", after=seen)
+            await service.wait_for("ready", after=seen)
+
+            service.reload()
+            await service.wait_for("policies reloaded")
             assert await service.stop() == 0
+            assert service.log_lines()[-1]["event"] == "stopped"
+
+
+async def test_exits_with_one_line_if_broker_and_collector_are_unreachable() -> None:
+    settings = {
+        "SEATWARDEN_GIVE_UP_SECONDS": "0",
+        "SEATWARDEN_TRACES": "otlp",
+        "OTEL_EXPORTER_OTLP_ENDPOINT": "http://127.0.0.1:1",
+    }
+    async with Service("amqp://127.0.0.1:1/", settings, ["--log-level", "error"]) as service:
+        assert await service.ended() == 1
+        [line] = service.log_lines()
+        assert "cannot connect" in line["text"]
+
+
+async def test_sighup_reloads_policies_only_if_all_are_valid(
+    broker: Broker, engine: Engine, tmp_path: Path
+) -> None:
+    old, new, other = (
+        policies.parse(text, "").digest for text in (OLD_POLICY, NEW_POLICY, OTHER_POLICY)
+    )
+    file = tmp_path / "house.yaml"
+    file.write_text(OLD_POLICY)
+    async with Service(broker.url, {**ONE_SHARD, "SEATWARDEN_POLICIES": str(tmp_path)}) as service:
+        assert (await service.wait_for("starting"))["own"] == {"house": old}
+        await service.wait_for("ready")
+
+        file.write_text(f"{NEW_POLICY}colour: red\n")
+        (tmp_path / "other.yaml").write_text(OTHER_POLICY)
+        service.reload()
+        error = await service.wait_for("a fault of the policies")
+        assert (error["file"], error["line"], error["key"]) == (str(file), 3, "colour")
+        await service.wait_for("policies not reloaded: all stay as they were")
+        assert (await engine.play("u1", "house"))["data"]["policy"]["digest"] == old
+        assert (await engine.play("u2", "other"))["data"]["code"] == "invalid"
+
+        file.write_text(NEW_POLICY)
+        service.reload()
+        reloaded = await service.wait_for("policies reloaded")
+        assert reloaded["added"] == {"other": other}
+        assert reloaded["changed"] == {"house": f"{old} -> {new}"}
+        assert reloaded["removed"] == {}
+        assert (await engine.play("u3", "house"))["data"]["policy"]["digest"] == new
+        assert (await engine.play("u4", "other"))["data"]["policy"]["digest"] == other
+
+
+async def test_decision_refers_to_the_exported_span(broker: Broker, engine: Engine) -> None:
+    trace_id, parent_id = "a" * 32, "1" * 16
+    with collecting() as received:
+        async with Service(broker.url, {**ONE_SHARD, "SEATWARDEN_TRACES": "otlp"}) as service:
+            await service.wait_for("ready")
+            decision = await engine.play(
+                "u1", "adda52", traceparent=f"00-{trace_id}-{parent_id}-01", tracestate="a=1"
+            )
+            assert await service.stop() == 0
+    spans = {span.name: span for span in spans_of(received)}
+    start, deadline = spans["step turn.started"], spans["due deadline"]
+    assert decision["traceparent"] == f"00-{trace_id}-{deadline.span_id.hex()}-01"
+    assert decision["tracestate"] == "a=1"
+    assert deadline.trace_id.hex() == trace_id
+    assert deadline.parent_span_id == start.span_id
+    assert start.parent_span_id.hex() == parent_id

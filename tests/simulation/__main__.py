@@ -6,8 +6,10 @@ import argparse
 import sys
 import time
 from collections import Counter
+from collections.abc import Iterator
+from concurrent.futures import ProcessPoolExecutor
 
-from tests.simulation import runs
+from tests.simulation import plan, runner
 
 
 def main() -> int:
@@ -24,7 +26,7 @@ def main() -> int:
 
 
 def _one(seed: int, *, verbose: bool) -> int:
-    result = runs.run(seed, verbose=verbose)
+    result = runner.run(plan.make(seed), verbose=verbose)
     _fail(result)
     _say(f"seed {seed}: {result.steps} steps, digest {result.digest}, faults {result.faults}")
     return bool(result.failures)
@@ -35,7 +37,7 @@ def _many(seeds: range) -> int:
     faults: Counter[str] = Counter()
     failed: list[int] = []
     steps = decisions = 0
-    for done, result in enumerate(runs.many(seeds), 1):
+    for done, result in enumerate(_run_in_parallel(seeds), 1):
         if done % 500 == 0:
             _say(f"{done} seeds after {time.monotonic() - begun:.0f} s, failed: {len(failed)}")
         faults += result.faults
@@ -51,7 +53,12 @@ def _many(seeds: range) -> int:
     return bool(failed)
 
 
-def _fail(result: runs.Result) -> None:
+def _run_in_parallel(seeds: range) -> Iterator[runner.Result]:
+    with ProcessPoolExecutor() as pool:
+        yield from pool.map(runner.run_seed, seeds, chunksize=10)
+
+
+def _fail(result: runner.Result) -> None:
     for failure in result.failures[:5]:
         _say(f"seed {result.seed} FAILED: {failure}")
     if result.failures:

@@ -1,16 +1,13 @@
-"""The product with one of its safeguards taken out: each of these the simulation must catch.
-
-`python -m tests.simulation.mutations` tells within how many seeds it does.
-"""
+"""Mutations that each remove one safeguard, to prove that the simulation detects its absence."""
 
 from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager
-from dataclasses import replace
+from contextlib import AbstractContextManager, contextmanager
+from dataclasses import dataclass, field, replace
 from functools import partial
-from typing import Any, NamedTuple
+from typing import Any
 from unittest import mock
 from weakref import WeakKeyDictionary
 
@@ -27,15 +24,11 @@ from statecharts.messages.errors import Refusal
 from statecharts.messages.events import Event
 from statecharts.model import seat
 from statecharts.model.seat import Turn
-from tests.simulation import runs
-
-ENOUGH = 300
-"""Seeds within which each must be caught."""
 
 
 @contextmanager
-def _sent_before_written() -> Iterator[None]:
-    """What is decided goes out before the journal has it."""
+def _publish_before_commit() -> Iterator[None]:
+    """Publish outputs before they are journaled."""
     commit = Lease._commit
 
     async def commits(lease: Lease, messages: list[Message]) -> None:
@@ -48,8 +41,8 @@ def _sent_before_written() -> Iterator[None]:
 
 
 @contextmanager
-def _acknowledged_before_written() -> Iterator[None]:
-    """Deliveries are acknowledged before the journal has what follows from them."""
+def _ack_before_commit() -> Iterator[None]:
+    """Acknowledge deliveries before they are journaled."""
     next_group = Lease._next_group
 
     def takes(lease: Lease) -> tuple[list[Received], list[Delivery]]:
@@ -78,8 +71,8 @@ def _acknowledged_before_written() -> Iterator[None]:
 
 
 @contextmanager
-def _confirmed_is_committed() -> Iterator[None]:
-    """A record that the broker confirms is taken to count."""
+def _confirm_as_commit() -> Iterator[None]:
+    """Treat a confirmed record as committed without reading it back."""
 
     async def confirmed(journal: Journal, message: Message) -> None:
         await journal._publish(message)
@@ -96,8 +89,8 @@ def _confirmed_is_committed() -> Iterator[None]:
 
 
 @contextmanager
-def _covered_is_forgotten() -> Iterator[None]:
-    """What comes again is taken again, whatever the journal says of it."""
+def _no_deduplication() -> Iterator[None]:
+    """Apply redeliveries again."""
     take = Intake.take
 
     def takes(intake: Intake, received: Received, *arguments: Any) -> list[Message]:
@@ -109,21 +102,21 @@ def _covered_is_forgotten() -> Iterator[None]:
 
 
 @contextmanager
-def _fired_by_the_clock() -> Iterator[None]:
-    """Deadlines fire when the clock says so, whatever waits in the queue."""
+def _wall_clock_deadlines() -> Iterator[None]:
+    """Fire deadlines by the wall clock, ahead of the backlog."""
     notice = Intake.notice_interruption
 
     def notices(intake: Intake, arrival: int, now: int) -> list[Message]:
-        told = notice(intake, arrival, now)
-        return [*told, *intake._told(intake.shard.fire(now, now))]
+        messages = notice(intake, arrival, now)
+        return [*messages, *intake._told(intake.shard.fire(now, now))]
 
     with mock.patch.object(Intake, "notice_interruption", notices):
         yield
 
 
 @contextmanager
-def _interruptions_unnoticed() -> Iterator[None]:
-    """A silence of ours counts against the players."""
+def _no_outage_detection() -> Iterator[None]:
+    """Leave deadlines unchanged after an outage."""
 
     def notices(intake: Intake, arrival: int, _: int) -> list[Message]:
         intake.sign_of_life = intake.sign_of_life or arrival
@@ -134,8 +127,8 @@ def _interruptions_unnoticed() -> Iterator[None]:
 
 
 @contextmanager
-def _traces_are_forgotten() -> Iterator[None]:
-    """Who takes a shard over does not know in which trace a turn has begun."""
+def _trace_not_restored() -> Iterator[None]:
+    """Drop a turn's trace context when restoring it."""
     load = seat._turn
 
     def loads(*arguments: Any) -> Turn:
@@ -146,8 +139,8 @@ def _traces_are_forgotten() -> Iterator[None]:
 
 
 @contextmanager
-def _one_sinks_the_rest() -> Iterator[None]:
-    """What stands in a batch behind an event that is refused, is refused too."""
+def _reject_rest_of_batch() -> Iterator[None]:
+    """Reject every event that follows an invalid one in a batch."""
     read = Batch.event
 
     def reads(batch: Batch, place: int) -> Event:
@@ -160,15 +153,15 @@ def _one_sinks_the_rest() -> Iterator[None]:
 
 
 @contextmanager
-def _covered_with_its_first() -> Iterator[None]:
-    """A batch is covered with its first event; the rest is taken when the next delivery is."""
+def _partial_batch_commit() -> Iterator[None]:
+    """Commit a batch after its first event and defer the rest to the next delivery."""
     take = Intake.take
     waiting: WeakKeyDictionary[Intake, list[Any]] = WeakKeyDictionary()
 
     def takes(intake: Intake, *arguments: Any) -> list[Message]:
         rest = waiting.pop(intake, ())
-        told = [message for one in rest for message in intake._event(*one)]
-        return [*told, *take(intake, *arguments)]
+        messages = [message for one in rest for message in intake._event(*one)]
+        return [*messages, *take(intake, *arguments)]
 
     def batch(intake: Intake, delivery: Delivery, now: int) -> list[Message]:
         try:
@@ -190,38 +183,45 @@ def _covered_with_its_first() -> Iterator[None]:
         yield
 
 
-class Mutation(NamedTuple):
-    """What is taken out, and the faults that lead there soonest."""
+@dataclass(frozen=True)
+class Mutation:
+    """A deliberate bug, the violation that it must cause, and the conditions that expose it."""
 
-    made: Callable[[], Any]
-    kinds: tuple[str, ...]
+    patch: Callable[[], AbstractContextManager[None]]
+    violation: str
+    """A regular expression for the oracle's message."""
+    faults: tuple[str, ...]
+    options: dict[str, Any] = field(default_factory=dict)
+    """Overrides for the plan's worker options."""
 
+
+UNCOMMITTED_OUTPUT = "published, but in no record that counts"
+LOST_EVENT = "was never applied"
 
 MUTATIONS = {
-    "sent before written": Mutation(_sent_before_written, ("crash at a step", "cut")),
-    "acknowledged before written": Mutation(_acknowledged_before_written, ("crash at a step",)),
-    "confirmed is committed": Mutation(_confirmed_is_committed, ("overtake",)),
-    "covered is forgotten": Mutation(_covered_is_forgotten, ("return unnoticed", "usurp")),
-    "fired by the clock": Mutation(_fired_by_the_clock, ("crash", "freeze")),
-    "interruptions unnoticed": Mutation(_interruptions_unnoticed, ("crash", "stop the broker")),
-    "one sinks the rest": Mutation(_one_sinks_the_rest, ("cut",)),
-    "covered with its first": Mutation(_covered_with_its_first, ("crash at a step", "cut")),
-    "traces are forgotten": Mutation(_traces_are_forgotten, ("crash", "hand over")),
+    "publish-before-commit": Mutation(
+        _publish_before_commit, UNCOMMITTED_OUTPUT, ("crash at a step", "cut")
+    ),
+    "ack-before-commit": Mutation(
+        _ack_before_commit,
+        r"\d+ acknowledged, \d+ covered",
+        ("crash at a step", "cut"),
+        # The last delivery of a batch is never acknowledged, so only larger batches lose events.
+        {"prefetch": 50, "group": 50, "gather_seconds": 0.5},
+    ),
+    "confirm-as-commit": Mutation(_confirm_as_commit, UNCOMMITTED_OUTPUT, ("overtake",)),
+    "no-deduplication": Mutation(
+        _no_deduplication, r"applied \d+ times", ("return unnoticed", "usurp")
+    ),
+    "wall-clock-deadlines": Mutation(_wall_clock_deadlines, "was not read", ("crash", "freeze")),
+    "no-outage-detection": Mutation(
+        _no_outage_detection, "a silence that nobody noticed", ("crash", "stop the broker")
+    ),
+    "reject-rest-of-batch": Mutation(_reject_rest_of_batch, LOST_EVENT, ("cut",)),
+    "partial-batch-commit": Mutation(_partial_batch_commit, LOST_EVENT, ("crash at a step", "cut")),
+    "trace-not-restored": Mutation(
+        _trace_not_restored,
+        r"expected .*traceparent.*, came \['(?!.*traceparent)",
+        ("crash", "hand over"),
+    ),
 }
-
-
-def caught(name: str, seeds: int = ENOUGH) -> tuple[int, str] | None:
-    """Return after how many seeds a mutation is caught, and by what; None if it is not."""
-    made, kinds = MUTATIONS[name]
-    with made():
-        for seed in range(seeds):
-            if failures := runs.run(seed, kinds).failures:
-                return seed + 1, failures[0]
-    return None
-
-
-if __name__ == "__main__":
-    for mutation in MUTATIONS:
-        found = caught(mutation)
-        told = f"after {found[0]} seeds: {found[1][:300]}" if found else "NOT CAUGHT"
-        print(f"{mutation}: {told}", flush=True)  # noqa: T201

@@ -27,10 +27,10 @@ from statecharts.messages.errors import Refusal
 from statecharts.messages.events import decode
 from statecharts.messages.outputs import ConnectionStorm, Output, SeatChanged
 from statecharts.model.context import Interruption
-from tests.simulation.living import BACKEND, Ran
 from tests.simulation.plan import START
+from tests.simulation.recorder import Act, Fired, Noticed, Took
 from tests.simulation.replay import Arrived, Replay
-from tests.simulation.traces import Act, Fired, Noticed, Took
+from tests.simulation.world import BACKEND, World
 
 TRACE = ("traceparent", "tracestate")
 _JSON = json.JSONDecoder()
@@ -65,19 +65,19 @@ class Book:
 class Oracle:
     """Judges one run."""
 
-    def __init__(self, ran: Ran) -> None:
-        self.faults = list(ran.problems)
-        self._ran = ran
-        self._exact = ran.plan.options.broker_stamps
-        self._published = [taken.message for taken in ran.broker.history[BACKEND]]
+    def __init__(self, world: World) -> None:
+        self.faults: list[str] = []
+        self._world = world
+        self._exact = world.plan.options.broker_stamps
+        self._published = [taken.message for taken in world.broker.history[BACKEND]]
 
     def judge(self) -> list[str]:
         """Return what does not hold."""
         self._check_published()
         outbox: list[Message] = []
-        for shard in range(self._ran.layout.shards):
-            queue, journal = self._ran.layout.queue(shard), self._ran.layout.journal(shard)
-            if queue not in self._ran.broker.history:
+        for shard in range(self._world.layout.shards):
+            queue, journal = self._world.layout.queue(shard), self._world.layout.journal(shard)
+            if queue not in self._world.broker.history:
                 continue
             book = self._book(journal)
             outbox += book.outbox
@@ -127,17 +127,17 @@ class Oracle:
         for body in to_tell - told:
             self._fault(f"in a record that counts, but never published: {body!r}")
         dead = {one.body for one in outbox if one.exchange == DEAD}
-        buried = {taken.message.body for taken in self._ran.broker.history[DEAD_LETTERS]}
+        buried = {taken.message.body for taken in self._world.broker.history[DEAD_LETTERS]}
         if dead != buried:
             self._fault(f"dead letters {buried}, the journals have {dead}")
 
     # -- What was taken
 
     def _book(self, journal: str) -> Book:
-        stream = self._ran.broker._names[journal]
+        stream = self._world.broker._names[journal]
         assert isinstance(stream, Stream)
         counting, book = Counting(proven=True), Book()
-        part = self._ran.plan.sizes.get("actors.worker.journal.records.PART", records.PART)
+        part = self._world.plan.sizes.get("actors.worker.journal.records.PART", records.PART)
         for offset, message in stream._messages.items():
             delivery = Delivery(
                 0, message.exchange, message.routing_key, message.body,
@@ -147,14 +147,14 @@ class Oracle:
                 book.records.append(records.plain(found.body))
                 first = found.number - (len(found.body) - 1) // part
                 key = journal, found.epoch, first
-                book.acts += self._ran.traces.acts.get(key, ())
+                book.acts += self._world.traces.acts.get(key, ())
                 book.at_record.append(len(book.acts))
-                book.covers.append(self._ran.traces.covers.get(key, 0))
+                book.covers.append(self._world.traces.covers.get(key, 0))
         return book
 
     def _arrived(self, queue: str) -> Iterator[Arrived]:
         mark = 0
-        for taken in self._ran.broker.history[queue]:
+        for taken in self._world.broker.history[queue]:
             message = taken.message
             if message.kind == PROBE:
                 continue
@@ -169,7 +169,7 @@ class Oracle:
         covered = Counter(self._new_keys(book))
         acknowledged = Counter(
             _key(message)
-            for message in self._ran.broker.acknowledged[queue]
+            for message in self._world.broker.acknowledged[queue]
             if message.kind not in {KIND, PROBE}
         )
         for key, count in acknowledged.items():
@@ -177,7 +177,7 @@ class Oracle:
                 self._fault(f"{queue}: {count} acknowledged, {covered[key]} covered")
         copies = Counter(
             _key(taken.message)
-            for taken in self._ran.broker.history[queue]
+            for taken in self._world.broker.history[queue]
             if taken.message.kind not in {KIND, PROBE}
         )
         for key, count in copies.items():
@@ -225,8 +225,8 @@ class Oracle:
 
     def _check_interruptions(self, queue: str, book: Book) -> None:
         """Each silence is an interruption, and within it nothing is decided."""
-        options = self._ran.plan.options
-        skew = max(map(abs, self._ran.plan.ahead), default=0)
+        options = self._world.plan.options
+        skew = max(map(abs, self._world.plan.ahead), default=0)
         longest = from_seconds(options.settle_seconds) + 2 * skew
         before: int | None = book.records[0]["sign_of_life"] if book.records else None
         noticed: list[Interruption] = []
@@ -258,7 +258,7 @@ class Oracle:
         """Compare with the same arrivals without a broker."""
         told = [one for one in book.outbox if one.exchange == DECISIONS]
         dead = Counter(one.body for one in book.outbox if one.exchange == DEAD)
-        replay = Replay(self._ran.plan, book.acts)
+        replay = Replay(self._world.plan, book.acts)
         expected = self._in_short(one.cloudevent() for one in replay.feed(arrived))
         self.faults += [f"a fault of the shard: {fault!r}" for fault in replay.shard.faults]
         came = self._in_short(json.loads(one.body) for one in told)
@@ -271,7 +271,7 @@ class Oracle:
         for body, count in dead.items():
             if count > copies[body]:
                 self._fault(f"{queue}: {count} dead letters of {copies[body]} {body!r}")
-        outputs = Replay(self._ran.plan).feed(arrived)
+        outputs = Replay(self._world.plan).feed(arrived)
         self._compare(queue, outputs, {_turn(one): one for one in _decisions(told)}, book)
 
     def _compare(self, queue: str, outputs: list[Output], came: Decisions, book: Book) -> None:

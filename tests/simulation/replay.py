@@ -13,7 +13,7 @@ from statecharts.base.time import MILLISECOND, from_seconds
 from statecharts.messages.events import Event
 from statecharts.messages.outputs import EventRefused, Output
 from tests.simulation.plan import Plan
-from tests.simulation.traces import Act, Fired, Noticed, Took
+from tests.simulation.recorder import Act, Fired, Noticed, Took
 
 FOR_EVER = 1 << 62
 

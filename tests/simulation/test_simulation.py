@@ -1,44 +1,60 @@
-"""Thousands of runs in which everything goes wrong, and what must hold after each of them."""
+"""Deterministic crash simulation. Set SEATWARDEN_TEST_LONG=1 for the long run."""
 
 from __future__ import annotations
 
 import os
+import re
 import subprocess
 import sys
+from dataclasses import replace
+from pathlib import Path
 
 import pytest
 
-from tests.simulation import mutations, runs
+from tests.simulation import plan
+from tests.simulation.mutations import MUTATIONS
+from tests.simulation.runner import run, run_seed
 
-SEEDS = int(os.environ.get("SIMULATION_SEEDS", "1500"))
-FOUND = (940148,)
-"""Seeds beyond those that have failed once."""
-IN_ANOTHER_PROCESS = """
-from tests.simulation import runs
-print([runs.run(seed).digest for seed in range(40, 46)])
-"""
-
-
-def test_no_seed_fails() -> None:
-    failures = [
-        f"seed {result.seed}: {result.failures[:3]}"
-        for result in runs.many([*range(SEEDS), *FOUND])
-        if result.failures
-    ]
-    assert not failures, "\n".join(failures)
+IS_LONG = os.environ.get("SEATWARDEN_TEST_LONG") == "1"
+SEEDS = range(1500 if IS_LONG else 80)
+REGRESSION_SEEDS = (940148,)
+REPLAY_SEEDS = range(40, 46 if IS_LONG else 42)
+MUTATION_SEEDS = range(300)
 
 
-def test_a_seed_replays_exactly_in_another_process_too() -> None:
-    told = {
-        subprocess.run(
-            [sys.executable, "-c", IN_ANOTHER_PROCESS],
-            env={**os.environ, "PYTHONHASHSEED": seed}, capture_output=True, text=True, check=True,
-        ).stdout
-        for seed in ("1", "2")
-    }  # fmt: skip
-    assert told == {f"{[runs.run(seed).digest for seed in range(40, 46)]}\n"}
+@pytest.mark.parametrize("seed", [*SEEDS, *REGRESSION_SEEDS])
+def test_invariants_hold(seed: int) -> None:
+    failures = run_seed(seed).failures
+    assert not failures, f"reproduce with: python -m tests.simulation --verbose --seed {seed}"
 
 
-@pytest.mark.parametrize("name", mutations.MUTATIONS)
-def test_it_can_fail(name: str) -> None:
-    assert mutations.caught(name) is not None
+def test_seeds_cover_every_kind_of_fault() -> None:
+    assert {fault.kind for seed in SEEDS for fault in plan.make(seed).faults} == set(plan.KINDS)
+
+
+def test_run_is_reproducible_in_another_process() -> None:
+    script = (
+        "from tests.simulation import runner\n"
+        f"for seed in {REPLAY_SEEDS}: print(runner.run_seed(seed).digest)"
+    )
+    output = subprocess.check_output(
+        [sys.executable, "-c", script],
+        cwd=Path(__file__).parents[2],
+        env={**os.environ, "PYTHONHASHSEED": "random"},
+        text=True,
+    )
+    assert output.split() == [run_seed(seed).digest for seed in REPLAY_SEEDS]
+
+
+@pytest.mark.parametrize("name", MUTATIONS)
+def test_mutation_causes_the_expected_violation(name: str) -> None:
+    mutation = MUTATIONS[name]
+    for seed in MUTATION_SEEDS:
+        scenario = plan.make(seed, mutation.faults)
+        scenario = replace(scenario, options=replace(scenario.options, **mutation.options))
+        with mutation.patch():
+            failures = run(scenario).failures
+        if any(re.search(mutation.violation, failure) for failure in failures):
+            assert not run(scenario).failures, f"seed {seed} also fails without the mutation"
+            return
+    pytest.fail(f"no seed caused the violation {mutation.violation!r}")

@@ -23,8 +23,10 @@ from actors.worker.worker import GivenUp, Worker
 from tests.simulation.loop import LoopClock, SimLoop, SimTask, context_of
 from tests.simulation.network import SimBroker, SimConnection, SimTransport
 from tests.simulation.plan import START, Plan
-from tests.simulation.traces import Traces
+from tests.simulation.recorder import Traces
 
+BACKEND = "backend"
+"""The queue that receives all outputs."""
 PATIENCE = 150.0
 """Seconds after the last fault within which everything must have come to rest."""
 REPEAT_AFTER = 3.0

@@ -1,4 +1,4 @@
-"""A house of play in virtual time: a memory broker, a worker, and a game backend that listens."""
+"""A worker on the in-memory broker in virtual time, with a fake game backend."""
 
 from __future__ import annotations
 
@@ -42,6 +42,39 @@ STEP = 50_000
 SETTLED_AFTER = 120
 LAYOUT = Layout(1, 1)
 QUEUE, JOURNAL = LAYOUT.queue(0), LAYOUT.journal(0)
+TURN = {
+    "hand_id": "h1", "player_id": "p1", "turn_seconds": 20, "format": "cash",
+    "to_call": 100, "contributed": 50, "pots": [150], "big_blind": 100,
+}  # fmt: skip
+"""A `turn.started` payload, without `turn_id`, for a player who has contributed and faces a bet."""
+
+
+def encode_event(
+    name: str,
+    id_: str,
+    data: Mapping[str, Any],
+    subject: str = "t1/1",
+    time: int = START,
+    /,
+    **attributes: str,
+) -> bytes:
+    """Return a CloudEvent as JSON, with optional extension attributes."""
+    event = {
+        "specversion": "1.0",
+        "id": id_,
+        "source": "/engine",
+        "type": f"seatwarden.{name}.v1",
+        "time": to_rfc3339(time),
+        "subject": subject,
+        **attributes,
+        "data": data,
+    }
+    return json.dumps(event).encode()
+
+
+def turn_started(turn_id: str = "u1", subject: str = "t1/1", **changes: Any) -> bytes:
+    """Return an encoded `turn.started` event whose id is the turn's id."""
+    return encode_event("turn.started", turn_id, {**TURN, "turn_id": turn_id, **changes}, subject)
 
 
 class House:
@@ -145,19 +178,8 @@ class House:
         `attributes` are extension attributes of CloudEvents.
         """
         stamp = self.clock.now() if seconds is None else START + from_seconds(seconds)
-        event = {
-            "specversion": "1.0",
-            "id": f"e{next(self._ids)}",
-            "source": "/engine",
-            "type": f"seatwarden.{name}.v1",
-            "time": to_rfc3339(stamp),
-            "subject": subject,
-            **(attributes or {}),
-            "data": data,
-        }
-        await self.publish_raw(
-            json.dumps(event).encode(), key or routing_key(subject.split("/", maxsplit=1)[0])
-        )
+        body = encode_event(name, f"e{next(self._ids)}", data, subject, stamp, **(attributes or {}))
+        await self.publish_raw(body, key or routing_key(subject.partition("/")[0]))
 
     async def publish_raw(self, body: bytes, key: str) -> None:
         """Publish bytes as they are."""
@@ -175,18 +197,7 @@ class House:
         self, turn_id: str = "u1", subject: str = "t1/1", trace: str | None = None, **changes: Any
     ) -> None:
         """Start a turn of 20 s for a player with money in the pot who faces a bet."""
-        data: dict[str, Any] = {
-            "hand_id": "h1",
-            "turn_id": turn_id,
-            "player_id": "p1",
-            "turn_seconds": 20,
-            "format": "cash",
-            "to_call": 100,
-            "contributed": 50,
-            "pots": [150],
-            "big_blind": 100,
-        }
-        data |= changes
+        data = {**TURN, "turn_id": turn_id, **changes}
         await self.publish("turn.started", data, subject=subject, attributes=_within(trace))
 
     async def lose(self, session_id: str = "s1", trace: str | None = None) -> None:
@@ -265,6 +276,9 @@ async def a_house(
 
 
 async def settle() -> None:
-    """Let everything that can go on without time passing go on."""
+    """Yield to the event loop until no other callback is ready, for a bounded number of rounds."""
+    loop: Any = asyncio.get_running_loop()
     for _ in range(SETTLED_AFTER):
         await asyncio.sleep(0)
+        if not loop._ready:  # noqa: SLF001 - asyncio has no public test for an idle loop
+            return

@@ -49,7 +49,7 @@ class Counting:
     """Applies the fencing rule to consecutive journal messages.
 
     A reader that starts within an epoch may have missed a newer marker. Its first record is
-    therefore held back until the next one of that epoch first_offset: an owner only writes a record after
+    therefore held back until the next one of that epoch begins: an owner only writes a record after
     committing the previous one.
 
     Args:
@@ -193,15 +193,15 @@ async def _restore(connection: Connection, stream: str, last: Found, known: Poli
     if since is not None and since < last.first:
         counting = Counting(proven=True)
         async with streams.messages(connection, stream, since, last.first) as read:
-            first_offset = None
+            oldest = None
             async for delivery in read:
-                first_offset = delivery.offset if first_offset is None else first_offset
+                oldest = delivery.offset if oldest is None else oldest
                 for found in counting.hear(delivery):
                     builder.merge(found.first, records.plain(found.body))
-        if first_offset != since:
+        if oldest != since:
             raise JournalError(
                 f"the journal {stream} has lost records that are still needed (from offset"
-                f" {since}, its oldest is {first_offset}): its retention is too small. Its open turns"
+                f" {since}, its oldest is {oldest}): its retention is too small. Its open turns"
                 " cannot be known; begin anew with `seatwarden topology apply --begin-anew`"
             )
     builder.merge(last.first, newest)

@@ -12,6 +12,7 @@ from urllib.parse import quote
 
 import pytest
 
+from actors.broker.clock import SystemClock
 from actors.broker.rabbitmq import RabbitTransport
 from actors.broker.slots import routing_key
 from actors.broker.topology import EVENTS
@@ -26,12 +27,12 @@ from tests.integration.security.planted import (
     found_in,
 )
 from tests.support import service
+from tests.support.otlp import collecting
 from tests.support.rabbitmq.certificates import Authority, Pair
 from tests.support.rabbitmq.ports import LOCALHOST, free_ports
 from tests.support.service import Service
+from tests.support.workers import TURN, encode_event
 from tests.unit.cli.test_commands import call
-from tests.unit.worker.tracing.collector import collecting
-from tests.unit.worker.tracing.test_service import start
 
 ENCODED = quote(PASSWORD, safe="")
 A_WHILE = 60
@@ -98,7 +99,7 @@ async def ask(port: int, path: str, token: str | None) -> str:
 async def use(url: str, turn_id: str) -> None:
     """Have a worker take a turn, and what it must refuse."""
     connection = await RabbitTransport(effective(amqp_url=url).amqp_url).connect()
-    turn = start().replace(b'"u1"', json.dumps(turn_id).encode())
+    turn = traced_turn().replace(b'"u1"', json.dumps(turn_id).encode())
     for body in (turn, b"{", b"[" * 300):
         message = Message(EVENTS, routing_key("t1"), body)
         assert await connection.publish(message) is Published.CONFIRMED
@@ -314,3 +315,9 @@ def test_the_settings_show_no_secret_in_a_debugger() -> None:
     clean(json.dumps(shown, default=str), "without_secrets")
     clean(repr(effective(amqp_url=UNREACHABLE, console_token=CONSOLE_TOKEN)), "repr")
     clean(str(effective(amqp_url=UNREACHABLE, console_token=CONSOLE_TOKEN)), "str")
+
+
+def traced_turn() -> bytes:
+    data = {**TURN, "turn_id": "u1", "turn_seconds": 1, "to_call": 0, "connected": False}
+    trace = f"00-{'a' * 32}-{'1' * 16}-01"
+    return encode_event("turn.started", "1", data, "t1/1", SystemClock().now(), traceparent=trace)

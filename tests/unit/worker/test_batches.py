@@ -3,8 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-import json
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable
 from itertools import count, islice
 from typing import Any
 
@@ -26,38 +25,25 @@ from actors.worker.messages import REDRIVEN
 from actors.worker.options import Options
 from actors.worker.processor import SUSPICIOUS, Intake
 from actors.worker.telemetry.metrics import Figures
-from statecharts.base.time import to_rfc3339
 from statecharts.messages import events
 from statecharts.messages.batches import CONTENT_TYPE, MAX_EVENTS
 from statecharts.messages.errors import Code
 from statecharts.messages.events import Event
 from tests.support.telemetry import counts, observed
-from tests.support.workers import JOURNAL, QUEUE, START, House, a_house, settle
+from tests.support.workers import (
+    JOURNAL,
+    QUEUE,
+    START,
+    TURN,
+    House,
+    a_house,
+    encode_event,
+    settle,
+    turn_started,
+)
 
 KEY = routing_key("t1")
-TURN = {
-    "hand_id": "h1", "player_id": "p1", "turn_seconds": 20, "format": "cash",
-    "to_call": 100, "contributed": 50, "pots": [150], "big_blind": 100,
-}  # fmt: skip
 LOST = {"player_id": "p1", "session_id": "s1"}
-
-
-def event(name: str, id_: str, data: Mapping[str, Any], table: str = "t1", seat: int = 1) -> bytes:
-    return json.dumps(
-        {
-            "specversion": "1.0",
-            "id": id_,
-            "source": "/engine",
-            "type": f"seatwarden.{name}.v1",
-            "time": to_rfc3339(START),
-            "subject": f"{table}/{seat}",
-            "data": data,
-        }
-    ).encode()
-
-
-def start(turn_id: str, table: str = "t1", seat: int = 1) -> bytes:
-    return event("turn.started", turn_id, {**TURN, "turn_id": turn_id}, table, seat)
 
 
 def batch(elements: Iterable[bytes]) -> bytes:
@@ -78,9 +64,9 @@ def covered(house: House) -> list[int]:
 
 async def test_one_bad_event_does_not_sink_the_others_and_is_a_dead_letter_alone() -> None:
     async with a_house() as house:
-        bad = event("turn.acted", "bad", {})
-        lost = event("player.disconnected", "e2", LOST)
-        await house.publish_raw(batch([b"17", start("u1"), bad, lost]), KEY)
+        bad = encode_event("turn.acted", "bad", {})
+        lost = encode_event("player.disconnected", "e2", LOST)
+        await house.publish_raw(batch([b"17", turn_started("u1"), bad, lost]), KEY)
         assert letters(house) == [(b"17", "malformed"), (bad, "invalid")]
         assert [one.content_type for one in house.dead_letters()] == [events.CONTENT_TYPE] * 2
         first, second = house.of_type("event.refused")
@@ -99,7 +85,7 @@ async def test_one_bad_event_does_not_sink_the_others_and_is_a_dead_letter_alone
 
 async def test_a_batch_that_is_refused_as_a_whole_is_one_dead_letter() -> None:
     async with a_house() as house:
-        many, cut = batch([b"{}"] * (MAX_EVENTS + 1)), batch([start("u1")])[:-1]
+        many, cut = batch([b"{}"] * (MAX_EVENTS + 1)), batch([turn_started("u1")])[:-1]
         for body in (many, cut, b"[]"):
             await house.publish_raw(body, KEY)
         assert letters(house) == [(many, "too-large"), (cut, "malformed"), (b"[]", "malformed")]
@@ -110,7 +96,9 @@ async def test_a_batch_that_is_refused_as_a_whole_is_one_dead_letter() -> None:
 
 async def test_an_event_of_another_slot_is_moved_alone_and_the_others_are_taken_at_once() -> None:
     async with a_house() as house:
-        await house.publish_raw(batch([start("u1"), start("u2", "t2"), start("u3", "t1", 2)]), KEY)
+        await house.publish_raw(
+            batch([turn_started("u1"), turn_started("u2", "t2/1"), turn_started("u3", "t1/2")]), KEY
+        )
         assert house.worker.counts["moved"] == 1
         await house.pass_time(24)
         assert [turn for turn, *_ in house.decisions()] == ["u1", "u3", "u2"]
@@ -121,7 +109,7 @@ async def test_an_event_of_another_slot_is_moved_alone_and_the_others_are_taken_
 async def test_a_worker_that_dies_at_a_batch_leaves_all_of_it_or_nothing(steps: int) -> None:
     async with a_house(Options(all_changes=True)) as house:
         await house.pass_time(1)
-        elements = [start(f"u{seat}", "t1", seat) for seat in range(1, 6)]
+        elements = [turn_started(f"u{seat}", f"t1/{seat}") for seat in range(1, 6)]
         publishing = asyncio.create_task(house.publish_raw(batch([*elements, b"{}"]), KEY))
         for _ in range(steps):
             await asyncio.sleep(0)
@@ -139,7 +127,7 @@ async def test_a_worker_that_dies_at_a_batch_leaves_all_of_it_or_nothing(steps: 
 
 async def test_a_batch_that_comes_again_is_known_as_a_whole() -> None:
     async with a_house() as house:
-        await house.publish_raw(batch([start("u1"), b"{}"]), KEY)
+        await house.publish_raw(batch([turn_started("u1"), b"{}"]), KEY)
         house.broker.return_unnoticed(QUEUE)
         await house.pass_time(24)
         assert house.worker.counts["known"] == 1
@@ -153,7 +141,7 @@ async def test_no_more_is_taken_together_than_a_group_and_the_rest_of_a_batch() 
         await house.pass_time(1)
         await house.stop()
         for number, table in enumerate(islice(same_slot, 12)):
-            turns = [start(f"u{number}-{seat}", table, seat) for seat in (1, 2, 3, 4)]
+            turns = [turn_started(f"u{number}-{seat}", f"{table}/{seat}") for seat in (1, 2, 3, 4)]
             await house.publish_raw(batch(turns) if number % 3 else turns[0], KEY)
         earlier = len(covered(house))
         house.restart()
@@ -171,7 +159,7 @@ async def test_large_batches_are_not_taken_together(monkeypatch: pytest.MonkeyPa
         await house.pass_time(1)
         await house.stop()
         for number in range(6):
-            await house.publish_raw(batch([start(f"u{number}"), b"1" * 300]), KEY)
+            await house.publish_raw(batch([turn_started(f"u{number}"), b"1" * 300]), KEY)
         earlier = len(covered(house))
         house.restart()
         await house.pass_time(1)
@@ -209,11 +197,15 @@ async def test_a_batch_that_ends_every_worker_is_taken_apart_and_only_the_one_ev
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     dies_of(monkeypatch, "deadly")
-    deadly = event("seat.vacated", "deadly", {"player_id": "p9"})
+    deadly = encode_event("seat.vacated", "deadly", {"player_id": "p9"})
     async with a_house() as house:
         await house.pass_time(1)
-        await house.publish_raw(batch([start("u1"), deadly, start("u2", "t1", 2)]), KEY)
-        await house.publish_raw(batch([start("u3", "t1", 3), start("u4", "t1", 4)]), KEY)
+        await house.publish_raw(
+            batch([turn_started("u1"), deadly, turn_started("u2", "t1/2")]), KEY
+        )
+        await house.publish_raw(
+            batch([turn_started("u3", "t1/3"), turn_started("u4", "t1/4")]), KEY
+        )
         deaths = await survive(house)
         assert SUSPICIOUS + MAX_TRIES < deaths < 3 * (SUSPICIOUS + MAX_TRIES)
         assert set(letters(house)) == {(deadly, "failed")}
@@ -227,7 +219,7 @@ async def test_a_batch_that_cannot_even_be_taken_apart_is_parked_and_may_be_redr
     def deadly(_: bytes) -> list[bytes]:
         raise DeathError
 
-    whole = batch([start("u1"), event("seat.vacated", "deadly", {"player_id": "p9"})])
+    whole = batch([turn_started("u1"), encode_event("seat.vacated", "deadly", {"player_id": "p9"})])
     async with a_house() as house:
         with monkeypatch.context() as broken:
             dies_of(broken, "deadly")
@@ -257,10 +249,10 @@ async def redriven(house: House, wanted: Wanted) -> int:
 
 async def test_the_letter_of_an_event_of_a_batch_is_redriven_as_one_event() -> None:
     async with a_house() as house:
-        early = event("card.chosen", "early", {"hand_id": "h1", "card": "As"})
+        early = encode_event("card.chosen", "early", {"hand_id": "h1", "card": "As"})
         discard = {**TURN, "kind": "discard", "cards": ["Kd", "7c"], "turn_id": "u1"}
-        begin = event("turn.started", "u1", discard)
-        late = event("card.chosen", "late", {"hand_id": "h1", "card": "2h"})
+        begin = encode_event("turn.started", "u1", discard)
+        late = encode_event("card.chosen", "late", {"hand_id": "h1", "card": "2h"})
         await house.publish_raw(batch([early, begin, late]), KEY)
         assert letters(house) == [(late, "unknown-card")]
         assert await redriven(house, Wanted(codes=(Code.UNKNOWN_CARD,))) == 1
@@ -281,8 +273,8 @@ async def test_a_fault_of_ours_over_one_event_leaves_the_others(
 
     monkeypatch.setattr(events, "read", faulty)
     async with a_house() as house:
-        await house.publish_raw(batch([start("u1"), start("u2", "t1", 2)]), KEY)
-        assert letters(house) == [(start("u1"), "failed")]
+        await house.publish_raw(batch([turn_started("u1"), turn_started("u2", "t1/2")]), KEY)
+        assert letters(house) == [(turn_started("u1"), "failed")]
         await house.pass_time(24)
         assert [turn for turn, *_ in house.decisions()] == ["u2"]
         assert counts(house.worker.figures.internal_errors).total() == 1
@@ -293,7 +285,7 @@ async def test_many_deaths_over_the_same_batches_cost_none_of_their_events() -> 
         await house.pass_time(1)
         await house.stop()
         for number in range(8):
-            turns = [start(f"u{number}-{seat}", f"t{number}", seat) for seat in (1, 2)]
+            turns = [turn_started(f"u{number}-{seat}", f"t{number}/{seat}") for seat in (1, 2)]
             key = routing_key(f"t{number}")
             for body in [batch(turns)] if number % 2 else turns:
                 await house.publish_raw(body, key)

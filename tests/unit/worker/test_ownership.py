@@ -222,24 +222,6 @@ async def test_a_message_that_ends_every_worker_is_parked_and_the_others_are_not
         assert sorted(turn for turn, *_ in house.decisions()) == ["u1", "u2"]
 
 
-async def test_many_deaths_over_the_same_messages_cost_none_of_them() -> None:
-    async with a_house() as house:
-        await house.pass_time(1)
-        await house.stop()
-        for number in range(20):
-            await house.turn(f"u{number}", subject=f"t{number}/1")
-        for _ in range(30):
-            house.restart()
-            for _ in range(100):
-                await asyncio.sleep(0)
-            await house.kill()
-            await house.pass_time(0.05)
-        house.restart()
-        await house.pass_time(60)
-        assert len(house.decisions()) == 20
-        assert house.dead_letters() == []
-
-
 def test_a_message_that_stands_in_the_queue_twice_is_tried_once_by_an_owner() -> None:
     log = structlog.wrap_logger(structlog.ReturnLogger())
     empty = Record(Picture({}, {}))

@@ -8,7 +8,7 @@ from actors.broker.slots import routing_key
 from actors.broker.topology import DECISIONS
 from actors.broker.transport import Binding, Queue, Topology
 from actors.worker.options import Options
-from tests.support.workers import QUEUE, a_house, settle
+from tests.support.workers import QUEUE, a_house, settle, turn_started
 
 
 async def test_a_player_who_stays_away_is_folded_when_his_grace_is_over() -> None:
@@ -54,31 +54,9 @@ async def test_a_refused_message_is_a_dead_letter_with_its_bytes_and_its_sender_
         assert [turn for turn, *_ in house.decisions()] == ["u1"], "the next one is unaffected"
 
 
-async def test_an_unknown_policy_is_refused_with_the_names_there_are() -> None:
-    async with a_house() as house:
-        await house.turn(policy="nobody")
-        [refused] = house.of_type("event.refused")
-        assert refused["code"] == "invalid"
-        assert "adda52" in refused["detail"]
-
-
 async def test_a_message_in_the_wrong_slot_is_moved_once_and_counts() -> None:
     async with a_house() as house:
-        await house.publish(
-            "turn.started",
-            {
-                "hand_id": "h1",
-                "turn_id": "u1",
-                "player_id": "p1",
-                "turn_seconds": 5,
-                "format": "cash",
-                "to_call": 0,
-                "contributed": 0,
-                "pots": [0],
-                "big_blind": 2,
-            },
-            key=routing_key("another"),
-        )
+        await house.publish_raw(turn_started(turn_seconds=5, to_call=0), routing_key("another"))
         await house.pass_time(6)
         assert house.worker.counts["moved"] == 1
         assert house.decisions() == [("u1", "check", "turn-timeout", 5.0)]

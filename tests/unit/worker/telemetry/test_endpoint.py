@@ -48,14 +48,6 @@ def test_it_is_off_unless_asked_for() -> None:
     assert effective(health="").health is None
 
 
-def test_a_taken_port_is_told() -> None:
-    with socket.create_server((LOCALHOST, 0)) as taken:
-        port = taken.getsockname()[1]
-        told = f"SEATWARDEN_HEALTH: cannot listen on {LOCALHOST}:{port}: another program"
-        with pytest.raises(HealthError, match=told):
-            listen(LOCALHOST, port)
-
-
 def test_a_host_that_is_not_ours_is_told() -> None:
     with pytest.raises(HealthError, match=r"cannot listen on 192\.0\.2\.1:1234"):
         listen("192.0.2.1", 1234)

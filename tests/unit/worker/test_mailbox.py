@@ -1,10 +1,14 @@
-"""When a shard takes events, and how many together."""
+"""Commit batching and stall detection."""
 
 from __future__ import annotations
 
+import asyncio
+from unittest import mock
+
 import pytest
 
-from actors.worker.mailbox import BATCH_BUDGET_SECONDS, MIN_BATCH_SIZE, Pace
+from actors.broker.clock import VirtualClock
+from actors.worker.mailbox import BATCH_BUDGET_SECONDS, MIN_BATCH_SIZE, Pace, Pulse
 from actors.worker.options import Options
 from statecharts.base.time import SECOND, from_seconds
 from tests.support.telemetry import counts
@@ -115,8 +119,7 @@ async def test_many_deadlines_behind_one_tick_do_not_make_events_look_slow(
     assert max(steps) == 40
 
 
-async def test_what_comes_to_a_shard_at_rest_is_taken_at_once() -> None:
-    async with a_house(Options(gather_seconds=0.5)) as house:
-        await house.pass_time(1.7)
-        await house.turn("u1")
-        assert counts(house.worker.figures.events)["turn.started", "applied"] == 1
+async def test_only_a_long_gap_between_beats_is_a_stall() -> None:
+    with mock.patch.object(asyncio.get_running_loop(), "time", side_effect=[0, 1, 2, 5, 6]):
+        pulse = Pulse(VirtualClock(1000), threshold=1.5)
+        assert [pulse.beat() for _ in range(4)] == [0, 0, 1000, 1000]

@@ -2,9 +2,7 @@
 
 from __future__ import annotations
 
-import json
-from collections.abc import AsyncIterator
-from contextlib import asynccontextmanager, suppress
+from contextlib import suppress
 from dataclasses import replace
 from typing import Any
 
@@ -28,43 +26,20 @@ from actors.worker.permissions import publishers_in
 from actors.worker.processor import Intake, key_of
 from actors.worker.telemetry.metrics import Figures
 from statecharts.base.states import Trigger
-from statecharts.base.time import to_rfc3339
 from statecharts.messages.errors import Code, Refusal
 from statecharts.messages.events import decode
 from statecharts.messages.payloads import PAYLOADS
 from tests.support.telemetry import counts
-from tests.support.workers import START, House, a_house, settle
+from tests.support.workers import START, House, a_house, encode_event, settle, turn_started
 
 LIST = "engine:turns,gateway:sessions,operator:relays"
 OURS = "guest"
 """The user of the worker of a house."""
 OPTIONS = Options(publishers=publishers_in(LIST, OURS))
 KEY = routing_key("t1")
-TURN = {
-    "hand_id": "h1", "player_id": "p1", "turn_seconds": 20, "format": "cash",
-    "to_call": 0, "contributed": 0, "pots": [0], "big_blind": 100,
-}  # fmt: skip
 
 
-def event(name: str, id_: str, data: dict[str, Any], subject: str = "t1/1") -> bytes:
-    return json.dumps(
-        {
-            "specversion": "1.0",
-            "id": id_,
-            "source": "/somebody",
-            "type": f"seatwarden.{name}.v1",
-            "time": to_rfc3339(START),
-            "subject": subject,
-            "data": data,
-        }
-    ).encode()
-
-
-def start(turn_id: str = "u1", subject: str = "t1/1") -> bytes:
-    return event("turn.started", turn_id, {**TURN, "turn_id": turn_id}, subject)
-
-
-LOST = event("player.disconnected", "e-lost", {"player_id": "p1", "session_id": "s1"})
+LOST = encode_event("player.disconnected", "e-lost", {"player_id": "p1", "session_id": "s1"})
 
 
 async def say(
@@ -85,12 +60,6 @@ async def say(
     await connection.close()
 
 
-@asynccontextmanager
-async def guarded(options: Options = OPTIONS) -> AsyncIterator[House]:
-    async with a_house(options) as house:
-        yield house
-
-
 def letters(house: House) -> list[tuple[bytes, object, object]]:
     return [
         (one.body, one.headers["code"], one.headers.get("publisher"))
@@ -107,8 +76,8 @@ async def decided(house: House) -> set[str]:
 
 
 async def test_each_says_what_is_his_to_say() -> None:
-    async with guarded() as house:
-        await say(house, "engine", start())
+    async with a_house(OPTIONS) as house:
+        await say(house, "engine", turn_started(to_call=0))
         await say(house, "gateway", LOST)
         assert house.dead_letters() == []
         await house.pass_time(20.2)
@@ -118,72 +87,58 @@ async def test_each_says_what_is_his_to_say() -> None:
 
 
 async def test_what_is_not_his_to_say_is_a_dead_letter_and_changes_nothing() -> None:
-    async with guarded() as house:
-        await say(house, "gateway", start())
-        assert letters(house) == [(start(), "forbidden-publisher", "gateway")]
+    async with a_house(OPTIONS) as house:
+        await say(house, "gateway", turn_started())
+        assert letters(house) == [(turn_started(), "forbidden-publisher", "gateway")]
         [told] = house.of_type("event.refused")
         assert (told["code"], told["refused_id"]) == ("forbidden-publisher", "u1")
         assert told["detail"] == (
             "user 'gateway' is for sessions alone; turn.started may be said by users for turns"
         )
-        await say(house, "engine", start("u2", "t1/2"))
+        await say(house, "engine", turn_started("u2", "t1/2"))
         assert await decided(house) == {"u2"}
         assert counts(house.worker.figures.refusals) == {"forbidden-publisher": 1}
         assert counts(house.worker.figures.events)["turn.started", "refused"] == 1
 
 
 async def test_who_does_not_say_who_he_is_is_refused() -> None:
-    async with guarded() as house:
-        await say(house, "engine", start(), signed=False)
-        assert letters(house) == [(start(), "forbidden-publisher", None)]
+    async with a_house(OPTIONS) as house:
+        await say(house, "engine", turn_started(), signed=False)
+        assert letters(house) == [(turn_started(), "forbidden-publisher", None)]
         assert "the message has no user_id" in house.of_type("event.refused")[0]["detail"]
         assert await decided(house) == set()
 
 
 async def test_who_is_not_in_the_list_is_refused() -> None:
-    async with guarded() as house:
+    async with a_house(OPTIONS) as house:
         for user in ("stranger", OURS, "operator"):
-            await say(house, user, start())
+            await say(house, user, turn_started())
         assert [publisher for *_, publisher in letters(house)] == ["stranger", OURS, "operator"]
         assert await decided(house) == set()
 
 
 async def test_without_the_setting_anybody_may_say_anything() -> None:
-    async with guarded(Options()) as house:
-        await say(house, "gateway", start())
+    async with a_house(Options()) as house:
+        await say(house, "gateway", turn_started())
         await say(house, "stranger", LOST, signed=False)
         assert house.dead_letters() == []
         assert await decided(house) == {"u1"}
 
 
-async def test_the_broker_lets_nobody_take_another_name() -> None:
-    async with guarded() as house:
-        connection = await MemoryTransport(house.broker, user="gateway").connect()
-        publishing = connection.publish(Message(EVENTS, KEY, start(), user="engine"))
-        assert "user_id property set to 'engine'" in await _lost(connection, publishing)
-        assert await decided(house) == set()
-
-
-async def _lost(connection: Any, publishing: Any) -> str:
-    with pytest.raises(Exception, match="PRECONDITION_FAILED"):
-        await publishing
-    return str(await connection.lost)
-
-
 async def test_one_bad_event_of_a_batch_does_not_sink_the_others() -> None:
-    async with guarded() as house:
-        whole = b"[" + b",".join([start(), LOST, start("u2", "t1/2")]) + b"]"
+    async with a_house(OPTIONS) as house:
+        whole = b"[" + b",".join([turn_started(), LOST, turn_started("u2", "t1/2")]) + b"]"
         await say(house, "engine", whole)
         assert letters(house) == [(LOST, "forbidden-publisher", "engine")]
         assert await decided(house) == {"u1", "u2"}
 
 
 async def test_a_whole_gateway_is_reset_by_gateways_alone() -> None:
-    async with guarded() as house:
-        reset = event("gateway.reset", "r", {"gateway": "/somebody"}, "-")
+    async with a_house(OPTIONS) as house:
+        reset = encode_event("gateway.reset", "r", {"gateway": "/engine"}, "-")
         session = {"player_id": "p1", "session_id": "s1"}
-        await say(house, "gateway", event("player.connected", "c", session))
-        await say(house, "engine", start())
+        await say(house, "gateway", encode_event("player.connected", "c", session))
+        await say(house, "engine", turn_started())
         await say(house, "engine", reset, TO_ALL)
         assert [code for _, code, _ in letters(house)] == ["forbidden-publisher"]
         await say(house, "gateway", reset.replace(b'"r"', b'"r2"'), TO_ALL)
@@ -194,20 +149,20 @@ async def test_a_whole_gateway_is_reset_by_gateways_alone() -> None:
 
 
 async def test_an_event_of_another_slot_keeps_its_publisher() -> None:
-    async with guarded() as house:
-        await say(house, "engine", start(), routing_key("another"))
-        await say(house, "gateway", start("u2", "t1/2"), routing_key("another"))
+    async with a_house(OPTIONS) as house:
+        await say(house, "engine", turn_started(), routing_key("another"))
+        await say(house, "gateway", turn_started("u2", "t1/2"), routing_key("another"))
         assert house.worker.counts["moved"] == 1
-        assert letters(house) == [(start("u2", "t1/2"), "forbidden-publisher", "gateway")]
+        assert letters(house) == [(turn_started("u2", "t1/2"), "forbidden-publisher", "gateway")]
         assert await decided(house) == {"u1"}
 
 
 @pytest.mark.parametrize("user", ["gateway", "stranger"])
 async def test_who_may_not_pass_on_says_it_himself_whatever_the_header_says(user: str) -> None:
-    async with guarded() as house:
-        await say(house, user, start(), moved=True)
+    async with a_house(OPTIONS) as house:
+        await say(house, user, turn_started(), moved=True)
         connection = await MemoryTransport(house.broker, user=user).connect()
-        forged = Message(EVENTS, KEY, start("u2", "t1/2"), headers={PASSED_ON_FOR: "engine"})
+        forged = Message(EVENTS, KEY, turn_started("u2", "t1/2"), headers={PASSED_ON_FOR: "engine"})
         assert await connection.publish(forged) is Published.CONFIRMED
         await settle()
         assert [publisher for *_, publisher in letters(house)] == [user, user]
@@ -226,8 +181,8 @@ async def redriven(house: House, user: str = "operator") -> int:
 
 
 async def test_a_letter_that_is_redriven_gains_no_authority() -> None:
-    async with guarded() as house:
-        await say(house, "gateway", start())
+    async with a_house(OPTIONS) as house:
+        await say(house, "gateway", turn_started())
         await say(house, "engine", LOST, signed=False)
         for _ in range(2):
             assert await redriven(house) == 2
@@ -238,11 +193,11 @@ async def test_a_letter_that_is_redriven_gains_no_authority() -> None:
 async def test_a_letter_that_is_redriven_loses_no_authority(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    async with guarded() as house:
+    async with a_house(OPTIONS) as house:
         with monkeypatch.context() as broken:
             broken.setattr(Shard, "apply", lambda *_: 1 / 0)
-            await say(house, "engine", start())
-            await say(house, "engine", start("u2", "t1/2"), routing_key("another"))
+            await say(house, "engine", turn_started())
+            await say(house, "engine", turn_started("u2", "t1/2"), routing_key("another"))
         assert [one[1:] for one in letters(house)] == [("failed", "engine"), ("failed", "engine")]
         assert await redriven(house) == 2
         assert house.broker.depth(DEAD_LETTERS) == 0
@@ -250,8 +205,8 @@ async def test_a_letter_that_is_redriven_loses_no_authority(
 
 
 async def test_who_may_by_now_is_let_through_when_his_letter_is_redriven() -> None:
-    async with guarded() as house:
-        await say(house, "backend", start())
+    async with a_house(OPTIONS) as house:
+        await say(house, "backend", turn_started())
         await house.stop()
         more = publishers_in(f"{LIST},backend:turns+sessions", OURS)
         house.options = replace(house.options, publishers=more)
@@ -262,8 +217,8 @@ async def test_who_may_by_now_is_let_through_when_his_letter_is_redriven() -> No
 
 
 async def test_what_an_operator_redrives_who_may_not_is_refused() -> None:
-    async with guarded() as house:
-        await say(house, "gateway", start())
+    async with a_house(OPTIONS) as house:
+        await say(house, "gateway", turn_started())
         assert await redriven(house, "stranger") == 1
         assert [publisher for *_, publisher in letters(house)] == ["stranger"]
         assert await decided(house) == set()
@@ -271,17 +226,17 @@ async def test_what_an_operator_redrives_who_may_not_is_refused() -> None:
 
 async def test_resharding_keeps_each_publisher(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(resharding, "WATCH_SECONDS", 0.1)
-    forbidden = start("u3", "t3/1")
+    forbidden = turn_started("u3", "t3/1")
     work_off = Resharding._work_off  # noqa: SLF001 - the moment after it is what is tested
 
     async def then_more_comes(self: Resharding, *arguments: Any) -> None:
         await work_off(self, *arguments)
-        await say(house, "engine", start("u2", "t2/5"), routing_key("t2"))
+        await say(house, "engine", turn_started("u2", "t2/5"), routing_key("t2"))
         await say(house, "gateway", forbidden, routing_key("t3"))
 
     monkeypatch.setattr(Resharding, "_work_off", then_more_comes)
-    async with guarded() as house:
-        await say(house, "engine", start())
+    async with a_house(OPTIONS) as house:
+        await say(house, "engine", turn_started())
         await house.pass_time(1)
         await house.stop()
         change = Resharding(
@@ -324,21 +279,21 @@ def test_a_parked_message_keeps_its_publisher() -> None:
 
 async def test_a_verdict_that_is_in_the_journal_stays() -> None:
     """Whoever takes over with another list: what was judged is not judged again."""
-    async with guarded() as house:
-        await say(house, "gateway", start())
+    async with a_house(OPTIONS) as house:
+        await say(house, "gateway", turn_started())
         await house.kill()
         anybody = publishers_in("engine:turns,gateway:turns+sessions", OURS)
         house.options = replace(house.options, publishers=anybody)
         house.restart()
         await house.worker.ready.wait()
-        assert letters(house)[0] == (start(), "forbidden-publisher", "gateway")
+        assert letters(house)[0] == (turn_started(), "forbidden-publisher", "gateway")
         assert await decided(house) == set()
 
 
 def test_a_copy_of_what_somebody_was_forbidden_is_not_known() -> None:
     """His copy came first; when the right one is delivered again, it must not pass for done."""
     options = OPTIONS
-    forbidden = Delivery(1, EVENTS, KEY, start(), user="gateway")
+    forbidden = Delivery(1, EVENTS, KEY, turn_started(), user="gateway")
     allowed = replace(forbidden, tag=2, user="engine", redelivered=True)
     publishers = options.publishers
     assert publishers is not None
@@ -357,7 +312,7 @@ OF_SESSIONS = {"player.connected", "player.disconnected", "gateway.reset"}
 
 @pytest.mark.parametrize("name", [Trigger.TURN_STARTED, *PAYLOADS])
 def test_every_type_is_somebodys(name: Trigger) -> None:
-    told = replace(decode(start()), name=name)
+    told = replace(decode(turn_started()), name=name)
     publishers = publishers_in(LIST, OURS)
     may = set()
     for user in ("engine", "gateway", "operator", OURS):

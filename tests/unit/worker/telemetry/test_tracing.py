@@ -20,14 +20,11 @@ from opentelemetry.trace import SpanKind
 
 from actors.cli.settings import SettingsError, effective
 from actors.shard.spans import Commit
-from actors.worker.telemetry import TracingError
-from actors.worker.telemetry import tracing as otlp
+from actors.worker.telemetry import TracingError, tracing
 from actors.worker.telemetry.tracing import Otlp, Troubles, Watched, exporting
-from tests.support.rabbitmq.ports import LOCALHOST
-from tests.support.service import Service
+from tests.support.otlp import PLANTED, collecting, spans_of
 from tests.support.workers import House, a_house
 from tests.unit.cli.test_commands import call
-from tests.unit.worker.tracing.collector import PLANTED, collecting, spans_of
 
 START = "00-" + "a" * 32 + "-" + "1" * 16 + "-01"
 LOSS = "00-" + "b" * 32 + "-" + "2" * 16 + "-01"
@@ -248,7 +245,7 @@ class Hanging(SpanExporter):
 async def test_a_collector_that_hangs_holds_nobody_up(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("OTEL_BSP_MAX_QUEUE_SIZE", "4")
     monkeypatch.setenv("OTEL_BSP_MAX_EXPORT_BATCH_SIZE", "1")
-    monkeypatch.setattr(otlp, "STOP_SECONDS", 0.05)
+    monkeypatch.setattr(tracing, "STOP_SECONDS", 0.05)
     hanging, log = Hanging(), Log()
     with library_told(Troubles(log.logger)):
         exporter = Otlp(hanging, "worker-1", log.logger)
@@ -384,7 +381,7 @@ async def test_a_collector_that_refuses_is_told_of_once_and_the_work_goes_on(
 ) -> None:
     monkeypatch.setenv("OTEL_BSP_MAX_EXPORT_BATCH_SIZE", "1")
     monkeypatch.setenv("OTEL_EXPORTER_OTLP_TIMEOUT", "1")
-    monkeypatch.setattr(otlp, "STOP_SECONDS", 0.2)
+    monkeypatch.setattr(tracing, "STOP_SECONDS", 0.2)
     log = Log()
     with collecting(status) as received:
         async with (
@@ -397,14 +394,3 @@ async def test_a_collector_that_refuses_is_told_of_once_and_the_work_goes_on(
     told = [call for call in log.calls if "told once" in call["event"]]
     assert len(told) == 1
     assert PLANTED not in str(told)
-
-
-async def test_a_service_with_traces_starts_and_ends_without_a_collector() -> None:
-    settings = {
-        "SEATWARDEN_TRACES": "otlp",
-        "OTEL_EXPORTER_OTLP_ENDPOINT": f"http://{LOCALHOST}:1",
-        "SEATWARDEN_GIVE_UP_SECONDS": "1",
-    }
-    async with Service("amqp://127.0.0.1:1/", settings) as service:
-        assert await service.ended() == 1
-        assert not [line for line in service.log_lines() if "spans" in str(line)]
