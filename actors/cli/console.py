@@ -119,7 +119,7 @@ def require_console_packages() -> None:
 
 async def _serve(settings: Settings, options: ConsoleSettings) -> None:
     from actors.console.access import Access  # noqa: PLC0415 - needs the http extra
-    from actors.console.server import showing  # noqa: PLC0415 - needs the http extra
+    from actors.console.app import serve_console  # noqa: PLC0415 - needs the http extra
 
     log = make_log(settings.log_format, settings.log_level)
     for library in ("asyncio", "uvicorn"):
@@ -131,7 +131,7 @@ async def _serve(settings: Settings, options: ConsoleSettings) -> None:
     access = Access(host, options.token, _parse_origins(options.console_origin))
     transport, policies = transport_of(settings), policies_of(settings)
     listener = listen(host, port, f"{PREFIX}CONSOLE")
-    async with showing(listener, access, transport, lambda: policies, SystemClock(), log):
+    async with serve_console(listener, access, transport, policies, SystemClock(), log):
         await stopping.wait()
 
 

@@ -1,1 +1,1 @@
-"""The console: a page for operators.  The modules that speak HTTP need the extra `http`."""
+"""The web console for operators. Requires the `http` extra."""

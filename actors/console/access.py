@@ -1,9 +1,10 @@
-"""Who may look: hosts and origins, the token, sessions, and how often one may try.  No HTTP here.
+"""Access rules: allowed hosts and origins, the token, sessions and rate limiting.
 
-Sessions are signed, not kept: they outlive a restart, and count at each worker with the same token.
+If a token is configured, every client needs it. Loopback is not exempt, because behind a reverse
+proxy every request comes from there.
 
-Loopback is open unless there is a token.  With a token everything needs it, loopback included:
-behind a proxy every request comes from there.
+Sessions are signed rather than stored. They survive a restart and are valid on every console with
+the same token. Only changing the token revokes a stolen session.
 """
 
 from __future__ import annotations
@@ -13,154 +14,144 @@ import hmac
 import secrets
 from collections import OrderedDict, deque
 from collections.abc import Callable
+from dataclasses import dataclass, field
 from ipaddress import ip_address
 from time import monotonic
-from time import time as wall_clock
 from urllib.parse import urlsplit
 
-SESSION_SECONDS = 12 * 3600.0
-TRIES, TRIES_SECONDS = 10, 60.0
-"""So many wrong tokens from one address within so many seconds; then further wrong ones
-are only refused."""
+from itsdangerous import TimestampSigner
+from structlog.typing import FilteringBoundLogger
+
+SESSION_SECONDS = 12 * 3600
+MAX_FAILURES = 10
+FAILURE_WINDOW_SECONDS = 60.0
 MAX_ADDRESSES = 1_000
-SESSIONS = b"seatwarden console, sessions, 1"
-"""What the key that signs them is made for."""
-EVERYWHERE = ("0.0.0.0", "::")  # noqa: S104 - it is asked what this means
+WILDCARD_HOSTS = ("0.0.0.0", "::")  # noqa: S104 - compared with, not bound to
+
+
+class Access:
+    """The access rules of one console."""
+
+    def __init__(self, host: str, token: str | None, origins: tuple[str, ...] = ()) -> None:
+        """Set up the rules.
+
+        Args:
+            host: The host that the console listens on.
+            token: The access token, or None for unauthenticated read-only access.
+            origins: Additional origins under which the console is reachable.
+        """
+        self._host = host.lower()
+        self._origins = frozenset(origins)
+        self._origin_hosts = {urlsplit(origin).netloc for origin in origins}
+        self._token = token
+        self._signer = TimestampSigner(
+            token or secrets.token_bytes(),
+            salt="seatwarden.console.session",
+            key_derivation="hmac",
+            digest_method=hashlib.sha256,
+        )
+
+    @property
+    def needs_token(self) -> bool:
+        """Whether clients must authenticate."""
+        return self._token is not None
+
+    def allows_host(self, header: str) -> bool:
+        """Return whether a `Host` header names this console. This prevents DNS rebinding."""
+        header = header.lower()
+        if header in self._origin_hosts:
+            return True
+        try:
+            parts = urlsplit(f"//{header}")
+            name, _ = parts.hostname or "", parts.port
+        except ValueError:
+            return False
+        if not name or parts.netloc != header or "@" in header or parts.path:
+            return False
+        if is_loopback(name):
+            return is_loopback(self._host) or self._host in WILDCARD_HOSTS
+        if is_loopback(self._host):
+            return False
+        return name == self._host or (self._host in WILDCARD_HOSTS and _is_ip_address(name))
+
+    def allows_origin(self, origin: str, host: str) -> bool:
+        """Return whether an `Origin` header belongs to this console, given the `Host` header.
+
+        A configured origin must match in scheme too: a page loaded over plain HTTP may have been
+        modified in transit.
+        """
+        if origin in self._origins:
+            return True
+        host = host.lower()
+        return host not in self._origin_hosts and origin.lower() == f"http://{host}"
+
+    def is_valid_token(self, candidate: str) -> bool:
+        """Compare a candidate with the token in constant time."""
+        if self._token is None:
+            return False
+        return hmac.compare_digest(_digest(candidate), _digest(self._token))
+
+    def create_session(self) -> str:
+        """Return a signed, timestamped value for the session cookie."""
+        return self._signer.sign(secrets.token_urlsafe(16)).decode()
+
+    def is_valid_session(self, cookie: str) -> bool:
+        """Return whether a cookie was signed with the current token and has not expired."""
+        return self._signer.validate(cookie, max_age=SESSION_SECONDS)
+
+
+@dataclass(slots=True)
+class _Failures:
+    times: deque[float] = field(default_factory=lambda: deque(maxlen=MAX_FAILURES))
+    last_logged: dict[str, float] = field(default_factory=dict)
+
+
+class RateLimiter:
+    """Counts and logs failed authentication attempts per client address."""
+
+    def __init__(self, log: FilteringBoundLogger, time: Callable[[], float] = monotonic) -> None:
+        """Create a limiter that reads the time, in seconds, from `time`."""
+        self._log = log
+        self._time = time
+        self._failures: OrderedDict[str, _Failures] = OrderedDict()
+
+    def record_failure(self, address: str) -> None:
+        """Count a wrong token. Each log event is written at most once per address and window."""
+        now = self._time()
+        failures = self._failures.setdefault(address, _Failures())
+        failures.times.append(now)
+        self._failures.move_to_end(address)
+        if len(self._failures) > MAX_ADDRESSES:
+            self._failures.popitem(last=False)
+        event = "console_rate_limited" if self.retry_after(address) else "console_token_rejected"
+        if now - failures.last_logged.get(event, float("-inf")) >= FAILURE_WINDOW_SECONDS:
+            failures.last_logged[event] = now
+            self._log.warning(event, address=address)
+
+    def retry_after(self, address: str) -> float:
+        """Return the seconds until an address is below the limit again, or 0 if it is now."""
+        failures = self._failures.get(address)
+        if failures is None or len(failures.times) < MAX_FAILURES:
+            return 0.0
+        return max(0.0, failures.times[0] + FAILURE_WINDOW_SECONDS - self._time())
 
 
 def is_loopback(host: str) -> bool:
-    """Say whether only this machine reaches a host.
+    """Return whether a host is reachable only from this machine.
 
     >>> is_loopback("127.0.0.1"), is_loopback("localhost"), is_loopback("::1"), is_loopback("db")
     (True, True, True, False)
     """
-    if host.lower() == "localhost":
-        return True
+    return host.lower() == "localhost" or (_is_ip_address(host) and ip_address(host).is_loopback)
+
+
+def _is_ip_address(host: str) -> bool:
     try:
-        return ip_address(host).is_loopback
+        ip_address(host)
     except ValueError:
         return False
-
-
-class Access:
-    """The rules of one console."""
-
-    def __init__(
-        self,
-        host: str,
-        token: str | None,
-        origins: tuple[str, ...] = (),
-        time: Callable[[], float] = monotonic,
-        today: Callable[[], float] = wall_clock,
-    ) -> None:
-        """`host` is listened on; `origins` are further ones under which it is reached.
-
-        `time` in seconds since whenever, `today` in seconds since 1970.
-        """
-        self._host = host.lower()
-        self._token = None if token is None else _digest(token)
-        self._origins = frozenset(origins)
-        self._hosts = {urlsplit(one).netloc for one in origins}
-        self.time = time
-        self._today = today
-        self._key = b"" if token is None else _signed(token.encode(), SESSIONS)
-        self._wrong: OrderedDict[str, deque[float]] = OrderedDict()
-
-    @property
-    def needs_token(self) -> bool:
-        """Whether anything may be seen without a token."""
-        return self._token is not None
-
-    # -- From where
-
-    def is_host(self, value: str) -> bool:
-        """Say whether a `Host` is one of ours.
-
-        Else a page from elsewhere could have its own name lead here, and read what it is not to.
-        """
-        value = value.lower()
-        if value in self._hosts:
-            return True
-        try:
-            parts = urlsplit(f"//{value}")
-            name, _ = parts.hostname or "", parts.port
-        except ValueError:
-            return False
-        if not name or parts.netloc != value or "@" in value or parts.path:
-            return False
-        if is_loopback(name):
-            return is_loopback(self._host) or self._host in EVERYWHERE
-        if is_loopback(self._host):
-            return False
-        return name == self._host or (self._host in EVERYWHERE and _is_address(name))
-
-    def is_origin(self, origin: str | None, host: str) -> bool:
-        """Say whether a page with this `Origin` is one of ours, `host` being the `Host` asked.
-
-        Where a host is named in the settings its scheme counts: a page that came over http could
-        have been changed on its way.
-        """
-        if origin is None:
-            return False
-        if origin in self._origins:
-            return True
-        return host.lower() not in self._hosts and origin.lower() == f"http://{host.lower()}"
-
-    # -- Who
-
-    def is_token(self, given: str) -> bool:
-        """Say whether this is the token, in the same time whatever is given."""
-        return self._token is not None and hmac.compare_digest(_digest(given), self._token)
-
-    def note_wrong(self, address: str) -> bool:
-        """Count a wrong token; says whether it was one too many."""
-        tries = self._wrong.setdefault(address, deque(maxlen=TRIES))
-        tries.append(self.time())
-        self._wrong.move_to_end(address)
-        if len(self._wrong) > MAX_ADDRESSES:
-            self._wrong.popitem(last=False)
-        return self.locked_for(address) > 0
-
-    def locked_for(self, address: str) -> float:
-        """Return for how many seconds more wrong tokens from there are only refused; 0 if not."""
-        tries = self._wrong.get(address)
-        if tries is None or len(tries) < TRIES:
-            return 0.0
-        return max(0.0, tries[0] + TRIES_SECONDS - self.time())
-
-    def begin_session(self) -> str:
-        """Return a new session: until when it counts, a random number, and both signed.
-
-        Whoever has it cannot tell the token from it, nor lengthen it.
-        """
-        told = f"{int(self._today() + SESSION_SECONDS)}.{secrets.token_urlsafe(16)}"
-        return f"{told}.{self._signature(told)}"
-
-    def is_session(self, given: str) -> bool:
-        """Say whether this is a session of ours, begun with the token of now, that still counts."""
-        if not self.needs_token:
-            return False
-        told, _, signature = given.rpartition(".")
-        if not hmac.compare_digest(signature.encode(), self._signature(told).encode()):
-            return False
-        until = int(told.partition(".")[0])  # we have written it
-        return self._today() <= until <= self._today() + SESSION_SECONDS
-
-    def _signature(self, told: str) -> str:
-        return _signed(self._key, told.encode()).hex()
-
-
-def _signed(key: bytes, told: bytes) -> bytes:
-    return hmac.digest(key, told, hashlib.sha256)
+    return True
 
 
 def _digest(secret: str) -> bytes:
     return hashlib.sha256(secret.encode()).digest()
-
-
-def _is_address(name: str) -> bool:
-    try:
-        ip_address(name)
-    except ValueError:
-        return False
-    return True

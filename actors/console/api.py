@@ -1,179 +1,193 @@
-"""The API: JSON, by the same rules for pages and programs."""
+"""The JSON and server-sent event endpoints under `/api/`."""
 
 from __future__ import annotations
 
+import asyncio
+import json
 import re
-from collections.abc import Awaitable, Callable
+from collections.abc import AsyncIterator
 from importlib.metadata import version
-from typing import Any
 
 from starlette.requests import Request
-from starlette.responses import JSONResponse, Response
+from starlette.responses import JSONResponse, Response, StreamingResponse
 from starlette.routing import Route
 
+from actors.console import scenarios, turns, views
 from actors.console.access import Access
-from actors.console.answers import PROOF, Fault, body_of
-from actors.console.letters import Letters
-from actors.console.live import Live
-from actors.console.projections.search import Place
-from actors.console.projections.view import View
-from actors.console.projections.watch import Watch
-from actors.console.trying import Trying
-from actors.console.turns import Turns
-from actors.contract.described import contract
+from actors.console.dead_letters import DeadLetters
+from actors.console.errors import ApiError, read_body
+from actors.console.projections.monitor import Monitor
+from actors.console.projections.search import Position
+from actors.console.security import client_address, require_action_header
+from actors.console.views import Json
 from statecharts.base.states import State
 
-Answer = Callable[[Request], Awaitable[Any]]
-
-PATIENCE = 5.0
-"""Seconds: so long may it take to know how all stands, after nobody has looked for a while."""
-MOST_SEATS, MOST_TURNS = 1_000, 200
-LONGEST_ID = 256
-TRY_BYTES, REDRIVE_BYTES = 64 * 1024, 256 * 1024
-_PLACE = re.compile(r"\d{1,18}\.\d{1,6}", re.ASCII)
-WHY_NOT = (
-    "the console has no token: set SEATWARDEN_CONSOLE_TOKEN or SEATWARDEN_CONSOLE_TOKEN_FILE, and"
+MAX_ID_LENGTH = 256
+MAX_TRY_BYTES = 64 * 1024
+MAX_REDRIVE_BYTES = 256 * 1024
+MAX_STREAMS = 40
+"""Well below the server's connection limit, to leave room for other requests."""
+STREAM_SECONDS = 3600.0
+"""After this long an event stream ends, so that the client is authenticated again."""
+UPDATE_SECONDS = 1.0
+CACHE_SECONDS = 0.9
+"""How long all viewers share one computed overview."""
+EVENT_STREAM = "text/event-stream"
+NO_TOKEN = (
+    "the console has no token: set SEATWARDEN_CONSOLE_TOKEN or SEATWARDEN_CONSOLE_TOKEN_FILE, and"  # noqa: S105
     " start it again"
 )
 
 
 class Api:
-    """All that is behind `/api/`."""
+    """The API endpoints. They rely on `SecurityMiddleware` to authenticate requests."""
 
-    def __init__(self, watch: Watch, access: Access) -> None:
-        """The watch is the service; `access` says who may redrive."""
-        self._watch = watch
-        self._access = access
-        self._view = View(watch)
-        self._turns = Turns(watch, self._view)
-        self._letters = Letters(watch)
-        self._trying = Trying(watch.known)
-        self._live = Live(watch, self._view)
+    def __init__(self, monitor: Monitor, access: Access) -> None:
+        """Create the endpoints. Redriving is enabled only if `access` requires a token."""
+        self._monitor = monitor
+        self._is_authenticated = access.needs_token
+        self._dead_letters = DeadLetters(monitor.transport, monitor.clock, monitor.log)
+        self._scenario_lock = asyncio.Lock()
+        self._streams = 0
+        self._cache: tuple[float, Json] | None = None
 
     def routes(self) -> list[Route]:
         """Return the routes."""
         return [
-            Route("/api/me", _json(self._me)),
-            Route("/api/now", _json(self._now)),
-            Route("/api/live", self._live.stream),
-            Route("/api/seats", _json(self._seats)),
-            Route("/api/chart", _json(self._chart)),
-            Route("/api/turns", _json(self._find)),
-            Route("/api/turn", _json(self._turn)),
-            Route("/api/policies", _json(self._policies)),
-            Route("/api/contract", _json(self._contract)),
-            Route("/api/letters", _json(self._told_letters)),
-            Route("/api/try", _json(self._try), methods=["POST"]),
-            Route("/api/letters/redrive", _json(self._redrive), methods=["POST"]),
+            Route("/api/me", self._me),
+            Route("/api/now", self._now),
+            Route("/api/chart", self._chart),
+            Route("/api/seats", self._seats),
+            Route("/api/turns", self._turns),
+            Route("/api/turn", self._turn),
+            Route("/api/policies", self._policies),
+            Route("/api/try", self._try, methods=["POST"]),
+            Route("/api/letters", self._letters),
+            Route("/api/letters/redrive", self._redrive, methods=["POST"]),
+            Route("/api/live", self._live),
         ]
 
-    async def _me(self, request: Request) -> dict[str, Any]:
-        signed_in = bool(request.state.signed_in)
-        return {
-            "version": version("seatwarden"),
-            "policy": self._watch.known().default.name,
-            "states": [state.value for state in State],
-            "may_redrive": signed_in,
-            "why_not": None if signed_in else WHY_NOT,
-            "needs_token": self._access.needs_token,
-            "signed_in": signed_in,
-        }
-
-    async def _now(self, _: Request) -> dict[str, Any]:
-        await self._settle()
-        return await self._view.now()
-
-    async def _chart(self, _: Request) -> dict[str, Any]:
-        await self._settle()
-        return self._view.chart()
-
-    async def _seats(self, request: Request) -> dict[str, Any]:
-        given = request.query_params.get("state", "")
-        if given not in set(State):
-            states = ", ".join(State)
-            raise Fault(422, "unusable", "there is no such state", f"Give state, one of {states}.")
-        limit = _number(request, "limit", 200, MOST_SEATS)
-        await self._settle()
-        return await self._view.seats(State(given), limit)
-
-    async def _find(self, request: Request) -> dict[str, Any]:
-        wanted = _id(request, "q", is_typed=True)
-        limit = _number(request, "limit", 50, MOST_TURNS)
-        return await self._turns.find(wanted, limit, _place(request))
-
-    async def _turn(self, request: Request) -> dict[str, Any]:
-        return await self._turns.one(_id(request, "table"), _id(request, "turn"))
-
-    async def _policies(self, _: Request) -> dict[str, Any]:
-        known = self._watch.known()
-        return {
-            "policies": [
-                {"name": name, "title": policy.source or None}
-                for name, policy in sorted(known.by_name.items())
-            ],
-            "default": known.default.name,
-        }
-
-    async def _contract(self, _: Request) -> dict[str, Any]:
-        return contract()
-
-    async def _told_letters(self, _: Request) -> dict[str, Any]:
-        return await self._letters.told()
-
-    async def _try(self, request: Request) -> dict[str, Any]:
-        return await self._trying.run(await body_of(request, TRY_BYTES))
-
-    async def _redrive(self, request: Request) -> dict[str, Any]:
-        if not request.state.signed_in:
-            raise Fault(403, "no-token", WHY_NOT, "Nothing was done.")
-        if request.headers.get(PROOF) != "redrive":
-            raise Fault(
-                403, "no-proof", "the header X-Seatwarden-Console: redrive is missing",
-                "Use the console's own page; programs send it.",
-            )  # fmt: skip
-        address = request.client.host if request.client else ""
-        return await self._letters.redrive(await body_of(request, REDRIVE_BYTES), address)
-
-    async def _settle(self) -> None:
-        self._watch.look()
-        await self._watch.settle(PATIENCE)
-
-
-def _json(answer: Answer) -> Callable[[Request], Awaitable[Response]]:
-    async def respond(request: Request) -> Response:
-        return JSONResponse(await answer(request))
-
-    return respond
-
-
-def _id(request: Request, name: str, *, is_typed: bool = False) -> str:
-    """Return an id that is asked for; what people type or paste loses the blanks around it."""
-    given = request.query_params.get(name, "")
-    given = given.strip() if is_typed else given
-    if not given or len(given) > LONGEST_ID:
-        raise Fault(
-            422, "unusable", f"{name} must have 1 to {LONGEST_ID} characters", f"Give {name}."
+    async def _me(self, _: Request) -> Response:
+        return JSONResponse(
+            {
+                "version": version("seatwarden"),
+                "policy": self._monitor.policies.default.name,
+                "states": list(State),
+                "may_redrive": self._is_authenticated,
+                "why_not": None if self._is_authenticated else NO_TOKEN,
+                "needs_token": self._is_authenticated,
+                "signed_in": self._is_authenticated,
+            }
         )
-    return given
+
+    async def _now(self, _: Request) -> Response:
+        await self._monitor.catch_up()
+        return JSONResponse(self._overview())
+
+    async def _chart(self, _: Request) -> Response:
+        await self._monitor.catch_up()
+        return JSONResponse(views.chart(self._monitor))
+
+    async def _seats(self, request: Request) -> Response:
+        state = request.query_params.get("state", "")
+        if state not in set(State):
+            raise _invalid("state", f"one of {', '.join(State)}")
+        limit = _limit(request, default=200, maximum=1_000)
+        await self._monitor.catch_up()
+        return JSONResponse(views.seats_in_state(self._monitor, State(state), limit))
+
+    async def _turns(self, request: Request) -> Response:
+        text = _identifier(request, "q", strip=True)
+        limit = _limit(request, default=50, maximum=200)
+        return JSONResponse(await turns.find_turns(self._monitor, text, limit, _cursor(request)))
+
+    async def _turn(self, request: Request) -> Response:
+        table_id, turn_id = _identifier(request, "table"), _identifier(request, "turn")
+        return JSONResponse(await turns.get_turn(self._monitor, table_id, turn_id))
+
+    async def _policies(self, _: Request) -> Response:
+        policies = self._monitor.policies
+        choices = [
+            {"name": name, "title": policy.source or None}
+            for name, policy in sorted(policies.by_name.items())
+        ]
+        return JSONResponse({"policies": choices, "default": policies.default.name})
+
+    async def _try(self, request: Request) -> Response:
+        body = await read_body(request, MAX_TRY_BYTES)
+        async with self._scenario_lock:
+            return JSONResponse(await scenarios.run_request(body, self._monitor.policies))
+
+    async def _letters(self, _: Request) -> Response:
+        return JSONResponse(await self._dead_letters.summary())
+
+    async def _redrive(self, request: Request) -> Response:
+        if not self._is_authenticated:
+            raise ApiError(403, "no-token", NO_TOKEN, "Nothing was done.")
+        require_action_header(request, "redrive")
+        body = await read_body(request, MAX_REDRIVE_BYTES)
+        return JSONResponse(await self._dead_letters.redrive(body, client_address(request)))
+
+    async def _live(self, request: Request) -> Response:
+        if request.method == "HEAD":
+            return Response(media_type=EVENT_STREAM)
+        if self._streams >= MAX_STREAMS:
+            raise ApiError(503, "too-many", f"{MAX_STREAMS} pages are open", "Close some of them.")
+        return StreamingResponse(
+            self._events(with_chart="chart" in request.query_params.getlist("with")),
+            media_type=EVENT_STREAM,
+            headers={"x-accel-buffering": "no"},
+        )
+
+    async def _events(self, *, with_chart: bool) -> AsyncIterator[str]:
+        loop = asyncio.get_running_loop()
+        deadline = loop.time() + STREAM_SECONDS
+        self._streams += 1
+        try:
+            while loop.time() < deadline:
+                self._monitor.keep_alive()
+                yield _event("now", self._overview())
+                if with_chart:
+                    yield _event("chart", views.chart(self._monitor))
+                await asyncio.sleep(UPDATE_SECONDS)
+        finally:
+            self._streams -= 1
+
+    def _overview(self) -> Json:
+        now = asyncio.get_running_loop().time()
+        if self._cache is None or now - self._cache[0] >= CACHE_SECONDS:
+            self._cache = now, views.overview(self._monitor)
+        return self._cache[1]
 
 
-def _place(request: Request) -> Place | None:
-    given = request.query_params.get("before")
-    if given is None:
+def _event(name: str, data: Json) -> str:
+    return f"event: {name}\ndata: {json.dumps(data, separators=(',', ':'))}\n\n"
+
+
+def _identifier(request: Request, name: str, *, strip: bool = False) -> str:
+    value = request.query_params.get(name, "")
+    value = value.strip() if strip else value
+    if not 1 <= len(value) <= MAX_ID_LENGTH:
+        raise _invalid(name, f"1 to {MAX_ID_LENGTH} characters long")
+    return value
+
+
+def _limit(request: Request, default: int, maximum: int) -> int:
+    value = request.query_params.get("limit", str(default))
+    if not re.fullmatch(r"[0-9]{1,6}", value) or not 1 <= int(value) <= maximum:
+        raise _invalid("limit", f"a number from 1 to {maximum}")
+    return int(value)
+
+
+def _cursor(request: Request) -> Position | None:
+    value = request.query_params.get("before")
+    if value is None:
         return None
-    if not _PLACE.fullmatch(given):
-        raise Fault(
-            422, "unusable", "before must be what an answer gave as older", "Leave before out."
-        )
-    offset, _, index = given.partition(".")
-    return Place(int(offset), int(index))
+    match = re.fullmatch(r"([0-9]{1,18})\.([0-9]{1,6})", value)
+    if match is None:
+        raise _invalid("before", "the value of `older` in a previous response")
+    return Position(int(match[1]), int(match[2]))
 
 
-def _number(request: Request, name: str, usual: int, most: int) -> int:
-    given = request.query_params.get(name, str(usual))
-    is_number = given.isascii() and given.isdecimal() and len(given) <= len(str(most))
-    if not is_number or not 1 <= int(given) <= most:
-        raise Fault(
-            422, "unusable", f"{name} must be a number from 1 to {most}", f"Leave {name} out."
-        )
-    return int(given)
+def _invalid(name: str, expected: str) -> ApiError:
+    return ApiError(422, "unusable", f"{name} must be {expected}", f"Correct the parameter {name}.")

@@ -1,51 +1,103 @@
-"""The console as one application: pages and API behind the guard."""
+"""The console's ASGI application and its server."""
 
 from __future__ import annotations
 
+import socket
+from collections.abc import AsyncIterator, Sequence
+from contextlib import asynccontextmanager
 from http import HTTPStatus
 from pathlib import Path
 
 from starlette.applications import Starlette
 from starlette.exceptions import HTTPException
 from starlette.requests import Request
-from starlette.responses import Response
+from starlette.responses import FileResponse, RedirectResponse, Response
+from starlette.routing import Mount, Route
+from starlette.staticfiles import StaticFiles
 from starlette.types import ASGIApp
+from structlog.typing import FilteringBoundLogger
 
+import statecharts.diagrams
+from actors.broker.clock import Clock
+from actors.broker.transport import Transport
 from actors.console.access import Access
-from actors.console.answers import Fault
 from actors.console.api import Api
-from actors.console.gate import Gate
-from actors.console.guard import Guard
-from actors.console.pages import WEB, pages
-from actors.console.projections.watch import Watch
-from actors.console.signing_in import signing_in
+from actors.console.errors import ApiError
+from actors.console.projections.monitor import Monitor
+from actors.console.security import HOME, PAGES, SIGN_IN, Authenticator, SecurityMiddleware
+from actors.worker.telemetry.server import served
+from statecharts.policies.policy import Policies
+
+WEB = Path(__file__).parent / "web"
+DIAGRAM = Path(statecharts.diagrams.__file__).parent / "seat.svg"
 
 
-def console(watch: Watch, access: Access, web: Path = WEB) -> ASGIApp:
-    """Return the application; `watch` is run by whoever serves it."""
-    gate = Gate(access, watch.log)
+@asynccontextmanager
+async def serve_console(
+    listener: socket.socket,
+    access: Access,
+    transport: Transport,
+    policies: Policies,
+    clock: Clock,
+    log: FilteringBoundLogger,
+) -> AsyncIterator[None]:
+    """Serve the console for the duration of the context.
+
+    Args:
+        listener: A listening socket, which is closed on exit.
+        access: Who may use the console.
+        transport: The broker. The console connects only while it has viewers.
+        policies: The policies offered on the Try it page.
+        clock: The clock that countdowns follow.
+        log: Receives sign-ins, redrives and errors.
+    """
+    monitor = Monitor(transport, policies, clock, log)
+    app = create_app(Api(monitor, access).routes(), Authenticator(access, log))
+    host, port = listener.getsockname()[:2]
+    log.info("console_listening", host=host, port=port)
+    async with served(listener, app, log, "console", (monitor.run(),)):
+        yield
+
+
+def create_app(api_routes: Sequence[Route], authenticator: Authenticator) -> ASGIApp:
+    """Return the pages and the given API routes behind the security middleware."""
     app = Starlette(
-        routes=[*Api(watch, access).routes(), *signing_in(gate, web), *pages(web)],
-        exception_handlers={Fault: _told, HTTPException: _http, Exception: _ours},
+        routes=[
+            *api_routes,
+            Route("/api/sign-out", authenticator.sign_out, methods=["POST"]),
+            Route(SIGN_IN, authenticator.sign_in, methods=["POST"]),
+            # Under "no-referrer" a browser would submit the form with `Origin: null`.
+            _file_route(SIGN_IN, WEB / "sign-in.html", {"referrer-policy": "same-origin"}),
+            Route("/", _home),
+            *(_file_route(page, WEB / f"{page[1:]}.html") for page in PAGES),
+            _file_route("/chart.svg", DIAGRAM),
+            Mount("/static", StaticFiles(directory=WEB)),
+        ],
+        exception_handlers=dict.fromkeys((ApiError, HTTPException, Exception), _error_response),
     )
-    return Guard(app, gate)
+    # Wrapped from outside, so that responses to unhandled exceptions get the headers too.
+    return SecurityMiddleware(app, authenticator)
 
 
-async def _told(_: Request, error: Exception) -> Response:
-    assert isinstance(error, Fault)  # noqa: S101 - it is registered for these
-    return error.answer()
+def _file_route(path: str, file: Path, headers: dict[str, str] | None = None) -> Route:
+    async def endpoint(_: Request) -> Response:
+        return FileResponse(file, headers=headers)
+
+    return Route(path, endpoint)
 
 
-async def _http(_: Request, error: Exception) -> Response:
-    assert isinstance(error, HTTPException)  # noqa: S101 - it is registered for these
-    phrase = HTTPStatus(error.status_code).phrase
-    code = phrase.lower().replace(" ", "-")
-    answer = Fault(error.status_code, code, phrase, "Begin at /now.").answer()
-    answer.headers.update(error.headers or {})
-    return answer
+async def _home(_: Request) -> Response:
+    return RedirectResponse(HOME, HTTPStatus.SEE_OTHER)
 
 
-async def _ours(_: Request, error: Exception) -> Response:
-    """Answer without a word of what went wrong: the log has it."""
-    detail = f"a fault of ours ({type(error).__name__})"
-    return Fault(500, "fault", detail, "The log of the process has more; tell us.").answer()
+async def _error_response(_: Request, error: Exception) -> Response:
+    if isinstance(error, ApiError):
+        return error.response()
+    if isinstance(error, HTTPException):
+        status = HTTPStatus(error.status_code)
+        code = status.phrase.lower().replace(" ", "-")
+        advice = f"Start at {HOME}."
+        return ApiError(status, code, status.phrase, advice, headers=error.headers).response()
+    # The message may contain secrets. Starlette re-raises the exception, and the server logs it.
+    detail = f"internal error ({type(error).__name__})"
+    return ApiError(500, "fault", detail, "See the console's log.").response()

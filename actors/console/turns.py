@@ -1,179 +1,184 @@
-"""Turns that have closed: found, and told."""
+"""Turn lookup: open turns come from the journals, and closed turns from the audit stream."""
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
-from typing import Any
+from collections.abc import Iterator, Sequence
 
 from actors.audit.answer import answer
 from actors.broker.streams import StreamMissing
 from actors.broker.transport import TransportError
-from actors.console.answers import Fault
-from actors.console.beside import is_published, sessions, whose
-from actors.console.projections.paths import taken
+from actors.console.errors import ApiError, broker_unavailable
+from actors.console.projections.audit import Record, format_time, transitions_taken, turn_key
+from actors.console.projections.monitor import Monitor
 from actors.console.projections.search import (
-    Found,
-    Kept,
-    Place,
-    Wanted,
-    anything_called,
+    ID_FIELDS,
+    Match,
+    Position,
+    Query,
+    SearchResult,
     search,
-    the_turn,
 )
-from actors.console.projections.view import View
-from actors.console.projections.watch import Away, Watch
+from actors.console.views import Json, attribution, describe_seat, is_published
+from statecharts.base.digests import short
 from statecharts.base.time import to_rfc3339
+from statecharts.chart import OPEN
 
-Told = dict[str, Any]
-NOTHING: Told = {
-    "record": None, "answer": None, "rule": None, "path": [],
-    "whose": None, "is_published": False, "sessions": [],
-}  # fmt: skip
-"""What is told of a turn without a record."""
-UNTELLABLE = "A newer version than this has written this record: it cannot be put in words here."
-
-
-class Turns:
-    """The turns that the audit tells of, and those that are open."""
-
-    def __init__(self, watch: Watch, view: View) -> None:
-        """Both are of the same service."""
-        self._watch = watch
-        self._view = view
-
-    async def find(self, id_: str, limit: int, before: Place | None = None) -> Told:
-        """Return the turns that have an id, or whose hand, table or player has it; or several ids.
-
-        Open ones come first, then the latest.  `older` is what to give as `before` to have those
-        that follow; None where there are none.
-        """
-        found = await self._search(anything_called(id_), limit, before)
-        rows = [
-            one
-            for one in ([] if before else await self._view.open_turns(id_))
-            if (one["table_id"], one["seat"], one["turn_id"]) not in found.kept
-        ][:limit]
-        closed = sorted(found.kept.values(), key=lambda one: one.place, reverse=True)
-        room = limit - len(rows)
-        rows += [_summary(one.record) for one in closed[:room]]
-        rows.sort(key=lambda one: (one["open"], str(one["at"])), reverse=True)
-        older = _older(found, closed[room:])
-        if older == before:  # so much stands there that not even the next stretch was read whole
-            older = None
-        return {
-            "q": id_,
-            "turns": rows,
-            "left_out": len(closed[room:]),
-            "looked_back_to": _written(found.looked_back_to),
-            "older": None if older is None else str(older),
-        }
-
-    async def one(self, table_id: str, turn_id: str) -> Told:
-        """Return a turn's record with its answer, or the seat in which it is open; raises Fault."""
-        self._watch.look()
-        await self._watch.settle(5.0)
-        seat = await self._view.open_turn(table_id, turn_id)
-        if seat is not None:
-            return {**NOTHING, "open": seat}
-        found = await self._search(the_turn(table_id, turn_id), 1)
-        for one in found.kept.values():
-            return told(one.record["data"])
-        back = _written(found.looked_back_to) or "now"
-        raise Fault(
-            404, "unknown-turn",
-            f"no turn of these ids is open, and none has closed since {back}",
-            "Look for the ids as the engine sent them; `seatwarden explain` reads further back.",
-        )  # fmt: skip
-
-    async def _search(self, wanted: Wanted, enough: int, before: Place | None = None) -> Found:
-        watch = self._watch
-        try:
-            connection = await watch.connection()
-            await watch.settle(5.0)
-            end = None if watch.audit.offset is None else watch.audit.offset + 1
-            now = watch.clock.now()
-            return await search(connection, wanted, now, enough, watch.breath, end, before)
-        except (Away, StreamMissing, TransportError) as error:
-            raise away(error) from error
+NO_RECORD: Json = {
+    "record": None,
+    "answer": None,
+    "rule": None,
+    "path": [],
+    "whose": None,
+    "is_published": False,
+    "sessions": [],
+}
+UNSUPPORTED_RECORD = "This record cannot be explained. A newer version may have written it."
+_SUMMARY_FIELDS = ("action", "rule", "late_ms")
+_RULE_FIELDS = (*_SUMMARY_FIELDS, "card", "basis", "point", "sentence", "deadline")
 
 
-def _older(found: Found, left_out: Sequence[Kept]) -> Place | None:
-    """Return the place before which the first stands that is not told; None if there is none."""
-    if left_out:
-        offset, nth = left_out[0].place
-        return Place(offset, nth + 1)
-    if found.is_all or found.read_from is None:
-        return None
-    return Place(found.read_from, 0)
+async def find_turns(monitor: Monitor, text: str, limit: int, before: Position | None) -> Json:
+    """Return a page of matching turns: open turns first, then the most recently closed.
 
+    Args:
+        monitor: The source of the data.
+        text: One or more exact turn, hand, table or player ids, separated by spaces.
+        limit: The page size.
+        before: The `older` cursor of the previous page, or None for the first page.
 
-def told(data: Mapping[str, Any]) -> Told:
-    """Return a record's data with what it says in words, and the lines that the turn took."""
+    Raises:
+        ApiError: If the audit stream is unavailable.
+    """
+    query = Query.for_text(text)
+    await monitor.catch_up()
+    result = await _search(monitor, query, limit, before)
+    rows = [
+        row
+        for row in (() if before else _open_turns(monitor))
+        if query.matches(row) and turn_key(row) not in result.matches
+    ][:limit]
+    closed = sorted(result.matches.values(), key=lambda match: match.position, reverse=True)
+    remaining = limit - len(rows)
+    rows += [summarize_record(match.record) for match in closed[:remaining]]
+    rows.sort(key=lambda row: (row["open"], str(row["at"])), reverse=True)
+    older = _next_cursor(result, closed[remaining:])
     return {
-        "record": data,
-        "answer": in_words(data),
-        "rule": rule_of(data),
-        "path": [one.line for one in taken(data)],
-        **_beside(data),
+        "q": text,
+        "turns": rows,
+        "left_out": len(closed[remaining:]),
+        "looked_back_to": format_time(result.looked_back_to),
+        # A cursor that has not advanced would return the same page forever.
+        "older": None if older in (None, before) else str(older),
     }
 
 
-def _beside(data: Mapping[str, Any]) -> Told:
-    """Return what is said beside the answer; nothing of a record that cannot be put in words."""
-    try:
-        policy = (data["policy"]["name"], data["policy"]["digest"])
-        decision = _decision(data)
-        resting = None
-        if decision is not None:
-            resting = whose(*policy, decision["basis"], decision["point"])
-        return {
-            "whose": resting,
-            "is_published": is_published(*policy),
-            "sessions": sessions(data),
-        }
-    except (LookupError, ValueError, TypeError):
-        return {name: NOTHING[name] for name in ("whose", "is_published", "sessions")}
+async def get_turn(monitor: Monitor, table_id: str, turn_id: str) -> Json:
+    """Return a closed turn's explained record, or an open turn's seat.
+
+    Raises:
+        ApiError: If the turn is not found or the audit stream is unavailable.
+    """
+    await monitor.catch_up()
+    for shard, seat in monitor.seats(*OPEN):
+        if seat.table_id == table_id and seat.turn and seat.turn.turn_id == turn_id:
+            return {**NO_RECORD, "open": describe_seat(shard, seat)}
+    result = await _search(monitor, Query.for_turn(table_id, turn_id), 1, None)
+    if match := next(iter(result.matches.values()), None):
+        return describe_record(match.record["data"])
+    since = format_time(result.looked_back_to) or "now"
+    raise ApiError(
+        404,
+        "unknown-turn",
+        f"no turn with these ids is open, and none has closed since {since}",
+        "Use the ids exactly as the engine sent them. `seatwarden explain` reads further back.",
+    )
 
 
-def in_words(data: Mapping[str, Any]) -> str:
-    """Return what became of a turn and why, in one paragraph."""
-    try:
-        return answer(data)
-    except (LookupError, ValueError, TypeError):
-        return UNTELLABLE
-
-
-def rule_of(data: Mapping[str, Any]) -> Told | None:
-    """Return what was decided, and the rule for that; None if nothing was."""
-    decision = _decision(data)
-    if decision is None:
-        return None
-    names = ("action", "card", "rule", "basis", "point", "sentence", "deadline", "late_ms")
-    return {name: decision[name] for name in names if name in decision}
-
-
-def away(error: Exception) -> Fault:
-    """Return what is said while the broker cannot be asked."""
-    return Fault(
-        503, "broker-away", str(error),
-        "It is tried again by itself; `seatwarden doctor` tells what is wrong.",
-    )  # fmt: skip
-
-
-def _summary(record: Mapping[str, Any]) -> Told:
+def summarize_record(record: Record) -> Json:
+    """Return an audit record as a row of the search results."""
     data = record["data"]
     decision = _decision(data) or {}
     return {
-        **{name: data[name] for name in ("table_id", "seat", "hand_id", "turn_id", "player_id")},
+        **{name: data[name] for name in (*ID_FIELDS, "seat")},
+        **{name: decision.get(name) for name in _SUMMARY_FIELDS},
         "at": record["time"],
-        **{name: decision.get(name) for name in ("action", "rule", "late_ms")},
         "open": False,
     }
 
 
-def _decision(data: Mapping[str, Any]) -> Mapping[str, Any] | None:
-    return next((one for one in data["entries"] if one["what"] == "decision"), None)
+def describe_record(data: Record) -> Json:
+    """Return an audit record's data with its explanation and its path through the statechart."""
+    decision = _decision(data)
+    description = {
+        **NO_RECORD,
+        "record": data,
+        "rule": decision and {name: decision[name] for name in _RULE_FIELDS if name in decision},
+        "path": [transition for transition, _ in transitions_taken(data)],
+    }
+    try:
+        policy = (data["policy"]["name"], data["policy"]["digest"])
+        return description | {
+            "answer": answer(data),
+            "whose": decision and attribution(*policy, decision["basis"], decision["point"]),
+            "is_published": is_published(*policy),
+            "sessions": _sessions(data),
+        }
+    except (LookupError, ValueError, TypeError):
+        return description | {"answer": UNSUPPORTED_RECORD}
 
 
-def _written(instant: int | None) -> str | None:
-    return None if instant is None else to_rfc3339(instant)
+async def _search(
+    monitor: Monitor, query: Query, limit: int, before: Position | None
+) -> SearchResult:
+    try:
+        connection = await monitor.connection()
+        end = None if monitor.audit.offset is None else monitor.audit.offset + 1
+        return await search(connection, query, monitor.clock.now(), limit, end, before)
+    except (StreamMissing, TransportError) as error:
+        raise broker_unavailable(error) from error
+
+
+def _open_turns(monitor: Monitor) -> Iterator[Json]:
+    for _, seat in monitor.seats(*OPEN):
+        if turn := seat.turn:
+            yield {
+                "table_id": seat.table_id,
+                "seat": seat.number,
+                "hand_id": turn.hand_id,
+                "turn_id": turn.turn_id,
+                "player_id": turn.player_id,
+                **dict.fromkeys(_SUMMARY_FIELDS),
+                "at": to_rfc3339(turn.started),
+                "open": True,
+            }
+
+
+def _next_cursor(result: SearchResult, omitted: Sequence[Match]) -> Position | None:
+    if omitted:
+        offset, item = omitted[0].position
+        return Position(offset, item + 1)
+    if result.is_exhausted or result.read_from is None:
+        return None
+    return Position(result.read_from, 0)
+
+
+def _decision(data: Record) -> Record | None:
+    return next((entry for entry in data["entries"] if entry["what"] == "decision"), None)
+
+
+def _sessions(data: Record) -> list[Json]:
+    """Return the player's sessions at the start of the turn.
+
+    The record stores digests. A session's id is known only if an event in the turn contains it.
+    """
+    ids = [entry.get("facts", {}).get("session_id") for entry in data["entries"]]
+    by_digest = {f"{short(session_id):016x}": session_id for session_id in ids if session_id}
+    return [
+        {
+            "name": by_digest.get(session["session"]),
+            "digest": session["session"][:8],
+            "status": session["status"],
+            "since": session["since"],
+        }
+        for session in data["facts"]["sessions"]
+    ]

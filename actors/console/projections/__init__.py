@@ -1,4 +1,1 @@
-"""What the service does now, followed from its streams: nothing is written, no queue is taken from.
-
-Only while somebody looks; see `watch`.
-"""
+"""Read models built from the journals and the audit stream. Nothing here writes to the broker."""

@@ -1,7 +1,7 @@
-"""Reading a stream from some place on, and going on with what comes; nothing is written to it.
+"""A passive stream reader.
 
-`actors.broker.streams` finds a stream's end by a word of its own in it; who only looks on must not.
-So an end is known here by silence: nothing has come for a while.
+`actors.broker.streams` finds the end of a stream by publishing a marker. The console must not
+write to streams, so it assumes that it has reached the end when nothing arrives for a while.
 """
 
 from __future__ import annotations
@@ -11,84 +11,91 @@ from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from typing import Any
 
-from actors.broker.transport import Connection, ConnectionLost, Consumer, Delivery, Since, close
+from actors.broker.closing import close
+from actors.broker.streams import StreamMissing
+from actors.broker.transport import Connection, ConnectionLost, Consumer, Delivery, Since
 
-WAITED = 0.005
-"""Seconds: whoever has waited so long for what comes next has read all that there is."""
-SLICES = 10
-"""A silence is waited for in so many parts: a process that stood still has not listened, and what
-came meanwhile is waiting for it.  That costs it one part, not the whole."""
+CAUGHT_UP_SECONDS = 0.005
+"""A reader that has to wait this long for a message has no backlog."""
+WAIT_SLICES = 10
+"""A wait is split up, so that a stall of this process is not mistaken for a silent stream."""
 
 
-class Reader:
-    """What comes from a stream, in order, one at a time."""
+class StreamReader:
+    """Returns a stream's messages in order and acknowledges them in batches."""
 
     def __init__(
         self,
         connection: Connection,
         consumer: Consumer,
-        arrived: asyncio.Queue[Delivery],
+        deliveries: asyncio.Queue[Delivery],
         prefetch: int,
     ) -> None:
-        """`arrived` is filled by `consumer`, which has so many unacknowledged at the most."""
+        """Wrap a consumer that fills `deliveries`. Use `read_stream` to create a reader."""
         self._connection = connection
         self._consumer = consumer
-        self._arrived = arrived
-        self._every = max(1, prefetch // 2)
+        self._deliveries = deliveries
+        self._ack_interval = max(1, prefetch // 2)
         self._time = asyncio.get_running_loop().time
-        self._had_all = self._time()
-        """When there was nothing left to read, last."""
-        self._waits_since: float | None = None
+        self._caught_up_at = self._time()
+        self._waiting_since: float | None = None
 
     @property
-    def unread_for(self) -> float:
-        """Seconds for which there always was something left to read; 0 if there is nothing now."""
+    def backlog_seconds(self) -> float:
+        """The time since the reader last had nothing to read."""
         now = self._time()
-        if self._waits_since is not None and now - self._waits_since >= WAITED:
+        if self._waiting_since is not None and now - self._waiting_since >= CAUGHT_UP_SECONDS:
             return 0.0
-        return now - self._had_all
+        return now - self._caught_up_at
 
-    async def next(self, patience: float | None = None) -> Delivery | None:
-        """Return what comes next; None if nothing does for `patience` seconds.
+    async def next(self, idle_seconds: float | None = None) -> Delivery | None:
+        """Return the next message, or None if none arrives within `idle_seconds`.
 
-        Raises ConnectionLost.
+        Raises:
+            ConnectionLost: If the connection closes.
         """
-        delivery = await self._next(patience)
-        if delivery is not None and delivery.tag % self._every == 0:
+        delivery = await self._receive(idle_seconds)
+        if delivery is not None and delivery.tag % self._ack_interval == 0:
             await self._consumer.acknowledge(delivery.tag, multiple=True)
         return delivery
 
-    async def _next(self, patience: float | None) -> Delivery | None:
-        if not self._arrived.empty():
-            return self._arrived.get_nowait()
-        get = asyncio.ensure_future(self._arrived.get())
-        self._waits_since = self._time()
+    async def _receive(self, idle_seconds: float | None) -> Delivery | None:
+        if not self._deliveries.empty():
+            return self._deliveries.get_nowait()
+        received = asyncio.ensure_future(self._deliveries.get())
+        self._waiting_since = self._time()
         try:
-            ends: set[asyncio.Future[Any]] = {get, self._connection.lost}
-            part = None if patience is None else patience / SLICES
-            for _ in range(SLICES):
-                await asyncio.wait(ends, timeout=part, return_when=asyncio.FIRST_COMPLETED)
-                if get.done():
-                    return get.result()
+            outcomes: set[asyncio.Future[Any]] = {received, self._connection.lost}
+            timeout = None if idle_seconds is None else idle_seconds / WAIT_SLICES
+            for _ in range(WAIT_SLICES):
+                await asyncio.wait(outcomes, timeout=timeout, return_when=asyncio.FIRST_COMPLETED)
+                if received.done():
+                    return received.result()
                 if self._connection.lost.done():
                     raise ConnectionLost(self._connection.lost.result())
             return None
         finally:
-            get.cancel()
-            if self._time() - self._waits_since >= WAITED:
-                self._had_all = self._time()
-            self._waits_since = None
+            received.cancel()
+            if self._time() - self._waiting_since >= CAUGHT_UP_SECONDS:
+                self._caught_up_at = self._time()
+            self._waiting_since = None
 
 
 @asynccontextmanager
-async def reading(
+async def read_stream(
     connection: Connection, stream: str, since: Since, *, prefetch: int
-) -> AsyncIterator[Reader]:
-    """Read a stream that exists from a place on; raises ConnectionLost."""
-    arrived: asyncio.Queue[Delivery] = asyncio.Queue()
-    consumer = await connection.read(stream, arrived.put_nowait, since=since, prefetch=prefetch)
+) -> AsyncIterator[StreamReader]:
+    """Read an existing stream from an offset or a time, for the duration of the context."""
+    deliveries: asyncio.Queue[Delivery] = asyncio.Queue()
+    consumer = await connection.read(stream, deliveries.put_nowait, since=since, prefetch=prefetch)
     try:
-        yield Reader(connection, consumer, arrived, prefetch)
+        yield StreamReader(connection, consumer, deliveries, prefetch)
     finally:
         if not connection.lost.done():
             await close(consumer)
+
+
+async def require_stream(connection: Connection, stream: str) -> None:
+    """Raise StreamMissing unless the stream exists."""
+    if await connection.survey(stream) is None:
+        raise StreamMissing(f"the stream {stream} is missing")

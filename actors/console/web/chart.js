@@ -5,9 +5,8 @@ import { byId, el, fill, keep, say, set, shown } from "./dom.js";
 import { loadDiagram } from "./diagram.js";
 import { listen } from "./live.js";
 import { announce, me, showLetterCount, tried } from "./page.js";
-import { isCurrent, problemsOf, showProblems } from "./problems.js";
 import { showSeats } from "./seats.js";
-import { showVerdict } from "./verdict.js";
+import { isCurrent, showStatus } from "./status.js";
 import { counted, grouped, stateLabel, timeOfDay } from "./wording.js";
 
 const LIMIT = 200;
@@ -24,16 +23,14 @@ function show(chart) {
   page.latest = chart;
   say(byId("since"), chart.since ? `since ${timeOfDay(chart.since)} UTC` : "lately");
   const standing = { ...page.now, ...chart };
-  const problems = problemsOf(standing);
-  showSummary(standing, problems);
-  showProblems(problems);
+  showSummary(standing);
   if (page.now) showLetterCount(page.now.letters);
   showButtons(chart.states);
   showLines(chart.lines);
   if (page.diagram) showNumbers(page.diagram, chart);
 }
 
-function showSummary(standing, problems) {
+function showSummary(standing) {
   const { lines, states, recent, decisions } = standing;
   // A change that was noticed late need not have made a decision late.
   const late = decisions?.late ?? 0;
@@ -48,7 +45,7 @@ function showSummary(standing, problems) {
       : "no late decision known";
   const noticed = lateLines ? `, ${grouped(lateLines)} of them noticed more than 1 s late` : "";
   const rest = `${counted(seats, "known seat")}. ${grouped(taken)} times a line was taken${noticed}; ${lateness}.`;
-  showVerdict(byId("summary"), standing, problems, rest);
+  showStatus(byId("summary"), standing, rest);
 }
 
 function showNumbers(diagram, { states, lines }) {

@@ -1,4 +1,4 @@
-/* The page Now: who is waited for, what comes of it, and whether the service is well. */
+/* The Now page: waiting players, decisions, shards, outages and storms. */
 
 import { byId, el, fill, say, shown } from "./dom.js";
 import { showFault } from "./api.js";
@@ -6,9 +6,9 @@ import { showInterruptions } from "./interruptions.js";
 import { listen } from "./live.js";
 import { showDecisions } from "./minutes.js";
 import { me, showLetterCount } from "./page.js";
-import { isCurrent, isDeaf, problemsOf, showProblems } from "./problems.js";
 import { showSeats } from "./seats.js";
 import { showShards } from "./shards.js";
+import { isComplete } from "./status.js";
 import { showStorms } from "./storms.js";
 import { showSummary } from "./summary.js";
 import { COLUMNS, STATES, counted, stateChip, stateLabel, timeOfDay } from "./wording.js";
@@ -16,9 +16,7 @@ import { COLUMNS, STATES, counted, stateChip, stateLabel, timeOfDay } from "./wo
 const HIDES_NOTHING = 200;
 
 function show(now) {
-  const problems = problemsOf(now);
-  showSummary(byId("summary"), now, problems);
-  showProblems(problems);
+  showSummary(byId("summary"), now);
   showLetterCount(now.letters);
   const waiting = now.seats.length + (now.seats_left_out ?? 0);
   const caption = `${counted(waiting, "seat")}, soonest decision first`;
@@ -26,7 +24,7 @@ function show(now) {
     byId("seats"),
     now.seats,
     caption,
-    isCurrent(now) && !isDeaf(problems) ? "Nobody." : "Nobody that this console knows of.",
+    isComplete(now) ? "Nobody." : "Nobody that this console knows of.",
   );
   showLeftOut(now.seats_left_out ?? 0);
   showRules(now.seats);
@@ -39,7 +37,7 @@ function show(now) {
       : `Decisions since ${timeOfDay(since).slice(0, 5)}`,
   );
   showDecisions(byId("decisions"), now.decisions, now.recent, now.reading.length > 0);
-  showShards(byId("shards"), now, problems);
+  showShards(byId("shards"), now);
   showInterruptions(byId("interruptions"), now);
   showStorms(byId("storms"), now);
 }

@@ -1,13 +1,13 @@
 /* The shards: whose they are, how far each is behind, and under each what is wrong with it. */
 
 import { el, fill, keep, shown } from "./dom.js";
-import { isCurrent, toldOfShard } from "./problems.js";
+import { isComplete } from "./status.js";
 import { counted, lasting, timeOfDay } from "./wording.js";
 
 const COLUMNS = ["Shard", "Worker", "Since", "Backlog", "Lag", "Slots"];
 
 /** Show the shards in `place`, those with a problem first. */
-export function showShards(place, now, problems) {
+export function showShards(place, now) {
   if (!place.body) {
     place.told = el("p");
     place.body = el("tbody");
@@ -27,7 +27,7 @@ export function showShards(place, now, problems) {
   }
   const shards = now.shards.map((shard) => ({
     ...shard,
-    told: toldOfShard(shard, problems),
+    told: shard.problem === null ? [] : [shard.problem],
     isServed: now.cut_off || now.workers !== 0,
     // Nobody is behind for being seen as it was before.
     lag_seconds: now.cut_off ? null : shard.lag_seconds,
@@ -63,7 +63,7 @@ function summary(now, shards) {
   const told = `${counted(shards.length, "shard")}${workers}, ${counted(backlog, "message")} not yet read`;
   if (now.workers === 0 && !now.cut_off) return `${told}; none at work.`;
   if (bad) return `${told}; ${counted(bad, "shard")} with a problem.`;
-  return isCurrent(now) && now.workers ? `${told}; all at work.` : `${told}.`;
+  return isComplete(now) ? `${told}; all at work.` : `${told}.`;
 }
 
 function workerOf(shard) {

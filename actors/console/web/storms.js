@@ -7,12 +7,12 @@ import { counted, grouped, timeOfDay } from "./wording.js";
 const TOGETHER = 60_000; // milliseconds
 
 /** Whether a storm holds decisions at an instant. */
-export const holds = ({ held_until: held }, at) =>
+const holds = ({ held_until: held }, at) =>
   Boolean(held) && Date.parse(held) > Date.parse(at);
 
 /** Return {at, policy, held_until, lost, open_turns, shards, gateways} of each storm over the
     whole service, the latest first; numbers are those of the shards in which there was one. */
-export function incidents(storms) {
+function incidents(storms) {
   const found = [];
   const order = [...storms].sort((one, other) => Date.parse(one.at) - Date.parse(other.at));
   for (const storm of order) {

@@ -1,27 +1,26 @@
-/* The first lines of the page Now: is all well, who is waited for, and what comes next. */
+/* The top of the Now page: key figures and the next decision. */
 
 import { count } from "./clock.js";
 import { el, fill, id, shown } from "./dom.js";
-import { isCurrent, isDeaf } from "./problems.js";
 import { soonestFirst } from "./seats.js";
-import { showVerdict } from "./verdict.js";
+import { isComplete, showStatus } from "./status.js";
 import { actionLabel, counted, ruleWords, turnAddress } from "./wording.js";
 
 const next = { line: null, countdown: el("span"), words: el("span") };
 
 /** Show in `box` how all stands. */
-export function showSummary(box, now, problems) {
-  const waiting = waitedFor(now, problems);
+export function showSummary(box, now) {
+  const waiting = waitedFor(now);
   next.line ??= el("p", {}, "Next decision ", next.countdown, ": ", next.words);
-  if (showVerdict(box, now, problems, `${waiting}${whole(now)}`, waiting)) box.append(next.line);
+  if (showStatus(box, now, `${waiting}${whole(now)}`, waiting)) box.append(next.line);
   showNext(now);
 }
 
 /** Who is waited for, "" where that is not known. */
-function waitedFor(now, problems) {
+function waitedFor(now) {
   const waiting = now.seats.length + (now.seats_left_out ?? 0);
   if (waiting) return `${counted(waiting, "player")} waited for. `;
-  return isCurrent(now) && !isDeaf(problems) ? "Nobody waits. " : "";
+  return isComplete(now) ? "Nobody waits. " : "";
 }
 
 const sum = (numbers) => numbers.reduce((whole, one) => whole + one, 0);

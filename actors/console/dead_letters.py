@@ -1,0 +1,206 @@
+"""The Dead letters page: list dead letters by error code and redrive them."""
+
+from __future__ import annotations
+
+import asyncio
+from collections import Counter
+from collections.abc import AsyncIterator, Iterable, Mapping
+from contextlib import asynccontextmanager
+from typing import Annotated, Any, Self
+
+from pydantic import BaseModel, ConfigDict, Field, ValidationError, model_validator
+from structlog.typing import FilteringBoundLogger
+
+from actors.admin.dead_letters.holding import CannotHold, hold
+from actors.admin.dead_letters.letter import Letter
+from actors.admin.dead_letters.redriving import MAY_GET_BETTER, Stopped, planned, redrive, refused_again
+from actors.admin.dead_letters.wanted import Wanted
+from actors.admin.dead_letters.words import groups
+from actors.broker.clock import Clock
+from actors.broker.topology import DEAD_LETTERS
+from actors.broker.transport import Connection, Transport, TransportError
+from actors.console.errors import ApiError, broker_unavailable
+from actors.console.views import Json
+from statecharts.messages.errors import faults
+
+MAX_LETTERS = 2_000
+"""Bounds the console's memory use. Larger queues need `seatwarden dead-letters`."""
+MAX_EXAMPLES = 20
+MAX_BODY_BYTES = 4_096
+CACHE_SECONDS = 2.0
+USE_COMMAND = "Use `seatwarden dead-letters` instead."
+DESCRIPTIONS = {
+    "malformed": "The message is not a valid CloudEvent.",
+    "unknown-type": "The event type is unknown.",
+    "invalid": "A field is missing or has an invalid value.",
+    "too-large": "The message exceeds the size limit.",
+    "unknown-card": "The chosen card is not part of an open discard.",
+    "stale": "The start of the turn arrived too late to be applied.",
+    "no-decision-to-make": "A turn was opened for a player who has no chips to act with.",
+    "forbidden-publisher": "The publisher is not permitted to send this event type.",
+    "failed": "The event could not be processed because of an internal error.",
+}
+Id = Annotated[str, Field(min_length=1, max_length=256)]
+
+
+class _Selection(BaseModel):
+    """The dead letters to redrive."""
+
+    model_config = ConfigDict(extra="forbid", strict=True)
+
+    code: Id | None = None
+    ids: Annotated[list[Id], Field(min_length=1, max_length=MAX_LETTERS)] | None = None
+
+    @model_validator(mode="after")
+    def _require_one_field(self) -> Self:
+        if (self.code is None) == (self.ids is None):
+            raise ValueError("give either code or ids")
+        return self
+
+
+class DeadLetters:
+    """Serializes access to the dead-letter queue, because concurrent readers would reorder it."""
+
+    def __init__(self, transport: Transport, clock: Clock, log: FilteringBoundLogger) -> None:
+        """Prepare access to the queue. Each operation opens its own connection."""
+        self._transport = transport
+        self._clock = clock
+        self._log = log
+        self._lock = asyncio.Lock()
+        self._cache: tuple[float, Json] | None = None
+
+    async def summary(self) -> Json:
+        """Return the dead letters grouped by error code, leaving them in the queue.
+
+        Raises:
+            ApiError: If the broker is unavailable or another client is reading the queue.
+        """
+        async with self._lock:
+            now = asyncio.get_running_loop().time()
+            if self._cache is None or now - self._cache[0] > CACHE_SECONDS:
+                self._cache = now, await self._summarize()
+            return self._cache[1]
+
+    async def redrive(self, body: bytes, address: str) -> Json:
+        """Republish the selected dead letters in order, skipping any that were redriven before.
+
+        Args:
+            body: A JSON object with either `code` or `ids`.
+            address: The client's address, for the log.
+
+        Raises:
+            ApiError: If the body is invalid, or the queue is unavailable or too long.
+        """
+        try:
+            selection = _Selection.model_validate_json(body)
+        except ValidationError as error:
+            advice = 'Send {"code": ...} or {"ids": [...]}.'
+            raise ApiError(422, "unusable", faults(error, "body")[0], advice) from None
+        async with self._lock:
+            self._cache = None
+            # Cancellation between publishing and acknowledging would duplicate a letter.
+            return await asyncio.shield(self._redrive_and_log(selection, address))
+
+    async def _summarize(self) -> Json:
+        async with self._connect() as connection:
+            if (count := await _queue_length(connection)) > MAX_LETTERS:
+                reason = f"{_too_many(count)}. {USE_COMMAND}"
+                return {"total": count, "not_looked_at": count, "codes": [], "why": reason}
+            async with hold(connection, Wanted()) as held:
+                letters, unread = list(held.letters), held.beyond
+        now = self._clock.now()
+        return {
+            "total": len(letters) + unread,
+            "not_looked_at": unread,
+            "codes": [_describe_group(group, letters, now) for group in groups(letters)],
+        }
+
+    async def _redrive_and_log(self, selection: _Selection, address: str) -> Json:
+        ids = tuple(selection.ids or ())
+        log = self._log.bind(address=address, code=selection.code, ids=len(ids))
+        try:
+            result = await self._redrive(Wanted(ids, (selection.code,) if selection.code else ()))
+        except ApiError as error:
+            log.warning("console_redrive_failed", reason=str(error))
+            raise
+        log.info("console_redrive", redriven=result["redriven"], left=result["left"])
+        return result
+
+    async def _redrive(self, criteria: Wanted) -> Json:
+        async with self._connect() as connection:
+            if (count := await _queue_length(connection)) > MAX_LETTERS:
+                raise ApiError(409, "too-many-letters", _too_many(count), USE_COMMAND)
+            async with hold(connection, criteria) as held:
+                plan = planned(held.letters, criteria, self._clock.now(), again=False)
+                redriven = await redrive(connection, held.consumer, plan.to_send)
+                notes = [
+                    *_count_reasons("skipped", plan.skipped),
+                    *_count_reasons("will be refused again", plan.hopeless),
+                ]
+                return {
+                    "redriven": redriven,
+                    "left": held.looked_at + held.beyond - redriven,
+                    "told": notes if held.letters else ["There are no letters of that kind."],
+                }
+
+    @asynccontextmanager
+    async def _connect(self) -> AsyncIterator[Connection]:
+        try:
+            connection = await self._transport.connect()
+            try:
+                yield connection
+            finally:
+                await connection.close()
+        except (CannotHold, Stopped) as error:
+            raise ApiError(409, "not-now", str(error), "Try again in a moment.") from error
+        except TransportError as error:
+            raise broker_unavailable(error) from error
+
+
+async def _queue_length(connection: Connection) -> int:
+    stats = await connection.survey(DEAD_LETTERS)
+    return stats.messages if stats else 0
+
+
+def _too_many(count: int) -> str:
+    return f"there are {count} dead letters, and the console reads at most {MAX_LETTERS}"
+
+
+def _count_reasons(outcome: str, letters: Iterable[tuple[Letter, str]]) -> list[str]:
+    reasons = Counter(reason for _, reason in letters)
+    return [f"{count} {outcome}: {reason}" for reason, count in reasons.items()]
+
+
+def _describe_group(group: Mapping[str, Any], letters: Iterable[Letter], now: int) -> Json:
+    code = group["code"]
+    members = [letter for letter in letters if letter.code == code]
+    return {
+        "code": code,
+        "count": group["letters"],
+        "redriven": group["redriven"],
+        "what": DESCRIPTIONS.get(code, "This version does not know the error code."),
+        "do": group["to_do"],
+        "gets_better": code in MAY_GET_BETTER,
+        "refused_again": sum(
+            1 for letter in members if not letter.redriven and refused_again(letter, now)
+        ),
+        "letters": [_describe_letter(letter, now) for letter in members[:MAX_EXAMPLES]],
+    }
+
+
+def _describe_letter(letter: Letter, now: int) -> Json:
+    attributes = letter.attributes
+    return {
+        "id": letter.name,
+        "received": letter.received or None,
+        "source": attributes.get("source"),
+        "type": attributes.get("type"),
+        "event_id": attributes.get("id"),
+        "time": attributes.get("time"),
+        "table_id": letter.table,
+        "detail": letter.detail,
+        "redriven": letter.redriven,
+        "first_refused": letter.first_refused or None,
+        "refused_again": refused_again(letter, now),
+        "body": letter.body[:MAX_BODY_BYTES].decode(errors="replace"),
+    }

@@ -1,0 +1,66 @@
+"""Error responses of the HTTP API."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Any
+
+from starlette.requests import ClientDisconnect, Request
+from starlette.responses import JSONResponse, Response
+
+
+class ApiError(Exception):
+    """A request failed in a way that is reported to the client."""
+
+    def __init__(
+        self,
+        status: int,
+        code: str,
+        detail: str,
+        advice: str,
+        *,
+        extra: Mapping[str, Any] | None = None,
+        headers: Mapping[str, str] | None = None,
+    ) -> None:
+        """Describe the failure.
+
+        Args:
+            status: The HTTP status.
+            code: A stable identifier for programs.
+            detail: What went wrong.
+            advice: What the client can do about it.
+            extra: Additional top-level fields of the response body.
+            headers: Additional response headers.
+        """
+        super().__init__(detail)
+        self._status = status
+        self._body = {"error": {"code": code, "detail": detail, "do": advice}, **(extra or {})}
+        self._headers = headers
+
+    def response(self) -> Response:
+        """Return the JSON response for this error."""
+        return JSONResponse(self._body, self._status, self._headers)
+
+
+def broker_unavailable(error: Exception) -> ApiError:
+    """Return the API error for a failed broker operation."""
+    return ApiError(503, "broker-away", str(error), "Try again, or run `seatwarden doctor`.")
+
+
+async def read_body(request: Request, max_bytes: int) -> bytes:
+    """Return the request body.
+
+    Raises:
+        ApiError: If the body exceeds `max_bytes` or the client disconnects.
+    """
+    body = bytearray()
+    try:
+        async for chunk in request.stream():
+            body += chunk
+            if len(body) > max_bytes:
+                raise ApiError(
+                    413, "too-large", f"the body exceeds {max_bytes} bytes", "Send less at a time."
+                )
+    except ClientDisconnect:  # Otherwise the server would log it as an internal error.
+        raise ApiError(400, "cut-short", "the request is incomplete", "Send it again.") from None
+    return bytes(body)

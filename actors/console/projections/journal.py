@@ -1,0 +1,201 @@
+"""A shard's current state, rebuilt from its journal and kept up to date.
+
+Records are fenced by the same rule as in a worker: whatever a former owner writes after its
+successor's marker is ignored.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Mapping
+from typing import Any
+
+from actors.broker.clock import Clock
+from actors.broker.streams import StreamMissing
+from actors.broker.topology import Layout
+from actors.broker.transport import Connection, ConnectionLost, Since, TransportError
+from actors.console.projections.reader import StreamReader, read_stream, require_stream
+from actors.shard import snapshots
+from actors.shard.snapshots import Picture, SeatKey
+from actors.worker.journal import records
+from actors.worker.journal.reader import Counting, Found, JournalError
+from actors.worker.journal.records import Owner
+from statecharts.base.states import State
+from statecharts.base.time import SECOND, to_datetime
+from statecharts.model.context import Interruption, Surroundings
+from statecharts.model.seat import Seat, SnapshotError
+from statecharts.model.table import Table
+from statecharts.policies.policy import Policies
+
+PREFETCH = 100
+LOOKBACK_SECONDS = (15, 600, 86_400, None)
+"""Where to look for a first record; None is the start. An owner writes at least once a second."""
+IDLE_SECONDS = 1.0
+CURRENT_SECONDS = 2
+"""A state is published as soon as its last heartbeat is this recent."""
+MAX_LOAD_SECONDS = 3.0
+"""After this long a state is published anyway, because a lagging shard never becomes current."""
+RETRY_SECONDS = 5.0
+
+
+class ShardState:
+    """The seats, tables and owner of one shard, as of the last record applied."""
+
+    def __init__(self, number: int, policies: Policies) -> None:
+        """Create an empty state. Records may add further policies."""
+        self.number = number
+        self.by_state: dict[State, dict[SeatKey, Seat]] = {state: {} for state in State}
+        self.tables: dict[str, Table] = {}
+        self.owner: Owner | None = None
+        self.last_heartbeat: int | None = None
+        self._facts = Picture({}, {})
+        self._local_policies = policies
+        self._policies = dict(policies.by_digest)
+
+    @property
+    def outages(self) -> tuple[Interruption, ...]:
+        """The shard's latest outages, oldest first."""
+        return self._facts.interruptions
+
+    def context(self, table_id: str) -> Surroundings:
+        """Return the table and shard data that a statechart step at this table may read."""
+        return snapshots.surroundings(self._facts, self.tables.get(table_id, Table()))
+
+    def apply(self, record: Mapping[str, Any]) -> None:
+        """Apply the next parsed journal record.
+
+        A malformed record raises SnapshotError, LookupError, TypeError or ValueError, and leaves
+        the state unusable.
+        """
+        if record["policies"].keys() - self._policies.keys():
+            self._policies |= records.policies(record["policies"], self._local_policies)
+        for row in record["seats"]:
+            seat = snapshots.load_seat(row, self._policies).value
+            self._remove_seat(seat.table_id, seat.number)
+            self.by_state[seat.state][seat.table_id, seat.number] = seat
+        for table_id, number in record["seats_gone"]:
+            self._remove_seat(table_id, number)
+        for table_id, table in map(snapshots.load_table, record["tables"]):
+            self.tables[table_id] = table.value
+        for table_id in record["tables_gone"]:
+            self.tables.pop(table_id, None)
+        self._facts = snapshots.load_facts(record["facts"], {}, {})
+        self.owner = Owner(*record["owner"]) if record["owner"] else None
+        self.last_heartbeat = record["sign_of_life"]
+
+    def _remove_seat(self, table_id: str, number: int) -> None:
+        for seats in self.by_state.values():
+            seats.pop((table_id, number), None)
+
+
+class JournalFollower:
+    """Follows one shard's journal.
+
+    Attributes:
+        state: The shard's state, or None while it is loading or unreadable.
+        error: Why the journal cannot be read, if it cannot.
+        backlog: The number of messages in the shard's queue, if known.
+    """
+
+    def __init__(self, layout: Layout, shard: int, policies: Policies, clock: Clock) -> None:
+        """Create a follower. It reads nothing until `run` is called."""
+        self.layout = layout
+        self.shard = shard
+        self.state: ShardState | None = None
+        self.error: str | None = None
+        self.backlog: int | None = None
+        self._stream = layout.journal(shard)
+        self._policies = policies
+        self._clock = clock
+        self._reader: StreamReader | None = None
+
+    @property
+    def is_loaded(self) -> bool:
+        """Whether loading has finished or failed."""
+        return self.state is not None or self.error is not None
+
+    def read_lag(self, now: int) -> float | None:
+        """Return how many seconds the console is behind the journal, if known."""
+        age = self._heartbeat_age(now)
+        if self._reader is None or age is None:
+            return None
+        return min(self._reader.backlog_seconds, age)
+
+    def owner_lag(self, now: int) -> float | None:
+        """Return the seconds since the owner's last heartbeat, excluding the console's own lag."""
+        age, read_lag = self._heartbeat_age(now), self.read_lag(now)
+        return None if age is None or read_lag is None else age - read_lag
+
+    async def run(self, connection: Connection) -> None:
+        """Follow the journal until cancelled, retrying if it is unreadable.
+
+        Raises:
+            ConnectionLost: If the connection closes.
+        """
+        while True:
+            try:
+                await self._follow(connection)
+            except ConnectionLost:
+                raise
+            except (JournalError, SnapshotError, StreamMissing, TransportError) as error:
+                self.error = str(error)
+            except (LookupError, ValueError, TypeError) as error:
+                self.error = f"malformed record in {self._stream} ({type(error).__name__}: {error})"
+            finally:
+                self._reader = None
+            self.state = None
+            await asyncio.sleep(RETRY_SECONDS)
+
+    def _heartbeat_age(self, now: int) -> float | None:
+        if self.state is None or self.state.last_heartbeat is None:
+            return None
+        return max(0.0, (now - self.state.last_heartbeat) / SECOND)
+
+    async def _follow(self, connection: Connection) -> None:
+        """Find a recent committed record, and tail the journal from there."""
+        await require_stream(connection, self._stream)
+        for seconds in LOOKBACK_SECONDS:
+            since: Since = to_datetime(self._clock.now() - seconds * SECOND) if seconds else "first"
+            async with read_stream(connection, self._stream, since, prefetch=PREFETCH) as reader:
+                fence = Counting()
+                while (delivery := await reader.next(IDLE_SECONDS)) is not None:
+                    if committed := fence.hear(delivery):
+                        await self._tail(connection, reader, fence, committed)
+        raise JournalError(f"the journal {self._stream} has no first record")
+
+    async def _tail(
+        self, connection: Connection, reader: StreamReader, fence: Counting, committed: list[Found]
+    ) -> None:
+        """Apply records forever, and publish the state once it has caught up."""
+        loop = asyncio.get_running_loop()
+        deadline = loop.time() + MAX_LOAD_SECONDS
+        state = await self._load_before(connection, committed[0])
+        is_idle = False  # The journal of a shard without an owner is idle.
+        while True:
+            for record in committed:
+                state.apply(records.plain(record.body))
+            is_current = self._clock.now() - (state.last_heartbeat or 0) < CURRENT_SECONDS * SECOND
+            if is_current or is_idle or loop.time() > deadline:
+                self.state, self.error, self._reader = state, None, reader
+            delivery = await reader.next(None if self.state is state else IDLE_SECONDS)
+            is_idle = delivery is None
+            committed = [] if delivery is None else fence.hear(delivery)
+
+    async def _load_before(self, connection: Connection, record: Found) -> ShardState:
+        """Replay the earlier records that, together with `record`, make up a complete state."""
+        state = ShardState(self.shard, self._policies)
+        since = records.plain(record.body)["complete_from"]
+        if since is None or since >= record.first:
+            return state
+        fence, oldest = Counting(proven=True), None
+        async with read_stream(connection, self._stream, since, prefetch=PREFETCH) as reader:
+            while (delivery := await reader.next()) and (delivery.offset or 0) < record.first:
+                oldest = delivery.offset if oldest is None else oldest
+                for earlier in fence.hear(delivery):
+                    state.apply(records.plain(earlier.body))
+        if oldest != since:
+            raise JournalError(
+                f"the journal {self._stream} has lost records that are still needed (from offset"
+                f" {since}, its oldest is {oldest}): its retention is too small"
+            )
+        return state

@@ -1,0 +1,260 @@
+"""Keeps all projections up to date for as long as the console has viewers."""
+
+from __future__ import annotations
+
+import asyncio
+import json
+from collections.abc import Iterator
+from contextlib import suppress
+
+from structlog.typing import FilteringBoundLogger
+
+from actors.broker.clock import Clock
+from actors.broker.topology import DEAD_LETTERS, LAYOUT, WORKERS, Layout
+from actors.broker.transport import Connection, ConnectionLost, Transport, TransportError
+from actors.console.projections.audit import AuditFollower
+from actors.console.projections.journal import JournalFollower, ShardState
+from actors.console.projections.reader import StreamReader, read_stream
+from actors.worker.layout import IN_FORCE, KIND, LayoutError
+from actors.worker.tasks import only
+from statecharts.base.states import State
+from statecharts.base.time import to_rfc3339
+from statecharts.model.seat import Seat
+from statecharts.policies.policy import Policies
+
+KEEP_ALIVE_SECONDS = 60.0
+"""How long after the last request the monitor disconnects and drops its data."""
+WAIT_SECONDS = 5.0
+"""The longest that a request waits for the connection or for the projections."""
+POLL_SECONDS = 3.0
+LAYOUT_IDLE_SECONDS = 0.2
+MIN_RETRY_SECONDS = 0.5
+MAX_RETRY_SECONDS = 2.0
+
+
+class Monitor:
+    """The console's view of the whole service.
+
+    Attributes:
+        journals: One follower for each shard of the active layout.
+        audit: The follower of the audit stream.
+        workers: The number of connected workers, if known.
+        dead_letters: The length of the dead-letter queue, if known.
+    """
+
+    def __init__(
+        self, transport: Transport, policies: Policies, clock: Clock, log: FilteringBoundLogger
+    ) -> None:
+        """Create a monitor. It connects once `run` is active and `keep_alive` is called."""
+        self.transport = transport
+        self.policies = policies
+        self.clock = clock
+        self.log = log
+        self.journals: list[JournalFollower] = []
+        self.audit = AuditFollower(clock)
+        self.workers: int | None = None
+        self.dead_letters: int | None = None
+        self._error: str | None = None
+        self._disconnected_at: int | None = None
+        self._connection: Connection | None = None
+        self._connected = asyncio.Event()
+        self._requested = asyncio.Event()
+        self._active_until = float("-inf")
+
+    @property
+    def shard_states(self) -> list[ShardState]:
+        """The states of the shards that have been loaded."""
+        return [journal.state for journal in self.journals if journal.state is not None]
+
+    @property
+    def is_disconnected(self) -> bool:
+        """Whether the broker is unreachable, in which case the data is stale."""
+        return self._disconnected_at is not None
+
+    @property
+    def errors(self) -> list[str]:
+        """A sentence for each source that the console cannot read."""
+        errors = []
+        if self._disconnected_at is not None:
+            since = to_rfc3339(self._disconnected_at)
+            errors.append(f"The broker has been unreachable since {since}: {self._error}.")
+        elif self._error:
+            errors.append(f"No seats can be shown: {self._error}.")
+        errors += [
+            f"Shard {journal.shard} cannot be shown: {journal.error}."
+            for journal in self.journals
+            if journal.error
+        ]
+        if self.audit.error:
+            errors.append(f"Statistics are incomplete: {self.audit.error}.")
+        return errors
+
+    @property
+    def loading(self) -> list[str]:
+        """A sentence for each source that is still being loaded."""
+        notes = []
+        if shards := [str(journal.shard) for journal in self.journals if not journal.is_loaded]:
+            notes.append(f"Still reading shard journals: {', '.join(shards)}.")
+        if self._connection is not None and not (self.audit.is_loaded or self.audit.error):
+            notes.append("Still reading what was decided in the last hour.")
+        return notes
+
+    @property
+    def read_lag(self) -> float | None:
+        """The seconds by which the slowest follower is behind, or None if any lag is unknown."""
+        now = self.clock.now()
+        lags = [journal.read_lag(now) for journal in self.journals if journal.error is None]
+        if self.audit.error is None:
+            lags.append(self.audit.read_lag(now))
+        if not lags or None in lags:
+            return None
+        return round(max(lag or 0.0 for lag in lags), 1)
+
+    def seats(self, *states: State) -> Iterator[tuple[ShardState, Seat]]:
+        """Yield the seats in any of the states. Do not await while iterating."""
+        for shard in self.shard_states:
+            for state in states:
+                for seat in shard.by_state[state].values():
+                    yield shard, seat
+
+    def keep_alive(self) -> None:
+        """Start following the service, or continue to, for KEEP_ALIVE_SECONDS."""
+        self._active_until = asyncio.get_running_loop().time() + KEEP_ALIVE_SECONDS
+        self._requested.set()
+
+    async def catch_up(self) -> None:
+        """Wait up to WAIT_SECONDS for every projection to load or fail."""
+        self.keep_alive()
+        with suppress(TimeoutError):  # Responses state what is still loading.
+            async with asyncio.timeout(WAIT_SECONDS):
+                while not (self._error or self._is_loaded()):  # noqa: ASYNC110 - many sources
+                    await asyncio.sleep(0.02)
+
+    async def connection(self) -> Connection:
+        """Return the monitor's own connection, for reading streams.
+
+        Raises:
+            TransportError: If there is no connection within WAIT_SECONDS.
+        """
+        self.keep_alive()
+        with suppress(TimeoutError):
+            await asyncio.wait_for(self._connected.wait(), WAIT_SECONDS)
+        if self._connection is None:
+            raise TransportError(self._error or "the broker has not responded yet")
+        return self._connection
+
+    async def run(self) -> None:
+        """Follow the service whenever there are viewers, reconnecting until cancelled."""
+        delay = MIN_RETRY_SECONDS
+        while True:
+            if self._seconds_until_idle() <= 0:
+                self._reset()
+                await self._requested.wait()
+            try:
+                await self._follow()
+            except (TransportError, LayoutError) as error:
+                delay = min(2 * delay, MAX_RETRY_SECONDS) if self._error else MIN_RETRY_SECONDS
+                self._record_error(error)
+                await asyncio.sleep(delay)
+
+    def _is_loaded(self) -> bool:
+        return (
+            bool(self.journals)
+            and all(journal.is_loaded for journal in self.journals)
+            and self.audit.is_loaded
+            and self.workers is not None
+        )
+
+    def _seconds_until_idle(self) -> float:
+        return self._active_until - asyncio.get_running_loop().time()
+
+    def _reset(self) -> None:
+        self.journals, self.audit = [], AuditFollower(self.clock)
+        self.workers = self.dead_letters = self._error = self._disconnected_at = None
+        self._requested.clear()
+
+    def _record_error(self, error: TransportError | LayoutError) -> None:
+        reason = str(error).removesuffix(".")
+        if reason != self._error:
+            self.log.info("console_read_failed", reason=reason)
+        self._error = reason
+        if isinstance(error, LayoutError):
+            self._disconnected_at = None
+        elif self._disconnected_at is None:
+            self._disconnected_at = self.clock.now()
+
+    async def _follow(self) -> None:
+        """Run the followers on one connection until there are no viewers."""
+        connection = self._connection = await self.transport.connect()
+        self._connected.set()
+        self.log.info("console_readers_started")
+        try:
+            async with asyncio.TaskGroup() as group:
+                followers = (self._follow_layouts, self.audit.run, self._poll_queues)
+                tasks = [group.create_task(follow(connection)) for follow in followers]
+                await self._wait_until_idle(connection)
+                for task in tasks:
+                    task.cancel()
+            self.log.info("console_readers_stopped")
+        except BaseExceptionGroup as errors:
+            raise only(errors, (TransportError, LayoutError)) from None
+        finally:
+            self._connection = None
+            self._connected.clear()
+            await connection.close()
+
+    async def _wait_until_idle(self, connection: Connection) -> None:
+        while (remaining := self._seconds_until_idle()) > 0:
+            await asyncio.wait([connection.lost], timeout=remaining)
+            if connection.lost.done():
+                raise ConnectionLost(connection.lost.result())
+
+    async def _follow_layouts(self, connection: Connection) -> None:
+        """Follow the journals of the active layout, and switch over after resharding."""
+        if await connection.survey(LAYOUT) is None:
+            raise LayoutError("the broker has no shard layout, because no worker has run yet")
+        async with read_stream(connection, LAYOUT, "first", prefetch=100) as reader:
+            layout = await _next_layout(reader, None)
+            self._error = self._disconnected_at = None
+            while True:
+                # After a reconnect the old followers keep their state until they have reloaded.
+                if not self.journals or self.journals[0].layout != layout:
+                    self.journals = [
+                        JournalFollower(layout, shard, self.policies, self.clock)
+                        for shard in range(layout.shards)
+                    ]
+                async with asyncio.TaskGroup() as group:
+                    tasks = [group.create_task(journal.run(connection)) for journal in self.journals]
+                    layout = await _next_layout(reader, layout)
+                    for task in tasks:
+                        task.cancel()
+
+    async def _poll_queues(self, connection: Connection) -> None:
+        while True:
+            try:
+                stats = await connection.survey(WORKERS)
+                self.workers = stats.consumers if stats else 0
+                stats = await connection.survey(DEAD_LETTERS)
+                self.dead_letters = stats.messages if stats else None
+                for journal in self.journals:
+                    stats = await connection.survey(journal.layout.queue(journal.shard))
+                    journal.backlog = stats.messages if stats else None
+            except ConnectionLost:
+                raise
+            except TransportError as error:  # For example, a cluster node is down.
+                self.log.info("console_queue_unavailable", reason=str(error))
+            await asyncio.sleep(POLL_SECONDS if self.journals else 0.1)
+
+
+async def _next_layout(reader: StreamReader, current: Layout | None) -> Layout:
+    """Wait until the last active layout in the stream differs from `current`, and return it."""
+    latest = current
+    while True:
+        is_unchanged = current is not None and latest == current
+        delivery = await reader.next(None if is_unchanged else LAYOUT_IDLE_SECONDS)
+        if delivery is None:
+            if latest is None:
+                raise LayoutError("the shard layout is still being prepared")
+            return latest
+        if delivery.kind == KIND and (body := json.loads(delivery.body))["state"] == IN_FORCE:
+            latest = Layout(body["generation"], body["shards"])

@@ -1,0 +1,269 @@
+"""The Try it page: run a form or a scenario file on a temporary shard, without a broker."""
+
+from __future__ import annotations
+
+import asyncio
+from typing import Annotated, Any, Literal
+
+import yaml
+from pydantic import BaseModel, ConfigDict, Field, ValidationError
+
+from actors.console.errors import ApiError
+from actors.console.turns import NO_RECORD, describe_record
+from actors.console.views import Json
+from actors.policy import PolicyError, scenarios
+from actors.policy.scenarios import Scenario, ScenarioError
+from actors.shard.shard import Shard
+from actors.shard.timeline import Timeline, fullness
+from statecharts.base.states import Trigger
+from statecharts.base.time import SECOND
+from statecharts.messages.errors import faults
+from statecharts.messages.outputs import DecisionMade, EventRefused, Output
+from statecharts.policies.policy import Policies, Policy
+
+MAX_TEXT_LENGTH = 16_000
+MAX_STEPS = 100
+MAX_SCENARIOS = 25
+MAX_EVENTS = 300
+"""The limit for all scenarios of a request together."""
+SOURCE_NAME = "the scenario"
+"""Stands in for a file name in error messages."""
+CARDS = ["As", "Kd", "7c"]
+STEP_DEFAULTS: dict[str, Json] = {
+    Trigger.TURN_EXTENDED: {"seconds": 10},
+    Trigger.CARD_CHOSEN: {"card": CARDS[0]},
+    Trigger.GATEWAY_RESET: {"gateway": "/scenario"},
+}
+"""Required event fields for which the scenario format has no default."""
+
+Amount = (
+    Annotated[int, Field(strict=True)]
+    | Annotated[float, Field(strict=True, allow_inf_nan=False)]
+    | Annotated[str, Field(max_length=32)]
+)
+Name = Annotated[str, Field(max_length=256)]
+
+
+class _Model(BaseModel):
+    model_config = ConfigDict(extra="forbid", allow_inf_nan=False)
+
+
+class FormStep(_Model):
+    """An event that occurs `at` seconds after the turn starts."""
+
+    at: float = Field(ge=-3_600, le=3_600)
+    say: Literal[
+        "turn.acted", "turn.cancelled", "turn.extended", "card.chosen", "player.connected",
+        "player.disconnected", "player.away", "player.back", "gateway.reset", "seat.vacated",
+        "hand.ended", "table.paused", "table.resumed", "protection.reset", "table.closed",
+    ]  # fmt: skip
+    data: dict[Name, Any] = Field(default_factory=dict, max_length=16)
+
+
+class Form(_Model):
+    """One player's turn and the events during it."""
+
+    policy: Name | None = None
+    format: Literal["cash", "tournament"] = "cash"
+    variant: Name | None = None
+    kind: Literal["betting", "discard", "bring_in", "draw"] = "betting"
+    to_call: Amount = 0
+    contributed: Amount = 0
+    pots: list[Amount] = Field([0], min_length=1, max_length=16)
+    big_blind: Amount = 100
+    turn_seconds: float = Field(20, gt=0, le=3_600)
+    time_bank_seconds: float = Field(0, ge=0, le=3_600)
+    connected: bool | None = None
+    steps: list[FormStep] = Field(default_factory=list, max_length=MAX_STEPS)
+
+    def events(self) -> list[list[Any]]:
+        """Return the form as a scenario's events, in time order."""
+        events: list[list[Any]] = [[0, Trigger.TURN_STARTED.value, self._turn_data()]]
+        events += [
+            [_simplify(step.at), step.say, STEP_DEFAULTS.get(step.say, {}) | step.data]
+            for step in self.steps
+        ]
+        return sorted(events, key=lambda event: event[0])
+
+    def _turn_data(self) -> Json:
+        data: Json = {
+            "turn_seconds": _simplify(self.turn_seconds),
+            "format": self.format,
+            "kind": self.kind,
+            "variant": self.variant or None,
+            "connected": self.connected,
+        }
+        if self.kind == "betting":
+            # The contract requires amounts to be all integers or all decimal strings.
+            amounts = (self.to_call, self.contributed, self.big_blind, *self.pots)
+            texts = [str(amount).strip() for amount in amounts]
+            are_integers = all(text.isascii() and text.isdecimal() for text in texts)
+            to_call, contributed, big_blind, *pots = map(int, texts) if are_integers else texts
+            data |= {
+                "to_call": to_call,
+                "contributed": contributed,
+                "pots": pots,
+                "big_blind": big_blind,
+                "time_bank_seconds": _simplify(self.time_bank_seconds) or None,
+            }
+        elif self.kind == "discard":
+            data["cards"] = CARDS
+        return {name: value for name, value in data.items() if value is not None}
+
+
+class _Request(_Model):
+    form: Form | None = None
+    scenario: Annotated[str, Field(max_length=MAX_TEXT_LENGTH)] | None = None
+
+
+async def run_request(body: bytes, policies: Policies) -> Json:
+    """Run the form or scenario file in a request body.
+
+    Returns:
+        The outcome of each scenario, and a scenario file in which missing expectations are filled
+        in from those outcomes.
+
+    Raises:
+        ApiError: If the request is invalid or too large.
+    """
+    try:
+        request = _Request.model_validate_json(body)
+    except ValidationError as error:
+        raise _invalid(*faults(error, "body")) from None
+    if request.form is not None and request.scenario is None:
+        return _run_form(request.form, policies)
+    if request.scenario is not None and request.form is None:
+        return await _run_file(request.scenario, policies)
+    raise _invalid("body: give either form or scenario")
+
+
+def _run_form(form: Form, policies: Policies) -> Json:
+    policy = form.policy or policies.default.name
+    definition = {"name": "tried on the console", "events": form.events()}
+    try:
+        scenario = Scenario.model_validate(definition)
+    except ValidationError as error:
+        raise _invalid(*faults(error, "form")) from None
+    run, outputs = _run_scenario(scenario, _with_default(policy, policies))
+    if run["refused"]:
+        raise _invalid(*(refusal["detail"] for refusal in run["refused"]))
+    document = {"policy": policy, "scenarios": [{**definition, **scenarios.expectations(outputs)}]}
+    return {"faults": [], "runs": [run], "scenario": _to_yaml(document)}
+
+
+async def _run_file(text: str, policies: Policies) -> Json:
+    # Parsing YAML is slow enough to stall the other viewers' event streams.
+    policies, cases, document = await asyncio.to_thread(_parse_file, text, policies)
+    runs = []
+    for index, scenario in enumerate(cases):
+        run, outputs = _run_scenario(scenario, policies)
+        runs.append(run)
+        if not scenario.expects:
+            document["scenarios"][index] |= scenarios.expectations(outputs)
+    is_unchanged = all(scenario.expects for scenario in cases)
+    return {"faults": [], "runs": runs, "scenario": text if is_unchanged else _to_yaml(document)}
+
+
+def _parse_file(text: str, policies: Policies) -> tuple[Policies, tuple[Scenario, ...], Json]:
+    try:
+        document = scenarios.document_of(text, SOURCE_NAME)
+        selected, cases = scenarios.read(
+            document, SOURCE_NAME, lambda policy: _with_default(policy, policies)
+        )
+    except (ScenarioError, PolicyError) as error:
+        raise _invalid(*str(error).splitlines()) from None
+    events = sum(len(scenario.events) for scenario in cases)
+    if len(cases) > MAX_SCENARIOS or events > MAX_EVENTS:
+        raise _invalid(
+            f"{SOURCE_NAME}: {len(cases)} scenarios with {events} events; at most {MAX_SCENARIOS}"
+            f" with {MAX_EVENTS} are allowed here; `seatwarden policy test` has no such limit"
+        )
+    return selected, cases, document.value
+
+
+def _with_default(policy: str | Policy, policies: Policies) -> Policies:
+    """Select the default policy. The name is untrusted, so it is never treated as a path."""
+    if isinstance(policy, Policy):
+        return Policies({**policies.by_name, policy.name: policy}, policy.name)
+    if policy not in policies.by_name:
+        names = ", ".join(sorted(policies.by_name))
+        raise _invalid(f"policy: there is no policy of this name; available: {names}")
+    return Policies(policies.by_name, policy)
+
+
+def _run_scenario(scenario: Scenario, policies: Policies) -> tuple[Json, list[Output]]:
+    shard = Shard(policies, timelines=True)
+    outputs = [output for batch in scenarios.played(scenario, shard) for output in batch]
+    decision = next((output for output in outputs if isinstance(output, DecisionMade)), None)
+    record = _select_record(shard.take_timelines(), decision.turn_id if decision else None)
+    differences = scenarios.differences(scenario, outputs)
+    run = {
+        "name": scenario.name,
+        "passed": not differences if scenario.expects else None,
+        "expected_faults": [
+            f"{difference.what}: expected {difference.expected}, came {difference.came}"
+            for difference in differences
+        ],
+        "decision": decision and {**decision.data(), "at_seconds": _elapsed(decision.at)},
+        "refused": [
+            {"at": _elapsed(output.at), "code": output.code.value, "detail": output.detail}
+            for output in outputs
+            if isinstance(output, EventRefused)
+        ],
+        **(describe_record(record["data"]) if record else NO_RECORD),
+    }
+    return run, outputs
+
+
+def _select_record(timelines: list[Timeline], turn_id: str | None) -> Json | None:
+    """Return the most complete record of a turn, by default of the one that closed last."""
+    turn_id = turn_id or (timelines[-1].story.turn_id if timelines else None)
+    records = [timeline.as_json() for timeline in timelines if timeline.story.turn_id == turn_id]
+    return max(records, key=fullness, default=None)
+
+
+def _elapsed(time: int) -> float:
+    return (time - scenarios.START) / SECOND
+
+
+def _simplify(number: float) -> float:
+    return int(number) if number == int(number) else number
+
+
+def _invalid(*messages: str) -> ApiError:
+    advice = "Correct the input and try again."
+    extra = {"faults": messages, "runs": []}
+    return ApiError(422, "unusable", "; ".join(messages), advice, extra=extra)
+
+
+class _Dumper(yaml.SafeDumper):
+    """Writes tuples on one line and never uses anchors."""
+
+    def ignore_aliases(self, _data: object) -> bool:
+        return True
+
+
+_Dumper.add_representer(
+    tuple,
+    lambda dumper, row: dumper.represent_sequence("tag:yaml.org,2002:seq", row, flow_style=True),
+)
+
+
+def _to_yaml(document: Json) -> str:
+    """Format a scenario file with one event or expectation per line.
+
+    >>> print(_to_yaml({"scenarios": [{"name": "a", "events": [[0, "turn.started", {}]]}]}), end="")
+    scenarios:
+    - name: a
+      events:
+      - [0, turn.started, {}]
+    """
+    cases = [
+        {
+            key: [tuple(row) for row in value] if isinstance(value, list) else value
+            for key, value in scenario.items()
+        }
+        for scenario in document["scenarios"]
+    ]
+    document = {**document, "scenarios": cases}
+    return yaml.dump(document, Dumper=_Dumper, sort_keys=False, width=500, allow_unicode=True)

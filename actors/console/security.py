@@ -1,0 +1,215 @@
+"""HTTP enforcement of the access rules: security headers, CSRF checks, sign-in and sign-out."""
+
+from __future__ import annotations
+
+import math
+from http import HTTPStatus
+from urllib.parse import parse_qs, urlencode
+
+from starlette.datastructures import MutableHeaders
+from starlette.requests import Request
+from starlette.responses import JSONResponse, RedirectResponse, Response
+from starlette.types import ASGIApp, Message, Receive, Scope, Send
+from structlog.typing import FilteringBoundLogger
+
+from actors.console.access import SESSION_SECONDS, Access, RateLimiter
+from actors.console.errors import ApiError, read_body
+
+HOME = "/now"
+PAGES = (HOME, "/chart", "/turn", "/try", "/letters")
+SIGN_IN = "/sign-in"
+COOKIE = "seatwarden-console"
+MAX_FORM_BYTES = 4_096
+MAX_QUERY_LENGTH = 2_000
+SECURITY_HEADERS = {
+    "content-security-policy": (
+        "default-src 'none'; script-src 'self'; style-src 'self'; connect-src 'self';"
+        " img-src 'self' data:; font-src 'self'; form-action 'self'; base-uri 'none';"
+        " frame-ancestors 'none'"
+    ),
+    "x-content-type-options": "nosniff",
+    "referrer-policy": "no-referrer",
+    "cross-origin-opener-policy": "same-origin",
+    "cross-origin-resource-policy": "same-origin",
+    "cache-control": "no-store",
+    "permissions-policy": "camera=(), geolocation=(), microphone=(), payment=(), usb=()",
+}
+
+
+class Authenticator:
+    """Authenticates requests, and provides the sign-in and sign-out endpoints."""
+
+    def __init__(self, access: Access, log: FilteringBoundLogger) -> None:
+        """Create an authenticator that logs sign-ins, sign-outs and failures to `log`."""
+        self.access = access
+        self._log = log
+        self._limiter = RateLimiter(log)
+
+    def allows(self, request: Request) -> bool:
+        """Return whether a request has a valid session or bearer token, or needs neither.
+
+        Raises:
+            ApiError: If the token is wrong and the client is rate limited.
+        """
+        if not self.access.needs_token:
+            return True
+        if self.access.is_valid_session(request.cookies.get(COOKIE, "")):
+            return True
+        scheme, _, token = request.headers.get("authorization", "").partition(" ")
+        return scheme.lower() == "bearer" and self._check_token(token, request)
+
+    async def sign_in(self, request: Request) -> Response:
+        """Exchange the token in a submitted form for a session cookie."""
+        if not self.access.needs_token:
+            return RedirectResponse(HOME, HTTPStatus.SEE_OTHER)
+        try:
+            form = parse_qs((await read_body(request, MAX_FORM_BYTES)).decode(), max_num_fields=8)
+        except ValueError:
+            form = {}
+        target = _safe_target(form.get("next", [HOME])[-1])
+        if not self._check_token(form.get("token", [""])[-1], request):
+            return _redirect_to_sign_in(target, wrong="1")
+        self._log.info("console_signed_in", address=client_address(request))
+        response = RedirectResponse(target, HTTPStatus.SEE_OTHER)
+        response.set_cookie(
+            COOKIE,
+            self.access.create_session(),
+            max_age=SESSION_SECONDS,
+            httponly=True,
+            samesite="strict",
+            secure=_is_https(request),
+        )
+        return response
+
+    async def sign_out(self, request: Request) -> Response:
+        """Delete the browser's session cookie."""
+        require_action_header(request, "sign-out")
+        self._log.info("console_signed_out", address=client_address(request))
+        response = JSONResponse({"signed_out": True})
+        response.delete_cookie(COOKIE, httponly=True, samesite="strict", secure=_is_https(request))
+        return response
+
+    def _check_token(self, token: str, request: Request) -> bool:
+        # The right token always passes, so that clients behind one proxy cannot lock out others.
+        if self.access.is_valid_token(token.strip()):
+            return True
+        address = client_address(request)
+        if seconds := math.ceil(self._limiter.retry_after(address)):
+            raise ApiError(
+                429,
+                "too-often",
+                "too many wrong tokens from this address",
+                f"Wait {seconds} s, or send the right one.",
+                headers={"retry-after": str(seconds)},
+            )
+        self._limiter.record_failure(address)
+        return False
+
+
+class SecurityMiddleware:
+    """Rejects unauthorized requests and adds the security headers to every response."""
+
+    def __init__(self, app: ASGIApp, authenticator: Authenticator) -> None:
+        """Wrap an ASGI application."""
+        self._app = app
+        self._authenticator = authenticator
+
+    async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
+        """Handle one request."""
+        if scope["type"] != "http":
+            return
+
+        async def send_with_headers(message: Message) -> None:
+            if message["type"] == "http.response.start":
+                headers = MutableHeaders(scope=message)
+                for name, value in SECURITY_HEADERS.items():
+                    headers.setdefault(name, value)
+            await send(message)
+
+        try:
+            handler = self._authorize(Request(scope))
+        except ApiError as error:
+            handler = error.response()
+        await handler(scope, receive, send_with_headers)
+
+    def _authorize(self, request: Request) -> ASGIApp:
+        """Return the wrapped application, or a redirect to the sign-in page."""
+        _check_source(request, self._authenticator.access)
+        path = request["path"]
+        if path == SIGN_IN or path.startswith("/static/") or self._authenticator.allows(request):
+            return self._app
+        if path.startswith("/api/"):
+            raise ApiError(
+                401,
+                "sign-in",
+                "the console's token is needed",
+                "Sign in at /sign-in, or send the token as Authorization: Bearer.",
+            )
+        query = request["query_string"].decode("latin-1")
+        return _redirect_to_sign_in(_safe_target(f"{path}?{query}"))
+
+
+def require_action_header(request: Request, action: str) -> None:
+    """Require a custom header, which a page on another origin cannot send.
+
+    Raises:
+        ApiError: If the header does not name `action`.
+    """
+    if request.headers.get("x-seatwarden-console") != action:
+        raise ApiError(
+            403,
+            "no-proof",
+            f"the header X-Seatwarden-Console: {action} is missing",
+            "Use the console's own page, or send the header.",
+        )
+
+
+def client_address(request: Request) -> str:
+    """Return the peer's IP address, or an empty string if it is unknown."""
+    return request.client.host if request.client else ""
+
+
+def _check_source(request: Request, access: Access) -> None:
+    """Reject unknown hosts, unsupported methods and cross-origin POST requests."""
+    hosts = request.headers.getlist("host")
+    if len(hosts) != 1 or not access.allows_host(hosts[0]):
+        raise ApiError(
+            421,
+            "wrong-host",
+            "the console is not served under this host name",
+            "Use the address it listens on, or add this one to SEATWARDEN_CONSOLE_ORIGIN.",
+        )
+    if request.method in ("GET", "HEAD"):
+        return
+    if request.method != "POST":
+        raise ApiError(405, "wrong-method", "unsupported method", "Use GET, HEAD or POST.")
+    origins = request.headers.getlist("origin")
+    is_cross_site = request.headers.get("sec-fetch-site", "none") not in ("same-origin", "none")
+    if len(origins) != 1 or is_cross_site or not access.allows_origin(origins[0], hosts[0]):
+        raise ApiError(
+            403,
+            "wrong-origin",
+            "cross-origin requests are not allowed",
+            "Use the console's own pages, or send its address as Origin.",
+        )
+
+
+def _safe_target(url: str) -> str:
+    """Restrict a redirect target to the console's own pages."""
+    path, _, query = url.partition("?")
+    if path not in PAGES:
+        return HOME
+    is_safe = query.isascii() and query.isprintable() and len(query) <= MAX_QUERY_LENGTH
+    return f"{path}?{query}" if query and is_safe else path
+
+
+def _redirect_to_sign_in(target: str, **params: str) -> Response:
+    if target != HOME:
+        params["next"] = target
+    url = f"{SIGN_IN}?{urlencode(params)}" if params else SIGN_IN
+    return RedirectResponse(url, HTTPStatus.SEE_OTHER)
+
+
+def _is_https(request: Request) -> bool:
+    # TLS ends at the proxy, so only the origin shows which scheme the browser uses.
+    return request.headers.get("origin", "").startswith("https://")

@@ -1,0 +1,249 @@
+"""JSON views of the service's current state, for the Now and Chart pages."""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field
+from decimal import ROUND_HALF_EVEN, Decimal
+from heapq import nsmallest
+from typing import Any
+
+from actors.console.projections.audit import HOUR, TurnKey, format_time
+from actors.console.projections.journal import JournalFollower, ShardState
+from actors.console.projections.monitor import Monitor
+from actors.policy import DEFAULT, bundled
+from actors.shard.shard import MAX_INTERRUPTIONS
+from statecharts.base.digests import short
+from statecharts.base.states import State
+from statecharts.base.time import SECOND, to_rfc3339
+from statecharts.machine import outlook
+from statecharts.messages.outputs import DecisionMade
+from statecharts.model.context import Interruption
+from statecharts.model.presence import is_connected
+from statecharts.model.seat import Seat
+from statecharts.policies.rules import GROUNDS, Basis
+
+Json = dict[str, Any]
+
+MAX_SEATS = 200
+MAX_OUTAGE_TABLES = 10
+IN_TURN_TIME = (State.ACTING, State.DISCARDING)
+PAST_TURN_TIME = (State.TIME_BANK, State.BUFFER, State.DISCONNECTION_GRACE, State.RETURNED)
+
+
+def overview(monitor: Monitor) -> Json:
+    """Return the data of the Now page."""
+    now, stats = monitor.clock.now(), monitor.audit.stats
+    waiting = [
+        (shard, seat)
+        for shard, seat in monitor.seats(*PAST_TURN_TIME, *IN_TURN_TIME)
+        if seat.state in PAST_TURN_TIME or not _is_connected(seat)
+    ]
+    listed = nsmallest(MAX_SEATS, waiting, key=_urgency)
+    outages = {shard.number: shard.outages for shard in monitor.shard_states}
+    return {
+        **_status(monitor, now),
+        "workers": monitor.workers,
+        "letters": monitor.dead_letters,
+        "seats": [describe_seat(shard, seat) for shard, seat in listed],
+        "seats_left_out": len(waiting) - len(listed),
+        "decisions": stats.decisions(now),
+        "recent": stats.recent(now),
+        "shards": [_describe_shard(journal, now) for journal in monitor.journals],
+        "interruptions": describe_outages(outages, stats.postponed, now),
+        "storms": [
+            {**storm, "shard": _shard_of(monitor, storm["one_of_them"])}
+            for storm in stats.storms(now)
+        ],
+    }
+
+
+def chart(monitor: Monitor) -> Json:
+    """Return the data of the Chart page."""
+    now, stats = monitor.clock.now(), monitor.audit.stats
+    return {
+        **_status(monitor, now),
+        "since": format_time(stats.window_start(now)),
+        "lines": stats.transitions(now),
+    }
+
+
+def seats_in_state(monitor: Monitor, state: State, limit: int) -> Json:
+    """Return up to `limit` seats in a state, earliest deadline first."""
+    seats = list(monitor.seats(state))
+    listed = [describe_seat(shard, seat) for shard, seat in nsmallest(limit, seats, key=_urgency)]
+    return {"state": state.value, "total": len(seats), "seats": listed}
+
+
+def _status(monitor: Monitor, now: int) -> Json:
+    """Return the seat counts, and how current and complete the console's data is."""
+    shards = monitor.shard_states
+    return {
+        "at": to_rfc3339(now),
+        "errors": monitor.errors,
+        "reading": monitor.loading,
+        "cut_off": monitor.is_disconnected,
+        "behind": monitor.read_lag,
+        "states": {
+            state.value: sum(len(shard.by_state[state]) for shard in shards) for state in State
+        },
+    }
+
+
+# Seats
+
+
+def describe_seat(shard: ShardState, seat: Seat) -> Json:
+    """Return a seat, with the decision that follows if no further events arrive."""
+    common = {
+        "table_id": seat.table_id,
+        "seat": seat.number,
+        "shard": shard.number,
+        "state": seat.state.value,
+        "connected": _is_connected(seat),
+        "until": format_time(seat.deadline),
+    }
+    turn = seat.turn
+    if turn is None:
+        ids = dict.fromkeys(("player_id", "hand_id", "turn_id"))
+        details = dict.fromkeys(("policy", "since", "pot_big_blinds", "to_call", "next"))
+        return {**common, **ids, **details, "paused": False, "held": False}
+    decision = outlook(seat, shard.context(seat.table_id))
+    return {
+        **common,
+        "player_id": turn.player_id,
+        "hand_id": turn.hand_id,
+        "turn_id": turn.turn_id,
+        "policy": turn.policy.name,
+        "since": to_rfc3339(turn.started),
+        "pot_big_blinds": _in_big_blinds(turn.pot, turn.big_blind),
+        "to_call": None if turn.to_call is None else str(turn.to_call),
+        "next": None if decision is None else _describe_forecast(decision),
+        "paused": turn.paused_at is not None,
+        # A storm hold no longer applies once the player has reconnected.
+        "held": turn.is_held and seat.state is State.DISCONNECTION_GRACE,
+    }
+
+
+def is_published(name: str, digest: str) -> bool:
+    """Return whether a policy is the unmodified default, whose clauses the rules cite."""
+    return name == DEFAULT and digest == bundled().by_name[name].digest
+
+
+def attribution(name: str, digest: str, basis: str, clause: str | None = None) -> str:
+    """Return a sentence that names the source of a rule in the given policy."""
+    if not is_published(name, digest):
+        return f"A rule of the policy {name}."
+    if basis == Basis.TEXT:
+        return f"The published policy says so{f' ({clause})' if clause else ''}."
+    return "Our reading: the published policy leaves it open."
+
+
+def _describe_forecast(decision: DecisionMade) -> Json:
+    return {
+        "at": to_rfc3339(decision.at),
+        "action": decision.action.value,
+        "rule": decision.rule.value,
+        "sentence": GROUNDS[decision.rule].sentence,
+        "basis": decision.basis.value,
+        "whose": attribution(decision.policy.name, decision.policy.digest, decision.basis),
+    }
+
+
+def _is_connected(seat: Seat) -> bool | None:
+    if seat.turn is None:
+        return None
+    return is_connected(seat.sessions, short(seat.turn.player_id), seat.turn.told_connected)
+
+
+def _urgency(entry: tuple[ShardState, Seat]) -> tuple[bool, bool, float, str, int]:
+    """Sort seats past their turn time first and paused seats last, each by deadline."""
+    _, seat = entry
+    is_paused = seat.turn is not None and seat.turn.paused_at is not None
+    deadline = math.inf if seat.deadline is None else seat.deadline
+    return is_paused, seat.state in IN_TURN_TIME, deadline, seat.table_id, seat.number
+
+
+def _in_big_blinds(pot: int, big_blind: int) -> str | None:
+    """Format a pot in big blinds, with up to two decimal places.
+
+    >>> _in_big_blinds(1250, 100), _in_big_blinds(100, 300), _in_big_blinds(0, 0)
+    ('12.5', '0.33', None)
+    """
+    if not big_blind:
+        return None
+    size = (Decimal(pot) / big_blind).quantize(Decimal("0.01"), ROUND_HALF_EVEN)
+    return f"{size.normalize():f}"
+
+
+# Shards and outages
+
+
+def _describe_shard(journal: JournalFollower, now: int) -> Json:
+    owner = journal.state.owner if journal.state else None
+    lag = journal.owner_lag(now)
+    slots = journal.layout.slots(journal.shard)
+    return {
+        "shard": journal.shard,
+        "slots": f"{slots.start}-{slots.stop - 1}",
+        "owner": owner.worker if owner else None,
+        "since": to_rfc3339(owner.since) if owner else None,
+        "backlog": journal.backlog,
+        "lag_seconds": None if lag is None else round(lag, 1),
+        "problem": journal.error,
+    }
+
+
+def _shard_of(monitor: Monitor, subject: str) -> int | None:
+    """Return the shard of a `<table>/<seat>` subject, or None if the layout is unknown."""
+    if not monitor.journals:
+        return None
+    return monitor.journals[0].layout.shard_of(subject.rpartition("/")[0])
+
+
+@dataclass(slots=True)
+class _Outage:
+    start: int
+    end: int
+    shards: set[int] = field(default_factory=set)
+
+
+def describe_outages(
+    by_shard: Mapping[int, Sequence[Interruption]], postponed: Mapping[TurnKey, int], now: int
+) -> list[Json]:
+    """Return the last hour's outages, newest first, merging those that overlap across shards.
+
+    Args:
+        by_shard: Each shard's outages, oldest first.
+        postponed: The new deadline of each turn that an outage affected.
+        now: The current time in microseconds.
+    """
+    intervals = sorted(
+        (outage.start, outage.end, shard)
+        for shard, outages in by_shard.items()
+        for outage in outages
+        if outage.end > now - HOUR
+    )
+    merged: list[_Outage] = []
+    for start, end, shard in intervals:
+        if merged and start <= merged[-1].end:
+            merged[-1].end = max(merged[-1].end, end)
+        else:
+            merged.append(_Outage(start, end))
+        merged[-1].shards.add(shard)
+    return [_describe_outage(outage, postponed) for outage in reversed(merged)]
+
+
+def _describe_outage(outage: _Outage, postponed: Mapping[TurnKey, int]) -> Json:
+    turns = [key for key, deadline in postponed.items() if outage.start <= deadline <= outage.end]
+    tables = sorted({table_id for table_id, _, _ in turns})
+    return {
+        "from": to_rfc3339(outage.start),
+        "until": to_rfc3339(outage.end),
+        "seconds": round((outage.end - outage.start) / SECOND, 1),
+        "shards": sorted(outage.shards),
+        "moved": len(turns),
+        "tables": tables[:MAX_OUTAGE_TABLES],
+        "tables_left_out": len(tables[MAX_OUTAGE_TABLES:]),
+    }
