@@ -21,7 +21,9 @@ from actors.cli.settings import PREFIX, Settings, SettingsError, describe_errors
 from actors.worker.telemetry.endpoint import HealthError, endpoint, listen
 from actors.worker.telemetry.logs import Foreign, make_log
 
-DEFAULT_ADDRESS = "127.0.0.1:8642"
+DEFAULT_HOST = "127.0.0.1"
+DEFAULT_PORT = 8642
+DEFAULT_ADDRESS = f"{DEFAULT_HOST}:{DEFAULT_PORT}"
 REQUIRED_PACKAGES = ("itsdangerous", "starlette", "uvicorn")
 MIN_TOKEN_LENGTH = 16
 TOKEN_VARIABLES = f"{PREFIX}CONSOLE_TOKEN or {PREFIX}CONSOLE_TOKEN_FILE"

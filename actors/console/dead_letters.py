@@ -11,11 +11,18 @@ from typing import Annotated, Any, Self
 from pydantic import BaseModel, ConfigDict, Field, ValidationError, model_validator
 from structlog.typing import FilteringBoundLogger
 
-from actors.admin.dead_letters.holding import CannotHold, hold
-from actors.admin.dead_letters.letter import Letter
-from actors.admin.dead_letters.redriving import MAY_GET_BETTER, Stopped, planned, redrive, refused_again
-from actors.admin.dead_letters.wanted import Wanted
-from actors.admin.dead_letters.words import groups
+from actors.admin.dead_letters import (
+    MAY_GET_BETTER,
+    CannotHold,
+    Letter,
+    Stopped,
+    Wanted,
+    groups,
+    hold,
+    planned,
+    redrive,
+    refused_again,
+)
 from actors.broker.clock import Clock
 from actors.broker.topology import DEAD_LETTERS
 from actors.broker.transport import Connection, Transport, TransportError

@@ -13,7 +13,6 @@ from actors.console.projections.audit import HOUR, TurnKey, format_time
 from actors.console.projections.journal import JournalFollower, ShardState
 from actors.console.projections.monitor import Monitor
 from actors.policy import DEFAULT, bundled
-from actors.shard.shard import MAX_INTERRUPTIONS
 from statecharts.base.digests import short
 from statecharts.base.states import State
 from statecharts.base.time import SECOND, to_rfc3339

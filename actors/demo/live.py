@@ -7,7 +7,8 @@ import json
 import time
 from collections import Counter, deque
 from collections.abc import AsyncIterator, Callable, Iterator, Mapping, Sequence
-from contextlib import asynccontextmanager
+from actors.broker.transport import Transport
+from contextlib import AbstractAsyncContextManager, nullcontext, asynccontextmanager
 from dataclasses import dataclass, field
 from typing import Any, Protocol
 from uuid import uuid4
@@ -48,6 +49,8 @@ _IGNORED_FIELDS = ("late_ms", "seq", "deadline")
 """Decision fields that depend on latency, the seat's earlier history or clock skew."""
 Decisions = Mapping[str, Mapping[str, Any]]
 """The data of each `decision.made`, by turn."""
+Observer = Callable[[Transport, Policies, Clock], AbstractAsyncContextManager[None]]
+"""Another client of the in-memory broker. The worker runs until the observer's context exits."""
 
 
 class PacedClock:
@@ -87,8 +90,10 @@ class PacedClock:
 
 
 @asynccontextmanager
-async def embedded(policies: Policies, clock: Clock) -> AsyncIterator[Connection]:
-    """Run a worker on an in-memory broker, and yield a connection once it is ready."""
+async def embedded(
+    policies: Policies, clock: Clock, observer: Observer | None = None
+) -> AsyncIterator[Connection]:
+    """Run a worker and any observer on an in-memory broker, and yield a connection to it."""
     transport = MemoryTransport(MemoryBroker(clock, stamps=True))
     worker = Worker(transport, policies, clock, OPTIONS, make_log("auto", "error"))
     stop = asyncio.Event()
@@ -97,7 +102,8 @@ async def embedded(policies: Policies, clock: Clock) -> AsyncIterator[Connection
         await worker.ready.wait()
         connection = await transport.connect()
         try:
-            yield connection
+            async with observer(transport, policies, clock) if observer else nullcontext():
+                yield connection
         finally:
             await connection.close()
             stop.set()
@@ -250,6 +256,8 @@ class Tally:
 
     def compare(self, policies: Policies) -> Comparison:
         """Compare with what `simulate` decides for the same events, turn by turn."""
+Observer = Callable[[Transport, Policies, Clock], AbstractAsyncContextManager[None]]
+"""Another client of the in-memory broker. The worker runs until the observer's context exits."""
         outputs = simulate.outputs(self.lines, Shard(policies))
         simulated = {
             output.turn_id: output.data() for output in outputs if isinstance(output, DecisionMade)

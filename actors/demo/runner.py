@@ -6,7 +6,7 @@ import asyncio
 import random
 import time
 from collections.abc import AsyncIterator, Sequence
-from contextlib import AbstractAsyncContextManager, asynccontextmanager
+from contextlib import asynccontextmanager
 from dataclasses import dataclass
 from pathlib import Path
 from typing import BinaryIO
@@ -21,7 +21,7 @@ from actors.demo import game, records, script
 from actors.demo.engine import Engine, rehearse
 from actors.demo.events import Sent
 from actors.demo.game import Deals
-from actors.demo.live import Live, PacedClock, Tally, Watcher, embedded
+from actors.demo.live import Live, Observer, PacedClock, Tally, embedded
 from actors.demo.records import RecordError
 from actors.demo.view import PlainView, View, print_summary
 from actors.policy import bundled
@@ -32,8 +32,8 @@ from statecharts.policies.policy import Policies
 START = from_rfc3339("2026-01-01T20:00:00Z")
 """When an accelerated run begins, so that a seed always gives the same events."""
 TABLES = 6
-LAST_START = START + 260 * SECOND
-"""In the default run no hand starts after this time, which keeps it short."""
+LAST_START = 260 * SECOND
+"""In the default run no hand starts later than this into the run, which keeps it short."""
 SECONDS = 28
 """How long an accelerated run takes unless a speed is given."""
 FRAMES_PER_SECOND = 12
@@ -54,8 +54,14 @@ class DemoOptions:
     record: BinaryIO | None = None
 
 
-def run(options: DemoOptions, console: Console) -> bool:
+def run(options: DemoOptions, console: Console, observer: Observer | None = None) -> bool:
     """Play and display the demo.
+
+    Args:
+        options: What to play.
+        console: The terminal to display it on.
+        observer: Attached to the in-memory broker until after the summary. An observed run uses
+            the current date and normal speed.
 
     Returns:
         Whether every event was accepted and every decision matched `simulate`.
@@ -66,26 +72,37 @@ def run(options: DemoOptions, console: Console) -> bool:
     """
     policies, dealt = bundled(), _deal(options)
     events, seconds = _measure(options, dealt, policies)
-    speed = options.speed or max(1.0, seconds / SECONDS)
-    clock = SystemClock() if options.amqp else PacedClock(START, speed)
-    engine = _engine(options, dealt, policies, _soon() if options.amqp else START)
+    speed = 1.0 if observer else options.speed or max(1.0, seconds / SECONDS)
+    start = _soon() if options.amqp or observer else START
+    clock = SystemClock() if options.amqp else PacedClock(start, speed)
+    engine = _engine(options, dealt, policies, start)
     tally = Tally()
     is_pretty = console.is_terminal and not console.is_dumb_terminal
     view = View(_title(options, dealt, clock), clock, events)
     screen = Screen(view, console=console, auto_refresh=False) if is_pretty else None
     began = time.monotonic()
     watchers = (tally, view if is_pretty else PlainView(console))
-    asyncio.run(_play(engine, clock, watchers, _connection(options.amqp, policies, clock), screen))
+
+    async def play() -> bool:
+        hold = clock.hold if isinstance(clock, PacedClock) else lambda _: None
+        hold(engine.next())
+        async with _connection(options.amqp, policies, clock, observer) as connection:
+            async with _display(screen):
+                await Live(engine, connection, clock, watchers, hold).run()
+            hold(None)
+            comparison = tally.compare(policies)
+            print_summary(console, tally, comparison, time.monotonic() - began, is_pretty=is_pretty)
+        return not comparison.differences and not tally.refused
+
+    succeeded = asyncio.run(play())
     if options.record:
         options.record.writelines(tally.lines)
-    comparison = tally.compare(policies)
-    print_summary(console, tally, comparison, time.monotonic() - began, is_pretty=is_pretty)
-    return not comparison.differences and not tally.refused
+    return succeeded
 
 
 def _title(options: DemoOptions, dealt: Deals, clock: SystemClock | PacedClock) -> str:
     how = "real time"
-    if isinstance(clock, PacedClock):
+    if isinstance(clock, PacedClock) and clock.speed != 1:
         how = f"{clock.speed:.0f} times as fast as life"
     return f"seed {options.seed}, {len(dealt)} tables, {how}"
 
@@ -116,7 +133,9 @@ def _engine(options: DemoOptions, dealt: Deals, policies: Policies, start: int) 
         pace=script.REAL if options.amqp else script.ACCELERATED,
         policy=policies.default,
         start=start,
-        last_start=None if options.hands or options.amqp or options.every_turn else LAST_START,
+        last_start=None
+        if options.hands or options.amqp or options.every_turn
+        else start + LAST_START,
     )
 
 
@@ -127,26 +146,13 @@ def _measure(options: DemoOptions, dealt: Deals, policies: Policies) -> tuple[in
     return len(arrivals), (max(arrivals) - START) / SECOND
 
 
-async def _play(
-    engine: Engine,
-    clock: SystemClock | PacedClock,
-    watchers: Sequence[Watcher],
-    connected: AbstractAsyncContextManager[Connection],
-    screen: Screen | None,
-) -> None:
-    hold = clock.hold if isinstance(clock, PacedClock) else lambda _: None
-    hold(engine.next())
-    async with connected as connection, _display(screen):
-        await Live(engine, connection, clock, watchers, hold).run()
-
-
 @asynccontextmanager
 async def _connection(
-    amqp: str | None, policies: Policies, clock: Clock
+    amqp: str | None, policies: Policies, clock: Clock, observer: Observer | None
 ) -> AsyncIterator[Connection]:
     """Connect to a broker with a running service, or to one with a worker in this process."""
     if amqp is None:
-        async with embedded(policies, clock) as connection:
+        async with embedded(policies, clock, observer) as connection:
             yield connection
         return
     connection = await RabbitTransport(amqp, name="seatwarden demo").connect()

@@ -13,11 +13,10 @@ import pydantic_core
 
 from actors.broker.clock import Clock
 from actors.broker.streams import StreamMissing
-from actors.broker.topology import AUDIT
+from actors.broker.topology import AUDIT, OUTPUTS
 from actors.broker.transport import Connection, ConnectionLost, Delivery, TransportError
 from actors.console.projections.reader import StreamReader, read_stream, require_stream
 from actors.shard.timeline import records
-from actors.worker.outbox import OUTPUTS
 from statecharts.base.states import State, Trigger
 from statecharts.base.time import SECOND, from_rfc3339, to_datetime, to_rfc3339
 

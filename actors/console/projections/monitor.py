@@ -224,7 +224,9 @@ class Monitor:
                         for shard in range(layout.shards)
                     ]
                 async with asyncio.TaskGroup() as group:
-                    tasks = [group.create_task(journal.run(connection)) for journal in self.journals]
+                    tasks = [
+                        group.create_task(journal.run(connection)) for journal in self.journals
+                    ]
                     layout = await _next_layout(reader, layout)
                     for task in tasks:
                         task.cancel()

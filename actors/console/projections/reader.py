@@ -11,9 +11,8 @@ from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from typing import Any
 
-from actors.broker.closing import close
 from actors.broker.streams import StreamMissing
-from actors.broker.transport import Connection, ConnectionLost, Consumer, Delivery, Since
+from actors.broker.transport import Connection, ConnectionLost, Consumer, Delivery, Since, close
 
 CAUGHT_UP_SECONDS = 0.005
 """A reader that has to wait this long for a message has no backlog."""

@@ -198,7 +198,9 @@ class _Segment:
     first_offset: int | None = None
     first_time: int | None = None
 
-    async def scan(self, connection: Connection, since: Since, end: int | None, budget: int) -> bool:
+    async def scan(
+        self, connection: Connection, since: Since, end: int | None, budget: int
+    ) -> bool:
         """Collect matches from about `budget` bytes at most, and return whether that was all."""
         if since == end:
             return True

@@ -46,12 +46,6 @@ export function shownLines(value) {
   return String(value).replace(UNPRINTABLE_BUT_LINES, escaped);
 }
 
-/** Write a text in which `...` is something to type. */
-export const marked = (text) =>
-  shown(text)
-    .split("`")
-    .map((part, place) => (place % 2 ? el("code", {}, part) : part));
-
 /** An id of somebody else's, apart from the words around it. */
 export function id(value) {
   return value === null || value === undefined
