@@ -7,6 +7,7 @@ import signal
 import socket
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
+from functools import partial
 from importlib.util import find_spec
 from pathlib import Path
 from typing import Annotated
@@ -65,18 +66,17 @@ def demo(
         stop("--speed is not for --amqp: a broker's time is real")
     if every_turn and tables:
         stop("--tables is not for --every-turn: each turn has a table of its own")
-    if console:
-        if amqp:
-            stop("--console uses the in-memory broker; with --amqp, run `seatwarden console`")
-        if speed:
-            stop("--speed cannot be combined with --console: its countdowns run in real time")
-        require_console_packages()
+    if console and (amqp or speed):
+        stop("--console plays in real time on the in-memory broker: leave out --amqp and --speed")
     from actors.demo.records import RecordError  # noqa: PLC0415 - needs PokerKit
     from actors.demo.runner import DemoOptions, run  # noqa: PLC0415 - needs PokerKit
 
-    options = DemoOptions(seed, speed, tables, amqp, hands or (), every_turn, record)
+    listener = _listen() if console else None
+    url = _url(listener) if listener else None
+    observer = partial(_web_console, listener) if listener else None
+    options = DemoOptions(seed, speed, tables, amqp, hands or (), every_turn, record, url)
     try:
-        if not run(options, Console(highlight=False), _web_console if console else None):
+        if not run(options, Console(highlight=False), observer):
             raise typer.Exit(FAILED)
     except RecordError as error:
         stop(str(error))
@@ -86,19 +86,28 @@ def demo(
         stop(str(error), FAILED)
 
 
+def _listen() -> socket.socket:
+    """Open the console's socket on its usual port, or on any free one if that is taken."""
+    require_console_packages()
+    try:
+        return socket.create_server((DEFAULT_HOST, DEFAULT_PORT))
+    except OSError:
+        return socket.create_server((DEFAULT_HOST, 0))
+
+
+def _url(listener: socket.socket) -> str:
+    return f"http://{DEFAULT_HOST}:{listener.getsockname()[1]}/"
+
+
 @asynccontextmanager
 async def _web_console(
-    transport: Transport, policies: Policies, clock: Clock
+    listener: socket.socket, transport: Transport, policies: Policies, clock: Clock
 ) -> AsyncIterator[None]:
     """Serve the console on loopback during the demo, and afterwards until interrupted."""
     from actors.console.access import Access  # noqa: PLC0415 - needs the http extra
     from actors.console.app import serve_console  # noqa: PLC0415 - needs the http extra
 
-    try:
-        listener = socket.create_server((DEFAULT_HOST, DEFAULT_PORT))
-    except OSError:  # The usual port is taken, so use any free one.
-        listener = socket.create_server((DEFAULT_HOST, 0))
-    url = f"http://{DEFAULT_HOST}:{listener.getsockname()[1]}/"
+    url = _url(listener)
     access, log = Access(DEFAULT_HOST, token=None), make_log("auto", "error")
     async with serve_console(listener, access, transport, policies, clock, log):
         typer.echo(f"Web console: {url}")

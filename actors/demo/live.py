@@ -7,8 +7,7 @@ import json
 import time
 from collections import Counter, deque
 from collections.abc import AsyncIterator, Callable, Iterator, Mapping, Sequence
-from actors.broker.transport import Transport
-from contextlib import AbstractAsyncContextManager, nullcontext, asynccontextmanager
+from contextlib import AbstractAsyncContextManager, asynccontextmanager, nullcontext
 from dataclasses import dataclass, field
 from typing import Any, Protocol
 from uuid import uuid4
@@ -25,6 +24,7 @@ from actors.broker.transport import (
     Published,
     Queue,
     Topology,
+    Transport,
     TransportError,
 )
 from actors.demo.engine import Engine
@@ -256,8 +256,6 @@ class Tally:
 
     def compare(self, policies: Policies) -> Comparison:
         """Compare with what `simulate` decides for the same events, turn by turn."""
-Observer = Callable[[Transport, Policies, Clock], AbstractAsyncContextManager[None]]
-"""Another client of the in-memory broker. The worker runs until the observer's context exits."""
         outputs = simulate.outputs(self.lines, Shard(policies))
         simulated = {
             output.turn_id: output.data() for output in outputs if isinstance(output, DecisionMade)

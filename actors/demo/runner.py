@@ -52,6 +52,8 @@ class DemoOptions:
     hands: Sequence[Path] = ()
     every_turn: bool = False
     record: BinaryIO | None = None
+    console_url: str | None = None
+    """Shown in the title, where it does not scroll out of view."""
 
 
 def run(options: DemoOptions, console: Console, observer: Observer | None = None) -> bool:
@@ -104,7 +106,7 @@ def _title(options: DemoOptions, dealt: Deals, clock: SystemClock | PacedClock) 
     how = "real time"
     if isinstance(clock, PacedClock) and clock.speed != 1:
         how = f"{clock.speed:.0f} times as fast as life"
-    return f"seed {options.seed}, {len(dealt)} tables, {how}"
+    return f"seed {options.seed}, {len(dealt)} tables, {options.console_url or how}"
 
 
 def _soon() -> int:
