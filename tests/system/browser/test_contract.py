@@ -7,9 +7,9 @@ import json
 from playwright.async_api import expect
 
 from actors.contract.messages import INPUTS, NAMES, OUTPUTS
+from tests.support.schemas import of_message
 from tests.system.browser.conftest import Visit
 from tests.unit.console.fake import Fake
-from tests.unit.contract.validating import of_message
 
 
 async def test_every_message_is_there_and_closed(visit: Visit, fake: Fake) -> None:

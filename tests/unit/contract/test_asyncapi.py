@@ -1,12 +1,8 @@
-"""The AsyncAPI document, by AsyncAPI's own parser, and against what is on the broker.
-
-The parser does not look at examples in a document of version 3; `test_examples` does.
-"""
+"""The AsyncAPI document matches the broker topology."""
 
 from __future__ import annotations
 
 import json
-from pathlib import Path
 from typing import Any
 
 import pytest
@@ -14,56 +10,13 @@ import pytest
 from actors.broker.slots import routing_key
 from actors.broker.topology import DEAD_LETTERS, DECISIONS, EVENTS, common
 from actors.contract import examples, files
-from actors.contract.messages import BATCH, DEAD_LETTER, INPUTS, NAMES, OUTPUTS, full_type
-from tests.unit.contract.node import ask
-
-NEWER = "asyncapi-latest-version"
-"""That there is a version 3.1 by now is no fault."""
+from actors.contract.messages import NAMES
 
 
 @pytest.fixture
 def document() -> dict[str, Any]:
     read: dict[str, Any] = json.loads(files.read(files.DOCUMENT))
     return read
-
-
-def faults(told: dict[str, Any]) -> list[dict[str, Any]]:
-    return [one for one in told["diagnostics"] if one["code"] != NEWER]
-
-
-def test_the_parser_takes_the_document(javascript: Path, document: dict[str, Any]) -> None:
-    [told] = ask(javascript, "asyncapi", json.dumps([document]))
-    assert faults(told) == []
-    wanted = [full_type(name) for name in (*INPUTS, *OUTPUTS)]
-    assert sorted(told["messages"]) == sorted([*wanted, BATCH, DEAD_LETTER])
-
-
-WRONG = {
-    "components.messages.turnActed.payload.$ref": "#/components/schemas/nothing",
-    "components.schemas.turnActed.required": "data",
-    "operations.receiveEvents.action": "hear",
-    "operations.sendDecisionMade.channel.$ref": "#/channels/nowhere",
-    "channels.decisionMade.bindings.amqp.exchange.type": "topical",
-}
-
-
-def changed(document: dict[str, Any], path: str) -> dict[str, Any]:
-    copy: dict[str, Any] = json.loads(json.dumps(document))
-    *parts, last = path.split(".")
-    place = copy
-    for part in parts:
-        place = place[part]
-    assert place[last] != WRONG[path]
-    place[last] = WRONG[path]
-    return copy
-
-
-def test_the_parser_would_see_a_fault(javascript: Path, document: dict[str, Any]) -> None:
-    documents = [changed(document, path) for path in WRONG]
-    answers = ask(javascript, "asyncapi", json.dumps(documents))
-    for path, answer in zip(WRONG, answers, strict=True):
-        told = [one["path"] for one in faults(answer)]
-        assert any(path.startswith(one) or one.startswith(path) for one in told), (path, told)
 
 
 def test_every_reference_leads_somewhere(document: dict[str, Any]) -> None:

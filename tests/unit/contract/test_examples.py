@@ -18,7 +18,7 @@ from statecharts.messages.batches import Batch
 from statecharts.messages.errors import Code, Refusal
 from statecharts.messages.events import decode
 from statecharts.messages.outputs import EventRefused
-from tests.unit.contract.validating import closed, is_valid, schema_of
+from tests.support.schemas import closed, is_valid, schema_of
 
 
 def shard() -> Shard:

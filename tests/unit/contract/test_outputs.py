@@ -19,7 +19,7 @@ from actors.policy import scenarios, simulate
 from actors.shard.shard import Shard
 from statecharts.messages.outputs import Output
 from tests.property.test_fuzz import BODIES
-from tests.unit.contract.validating import closed, schema_of
+from tests.support.schemas import closed, schema_of
 
 FOLDER = Path(statecharts.__file__).parent / "policies" / "scenarios"
 FILES = sorted(FOLDER.glob("*.yaml"))

@@ -10,7 +10,7 @@ from typing import Any
 from actors.contract.messages import BATCH, NAMES, OUTPUTS, full_type
 from statecharts.messages.batches import Batch
 from statecharts.messages.events import decode
-from tests.unit.contract.validating import closed, name_of, of_message
+from tests.support.schemas import closed, name_of, of_message
 
 PAGE = (Path(__file__).parents[3] / "deploy" / "clients" / "README.md").read_text("utf-8")
 SHOWN: list[Any] = [

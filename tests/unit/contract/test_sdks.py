@@ -1,4 +1,4 @@
-"""Events that the official SDKs of CloudEvents write are taken, and they read what we write."""
+"""Interoperability with the CloudEvents SDK for Python."""
 
 from __future__ import annotations
 
@@ -6,10 +6,8 @@ import json
 from collections.abc import Iterable
 from dataclasses import replace
 from datetime import datetime
-from pathlib import Path
 from typing import Any
 
-import pytest
 from cloudevents.core.bindings.rabbitmq import (
     RabbitMQMessage,
     from_structured,
@@ -23,11 +21,10 @@ from actors.broker.transport import Message
 from actors.contract import examples
 from actors.policy import simulate
 from actors.shard.shard import Shard
-from statecharts.messages.batches import CONTENT_TYPE, Batch, is_batch
+from statecharts.messages.batches import Batch, is_batch
 from statecharts.messages.events import Event, decode
 from statecharts.messages.outputs import Output
-from tests.unit.contract.node import ask
-from tests.unit.contract.validating import is_valid
+from tests.support.schemas import is_valid
 
 TRACE = {
     "traceparent": "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01",
@@ -54,9 +51,6 @@ def same(events: Iterable[Event]) -> None:
     for came, said in zip(events, EVENTS, strict=True):
         assert came == replace(reads(said), trace=came.trace)
         assert came.trace == reads(said).trace
-
-
-# -- Python
 
 
 def of_python(event: dict[str, Any]) -> CloudEvent:
@@ -102,38 +96,3 @@ def test_the_python_sdk_reads_what_we_write() -> None:
         stamp = datetime.fromisoformat(again.pop("time"))
         assert stamp == datetime.fromisoformat(written.pop("time"))
         assert again == written
-
-
-# -- JavaScript
-
-
-@pytest.fixture(scope="module")
-def told(javascript: Path) -> Any:
-    """What the SDK makes of our events and outputs."""
-    ours = [one.encoded().decode() for one in outputs()]
-    return ask(javascript, "events", json.dumps({"events": EVENTS, "outputs": ours}))
-
-
-def test_what_the_javascript_sdk_writes_is_taken(told: Any) -> None:
-    assert all(is_valid(json.loads(one)) for one in told["events"])
-    same(decode(one.encode()) for one in told["events"])
-
-
-def test_a_batch_that_the_javascript_sdk_writes_is_taken(told: Any) -> None:
-    body = told["batch"].encode()
-    assert is_batch(body)
-    batch = Batch(body)
-    same(batch.event(place) for place in range(len(batch)))
-
-
-@pytest.mark.parametrize("how", ["outputs", "together"])
-def test_the_javascript_sdk_reads_what_we_write_alone_and_as_a_batch(told: Any, how: str) -> None:
-    """The audit has outputs as batches of the content type that it asks for."""
-    assert CONTENT_TYPE == "application/cloudevents-batch+json"
-    for came, output in zip(told[how], outputs(), strict=True):
-        written = output.cloudevent()
-        # Its stamps have milliseconds.
-        times = [datetime.fromisoformat(one["time"]) for one in (came, written)]
-        assert abs((times[0] - times[1]).total_seconds()) < 0.001
-        for name in ("id", "source", "type", "subject", "data", *EXTENSIONS):
-            assert came.get(name) == written.get(name), name

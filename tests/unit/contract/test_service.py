@@ -13,8 +13,8 @@ from actors.policy import simulate
 from actors.shard.shard import Shard
 from actors.worker.options import Options
 from statecharts.base.time import SECOND, from_rfc3339, to_rfc3339
+from tests.support.schemas import closed
 from tests.support.workers import START, House, a_house
-from tests.unit.contract.validating import closed
 
 BEGINS = from_rfc3339(examples.STORY[0]["time"])
 NAMES = {full_type(name): name for name in OUTPUTS}

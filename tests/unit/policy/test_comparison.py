@@ -101,7 +101,7 @@ def test_applied_decision_does_not_end_a_longer_grace_period() -> None:
 
 
 @pytest.mark.parametrize(
-    "going_on",
+    "progress",
     [
         (40, "hand.ended", {}),
         (40, "turn.started", {"hand_id": "h2", "turn_id": "h2-1"}),

@@ -7,7 +7,7 @@ from typing import Any
 
 from actors.contract import examples
 from actors.contract.messages import INPUTS
-from tests.unit.contract.validating import of_message
+from tests.support.schemas import of_message
 
 Event = dict[str, Any]
 Named = tuple[str, Event]

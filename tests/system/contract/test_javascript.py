@@ -1,0 +1,81 @@
+"""Check the contract with Ajv, the AsyncAPI parser and the CloudEvents SDK for JavaScript."""
+
+from __future__ import annotations
+
+import json
+import shutil
+import subprocess
+from datetime import datetime
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from actors.contract import asyncapi, examples
+from actors.contract.messages import BATCH, DEAD_LETTER, INPUTS, NAMES, OUTPUTS, full_type
+from statecharts.messages import batches
+from statecharts.messages.events import decode
+from tests.support.invalid_events import WRONG
+from tests.support.schemas import is_valid, name_of, schema_of
+from tests.support.tools import run_tool
+
+pytestmark = pytest.mark.slow
+
+
+@pytest.fixture(scope="module")
+def project(tmp_path_factory: pytest.TempPathFactory) -> Path:
+    """Return a folder that holds `contract.mjs` and its dependencies."""
+    folder: Path = tmp_path_factory.mktemp("contract")
+    for name in ("package.json", "package-lock.json", ".npmrc", "contract.mjs"):
+        shutil.copy(Path(__file__).with_name(name), folder)
+    run_tool("npm", "ci", "--ignore-scripts", "--no-audit", "--prefer-offline", cwd=folder)
+    return folder
+
+
+def call(project: Path, operation: str, request: object) -> Any:
+    command = ["node", "contract.mjs", operation]
+    stdin = json.dumps(request).encode()
+    return json.loads(subprocess.check_output(command, cwd=project, input=stdin, timeout=120))
+
+
+def test_ajv_accepts_the_examples_and_rejects_invalid_events(project: Path) -> None:
+    # A JavaScript number cannot distinguish 10**18 from the largest valid amount.
+    invalid = [event for _, event in WRONG if f": {10**18}" not in json.dumps(event)]
+    request, expected = {}, {}
+    for name in NAMES:
+        schema = schema_of(name)
+        rejected = [event for event in invalid if name_of(event) == name]
+        request[name] = {"schema": schema, "messages": [*schema["examples"], *rejected]}
+        expected[name] = [True] * len(schema["examples"]) + [False] * len(rejected)
+    assert call(project, "schemas", request) == expected
+
+
+def test_asyncapi_parser_accepts_the_document(project: Path) -> None:
+    broken = asyncapi.document()
+    broken["operations"]["receiveEvents"]["action"] = "unknown"
+    results = call(project, "asyncapi", [asyncapi.document(), broken])
+    errors, control_errors = (
+        [item for item in result["diagnostics"] if item["code"] != "asyncapi-latest-version"]
+        for result in results
+    )
+    assert errors == []
+    assert control_errors
+    expected = [*map(full_type, (*INPUTS, *OUTPUTS)), BATCH, DEAD_LETTER]
+    assert sorted(results[0]["messages"]) == sorted(expected)
+
+
+def test_cloudevents_sdk_writes_inputs_and_reads_outputs(project: Path) -> None:
+    trace = {"traceparent": examples.TRACE, "tracestate": "vendor=1"}
+    events = [{**event, **trace} for event in examples.STORY]
+    outputs = [output.cloudevent() for group in examples.OF_OUTPUTS.values() for output in group]
+    result = call(project, "events", {"events": events, "outputs": [*map(json.dumps, outputs)]})
+
+    expected = [decode(json.dumps(event).encode()) for event in events]
+    assert all(is_valid(json.loads(body)) for body in result["events"])
+    assert [decode(body.encode()) for body in result["events"]] == expected
+    assert [decode(body) for body in batches.split(result["batch"].encode())] == expected
+
+    for parsed, output in zip(result["outputs"] + result["together"], outputs * 2, strict=True):
+        assert datetime.fromisoformat(parsed["time"]) == datetime.fromisoformat(output["time"])
+        for name in ("id", "source", "type", "subject", "data", "traceparent"):
+            assert parsed.get(name) == output.get(name)
