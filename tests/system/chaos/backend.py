@@ -33,6 +33,7 @@ from statecharts.base.time import SECOND, to_rfc3339
 from tests.system.chaos.plans import Plan, Word, mixed
 
 TOLD, SAID = "backend.told", "backend.said"
+CONFIRM_SECONDS = 5.0
 FINISH_SECONDS = 60.0
 AFTER_SECONDS = 1.5
 """So long it listens for what should not come, after all that should have."""
@@ -204,8 +205,7 @@ class Backend:
                 self._unheard[body] = turn
             for wait in itertools.chain((0.1, 0.2), itertools.repeat(0.4)):
                 with suppress(TransportError):
-                    connection = await self._connected()
-                    if await connection.publish(message) is Published.CONFIRMED:
+                    if await self._publish(message) is Published.CONFIRMED:
                         if not self.overhears:
                             self.heard.append(Heard(body, None, now()))
                         return
@@ -252,6 +252,22 @@ class Backend:
         self.heard.append(Heard(delivery.body, stamp, now()))
 
     # -- The connection
+
+    async def _publish(self, message: Message) -> Published:
+        """Publish a message. In a cluster, move to the next node if no confirm arrives.
+
+        A partitioned RabbitMQ 4.2 node keeps its connections open but confirms nothing.
+        """
+        connection = await self._connected()
+        try:
+            async with asyncio.timeout(CONFIRM_SECONDS if len(self._transports) > 1 else None):
+                return await connection.publish(message)
+        except TimeoutError:
+            if connection is self._connection:
+                self._connection = None
+                self._preferred += 1
+                await connection.close()
+            raise TransportError("no publisher confirm") from None
 
     async def _connected(self) -> Connection:
         """Return the connection, a new one if it is lost; raises TransportError."""

@@ -5,15 +5,11 @@ from __future__ import annotations
 import shutil
 import subprocess
 import sys
-from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
-from contextlib import asynccontextmanager, contextmanager
+from collections.abc import Iterator
+from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 from urllib.parse import quote
-
-import aio_pika
-from aio_pika.abc import AbstractChannel, AbstractConnection
-from aio_pika.exceptions import AMQPError
 
 from tests.support.rabbitmq.nodes import TIMESTAMPS_CONFIG, Installation, Node, home
 from tests.support.rabbitmq.ports import LOCALHOST, free_ports
@@ -32,31 +28,6 @@ prometheus.tcp.port = {port}
 """
 _DISK = ("disk_free_limit.absolute = 4GB", "disk_free_limit.absolute = 50MB")
 _PATH = "/etc/rabbitmq/definitions.json"
-
-
-class NotAllowed(Exception):
-    """The broker has refused something; the message has its words."""
-
-
-Act = Callable[[AbstractChannel], Awaitable[object]]
-"""Something that is tried on a channel."""
-
-
-@dataclass(frozen=True)
-class User:
-    """Somebody who is connected, and tries things."""
-
-    name: str
-    connection: AbstractConnection
-
-    async def attempt(self, act: Act) -> None:
-        """Do something, on a channel of its own; raises NotAllowed."""
-        channel = await self.connection.channel(publisher_confirms=True, on_return_raises=True)
-        try:
-            await act(channel)
-        except AMQPError as error:
-            raise NotAllowed(str(error)) from None
-        await channel.close()
 
 
 @dataclass(frozen=True)
@@ -78,13 +49,6 @@ class Deployed:
         file = f"{self.folder}/{name}"
         read = f'element(2, file:read_file("{file}"))'
         return self.node.eval(f"rabbit_definitions:import_raw({read})")
-
-    @asynccontextmanager
-    async def as_user(self, name: str) -> AsyncIterator[User]:
-        """Give a connection of a user."""
-        connection = await aio_pika.connect(self.url(name))
-        async with connection:
-            yield User(name, connection)
 
 
 def make_passwords(folder: Path) -> str:

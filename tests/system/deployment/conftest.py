@@ -1,20 +1,26 @@
-"""A fixture: a broker with what `deploy/rabbitmq` has."""
+"""A broker configured from `deploy/rabbitmq`."""
 
 from collections.abc import Iterator
 
 import pytest
 
+from tests.support.cli import invoke
 from tests.support.rabbitmq.nodes import Installation
-from tests.system.deployment.broker import Deployed, deploy
-from tests.unit.cli.test_commands import call
+from tests.system.deployment.broker import DEFINITIONS, VHOST, Deployed, deploy
 
 
-@pytest.fixture(scope="module")
-def deployed(installation: Installation) -> Iterator[Deployed]:
-    """A node with the topology applied. Each module has its own, because tests leave messages."""
+@pytest.fixture(scope="package")
+def deployed_node(installation: Installation) -> Iterator[Deployed]:
     with deploy(installation) as deployed:
-        result = call(
-            "topology", "apply", "--amqp", deployed.url("operator"), SEATWARDEN_SHARDS="2"
-        )
-        assert result.exit_code == 0, result.output
         yield deployed
+
+
+@pytest.fixture
+def deployed(deployed_node: Deployed) -> Iterator[Deployed]:
+    """The node with the topology applied. Its virtual host is reset after each test."""
+    url = deployed_node.url("operator")
+    result = invoke("topology", "apply", "--amqp", url, SEATWARDEN_SHARDS="2")
+    assert result.exit_code == 0, result.output
+    yield deployed_node
+    deployed_node.node.eval(f'ok = rabbit_vhost:delete(<<"{VHOST}">>, <<"tests">>)')
+    assert deployed_node.imported(DEFINITIONS) == "ok"

@@ -22,11 +22,11 @@ import aio_pika
 
 from actors.broker.slots import slot_of
 from actors.broker.topology import EVENTS
+from tests.support.cli import invoke
 from tests.support.rabbitmq.nodes import find
 from tests.support.rabbitmq.ports import LOCALHOST, free_ports
 from tests.support.service import Service
 from tests.system.deployment.broker import Deployed, deploy
-from tests.unit.cli.test_commands import call
 
 AT_ONCE = 500
 WAIT_SECONDS = 300
@@ -155,7 +155,7 @@ def main() -> None:
     parser.add_argument("--tables", type=int, default=1_000)
     options = parser.parse_args()
     with deploy(find()) as deployed:
-        applied = call("topology", "apply", "--amqp", deployed.url("operator"))
+        applied = invoke("topology", "apply", "--amqp", deployed.url("operator"))
         assert applied.exit_code == 0, applied.output
         for line in asyncio.run(measure(deployed, options.turns, options.tables)):
             sys.stdout.write(f"{line}\n")

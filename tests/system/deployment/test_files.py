@@ -27,7 +27,12 @@ SETTINGS = {f"{PREFIX}{name.upper()}" for name in Settings.model_fields}
 STOPPING = STOP_SECONDS + 2 * LETS_FINISH
 """Seconds that a worker may take to end."""
 WORKERS = ("worker-1", "worker-2")
-FILES = sorted(file for file in DEPLOY.rglob("*") if file.is_file() and "secrets" not in file.parts)
+EXCLUDED = {"clients", "secrets", "__pycache__"}
+FILES = sorted(
+    file
+    for file in DEPLOY.rglob("*")
+    if file.is_file() and EXCLUDED.isdisjoint(file.relative_to(DEPLOY).parts)
+)
 HEALTH, CONSOLE = "8641", "8642"
 
 

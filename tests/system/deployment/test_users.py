@@ -1,0 +1,174 @@
+"""A worker, the Python client and the operator's commands, each with its restricted broker user."""
+
+import asyncio
+import json
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager
+from datetime import UTC, datetime
+from typing import Any
+
+import aio_pika
+import pytest
+
+from actors.broker.slots import slot_of
+from actors.broker.topology import EVENTS
+from seatwarden_client import (
+    BettingTurn,
+    Decision,
+    DecisionConsumer,
+    GatewayReset,
+    PlayerDisconnected,
+    Publisher,
+    TableClosed,
+)
+from tests.support.cli import invoke
+from tests.support.service import Service
+from tests.system.deployment.broker import VHOST, Deployed
+
+SESSION: dict[str, Any] = {"player_id": "p1", "session_id": "s1"}
+TURN: dict[str, Any] = {
+    "hand_id": "h1",
+    "turn_id": "h1-1",
+    "player_id": "p1",
+    "turn_seconds": 1,
+    "format": "cash",
+    "to_call": 100,
+    "contributed": 0,
+    "pots": (300,),
+    "big_blind": 100,
+}
+
+
+@asynccontextmanager
+async def running_worker(deployed: Deployed, settings: dict[str, str]) -> AsyncIterator[None]:
+    """Run a worker with its password in a file, as the Compose file does."""
+    url = f"amqp://seatwarden@127.0.0.1:{deployed.node.port}/{VHOST}"
+    password = {"SEATWARDEN_AMQP_PASSWORD_FILE": str(deployed.folder / "seatwarden")}
+    async with Service(url, settings | password) as worker:
+        await worker.wait_for("ready")
+        yield
+        assert await worker.stop() == 0
+
+
+async def publish(
+    deployed: Deployed, user: str, name: str, data: dict[str, Any], *, user_id: bool = True
+) -> None:
+    """Publish any event with the routing key that the broker permits this user."""
+    event = {
+        "specversion": "1.0",
+        "id": name,
+        "source": f"/{user}s/1",
+        "type": f"seatwarden.{name}.v1",
+        "time": datetime.now(UTC).isoformat(),
+        "subject": "t1/1",
+        "data": data,
+    }
+    message = aio_pika.Message(json.dumps(event).encode(), user_id=user if user_id else None)
+    async with await aio_pika.connect(deployed.url(user)) as connection:
+        channel = await connection.channel(on_return_raises=True)
+        exchange = await channel.get_exchange(EVENTS, ensure=False)
+        await exchange.publish(message, f"{slot_of('t1')}.{user}")
+
+
+async def receive(deployed: Deployed, name: str, **fields: str) -> dict[str, Any]:
+    """Return the data of the next output in the reader's queue with this type and these fields."""
+    async with await aio_pika.connect(deployed.url("reader")) as connection, asyncio.timeout(60):
+        channel = await connection.channel()
+        queue = await channel.get_queue("reader.decisions")
+        while True:
+            message = await queue.get(no_ack=True, fail=False)
+            if message is None:
+                await asyncio.sleep(0.05)
+                continue
+            event = json.loads(message.body)
+            data: dict[str, Any] = event["data"]
+            if event["type"] == f"seatwarden.{name}.v1" and fields.items() <= data.items():
+                return data
+
+
+async def operate(deployed: Deployed, *command: str, **settings: str) -> str:
+    """Run a command as the operator, assert that it succeeds, and return its output."""
+    url = deployed.url("operator")
+    result = await asyncio.to_thread(invoke, *command, SEATWARDEN_AMQP_URL=url, **settings)
+    assert result.exit_code == 0, result.output
+    return result.output
+
+
+async def test_every_user_can_play_its_part_in_a_turn(deployed: Deployed) -> None:
+    settings = {
+        "SEATWARDEN_SHARDS": "2",
+        "SEATWARDEN_BROKER_STAMPS": str(deployed.node.installation.has_timestamps),
+    }
+    start = datetime.now(UTC).isoformat()
+    decisions: asyncio.Queue[Decision] = asyncio.Queue()
+    consumer = DecisionConsumer(
+        deployed.url("engine"), "engine.decisions", decisions.put, declare=False
+    )
+    async with (
+        running_worker(deployed, settings),
+        Publisher(deployed.url("engine"), "/engines/1", role="engine") as engine,
+        Publisher(deployed.url("gateway"), "/gateways/1", role="gateway") as gateway,
+    ):
+        async with asyncio.timeout(60), asyncio.TaskGroup() as tasks:
+            consuming = tasks.create_task(consumer.run())
+            await gateway.publish(GatewayReset(gateway="/gateways/1"))
+            await gateway.publish(PlayerDisconnected(table_id="t1", seat=1, **SESSION))
+            await engine.publish(BettingTurn(table_id="t1", seat=1, **TURN))
+            decision = await decisions.get()
+            await engine.publish(decision.applied())
+            consuming.cancel()
+        assert decision.rule == "nothing-in-pot"
+        await receive(deployed, "decision.made", action="fold")
+        await receive(deployed, "seat.changed", to="idle")
+
+        assert "fold" in await operate(deployed, "explain", "--turn", "h1-1")
+        assert "h1-1" in await operate(deployed, "explain", "--since", start)
+        assert json.loads(await operate(deployed, "shards", "--json"))["workers"] == 1
+        await operate(deployed, "doctor", **settings)
+        await operate(deployed, "topology", "check", **settings)
+
+
+async def test_redrive_does_not_bypass_publisher_roles(deployed: Deployed) -> None:
+    roles = {"SEATWARDEN_PUBLISHERS": "engine:turns,gateway:sessions,operator:relays"}
+    code = "forbidden-publisher"
+
+    async def next_refusal() -> str:
+        return str((await receive(deployed, "event.refused", code=code))["detail"])
+
+    async with running_worker(deployed, roles):
+        await publish(deployed, "gateway", "turn.started", TURN)
+        assert "'gateway'" in await next_refusal()
+        await publish(deployed, "engine", "player.disconnected", SESSION)
+        assert "'engine'" in await next_refusal()
+        await publish(deployed, "engine", "turn.started", TURN, user_id=False)
+        assert "user_id" in await next_refusal()
+
+        for _ in range(2):
+            redrive = ("dead-letters", "redrive", "--code", code, "--again")
+            assert "3 redriven" in await operate(deployed, *redrive, **roles)
+            for _ in range(3):
+                await next_refusal()
+        assert "user gateway" in await operate(deployed, "dead-letters", "show", "--code", code)
+
+        await publish(deployed, "gateway", "player.disconnected", SESSION)
+        await publish(deployed, "engine", "turn.started", TURN)
+        await receive(deployed, "decision.made", rule="nothing-in-pot")
+    assert "3 dropped" in await operate(deployed, "dead-letters", "drop", "--code", code, "--yes")
+
+
+async def test_client_logs_a_forbidden_routing_key(
+    deployed: Deployed, caplog: pytest.LogCaptureFixture
+) -> None:
+    publisher = Publisher(deployed.url("engine"), "/engines/1", role="gateway")
+    await publisher.__aenter__()
+    publisher.publish(TableClosed(table_id="t1"))
+    async with asyncio.timeout(60):
+        while "ACCESS_REFUSED" not in caplog.text:  # noqa: ASYNC110 - a log cannot be awaited
+            await asyncio.sleep(0.01)
+    assert await publisher.close(0) == 1
+
+
+def test_operator_can_run_conformance_checks(deployed: Deployed) -> None:
+    result = invoke("conform", "both", "--amqp", deployed.url("operator"), "--for", "0.1")
+    assert result.exit_code == 2
+    assert "no events to check" in result.output
