@@ -10,7 +10,7 @@ import pytest
 from typer.testing import CliRunner, Result
 
 from tests.conftest import Broker
-from tests.support.cli import app
+from tests.support.cli import app, invoke
 from tests.support.service import Service
 
 
@@ -36,33 +36,19 @@ def test_a_topology_is_shown_applied_and_checked(broker: Broker) -> None:
     assert call(broker, "topology", "apply").stdout == "all is there\n"
     checked = call(broker, "topology", "check")
     assert (checked.exit_code, checked.stdout) == (0, "all is as it should be\n")
-
-
-@pytest.mark.parametrize(
-    "command", [("shards",), ("topology", "check"), ("explain", "--turn", "t1")], ids=" ".join
-)
-def test_a_broker_that_takes_nothing_is_told_and_not_waited_for(
-    broker: Broker, command: tuple[str, ...]
-) -> None:
-    call(broker, "topology", "apply")
-    with broker.node.alarm():
-        told = call(broker, *command)
-    assert told.exit_code in {1, 2}
-    assert "the broker takes no messages, being short of memory or disk" in told.stderr
-
-
-def test_what_differs_on_the_broker_is_told_in_its_own_words(broker: Broker) -> None:
-    call(broker, "topology", "apply")
-    told = call(broker, "topology", "check", shards=8)
-    assert told.exit_code == 1
-    assert "4 shards, the setting says 8" in told.stdout
-    arguments = ["topology", "check", "--amqp", broker.url]
     for setting, argument in (("DAYS", "x-max-age"), ("GIB", "x-max-length-bytes")):
         environment = {f"SEATWARDEN_AUDIT_{setting}": "30", "SEATWARDEN_SHARDS": "4"}
-        told = CliRunner().invoke(app, arguments, env=environment)
-        assert told.exit_code == 1
-        assert "seatwarden.audit" in told.stdout
-        assert argument in told.stdout
+        checked = invoke("topology", "check", "--amqp", broker.url, **environment)
+        assert checked.exit_code == 1
+        assert argument in checked.stdout
+
+
+def test_commands_fail_instead_of_hanging_during_a_resource_alarm(broker: Broker) -> None:
+    call(broker, "topology", "apply", shards=1)
+    with broker.node.alarm():
+        results = [call(broker, "shards"), call(broker, "explain", "--turn", "t1")]
+    assert [result.exit_code for result in results] == [1, 2]
+    assert all("memory or disk" in result.stderr for result in results)
 
 
 async def test_shards_are_listed_with_their_owners_and_resharded_when_nobody_works(

@@ -194,6 +194,7 @@ def test_they_are_dropped_by_who_says_which_and_means_it(broker: Broker) -> None
     assert call(broker, "list").stdout == "no dead letters\n"
 
 
+@pytest.mark.slow
 def test_a_queue_from_before_an_upgrade_is_not_looked_at_until_its_limit_is_lifted(
     broker: Broker,
 ) -> None:

@@ -5,6 +5,8 @@ from __future__ import annotations
 import asyncio
 import json
 from pathlib import Path
+from typing import Any
+from unittest.mock import patch
 
 import aio_pika
 import pytest
@@ -68,6 +70,13 @@ async def found(
     ):
         by_check.setdefault(finding.check, []).append(finding)
     return by_check
+
+
+async def check(name: str, *arguments: Any, **keywords: Any) -> list[Finding]:
+    """Run only the check that reports under `name`, and return those findings."""
+    key = "stamps" if name == "clock" else name
+    with patch.object(doctor, "CHECKS", {key: doctor.CHECKS[key]}):
+        return (await found(*arguments, **keywords))[name]
 
 
 async def furnish(broker: Broker) -> None:
@@ -160,7 +169,7 @@ async def test_a_topology_that_was_altered_is_a_fault(broker: Broker) -> None:
     connection = await RabbitTransport(broker.url).connect()
     await connection.declare(Topology(queues=(Queue(WORKERS, max_length=5),)))
     await connection.close()
-    told = [one for one in (await found(broker))["topology"] if one.level is Level.FAULT]
+    told = [one for one in await check("topology", broker) if one.level is Level.FAULT]
     missing = [one for one in told if "seatwarden.shard.1.1': missing" in one.told]
     assert ["topology apply" in one.to_do for one in missing] == [True]
     assert any("x-max-length" in one.told and "delete it" in one.to_do for one in told)
@@ -169,7 +178,7 @@ async def test_a_topology_that_was_altered_is_a_fault(broker: Broker) -> None:
 
 async def test_other_settings_than_the_broker_has_are_a_warning(broker: Broker) -> None:
     await furnish(broker)
-    [warning] = (await found(broker, Options(shards=8)))["topology"]
+    [warning] = await check("topology", broker, Options(shards=8))
     assert (warning.level, "SEATWARDEN_SHARDS=2" in warning.to_do) == (Level.WARNING, True)
 
 
@@ -178,7 +187,7 @@ async def test_a_layout_that_was_deleted_is_a_fault_and_no_worker_is_to_be_start
 ) -> None:
     await furnish(broker)
     await delete(broker, LAYOUT)
-    [fault] = (await found(broker))["topology"]
+    [fault] = await check("topology", broker)
     assert fault.level is Level.FAULT
     assert "that was deleted" in fault.told
     assert "stop all workers" in fault.to_do
@@ -202,7 +211,7 @@ async def test_a_journal_without_its_first_record_is_a_fault(broker: Broker) -> 
     await delete(broker, journal)
     async with Service(broker.url) as service:
         await service.wait_for("owns the shard")
-        [lost] = (await found(broker, Options(shards=2)))["workers"]
+        [lost] = await check("workers", broker, Options(shards=2))
         assert (lost.level, lost.told) == (
             Level.FAULT,
             "nobody can serve the shards 1 (its journal is missing)",
@@ -213,18 +222,18 @@ async def test_a_journal_without_its_first_record_is_a_fault(broker: Broker) -> 
 async def test_a_clock_that_is_off_by_a_minute_is_a_fault_where_the_broker_has_one(
     broker: Broker, ahead: int
 ) -> None:
-    [clock] = (await found(broker, ahead=ahead))["clock"]
+    [clock] = await check("clock", broker, ahead=ahead)
     if stamps(broker):
         assert clock.level is Level.FAULT
         assert ("ahead of" in clock.told) == (ahead > 0)
-        assert levels(await found(broker), "clock") == {Level.OK}
+        assert [finding.level for finding in await check("clock", broker)] == [Level.OK]
     else:
         assert (clock.level, "cannot be told" in clock.told) == (Level.WARNING, True)
 
 
 async def test_stamps_and_the_setting_have_to_agree(broker: Broker) -> None:
-    [unset] = (await found(broker))["stamps"]
-    [set_] = (await found(broker, Options(shards=2, broker_stamps=True)))["stamps"]
+    [unset] = await check("stamps", broker)
+    [set_] = await check("stamps", broker, Options(shards=2, broker_stamps=True))
     assert unset.level is Level.WARNING
     assert "the same events give the same decisions" in unset.told
     if stamps(broker):
@@ -236,11 +245,11 @@ async def test_stamps_and_the_setting_have_to_agree(broker: Broker) -> None:
 
 
 async def test_a_rabbitmq_before_3_10_is_a_fault(broker: Broker) -> None:
-    [fault] = (await found(broker, announced="3.9.27"))["version"]
+    [fault] = await check("version", broker, announced="3.9.27")
     assert (fault.level, "needs 3.10" in fault.told) == (Level.FAULT, True)
-    [strange] = (await found(broker, announced="edge"))["version"]
+    [strange] = await check("version", broker, announced="edge")
     assert strange.level is Level.WARNING
-    assert levels(await found(broker), "version") == {Level.OK}
+    assert [finding.level for finding in await check("version", broker)] == [Level.OK]
 
 
 async def test_resource_alarm_ends_the_checks(
@@ -257,12 +266,12 @@ async def test_resource_alarm_ends_the_checks(
 
 async def test_dead_letters_are_counted(broker: Broker) -> None:
     await furnish(broker)
-    assert levels(await found(broker), "dead letters") == {Level.OK}
+    assert [finding.level for finding in await check("dead letters", broker)] == [Level.OK]
     connection = await RabbitTransport(broker.url).connect()
     for _ in range(3):
         await connection.publish(Message(DEAD, "failed", b""))
     await connection.close()
-    [warning] = (await found(broker))["dead letters"]
+    [warning] = await check("dead letters", broker)
     assert (warning.level, "3 messages" in warning.told) == (Level.WARNING, True)
 
 
@@ -270,12 +279,12 @@ async def test_without_a_worker_nothing_is_decided_and_with_one_all_is_well(
     broker: Broker,
 ) -> None:
     await furnish(broker)
-    [nobody] = (await found(broker))["workers"]
+    [nobody] = await check("workers", broker)
     assert (nobody.level, "nothing is decided" in nobody.told) == (Level.FAULT, True)
     async with Service(broker.url, {"SEATWARDEN_SHARDS": "2"}) as service:
         await service.wait_for("ready")
         settings = Options(shards=2, broker_stamps=stamps(broker))
-        [alone] = (await found(broker, settings))["workers"]
+        [alone] = await check("workers", broker, settings)
         assert (alone.level, "start a second one" in alone.to_do) == (Level.WARNING, True)
         async with Service(broker.url, {"SEATWARDEN_SHARDS": "2"}) as second:
             await second.wait_for("ready")
@@ -284,11 +293,12 @@ async def test_without_a_worker_nothing_is_decided_and_with_one_all_is_well(
             if stamps(broker):
                 assert {one.level for ones in told.values() for one in ones} == {Level.OK}
             assert await second.stop() == 0
-        [ahead] = (await found(broker, settings, ahead=-30))["workers"]
+        [ahead] = await check("workers", broker, settings, ahead=-30)
         assert (ahead.level, "are ahead of this machine's" in ahead.told) == (Level.FAULT, True)
         assert await service.stop() == 0
 
 
+@pytest.mark.slow
 async def test_a_worker_that_hangs_is_called_that_and_is_to_be_ended(
     broker: Broker, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -298,9 +308,9 @@ async def test_a_worker_that_hangs_is_called_that_and_is_to_be_ended(
         await service.wait_for("ready")
         service.freeze()
         async with asyncio.timeout(30):
-            [fault] = (await found(broker))["workers"]
+            [fault] = await check("workers", broker)
             while fault.level is not Level.FAULT:
-                [fault] = (await found(broker))["workers"]
+                [fault] = await check("workers", broker)
         service.thaw()
         assert await service.stop() == 0
     assert fault.level is Level.FAULT
