@@ -276,6 +276,9 @@ class Connection(Protocol):
 
         Calls may overlap, and messages are sent in call order. Cancelling a call does not withdraw
         its message.
+
+        Raises:
+            ValueError: If the routing key or a property is too long for AMQP.
         """
 
     async def close(self) -> None:

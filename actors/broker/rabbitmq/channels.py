@@ -84,6 +84,8 @@ class Publisher:
             return Published.RETURNED
         except DeliveryError:
             return Published.NACKED
+        except TypeError as error:  # How pamqp reports a field that is too long.
+            raise ValueError(str(error)) from error
         except ChannelInvalidStateError:
             await self._channel.closing  # Raises the broker's reason, which is more useful.
             raise

@@ -1,4 +1,4 @@
-"""Brokers to hold against the contract: the one in memory, and RabbitMQ behind a proxy."""
+"""A common test interface to the in-memory broker and to RabbitMQ behind a proxy."""
 
 import asyncio
 from collections.abc import Awaitable, Callable, Iterator
@@ -10,37 +10,34 @@ import aio_pika
 
 from actors.broker.memory import MemoryBroker, MemoryConnection, MemoryTransport
 from actors.broker.rabbitmq import RabbitTransport
-from actors.broker.transport import Connection, Delivery, Transport
+from actors.broker.transport import Connection, Delivery
 from tests.conftest import Broker
 from tests.support.rabbitmq.proxy import Proxy
 
-SOON = 60  # seconds; what a test waits for comes in milliseconds
+SOON = 60  # Seconds. Only a failing test waits this long.
 
 
 class Site(Protocol):
-    """A broker of its own for one test, and what a test may do to it."""
+    """One test's broker, with fault injection."""
 
     quiet: float
-    """Seconds after which what has not come will not come."""
+    """Seconds to wait before concluding that nothing will arrive."""
 
     async def connect(self) -> Connection: ...
 
-    def nowhere(self) -> Transport:
-        """Return a way to where no broker listens."""
-
     def mute(self, connection: Connection) -> None:
-        """Let no answer come back on a connection."""
+        """Suppress the broker's replies on a connection."""
 
     def cut(self, connection: Connection) -> None:
-        """Break a connection without a word."""
+        """Drop a connection without a close handshake."""
 
-    def shortage(self) -> AbstractContextManager[None]:
-        """Have the broker take no messages for a while."""
+    def alarm(self) -> AbstractContextManager[None]:
+        """Raise a resource alarm."""
 
     async def delete(self, queue: str) -> None: ...
 
-    async def content_types(self, queue: str) -> list[str | None]:
-        """Return what the messages of a queue are said to be."""
+    async def properties(self, queue: str) -> list[tuple[str | None, str | None]]:
+        """Return the content type and id of each queued message."""
 
     async def close(self) -> None: ...
 
@@ -57,11 +54,6 @@ class MemorySite:
         self._peers[connection] = connection
         return connection
 
-    def nowhere(self) -> Transport:
-        stopped = MemoryBroker()
-        stopped.stop()
-        return MemoryTransport(stopped)
-
     def mute(self, connection: Connection) -> None:
         assert not connection.lost.done()
         self.broker.hold_confirms()
@@ -70,7 +62,7 @@ class MemorySite:
         self.broker.cut(self._peers[connection], "cut by a test")
 
     @contextmanager
-    def shortage(self) -> Iterator[None]:
+    def alarm(self) -> Iterator[None]:
         self.broker.block()
         yield
         self.broker.unblock()
@@ -78,8 +70,8 @@ class MemorySite:
     async def delete(self, queue: str) -> None:
         self.broker.delete(queue)
 
-    async def content_types(self, queue: str) -> list[str | None]:
-        return [message.content_type for message in self.broker.messages(queue)]
+    async def properties(self, queue: str) -> list[tuple[str | None, str | None]]:
+        return [(message.content_type, message.id) for message in self.broker.messages(queue)]
 
     async def close(self) -> None:
         for connection in self._peers:
@@ -95,19 +87,15 @@ class RabbitSite:
         self._proxies: dict[Connection, Proxy] = {}
         self._open = AsyncExitStack()
 
-    async def connect(self) -> Connection:
-        """Connect through a proxy of its own."""
+    async def connect(self, heartbeat: int = 5) -> Connection:
         parts = urlsplit(self.url)
         proxy = await self._open.enter_async_context(Proxy(parts.port or 0))
         netloc = f"{parts.username}:{parts.password}@127.0.0.1:{proxy.port}"
         address = parts._replace(netloc=netloc).geturl()
-        connection = await RabbitTransport(address).connect()
+        connection = await RabbitTransport(address, heartbeat=heartbeat).connect()
         self._open.push_async_callback(connection.close)
         self._proxies[connection] = proxy
         return connection
-
-    def nowhere(self) -> Transport:
-        return RabbitTransport("amqp://guest:hush@127.0.0.1:1/")
 
     def mute(self, connection: Connection) -> None:
         self._proxies[connection].swallow()
@@ -115,20 +103,20 @@ class RabbitSite:
     def cut(self, connection: Connection) -> None:
         self._proxies[connection].cut()
 
-    def shortage(self) -> AbstractContextManager[None]:
+    def alarm(self) -> AbstractContextManager[None]:
         return self._node.alarm()
 
     async def delete(self, queue: str) -> None:
         async with await aio_pika.connect(self.url) as connection, connection.channel() as channel:
             await channel.queue_delete(queue)
 
-    async def content_types(self, queue: str) -> list[str | None]:
+    async def properties(self, queue: str) -> list[tuple[str | None, str | None]]:
         async with await aio_pika.connect(self.url) as connection, connection.channel() as channel:
             declared = await channel.get_queue(queue, ensure=False)
             found = []
             while message := await declared.get(fail=False):
                 assert message.delivery_mode == aio_pika.DeliveryMode.PERSISTENT
-                found.append(message.content_type)
+                found.append((message.content_type, message.message_id))
             return found
 
     async def close(self) -> None:
@@ -136,7 +124,7 @@ class RabbitSite:
 
 
 class Inbox:
-    """What a consumer was given, to be taken out in order."""
+    """A delivery callback that collects messages."""
 
     def __init__(self, site: Site) -> None:
         self._quiet = site.quiet
@@ -158,7 +146,7 @@ class Inbox:
 
 
 async def eventually(condition: Callable[[], Awaitable[bool]]) -> None:
-    """Wait until something is so; TimeoutError if it does not come to be."""
+    """Poll until a condition holds."""
     async with asyncio.timeout(SOON):
         while True:
             if await condition():
@@ -167,6 +155,6 @@ async def eventually(condition: Callable[[], Awaitable[bool]]) -> None:
 
 
 async def reason(connection: Connection) -> str:
-    """Wait until a connection is lost, and return why; TimeoutError if it is not."""
+    """Wait until a connection is lost, and return the reason."""
     async with asyncio.timeout(SOON):
         return await connection.lost

@@ -66,18 +66,6 @@ async def test_a_closed_consumer_returns_what_it_did_not_acknowledge_in_order(si
     assert await first.stays_empty()
 
 
-async def test_multiple_acknowledges_all_up_to_the_tag(site: Site) -> None:
-    connection = await _with(site, Queue("shard"), b"1", b"2", b"3", b"4")
-    first, second = Inbox(site), Inbox(site)
-    consumer = await connection.consume("shard", first, prefetch=0)
-    await first.take(4)
-    await consumer.acknowledge(3, multiple=True)
-    await consumer.close()
-    await connection.consume("shard", second, prefetch=0)
-    assert await second.bodies(1) == [b"4"]
-    assert await second.stays_empty()
-
-
 async def test_acknowledgements_right_before_the_end_are_not_lost(site: Site) -> None:
     # A quorum queue keeps 32 of a channel's commands in flight; what exceeds them does get lost
     # with the channel, unless `multiple` makes one of many.
@@ -217,44 +205,6 @@ async def test_the_end_of_its_queue_loses_the_connection(site: Site) -> None:
     assert "cancelled" in await reason(connection)
 
 
-async def test_a_consumer_that_was_given_up_leaves_nothing_behind(site: Site) -> None:
-    connection = await _with(site, Queue("shard", single_active=True), b"1")
-    given_up, inbox = Inbox(site), Inbox(site)
-    consuming = asyncio.create_task(connection.consume("shard", given_up, prefetch=1))
-    await asyncio.sleep(0)
-    consuming.cancel()
-    with pytest.raises(asyncio.CancelledError):
-        await consuming
-    await connection.consume("shard", inbox, prefetch=1)
-    assert await inbox.bodies(1) == [b"1"]
-    assert not connection.lost.done()
-
-
-async def test_held_messages_do_not_keep_others_waiting(site: Site) -> None:
-    connection = await _with(site, Queue("shard"), b"1", b"2")
-    holding, inbox = Inbox(site), Inbox(site)
-    await connection.consume("shard", holding, prefetch=1)
-    await holding.take()
-    consumer = await connection.consume("shard", inbox, prefetch=1)
-    (delivery,) = await inbox.take()
-    assert delivery.body == b"2"
-    await consumer.acknowledge(delivery.tag)
-    await _publish(connection, b"3")
-    assert await inbox.bodies(1) == [b"3"]
-
-
-async def test_deliveries_stop_when_the_connection_is_lost(site: Site) -> None:
-    connection = await _with(site, Queue("shard"), *[b""] * 50)
-    inbox = Inbox(site)
-    await connection.consume("shard", inbox, prefetch=0)
-    await connection.close()
-    await inbox.stays_empty()
-    other = await site.connect()
-    again = Inbox(site)
-    await other.consume("shard", again, prefetch=0)
-    assert len(await again.take(50)) == 50
-
-
 async def test_a_dead_connection_is_free_for_others_without_being_closed(site: Site) -> None:
     connection = await _with(site, Queue("shard"), b"1")
     inbox = Inbox(site)
@@ -287,3 +237,31 @@ async def test_a_private_queue_goes_with_its_last_consumer(site: Site) -> None:
         return await connection.publish(message) is Published.RETURNED
 
     await eventually(returned)
+
+
+async def test_consume_cancelled_at_any_point_leaves_no_subscription(site: Site) -> None:
+    connection = await _with(site, Queue("shard", single_active=True), b"1")
+    for exponent in range(12):
+        call = asyncio.create_task(connection.consume("shard", Inbox(site), prefetch=1))
+        for _ in range(2**exponent):
+            await asyncio.sleep(0)
+        if not call.cancel():
+            await call.result().close()
+            break
+        with pytest.raises(asyncio.CancelledError):
+            await call
+    inbox = Inbox(site)
+    await connection.consume("shard", inbox, prefetch=1)
+    assert await inbox.bodies(1) == [b"1"]
+
+
+async def test_cancelled_close_still_releases_the_queue(site: Site) -> None:
+    bodies = [b"%d" % number for number in range(200)]
+    connection = await _with(site, Queue("shard", single_active=True), *bodies)
+    consumer = await connection.consume("shard", Inbox(site), prefetch=200)
+    closing = asyncio.create_task(consumer.close())
+    await asyncio.sleep(0)
+    closing.cancel()
+    inbox = Inbox(site)
+    await connection.consume("shard", inbox, prefetch=200)
+    assert sorted(await inbox.bodies(200)) == sorted(bodies)

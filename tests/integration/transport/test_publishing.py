@@ -30,12 +30,6 @@ async def _nacks(connection: Connection, message: Message) -> bool:
     return await connection.publish(message) is Published.NACKED
 
 
-async def test_a_message_that_a_queue_took_is_confirmed(site: Site) -> None:
-    connection = await site.connect()
-    await connection.declare(EVENTS)
-    assert await connection.publish(EVENT) is Published.CONFIRMED
-
-
 async def test_a_message_that_no_queue_takes_is_returned(site: Site) -> None:
     connection = await site.connect()
     await connection.declare(EVENTS)
@@ -78,50 +72,6 @@ async def test_a_full_queue_nacks_what_others_take_all_the_same(site: Site) -> N
     assert len(await inbox.take(3)) == 3
 
 
-async def test_publishing_overlaps_and_keeps_the_order_of_the_calls(site: Site) -> None:
-    connection = await site.connect()
-    await connection.declare(EVENTS)
-    bodies = [b"%d" % number for number in range(500)]
-    calls = [connection.publish(replace(EVENT, body=body)) for body in bodies]
-    assert set(await asyncio.gather(*calls)) == {Published.CONFIRMED}
-    inbox = Inbox(site)
-    await connection.consume("shard", inbox, prefetch=0)
-    assert await inbox.bodies(500) == bodies
-
-
-async def test_each_of_overlapping_calls_gets_its_own_answer(site: Site) -> None:
-    connection = await site.connect()
-    await connection.declare(EVENTS)
-    calls = [connection.publish(replace(EVENT, routing_key=f"{n % 3 + 3}.t")) for n in range(60)]
-    expected = [Published.RETURNED, Published.CONFIRMED, Published.RETURNED] * 20
-    assert await asyncio.gather(*calls) == expected
-
-
-async def test_an_id_that_is_on_its_way_twice_or_too_long_for_amqp_is_answered_right(
-    site: Site,
-) -> None:
-    connection = await site.connect()
-    await connection.declare(EVENTS)
-    for id_ in ("1", "а" * 128):
-        keys = [f"{n % 3 + 3}.t" for n in range(60)]
-        calls = [connection.publish(replace(EVENT, routing_key=key, id=id_)) for key in keys]
-        expected = [Published.RETURNED, Published.CONFIRMED, Published.RETURNED] * 20
-        assert await asyncio.gather(*calls) == expected
-
-
-async def test_a_call_that_was_given_up_does_not_disturb_the_others(site: Site) -> None:
-    connection = await site.connect()
-    await connection.declare(EVENTS)
-    calls = [asyncio.create_task(connection.publish(EVENT)) for _ in range(30)]
-    await asyncio.sleep(0)
-    for call in calls[::3]:
-        call.cancel()
-    answers = await asyncio.gather(*calls, return_exceptions=True)
-    assert [answer for n, answer in enumerate(answers) if n % 3] == [Published.CONFIRMED] * 20
-    assert await connection.publish(EVENT) is Published.CONFIRMED
-    assert not connection.lost.done()
-
-
 async def test_publishing_to_an_unknown_exchange_loses_the_connection(site: Site) -> None:
     connection = await site.connect()
     with pytest.raises(ConnectionLost, match=r"NOT_FOUND.*nowhere"):
@@ -148,14 +98,6 @@ async def test_a_message_arrives_as_it_was_sent(site: Site) -> None:
     assert {name: delivery.headers[name] for name in headers} == headers
 
 
-async def test_the_content_type_is_passed_on(site: Site) -> None:
-    connection = await site.connect()
-    await connection.declare(EVENTS)
-    await connection.publish(EVENT)
-    await connection.publish(replace(EVENT, content_type="text/plain"))
-    assert await site.content_types("shard") == ["application/cloudevents+json", "text/plain"]
-
-
 async def test_size_does_not_matter(site: Site) -> None:
     connection = await site.connect()
     await connection.declare(EVENTS)
@@ -169,7 +111,7 @@ async def test_size_does_not_matter(site: Site) -> None:
 async def test_a_message_expires_in_the_queue(site: Site) -> None:
     connection = await site.connect()
     await connection.declare(EVENTS)
-    await connection.publish(replace(EVENT, body=b"short", expires=0.2))
+    await connection.publish(replace(EVENT, body=b"short", expires=0.1))
     await connection.publish(replace(EVENT, body=b"long", expires=600))
     await connection.publish(replace(EVENT, body=b"kept"))
     await asyncio.sleep(0.5)
@@ -234,3 +176,57 @@ async def test_nobody_publishes_in_the_name_of_another(site: Site) -> None:
     assert told in await reason(connection)
     with pytest.raises(ConnectionLost):
         await publishing
+
+
+async def test_content_type_and_id_reach_the_queue(site: Site) -> None:
+    connection = await site.connect()
+    await connection.declare(EVENTS)
+    message = replace(EVENT, content_type="text/plain", id="m1")
+    await asyncio.gather(connection.publish(message), connection.publish(message))
+    assert await site.properties("shard") == [("text/plain", "m1")] * 2
+
+
+def _mixed(count: int, message_id: str | None) -> tuple[list[Message], list[Published]]:
+    """Return alternately routable and unroutable messages, and their expected outcomes."""
+    messages = [Message("events", f"{4 + n % 2}.t", b"%d" % n, id=message_id) for n in range(count)]
+    return messages, [Published.CONFIRMED, Published.RETURNED] * (count // 2)
+
+
+@pytest.mark.parametrize("message_id", [None, "m1", "é" * 128], ids=["none", "same", "oversized"])
+async def test_concurrent_publishes_keep_order_and_outcomes(
+    site: Site, message_id: str | None
+) -> None:
+    connection = await site.connect()
+    await connection.declare(EVENTS)
+    messages, expected = _mixed(40, message_id)
+    messages.append(EVENT)
+    outcomes = await asyncio.gather(*map(connection.publish, messages))
+    assert outcomes == [*expected, Published.CONFIRMED]
+    inbox = Inbox(site)
+    await connection.consume("shard", inbox, prefetch=0)
+    assert await inbox.bodies(21) == [message.body for message in messages[::2]]
+
+
+async def test_cancelled_publishes_leave_no_gap_and_do_not_affect_others(site: Site) -> None:
+    connection = await site.connect()
+    await connection.declare(EVENTS)
+    messages, expected = _mixed(60, None)
+    calls = [asyncio.create_task(connection.publish(message)) for message in messages]
+    for call in calls[::3]:
+        await asyncio.sleep(0)
+        call.cancel()
+    del calls[::3], expected[::3]
+    assert await asyncio.gather(*calls) == expected
+    inbox = Inbox(site)
+    await connection.consume("shard", inbox, prefetch=0)
+    assert await inbox.bodies(30) == [message.body for message in messages[::2]]
+
+
+async def test_rejected_requests_during_a_publish_burst_keep_the_connection(site: Site) -> None:
+    connection = await site.connect()
+    await connection.declare(EVENTS)
+    for _ in range(10):
+        burst = asyncio.gather(*(connection.publish(EVENT) for _ in range(100)))
+        while not burst.done():
+            assert await connection.survey("missing") is None
+        assert set(await burst) == {Published.CONFIRMED}

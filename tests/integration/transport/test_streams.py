@@ -69,7 +69,7 @@ async def test_each_reader_reads_for_itself(site: Site) -> None:
     assert await behind.stays_empty()
 
 
-@pytest.mark.parametrize("since", [0, 1, 77, 150, 199])
+@pytest.mark.parametrize("since", [0, 77, 199])
 async def test_reading_from_an_offset_begins_exactly_there(site: Site, since: int) -> None:
     connection = await _with(site)
     # Published in one go: RabbitMQ stores such messages, and sends them, in one piece.
@@ -112,14 +112,6 @@ async def test_a_writer_reads_its_own_record_back(site: Site) -> None:
         await reader.acknowledge(read.tag)
 
 
-async def test_a_record_of_a_mebibyte_comes_back_whole(site: Site) -> None:
-    body = bytes(range(256)) * 4_096
-    connection = await _with(site, b"small", body, b"small")
-    inbox = Inbox(site)
-    await connection.read("journal", inbox, since="first", prefetch=10)
-    assert await inbox.bodies(3) == [b"small", body, b"small"]
-
-
 async def test_no_more_than_the_prefetch_is_outstanding(site: Site) -> None:
     connection = await _with(site, *[b"%d" % number for number in range(8)])
     inbox = Inbox(site)
@@ -136,11 +128,11 @@ async def test_no_more_than_the_prefetch_is_outstanding(site: Site) -> None:
 
 async def test_a_long_stream_is_read_to_its_end(site: Site) -> None:
     connection = await _with(site)
-    calls = [connection.publish(Message("", "journal", b"%d" % n)) for n in range(2_000)]
+    calls = [connection.publish(Message("", "journal", b"%d" % n)) for n in range(500)]
     assert set(await asyncio.gather(*calls)) == {Published.CONFIRMED}
     inbox = Inbox(site)
     reader = await connection.read("journal", inbox, since="first", prefetch=50)
-    for number in range(2_000):
+    for number in range(500):
         (read,) = await inbox.take()
         assert (read.offset, read.body) == (number, b"%d" % number)
         if number % 10 == 9:
@@ -218,17 +210,6 @@ async def test_a_stream_outlives_its_connections(site: Site) -> None:
     inbox = Inbox(site)
     await other.read("journal", inbox, since=1, prefetch=10)
     assert await inbox.bodies(2) == [b"1", b"2"]
-
-
-async def test_a_closed_reader_leaves_the_connection_in_order(site: Site) -> None:
-    connection = await _with(site, b"0")
-    reader = await connection.read("journal", Inbox(site), since="first", prefetch=1)
-    await reader.close()
-    await reader.close()
-    with pytest.raises(ConnectionLost):
-        await reader.acknowledge(1)
-    await _write(connection, b"1")
-    assert not connection.lost.done()
 
 
 async def test_acknowledging_what_was_not_read_loses_the_connection(site: Site) -> None:

@@ -1,13 +1,10 @@
-"""Looking at what exists, and clearing it away."""
-
-import asyncio
+"""Inspecting, unbinding and deleting queues."""
 
 import pytest
 
 from actors.broker.transport import (
     Binding,
     Connection,
-    ConnectionLost,
     Exchange,
     Message,
     Published,
@@ -16,7 +13,7 @@ from actors.broker.transport import (
     Topology,
     TopologyConflict,
 )
-from tests.integration.transport.site import Inbox, Site, eventually, reason
+from tests.integration.transport.site import Inbox, Site, eventually
 
 SHARD = Topology(
     exchanges=(Exchange("events"), Exchange("all", "fanout")),
@@ -194,61 +191,3 @@ async def test_what_is_otherwise_is_named_and_not_changed(site: Site) -> None:
     assert journal.startswith("queue 'journal': inequivalent arg")
     assert await connection.differences(SHARD) == []
     assert await connection.publish(Message("events", "4.t", b"")) is Published.CONFIRMED
-
-
-async def test_upkeep_ends_with_the_connection(site: Site) -> None:
-    connection = await site.connect()
-    site.cut(connection)
-    await reason(connection)
-    for call in (
-        connection.survey("shard"),
-        connection.delete("shard"),
-        connection.unbind(SHARD.bindings),
-        connection.differences(SHARD),
-        connection.read("journal", Inbox(site), since="first", prefetch=1),
-    ):
-        with pytest.raises(ConnectionLost):
-            await call
-
-
-async def test_a_broker_short_of_memory_says_so_and_publishers_wait(site: Site) -> None:
-    connection = await site.connect()
-    await connection.declare(SHARD)
-    assert not connection.is_blocked
-
-    async def blocked() -> bool:
-        return connection.is_blocked
-
-    async def free() -> bool:
-        return not connection.is_blocked
-
-    with site.shortage():
-        bodies = [b"%d" % number for number in range(5)]
-        calls = [
-            asyncio.create_task(connection.publish(Message("", "shard", body))) for body in bodies
-        ]
-        await eventually(blocked)
-        await asyncio.sleep(site.quiet)
-        assert not any(call.done() for call in calls)
-    assert set(await asyncio.gather(*calls)) == {Published.CONFIRMED}
-    await eventually(free)
-    inbox = Inbox(site)
-    await connection.consume("shard", inbox, prefetch=0)
-    assert await inbox.bodies(5) == bodies
-
-
-async def test_a_lost_connection_is_not_blocked(site: Site) -> None:
-    connection = await site.connect()
-    await connection.declare(SHARD)
-
-    async def blocked() -> bool:
-        return connection.is_blocked
-
-    with site.shortage():
-        # Of a message without a body RabbitMQ learns too late that it is one.
-        call = asyncio.create_task(connection.publish(Message("", "shard", b"tick")))
-        await eventually(blocked)
-        await connection.close()
-        with pytest.raises(ConnectionLost):
-            await call
-    assert not connection.is_blocked

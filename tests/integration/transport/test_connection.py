@@ -1,4 +1,4 @@
-"""How a connection ends."""
+"""Closing, losing and blocking a connection."""
 
 import asyncio
 import re
@@ -6,34 +6,26 @@ import re
 import pytest
 
 from actors.broker.transport import (
-    CannotConnect,
     ConnectionLost,
     Message,
     Published,
     Queue,
     Topology,
 )
-from tests.integration.transport.site import Inbox, Site, reason
+from tests.integration.transport.site import Inbox, Site, eventually, reason
 
 SHARD = Topology(queues=(Queue("shard"),))
 TICK = Message("", "shard", b"tick")
 
 
-async def test_a_cut_connection_says_so(site: Site) -> None:
-    connection = await site.connect()
-    assert not connection.lost.done()
-    site.cut(connection)
-    assert await reason(connection)
-
-
-async def test_a_closed_connection_says_so(site: Site) -> None:
+async def test_close_resolves_lost(site: Site) -> None:
     connection = await site.connect()
     await connection.close()
     assert await reason(connection) == "closed by this client"
 
 
 @pytest.mark.parametrize("end", ["closed", "cut"])
-async def test_nothing_can_be_done_with_a_lost_connection(site: Site, end: str) -> None:
+async def test_calls_fail_after_loss(site: Site, end: str) -> None:
     connection = await site.connect()
     await connection.declare(SHARD)
     consumer = await connection.consume("shard", Inbox(site), prefetch=1)
@@ -55,7 +47,7 @@ async def test_nothing_can_be_done_with_a_lost_connection(site: Site, end: str) 
 
 
 @pytest.mark.parametrize("end", ["closed", "cut"])
-async def test_who_waits_for_an_answer_learns_that_there_will_be_none(site: Site, end: str) -> None:
+async def test_pending_publishes_fail_on_loss(site: Site, end: str) -> None:
     connection = await site.connect()
     await connection.declare(SHARD)
     site.mute(connection)
@@ -70,7 +62,7 @@ async def test_who_waits_for_an_answer_learns_that_there_will_be_none(site: Site
     assert {type(answer) for answer in answers} == {ConnectionLost}
 
 
-async def test_learning_of_the_loss_leaves_a_task_in_order(site: Site) -> None:
+async def test_loss_does_not_cancel_callers(site: Site) -> None:
     connection = await site.connect()
     await connection.declare(SHARD)
     site.mute(connection)
@@ -92,13 +84,13 @@ async def test_learning_of_the_loss_leaves_a_task_in_order(site: Site) -> None:
     assert results[1:] == [0, 0]
 
 
-async def test_closing_twice_is_closing_once(site: Site) -> None:
+async def test_close_is_idempotent(site: Site) -> None:
     connection = await site.connect()
     await asyncio.gather(connection.close(), connection.close())
     await connection.close()
 
 
-async def test_who_stops_waiting_for_the_end_does_not_bring_it_about(site: Site) -> None:
+async def test_cancelling_a_wait_for_loss_keeps_the_connection(site: Site) -> None:
     connection = await site.connect()
     await connection.declare(SHARD)
     waiting = asyncio.create_task(reason(connection))
@@ -112,7 +104,7 @@ async def test_who_stops_waiting_for_the_end_does_not_bring_it_about(site: Site)
         await connection.publish(TICK)
 
 
-async def test_confirmed_messages_outlive_the_connection(site: Site) -> None:
+async def test_confirmed_messages_survive_loss(site: Site) -> None:
     connection = await site.connect()
     await connection.declare(SHARD)
     await asyncio.gather(*(connection.publish(TICK) for _ in range(100)))
@@ -124,22 +116,64 @@ async def test_confirmed_messages_outlive_the_connection(site: Site) -> None:
     assert not any(delivery.redelivered for delivery in received)
 
 
-async def test_other_connections_do_not_notice(site: Site) -> None:
-    connection, other = await site.connect(), await site.connect()
-    await other.declare(SHARD)
-    site.cut(connection)
-    await reason(connection)
-    assert await other.publish(TICK) is Published.CONFIRMED
-    assert not other.lost.done()
-
-
-async def test_the_broker_says_which_version_it_is(site: Site) -> None:
+async def test_broker_version(site: Site) -> None:
     connection = await site.connect()
     assert connection.broker_version == "memory" or connection.broker_version[:2] in {"3.", "4."}
 
 
-async def test_where_nobody_listens_no_connection_is_made(site: Site) -> None:
-    with pytest.raises(CannotConnect, match="refused") as caught:
-        await site.nowhere().connect()
-    assert "hush" not in str(caught.value)
-    assert "hush" not in repr(caught.value.__cause__)
+async def test_management_calls_fail_after_loss(site: Site) -> None:
+    connection = await site.connect()
+    site.cut(connection)
+    await reason(connection)
+    for call in (
+        connection.survey("shard"),
+        connection.delete("shard"),
+        connection.unbind([]),
+        connection.differences(SHARD),
+        connection.read("journal", Inbox(site), since="first", prefetch=1),
+    ):
+        with pytest.raises(ConnectionLost):
+            await call
+
+
+async def test_alarm_blocks_publishers_and_keeps_their_order(site: Site) -> None:
+    connection = await site.connect()
+    await connection.declare(SHARD)
+    assert not connection.is_blocked
+
+    async def blocked() -> bool:
+        return connection.is_blocked
+
+    async def free() -> bool:
+        return not connection.is_blocked
+
+    with site.alarm():
+        bodies = [b"%d" % number for number in range(5)]
+        calls = [
+            asyncio.create_task(connection.publish(Message("", "shard", body))) for body in bodies
+        ]
+        await eventually(blocked)
+        await asyncio.sleep(site.quiet)
+        assert not any(call.done() for call in calls)
+    assert set(await asyncio.gather(*calls)) == {Published.CONFIRMED}
+    await eventually(free)
+    inbox = Inbox(site)
+    await connection.consume("shard", inbox, prefetch=0)
+    assert await inbox.bodies(5) == bodies
+
+
+async def test_closed_connection_is_not_blocked(site: Site) -> None:
+    connection = await site.connect()
+    await connection.declare(SHARD)
+
+    async def blocked() -> bool:
+        return connection.is_blocked
+
+    with site.alarm():
+        # RabbitMQ does not block on a message with an empty body.
+        call = asyncio.create_task(connection.publish(Message("", "shard", b"tick")))
+        await eventually(blocked)
+        await connection.close()
+        with pytest.raises(ConnectionLost):
+            await call
+    assert not connection.is_blocked

@@ -1,0 +1,231 @@
+"""Behaviour of the RabbitMQ adapter that the in-memory broker does not model."""
+
+import asyncio
+from dataclasses import replace
+
+import pytest
+from pamqp import encode
+
+from actors.broker.pamqp_patch import patch_pamqp
+from actors.broker.rabbitmq import RabbitTransport, session
+from actors.broker.transport import (
+    Binding,
+    CannotConnect,
+    ConnectionLost,
+    Delivery,
+    Exchange,
+    Message,
+    NoEntry,
+    NotLetIn,
+    Published,
+    Queue,
+    Topology,
+    TransportError,
+)
+from tests.conftest import Broker
+from tests.integration.transport.site import SOON, Inbox, RabbitSite, eventually, reason
+from tests.support.rabbitmq.nodes import Node
+
+SHARD = Topology((Exchange("events"),), (Queue("shard"),), (Binding("shard", "events"),))
+TICK = Message("", "shard", b"tick")
+
+
+async def test_wrong_password(broker: Broker) -> None:
+    with pytest.raises(NotLetIn) as caught:
+        await RabbitTransport(broker.url.replace(":guest@", ":hush@")).connect()
+    assert "hush" not in f"{caught.value} {caught.value.__cause__!r}"
+
+
+async def test_unknown_virtual_host(broker: Broker) -> None:
+    with pytest.raises(NoEntry):
+        await RabbitTransport(broker.url + "-unknown").connect()
+
+
+async def test_unencodable_message_fails_only_its_own_call(rabbit: RabbitSite) -> None:
+    connection = await rabbit.connect()
+    await connection.declare(SHARD)
+    for key in ("k" * 256, "é" * 128):
+        with pytest.raises(ValueError, match="255 bytes"):
+            await connection.publish(replace(TICK, routing_key=key))
+        assert await connection.publish(TICK) is Published.CONFIRMED
+
+
+async def test_no_delivery_follows_a_failed_callback(rabbit: RabbitSite) -> None:
+    connection = await rabbit.connect()
+    await connection.declare(SHARD)
+    tags = []
+
+    def fail(delivery: Delivery) -> None:
+        tags.append(delivery.tag)
+        raise KeyError
+
+    await connection.consume("shard", fail, prefetch=10)
+    await asyncio.gather(*(connection.publish(TICK) for _ in range(10)), return_exceptions=True)
+    assert "KeyError" in await reason(connection)
+    await connection.close()
+    assert tags == [1]
+
+
+async def test_malformed_properties_keep_the_connection(
+    rabbit: RabbitSite, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    patch_pamqp()
+    connection = await rabbit.connect()
+    await connection.declare(SHARD)
+    short_string = encode.short_string
+
+    def corrupt(text: str) -> bytes:
+        return short_string(text).replace(b"@@", b"\xff\xfe")
+
+    monkeypatch.setattr(encode, "short_string", corrupt)
+    monkeypatch.setitem(encode.METHODS, "shortstr", corrupt)
+    for message in (
+        replace(TICK, exchange="events", routing_key="55.@@"),
+        replace(TICK, kind="@@", content_type="@@", id="@@"),
+        replace(TICK, headers={"@@": "x"}),
+    ):
+        assert await connection.publish(message) is Published.CONFIRMED
+    inbox = Inbox(rabbit)
+    await connection.consume("shard", inbox, prefetch=10)
+    bad_key, bad_type, bad_header = await inbox.take(3)
+    assert bad_key.routing_key == "55.\ufffd\ufffd"
+    assert bad_type.kind == "\ufffd\ufffd"
+    assert (bad_header.headers, bad_header.body) == ({}, TICK.body)
+
+
+async def test_close_with_a_full_socket_leaves_no_tasks(
+    broker: Broker, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(session, "CLOSE_TIMEOUT_SECONDS", 0.2)
+    tasks_before = asyncio.all_tasks()
+    connection = await RabbitTransport(broker.url, heartbeat=SOON).connect()
+    await connection.declare(SHARD)
+    await connection.publish(TICK)
+    inbox: asyncio.Queue[Delivery] = asyncio.Queue()
+    consumer = await connection.consume("shard", inbox.put_nowait, prefetch=1)
+    delivery = await inbox.get()
+    large = replace(TICK, body=b"x" * 1_000_000)
+    with broker.node.alarm():
+        sent = asyncio.gather(*map(connection.publish, [large] * 30), return_exceptions=True)
+        await asyncio.sleep(0.2)
+        # The ack waits for the socket to drain, and the rest fill the library's write queue.
+        queued = asyncio.gather(
+            consumer.acknowledge(delivery.tag),
+            *map(connection.publish, [TICK] * 30),
+            *map(connection.survey, ["shard"] * 15),
+            return_exceptions=True,
+        )
+        await asyncio.sleep(0.2)
+        async with asyncio.timeout(SOON):
+            await connection.close()
+            assert {type(error) for error in [*await sent, *(await queued)[1:]]} == {ConnectionLost}
+
+    async def finished() -> bool:
+        return asyncio.all_tasks() <= tasks_before
+
+    await eventually(finished)
+
+
+async def test_pending_requests_end_with_the_connection(rabbit: RabbitSite) -> None:
+    connection = await rabbit.connect()
+    await connection.declare(SHARD)
+    consumer = await connection.consume("shard", Inbox(rabbit), prefetch=1)
+    rabbit.mute(connection)
+    calls = asyncio.gather(
+        connection.declare(SHARD),
+        connection.consume("shard", Inbox(rabbit), prefetch=1),
+        consumer.close(),
+        return_exceptions=True,
+    )
+    await asyncio.sleep(rabbit.quiet)
+    rabbit.cut(connection)
+    declared, consumed, closed = await asyncio.wait_for(calls, SOON)
+    assert (type(declared), type(consumed), closed) == (ConnectionLost, ConnectionLost, None)
+
+
+@pytest.mark.slow
+async def test_missed_heartbeats_close_both_sides(rabbit: RabbitSite) -> None:
+    muted, standby = await rabbit.connect(heartbeat=1), await rabbit.connect()
+    await muted.declare(SHARD)
+    await muted.publish(TICK)
+    inbox = Inbox(rabbit)
+    await muted.consume("shard", inbox, prefetch=1)
+    await inbox.take()
+    await standby.consume("shard", inbox, prefetch=1)
+    rabbit.mute(muted)
+    with pytest.raises(ConnectionLost, match="no sign of life"):
+        await muted.publish(TICK)
+    (delivery,) = await inbox.take()
+    assert delivery.redelivered
+
+
+async def test_forced_close_reports_its_reason(broker: Broker) -> None:
+    connection = await RabbitTransport(broker.url).connect()
+    connections = "rabbit_networking:connections()"
+    broker.node.eval(f'[rabbit_networking:close_connection(C, "upgrade") || C <- {connections}]')
+    assert await reason(connection) == "CONNECTION_FORCED - upgrade"
+    await connection.close()
+
+
+async def test_connection_name_is_visible_to_operators(broker: Broker) -> None:
+    connection = await RabbitTransport(broker.url, name="worker on table-7").connect()
+    listed = await asyncio.to_thread(broker.node.ctl, "list_connections", "client_properties")
+    assert "worker on table-7" in listed
+    await connection.close()
+
+
+async def test_confirmed_message_survives_a_broker_crash(own_node: Node) -> None:
+    connection = await RabbitTransport(own_node.url).connect()
+    await connection.declare(SHARD)
+    assert await connection.publish(TICK) is Published.CONFIRMED
+    held: list[Delivery] = []
+    await connection.consume("shard", held.append, prefetch=0)
+    # RabbitMQ takes about a second to persist a new quorum queue.
+    await asyncio.sleep(2)
+    own_node.kill()
+    assert await reason(connection)
+    with pytest.raises(ConnectionLost):
+        await connection.publish(TICK)
+    await connection.close()
+    with pytest.raises(CannotConnect, match="refused"):
+        await RabbitTransport(own_node.url).connect()
+    await asyncio.to_thread(own_node.start)
+    connection = await RabbitTransport(own_node.url).connect()
+    received: list[Delivery] = []
+    await connection.consume("shard", received.append, prefetch=0)
+
+    async def redelivered() -> bool:
+        return [delivery.body for delivery in received] == [b"tick"]
+
+    await eventually(redelivered)
+    await connection.close()
+
+
+async def test_stream_is_not_reported_missing_during_start_up(own_node: Node) -> None:
+    journal = Topology(queues=(Queue("journal", kind="stream"),))
+    connection = await RabbitTransport(own_node.url).connect()
+    await connection.declare(journal)
+    record = Message("", "journal", b"record")
+    assert await connection.publish(record) is Published.CONFIRMED
+    await connection.close()
+    await asyncio.to_thread(own_node.restart)
+    connection = await RabbitTransport(own_node.url).connect()
+
+    async def seen() -> bool:
+        try:
+            assert await connection.survey("journal")
+        except TransportError as error:
+            assert "down or inaccessible" in str(error)  # noqa: PT017 - the error is optional
+            return False
+        return True
+
+    await eventually(seen)
+    assert await connection.differences(journal) == []
+    read: list[Delivery] = []
+    await connection.read("journal", read.append, since="first", prefetch=1)
+
+    async def read_back() -> bool:
+        return [delivery.body for delivery in read] == [b"record"]
+
+    await eventually(read_back)
+    await connection.close()

@@ -1,0 +1,105 @@
+"""Connection errors, URL redaction and queue arguments, without a broker."""
+
+import asyncio
+import socket
+
+import pytest
+
+from actors.broker.address import redacted
+from actors.broker.rabbitmq import RabbitTransport
+from actors.broker.rabbitmq.connection import queue_arguments
+from actors.broker.transport import (
+    CannotConnect,
+    Queue,
+)
+
+
+async def _connect_error(url: str, seconds: float = 60) -> str:
+    with pytest.raises(CannotConnect) as caught:
+        await RabbitTransport(url, timeout=seconds).connect()
+    message = str(caught.value)
+    assert "hush" not in message + repr(caught.value.__cause__)
+    return message
+
+
+@pytest.mark.parametrize("host", ["127.0.0.1", "localhost"])
+async def test_connection_refused(host: str) -> None:
+    assert "connection refused" in await _connect_error(f"amqp://guest:hush@{host}:1/")
+
+
+async def test_unknown_host(monkeypatch: pytest.MonkeyPatch) -> None:
+    def fail_lookup(*_: object, **__: object) -> None:
+        raise socket.gaierror(socket.EAI_NONAME, "Name or service not known")
+
+    monkeypatch.setattr(socket, "getaddrinfo", fail_lookup)
+    assert "name was not found" in await _connect_error("amqp://guest:hush@nowhere.invalid/")
+
+
+@pytest.mark.parametrize(
+    ("url", "fault"),
+    [
+        ("http://guest:hush@broker/", "amqp:// or amqps://"),
+        ("hush", "amqp:// or amqps://"),
+        ("amqp:///vhost", "no host"),
+        ("amqp://guest:hush@broker..local/", "host or port"),
+        ("amqp://guest:hush/more@broker/", "host or port"),
+        ("amqp://guest:12/hush@broker/", "%2F"),
+    ],
+)
+async def test_invalid_url(url: str, fault: str) -> None:
+    assert fault in await _connect_error(url)
+
+
+async def test_handshake_timeout() -> None:
+    async def never_reply(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        await reader.read()
+        writer.close()
+
+    async with await asyncio.start_server(never_reply, "127.0.0.1", 0) as server:
+        port = server.sockets[0].getsockname()[1]
+        assert "no answer" in await _connect_error(f"amqp://guest:hush@127.0.0.1:{port}/", 0.5)
+
+
+async def test_server_with_another_protocol() -> None:
+    async def refuse(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        await reader.read(8)
+        writer.write(b"HTTP/1.1 400 Bad Request\r\n\r\n")
+        writer.close()
+
+    async with await asyncio.start_server(refuse, "127.0.0.1", 0) as server:
+        port = server.sockets[0].getsockname()[1]
+        assert "is that a RabbitMQ?" in await _connect_error(f"amqp://guest:hush@127.0.0.1:{port}/")
+
+
+@pytest.mark.parametrize(
+    ("url", "shown"),
+    [
+        ("amqp://guest:hush@broker:5672/poker", "amqp://guest:***@broker:5672/poker"),
+        ("amqp://guest:hush@broker", "amqp://guest:***@broker"),
+        ("amqp://guest:hu%40sh@[::1]:5672/?x=hush", "amqp://guest:***@[::1]:5672/"),
+        ("amqp://guest:hu@sh@broker/", "amqp://guest:***@broker/"),
+        ("amqps://broker/", "amqps://broker/"),
+        ("amqp://guest:hu/sh@broker/", "(an address that cannot be read)"),
+        ("amqp://guest:12/hush@broker/", "(an address that cannot be read)"),
+        ("amqp://guest:12#hush@broker/", "(an address that cannot be read)"),
+        ("guest:hush", "(an address that cannot be read)"),
+    ],
+)
+def test_password_is_redacted(url: str, shown: str) -> None:
+    assert redacted(url) == shown
+    assert repr(RabbitTransport(url)) == f"RabbitTransport({shown!r})"
+
+
+@pytest.mark.parametrize(
+    ("version", "limit"),
+    [
+        ("3.10.8", {}),
+        ("3.13.7", {}),
+        ("4.0.5", {"x-delivery-limit": -1}),
+        ("4.1.0-rc.1", {"x-delivery-limit": -1}),
+        ("10.0.0", {"x-delivery-limit": -1}),
+    ],
+)
+def test_delivery_limit_depends_on_the_version(version: str, limit: dict[str, int]) -> None:
+    assert queue_arguments(Queue("shard"), version) == {"x-queue-type": "quorum", **limit}
+    assert queue_arguments(Queue("mine", kind="private"), version) == {}
