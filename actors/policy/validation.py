@@ -10,10 +10,9 @@ from pydantic import ValidationError
 
 from actors.policy import documents
 from actors.policy.documents import Document, DocumentError, Place, Problem
-from statecharts.policies import fields as ladder
-from statecharts.policies import policy as assumptions
+from statecharts.policies import fields
 from statecharts.policies.fields import GraceStep, PlacedFaults
-from statecharts.policies.policy import Contradictions, Policy, contradictions
+from statecharts.policies.policy import Contradictions, Policy, contradictions, in_effect, stands_in
 
 _MOST = 100
 """Faults that are told of one file."""
@@ -74,7 +73,7 @@ class _Reading:
         found += self._of_the_assumed()
         if found or policy is None:
             return None, found
-        assumed = assumptions.in_effect(policy, self._keys)
+        assumed = in_effect(policy, self._keys)
         return policy.model_copy(update={"assumed": assumed}), []
 
     def _odd(self) -> Iterator[Problem]:
@@ -121,7 +120,7 @@ class _Reading:
         if not isinstance(steps, list) or not inside or ("grace",) in inside:
             return
         known = [_step(step) for step in steps]
-        yield from (self._fault(("grace", *inner), why) for inner, why in ladder.faults(known))
+        yield from (self._fault(("grace", *inner), why) for inner, why in fields.faults(known))
 
     def _contradictions(self) -> Iterator[Problem]:
         """Yield what contradicts itself among the keys that are right.
@@ -149,7 +148,7 @@ class _Reading:
             place = ("assumed", number)
             if not isinstance(name, str) or place in self._wrong:
                 continue
-            if not assumptions.stands_in(name, self._keys):
+            if not stands_in(name, self._keys):
                 told = f"{name} does not stand in the file, and so is assumed anyway: leave it out"
                 yield self._fault(place, told)
 

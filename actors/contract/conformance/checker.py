@@ -14,10 +14,10 @@ from actors.broker.transport import Delivery
 from actors.contract.conformance.inspection import Inspection, Origin, inspect
 from actors.contract.conformance.rules import Report, Role, Rule
 from statecharts.base.formatting import lasting
+from statecharts.base.states import Trigger
 from statecharts.base.time import SECOND, from_seconds
 from statecharts.messages.errors import Code
 from statecharts.messages.events import Event
-from statecharts.model.transitions import Trigger
 
 MAX_ENTRIES = 100_000
 """How many events, turns, hands, tables and sources are remembered."""

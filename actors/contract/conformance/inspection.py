@@ -16,11 +16,11 @@ from actors.broker.transport import Delivery
 from actors.contract.conformance.rules import Role, Rule
 from actors.contract.messages import INPUTS, full_type
 from statecharts.base.digests import long
+from statecharts.base.states import Trigger
 from statecharts.messages import batches
 from statecharts.messages.errors import Code, Refusal
 from statecharts.messages.events import Event, decode
 from statecharts.messages.payloads import MAX_STRING, BettingTurn
-from statecharts.model.transitions import Trigger
 
 Violation = tuple[Rule, str]
 

@@ -40,7 +40,7 @@ def call(project: Path, operation: str, request: object) -> Any:
 
 def test_ajv_accepts_the_examples_and_rejects_invalid_events(project: Path) -> None:
     # A JavaScript number cannot distinguish 10**18 from the largest valid amount.
-    invalid = [event for _, event in WRONG if f": {10**18}" not in json.dumps(event)]
+    invalid = [event for _, event in WRONG if str(10**18) not in json.dumps(event)]
     request, expected = {}, {}
     for name in NAMES:
         schema = schema_of(name)
