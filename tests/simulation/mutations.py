@@ -193,6 +193,8 @@ class Mutation:
     faults: tuple[str, ...]
     options: dict[str, Any] = field(default_factory=dict)
     """Overrides for the plan's worker options."""
+    first_seed: int = 0
+    """Where the search starts. A seed known to expose the bug saves time."""
 
 
 UNCOMMITTED_OUTPUT = "published, but in no record that counts"
@@ -208,6 +210,7 @@ MUTATIONS = {
         ("crash at a step", "cut"),
         # The last delivery of a batch is never acknowledged, so only larger batches lose events.
         {"prefetch": 50, "group": 50, "gather_seconds": 0.5},
+        first_seed=24,
     ),
     "confirm-as-commit": Mutation(_confirm_as_commit, UNCOMMITTED_OUTPUT, ("overtake",)),
     "no-deduplication": Mutation(
@@ -218,7 +221,9 @@ MUTATIONS = {
         _no_outage_detection, "a silence that nobody noticed", ("crash", "stop the broker")
     ),
     "reject-rest-of-batch": Mutation(_reject_rest_of_batch, LOST_EVENT, ("cut",)),
-    "partial-batch-commit": Mutation(_partial_batch_commit, LOST_EVENT, ("crash at a step", "cut")),
+    "partial-batch-commit": Mutation(
+        _partial_batch_commit, LOST_EVENT, ("crash at a step", "cut"), first_seed=39
+    ),
     "trace-not-restored": Mutation(
         _trace_not_restored,
         r"expected .*traceparent.*, came \['(?!.*traceparent)",

@@ -19,7 +19,7 @@ IS_LONG = os.environ.get("SEATWARDEN_TEST_LONG") == "1"
 SEEDS = range(1500 if IS_LONG else 80)
 REGRESSION_SEEDS = (940148,)
 REPLAY_SEEDS = range(40, 46 if IS_LONG else 42)
-MUTATION_SEEDS = range(300)
+MAX_MUTATION_SEED = 300
 
 
 @pytest.mark.parametrize("seed", [*SEEDS, *REGRESSION_SEEDS])
@@ -49,7 +49,7 @@ def test_run_is_reproducible_in_another_process() -> None:
 @pytest.mark.parametrize("name", MUTATIONS)
 def test_mutation_causes_the_expected_violation(name: str) -> None:
     mutation = MUTATIONS[name]
-    for seed in MUTATION_SEEDS:
+    for seed in range(mutation.first_seed, MAX_MUTATION_SEED):
         scenario = plan.make(seed, mutation.faults)
         scenario = replace(scenario, options=replace(scenario.options, **mutation.options))
         with mutation.patch():

@@ -243,7 +243,9 @@ async def test_a_worker_that_the_broker_blocks_is_not_ready_and_its_stop_has_an_
     async with a_house() as house:
         await house.pass_time(1)
         house.broker.block()
-        await asyncio.sleep(1.5)
+        async with asyncio.timeout(30):
+            while not house.worker.is_blocked:  # noqa: ASYNC110 - there is no event to wait for
+                await asyncio.sleep(0.01)
         assert not house.worker.ready.is_set()
         stopping = asyncio.create_task(house.stop())
         with pytest.raises(GivenUp, match="short of memory or disk"):
