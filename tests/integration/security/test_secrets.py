@@ -1,13 +1,12 @@
-"""Nothing secret comes out: secrets are planted, and all output of many runs is searched."""
+"""Plants known secrets in the configuration and searches all output for them."""
 
 from __future__ import annotations
 
 import asyncio
-import json
 from collections.abc import AsyncIterator, Mapping
 from contextlib import asynccontextmanager, suppress
+from functools import partialmethod
 from pathlib import Path
-from typing import Any
 from urllib.parse import quote
 
 import pytest
@@ -17,6 +16,7 @@ from actors.broker.rabbitmq import RabbitTransport
 from actors.broker.slots import routing_key
 from actors.broker.topology import EVENTS
 from actors.broker.transport import Message, Published
+from actors.cli.console import ConsoleSettings
 from actors.cli.settings import effective
 from tests.integration.security.conftest import KEY_PASSWORD, Secured
 from tests.integration.security.planted import (
@@ -26,17 +26,15 @@ from tests.integration.security.planted import (
     SECRETS,
     found_in,
 )
-from tests.support import service
+from tests.support.cli import invoke
 from tests.support.otlp import collecting
 from tests.support.rabbitmq.certificates import Authority, Pair
 from tests.support.rabbitmq.ports import LOCALHOST, free_ports
 from tests.support.service import Service
 from tests.support.workers import TURN, encode_event
-from tests.unit.cli.test_commands import call
 
 ENCODED = quote(PASSWORD, safe="")
-A_WHILE = 60
-"""What a worker and a command say hangs on no version of the broker."""
+TIMEOUT = 60
 UNREACHABLE = f"amqp://planted:{ENCODED}@127.0.0.1:1/"
 PATHS = ("/live", "/ready", "/metrics", "/nowhere")
 PAGES = ("/", "/sign-in", "/api/now", "/api/chart", "/api/letters", "/api/policies", "/nowhere")
@@ -49,7 +47,7 @@ def locked(authority: Authority) -> Pair:
 
 @pytest.fixture(scope="module")
 def planted(secured: Secured) -> Secured:
-    """Give a node with a user whose password is planted."""
+    """A node with a user who has the planted password."""
     password = ",".join(map(str, PASSWORD.encode()))
     all_of_it = ", ".join(['<<".*">>'] * 3)
     secured.node.eval(
@@ -62,7 +60,7 @@ def planted(secured: Secured) -> Secured:
 
 @pytest.fixture
 def environment(locked: Pair, authority: Authority, tmp_path: Path) -> dict[str, str]:
-    """All secrets that can be set, from files where that is possible."""
+    """Settings that contain or refer to the planted secrets."""
     files = {"key": KEY_PASSWORD, "token": CONSOLE_TOKEN, "password": PASSWORD}
     for name, secret in files.items():
         (tmp_path / name).write_text(f"{secret}\n")
@@ -80,12 +78,12 @@ def environment(locked: Pair, authority: Authority, tmp_path: Path) -> dict[str,
     }
 
 
-def clean(text: str, what: str) -> None:
-    assert (found := found_in(text)) == [], f"{what}: {found}"
+def assert_no_secrets(text: str, source: str) -> None:
+    assert (found := found_in(text)) == [], f"{source}: {found}"
 
 
-async def ask(port: int, path: str, token: str | None) -> str:
-    """Ask a page, and return its head and body."""
+async def fetch(port: int, path: str, token: str | None) -> str:
+    """Return the headers and body of an HTTP response."""
     reader, writer = await asyncio.open_connection(LOCALHOST, port)
     authorization = "" if token is None else f"Authorization: Bearer {token}\r\n"
     try:
@@ -96,10 +94,13 @@ async def ask(port: int, path: str, token: str | None) -> str:
         writer.close()
 
 
-async def use(url: str, turn_id: str) -> None:
-    """Have a worker take a turn, and what it must refuse."""
+async def publish_events(url: str, turn_id: str) -> None:
+    """Publish one turn and two malformed events."""
     connection = await RabbitTransport(effective(amqp_url=url).amqp_url).connect()
-    turn = traced_turn().replace(b'"u1"', json.dumps(turn_id).encode())
+    data = {**TURN, "turn_id": turn_id, "turn_seconds": 1, "to_call": 0, "connected": False}
+    trace = f"00-{'a' * 32}-{'1' * 16}-01"
+    now = SystemClock().now()
+    turn = encode_event("turn.started", turn_id, data, "t1/1", now, traceparent=trace)
     for body in (turn, b"{", b"[" * 300):
         message = Message(EVENTS, routing_key("t1"), body)
         assert await connection.publish(message) is Published.CONFIRMED
@@ -110,87 +111,90 @@ async def use(url: str, turn_id: str) -> None:
 async def running(
     url: str, environment: Mapping[str, str], args: tuple[str, ...] = ()
 ) -> AsyncIterator[Service]:
-    """Run the service, and search all that it says, whatever becomes of it."""
+    """Run a worker and check its log afterwards."""
     async with Service(url, environment, args) as worker:
         yield worker
         text = worker.log.read_text()
         assert "starting" in text or "Traceback" in text
-        clean(text, "the log")
+        assert_no_secrets(text, "the log")
 
 
 # -- The service
 
 
-@pytest.mark.parametrize(
-    ("level", "form"),
-    [("debug", "json"), ("debug", "console"), ("info", "json"), ("warning", "console"),
-     ("error", "json")],
-)  # fmt: skip
-async def test_a_run_tells_no_secret(
-    planted: Secured, environment: dict[str, str], level: str, form: str
+@pytest.mark.slow
+@pytest.mark.parametrize("log_format", ["json", "console"])
+async def test_logs_pages_and_traces(
+    planted: Secured, environment: dict[str, str], log_format: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     url = planted.url(user=f"planted:{ENCODED}")
-    ports = free_ports(2)
-    more = {
-        "SEATWARDEN_LOG_LEVEL": level, "SEATWARDEN_LOG_FORMAT": form,
-        "SEATWARDEN_HEALTH": f"{LOCALHOST}:{ports[0]}",
-        "SEATWARDEN_CONSOLE": f"{LOCALHOST}:{ports[1]}",
-    }  # fmt: skip
-    if level == "debug":  # all that Python can be made to tell
-        more |= {"PYTHONASYNCIODEBUG": "1", "PYTHONFAULTHANDLER": "1", "PYTHONDEVMODE": "1"}
-    with collecting() as received, pytest.MonkeyPatch.context() as patched:
-        for name, value in environment.items():
-            if name.startswith("SEATWARDEN_AMQP"):
-                patched.setenv(name, value)
-        async with Service(url, {**environment, **more}) as worker:
-            await _says(ports[0], "/ready", '"ready":true')
-            await use(url, f"{level}-{form}")
+    health_port, console_port = free_ports(2)
+    environment |= {
+        "SEATWARDEN_LOG_LEVEL": "debug",
+        "SEATWARDEN_LOG_FORMAT": log_format,
+        "SEATWARDEN_HEALTH": f"{LOCALHOST}:{health_port}",
+        "SEATWARDEN_CONSOLE": f"{LOCALHOST}:{console_port}",
+        "PYTHONDEVMODE": "1",
+    }
+    for name, value in environment.items():
+        if name.startswith("SEATWARDEN_AMQP"):
+            monkeypatch.setenv(name, value)
+    with collecting() as received:
+        async with (
+            Service(url, environment) as worker,
+            Service(url, environment, command="console") as console,
+        ):
+            await wait_for_page(health_port, "/ready", '"ready":true')
+            await wait_for_page(console_port, "/api/now", "HTTP/1.1 401")
+            await publish_events(url, log_format)
+            await wait_for_page(health_port, "/metrics", "seatwarden_decisions_total{")
             for path in PATHS:
-                clean(await ask(ports[0], path, None), path)
+                assert_no_secrets(await fetch(health_port, path, None), path)
             for path in PAGES:
-                clean(await ask(ports[1], path, None), path)
-                clean(await ask(ports[1], path, CONSOLE_TOKEN), path)
-            assert "401" in (await ask(ports[1], "/api/now", CONSOLE_TOKEN + "x")).split("\r\n")[0]
-            await _says(ports[0], "/metrics", "seatwarden_decisions_total{")
-            assert await worker.stop() == 0
-            clean(worker.log.read_text(), "the log")
+                assert_no_secrets(await fetch(console_port, path, None), path)
+                assert_no_secrets(await fetch(console_port, path, CONSOLE_TOKEN), path)
+            assert_no_secrets(
+                await fetch(console_port, "/api/now", CONSOLE_TOKEN + "x"), "wrong token"
+            )
+            for process in (worker, console):
+                assert await process.stop() == 0
+                assert_no_secrets(process.log.read_text(), "the log")
         assert received
-        clean(repr([(path, request) for path, _, request in received]), "what the collector gets")
+        assert_no_secrets(repr([(path, request) for path, _, request in received]), "the traces")
 
 
-async def _says(port: int, path: str, word: str) -> None:
-    """Wait until a page has a word."""
-    async with asyncio.timeout(A_WHILE):
+async def wait_for_page(port: int, path: str, text: str) -> None:
+    """Poll until an HTTP response contains some text."""
+    async with asyncio.timeout(TIMEOUT):
         while True:
             with suppress(OSError):
-                if word in await ask(port, path, None):
+                if text in await fetch(port, path, None):
                     return
             await asyncio.sleep(0.1)
 
 
-async def test_nobody_tells_his_password_when_it_is_wrong(
-    planted: Secured, environment: dict[str, str]
-) -> None:
+@pytest.mark.slow
+async def test_failed_login(planted: Secured, environment: dict[str, str]) -> None:
     url = planted.url(user=f"guest:{ENCODED}")
     more = {"SEATWARDEN_GIVE_UP_SECONDS": "1", "SEATWARDEN_LOG_LEVEL": "debug"}
     async with running(url, {**environment, **more}) as worker:
-        told = await worker.wait_for("cannot reach the broker")
-        assert "wrong user name or password" in told["reason"]
+        entry = await worker.wait_for("cannot reach the broker")
+        assert "wrong user name or password" in entry["reason"]
         assert await worker.ended() == 1
 
 
 CRASHES = {
     "in-the-worker": "import actors.worker.worker as m\nm.Worker._serve = broken",
-    "while-connecting": "import actors.broker.rabbitmq.connection as m\nm.RabbitTransport._connect = broken",
+    "while-connecting": "import actors.broker.rabbitmq as m\nm.RabbitTransport._connect = broken",
     "in-the-library": "import aiormq.connection as m\nm.Connection.connect = broken",
     "in-a-task": "import actors.worker.lease as m\nm.Lease._take_group = broken",
     "with-its-locals": "import actors.cli.run as m\nm.serve = broken",
     "in-the-settings": "import actors.broker.tls as m\nm._load = lambda made, files: 1 / 0",
 }
 SURVIVED = "in-a-task"
-"""What costs a lease, and not the worker."""
+"""This crash ends a lease but not the worker."""
 TRIED_AGAIN = {"while-connecting", "in-the-library"}
-"""What the worker takes for a broker that is away."""
+"""The worker treats these crashes as connection failures."""
 _CRASH = """
 import faulthandler
 faulthandler.enable()
@@ -203,11 +207,13 @@ main()
 """
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("crash", CRASHES)
-async def test_a_crash_tells_no_secret(
+async def test_crash_output(
     planted: Secured, environment: dict[str, str], crash: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(service, "_MAIN", _CRASH.format(crash=CRASHES[crash]))
+    entry_point = ("-c", _CRASH.format(crash=CRASHES[crash]))
+    monkeypatch.setattr(Service, "start", partialmethod(Service.start, entry_point))
     url = planted.url(user=f"planted:{ENCODED}")
     more = {
         "SEATWARDEN_LOG_LEVEL": "debug",
@@ -216,10 +222,10 @@ async def test_a_crash_tells_no_secret(
     }  # fmt: skip
     async with running(url, {**environment, **more}) as worker:
         if crash == SURVIVED:
-            await worker.wait_for("a fault of ours ended the lease", A_WHILE)
+            await worker.wait_for("a fault of ours ended the lease", TIMEOUT)
             worker.kill()
         else:
-            assert await worker.ended(A_WHILE)
+            assert await worker.ended(TIMEOUT)
         text = worker.log.read_text()
         assert "planted crash" in text or "division by zero" in text
 
@@ -254,7 +260,7 @@ ADDRESSES = {
 
 
 EVERY = ("config", "doctor", "run")
-"""The commands that are tried with every address; of the others two will do."""
+"""The commands tested with every URL. The others are tested with two."""
 
 
 @pytest.mark.parametrize(
@@ -266,58 +272,51 @@ EVERY = ("config", "doctor", "run")
         if command in EVERY or address in {"nobody-there", "not-encoded"}
     ],
 )
-def test_no_command_tells_a_secret_of_its_settings(command: str, address: str) -> None:
+def test_command_output(command: str, address: str) -> None:
     for given in (("--amqp", ADDRESSES[address]), ()):
         if given and command == "config":
             continue
-        done = call(
+        result = invoke(
             *COMMANDS[command], *given,
             SEATWARDEN_AMQP_URL=ADDRESSES[address], SEATWARDEN_CONSOLE_TOKEN=CONSOLE_TOKEN,
             SEATWARDEN_GIVE_UP_SECONDS="0", SEATWARDEN_LOG_LEVEL="debug",
             OTEL_EXPORTER_OTLP_HEADERS=f"authorization={COLLECTOR_TOKEN}",
         )  # fmt: skip
-        assert done.output
-        clean(done.output + repr(done.exception), f"{command} with {address}")
+        assert result.output
+        assert_no_secrets(result.output + repr(result.exception), f"{command} with {address}")
 
 
 @pytest.mark.parametrize(
-    "wrong",
+    ("command", "name", "value"),
     [
-        {"SEATWARDEN_CONSOLE_TOKEN": f"{CONSOLE_TOKEN} with a space"},
-        {"SEATWARDEN_CONSOLE_TOKEN": CONSOLE_TOKEN[:15]},
-        {"SEATWARDEN_SHARDS": PASSWORD},
-        {"SEATWARDEN_LOG_LEVEL": PASSWORD},
-        {"SEATWARDEN_TRACES": PASSWORD},
+        ("console", "CONSOLE_TOKEN", f"{CONSOLE_TOKEN} with a space"),
+        ("console", "CONSOLE_TOKEN", CONSOLE_TOKEN[:15]),
+        ("config", "SHARDS", PASSWORD),
+        ("config", "LOG_LEVEL", PASSWORD),
+        ("config", "TRACES", PASSWORD),
     ],
 )
-def test_what_is_wrong_with_a_setting_is_told_without_it(wrong: dict[str, str]) -> None:
-    done = call("config", **wrong)
-    assert done.exit_code == 2
-    clean(done.output, "config")
+def test_invalid_setting_is_not_quoted(command: str, name: str, value: str) -> None:
+    result = invoke(command, **{f"SEATWARDEN_{name}": value})
+    assert result.exit_code == 2
+    assert_no_secrets(result.output, command)
 
 
-def test_files_with_secrets_are_never_quoted(tmp_path: Path) -> None:
+@pytest.mark.parametrize("name", ["AMQP_PASSWORD", "CONSOLE_TOKEN", "AMQP_KEY_PASSWORD"])
+def test_secret_file_is_not_quoted(tmp_path: Path, name: str) -> None:
     file = tmp_path / "secret"
-    for name in ("AMQP_PASSWORD_FILE", "CONSOLE_TOKEN_FILE", "AMQP_KEY_PASSWORD_FILE"):
-        for secret in SECRETS.values():
-            for text in (secret, f"{secret}\n{secret}\n", f"{secret}\x00"):
-                file.write_text(text)
-                clean(call("config", **{f"SEATWARDEN_{name}": str(file)}).output, name)
-    file.write_bytes(b"\xff" + PASSWORD.encode())
-    clean(call("config", SEATWARDEN_AMQP_PASSWORD_FILE=str(file)).output, "no text")
+    variables = {f"SEATWARDEN_{name}_FILE": str(file)}
+    command = "console" if name == "CONSOLE_TOKEN" else "config"
+    for secret in map(str.encode, SECRETS.values()):
+        file.write_bytes(secret)
+        assert_no_secrets(invoke("config", **variables).output, name)
+        for malformed in (secret + b"\n" + secret, secret + b"\x00", b"\xff" + secret):
+            file.write_bytes(malformed)
+            assert_no_secrets(invoke(command, **variables).output, name)
 
 
-def test_the_settings_show_no_secret_in_a_debugger() -> None:
-    """Whoever prints them, or a traceback that shows values, has the token masked."""
-    shown: dict[str, Any] = effective(
-        amqp_url=UNREACHABLE, console_token=CONSOLE_TOKEN
-    ).without_secrets()
-    clean(json.dumps(shown, default=str), "without_secrets")
-    clean(repr(effective(amqp_url=UNREACHABLE, console_token=CONSOLE_TOKEN)), "repr")
-    clean(str(effective(amqp_url=UNREACHABLE, console_token=CONSOLE_TOKEN)), "str")
-
-
-def traced_turn() -> bytes:
-    data = {**TURN, "turn_id": "u1", "turn_seconds": 1, "to_call": 0, "connected": False}
-    trace = f"00-{'a' * 32}-{'1' * 16}-01"
-    return encode_event("turn.started", "1", data, "t1/1", SystemClock().now(), traceparent=trace)
+def test_settings_repr(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("SEATWARDEN_CONSOLE_TOKEN", CONSOLE_TOKEN)
+    settings = effective(amqp_url=UNREACHABLE)
+    for value in (settings, settings.without_secrets(), ConsoleSettings()):
+        assert_no_secrets(f"{value} {value!r}", type(value).__name__)

@@ -17,6 +17,8 @@ from tests.integration.transport.site import eventually
 from tests.support.rabbitmq.certificates import Authority, Pair
 from tests.support.rabbitmq.proxy import Proxy
 
+pytestmark = pytest.mark.slow
+
 HUNG_UP = "it wants a certificate of ours (SEATWARDEN_AMQP_CERT_FILE), or does not accept"
 """What is left to say where the broker closes the connection before its reason has been read."""
 QUEUE = Topology(queues=(Queue("over-tls", kind="private"),))
@@ -53,9 +55,7 @@ async def why_not(url: str) -> str:
 # -- The right one
 
 
-async def test_messages_pass_over_mutual_tls(
-    secured: Secured, ours: Pair
-) -> None:
+async def test_messages_pass_over_mutual_tls(secured: Secured, ours: Pair) -> None:
     url = secured.url(
         cafile=secured.authority.certificate, certfile=ours.certificate, keyfile=ours.key
     )

@@ -1,0 +1,183 @@
+"""Validation of the TLS and publisher settings, and safe loading of YAML."""
+
+import ast
+from pathlib import Path
+
+import pytest
+
+from actors.cli.settings import SettingsError, effective
+from actors.worker.permissions import Say
+from tests.support.cli import invoke
+from tests.support.rabbitmq.certificates import Authority, Pair
+
+ROOT = Path(__file__).parents[3]
+URL = "amqps://seat%40warden:hush@broker.example/"
+PUBLISHERS = "engine:turns,gateway:sessions,operator:relays"
+KEY_PASSWORD = "test key p4ss"  # noqa: S105 - protects a generated test key
+
+
+@pytest.fixture(scope="module")
+def authority(tmp_path_factory: pytest.TempPathFactory) -> Authority:
+    return Authority(tmp_path_factory.mktemp("tls") / "CA")
+
+
+@pytest.fixture(scope="module")
+def pair(authority: Authority) -> Pair:
+    return authority.sign("usual")
+
+
+@pytest.fixture(scope="module")
+def locked(authority: Authority) -> Pair:
+    return authority.sign("shut", password=KEY_PASSWORD)
+
+
+def refused(**settings: str | Path) -> str:
+    with pytest.raises(SettingsError) as caught:
+        effective(**{"amqp_url": URL, **settings})
+    message = str(caught.value)
+    assert "\n" not in message
+    assert "hush" not in message
+    assert KEY_PASSWORD not in message
+    assert "PRIVATE KEY" not in message
+    return message
+
+
+def test_valid_tls_files(pair: Pair, authority: Authority) -> None:
+    settings = effective(
+        amqp_url=URL,
+        amqp_ca_file=authority.certificate,
+        amqp_cert_file=pair.certificate,
+        amqp_key_file=pair.key,
+    )
+    assert settings.without_secrets()["amqp_url"] == "amqps://seat%40warden:***@broker.example/"
+
+
+def test_certificate_and_key_in_one_file(pair: Pair, tmp_path: Path) -> None:
+    both = tmp_path / "both.pem"
+    both.write_text(pair.key.read_text() + pair.certificate.read_text())
+    assert effective(amqp_url=URL, amqp_cert_file=both).amqp_cert_file == both
+
+
+def test_empty_tls_settings_are_unset() -> None:
+    assert effective(amqp_ca_file="", amqp_cert_file="", amqp_key_file="").amqp_ca_file is None
+
+
+def test_missing_file(tmp_path: Path, pair: Pair) -> None:
+    missing = tmp_path / "none.pem"
+    for name, others in (
+        ("amqp_ca_file", {}),
+        ("amqp_cert_file", {}),
+        ("amqp_key_file", {"amqp_cert_file": pair.certificate}),
+    ):
+        message = refused(**{name: missing}, **others)
+        assert message == (
+            f"SEATWARDEN_{name.upper()}: {missing} cannot be read: No such file or directory"
+        )
+
+
+def test_file_with_the_wrong_content(pair: Pair) -> None:
+    assert refused(amqp_ca_file=pair.key).startswith("SEATWARDEN_AMQP_CA_FILE: ")
+    assert refused(amqp_cert_file=pair.key).startswith("SEATWARDEN_AMQP_CERT_FILE: ")
+    message = refused(amqp_cert_file=pair.certificate, amqp_key_file=pair.certificate)
+    assert message.startswith("SEATWARDEN_AMQP_KEY_FILE: ")
+    assert message.endswith("has no private key that can be read, in PEM")
+
+
+def test_mismatched_key(pair: Pair, authority: Authority) -> None:
+    other = authority.sign("somebody-else")
+    message = refused(amqp_cert_file=pair.certificate, amqp_key_file=other.key)
+    assert "is not that of the certificate" in message
+
+
+def test_key_without_a_certificate(pair: Pair) -> None:
+    message = refused(amqp_key_file=pair.key)
+    assert message == "SEATWARDEN_AMQP_KEY_FILE: there is no certificate for it, amqp_cert_file"
+
+
+def test_encrypted_key_needs_its_password(locked: Pair, tmp_path: Path) -> None:
+    files = {"amqp_cert_file": locked.certificate, "amqp_key_file": locked.key}
+    assert refused(**files).endswith("is encrypted, and there is no amqp_key_password_file")
+    password = tmp_path / "password"
+    password.write_text("another password\n")
+    message = refused(**files, amqp_key_password_file=password)
+    assert "its password does not open the key" in message
+    assert "another password" not in message
+    password.write_bytes(b"\xff\xfe")
+    assert refused(**files, amqp_key_password_file=password).endswith("is no text")
+    password.write_text("one\ntwo\n")
+    assert refused(**files, amqp_key_password_file=password).endswith("one line, the password")
+    password.write_text(KEY_PASSWORD + "\n")
+    assert effective(amqp_url=URL, **files, amqp_key_password_file=password)
+
+
+@pytest.mark.parametrize("url", ["amqp://worker:hush@broker.example/", None])
+def test_tls_files_require_amqps(url: str | None, authority: Authority) -> None:
+    with pytest.raises(SettingsError, match="cafile is for amqps://; amqp:// is not encrypted"):
+        effective(amqp_url=url, amqp_ca_file=authority.certificate)
+
+
+def test_file_in_both_url_and_setting(authority: Authority) -> None:
+    message = refused(amqp_url=f"{URL}?cafile=/x.pem", amqp_ca_file=authority.certificate)
+    assert "names a cafile although there is amqp_ca_file" in message
+
+
+@pytest.mark.parametrize("option", ["no_verify_ssl=1", "no_verify_ssl=0", "no_verify_ssl"])
+def test_verification_cannot_be_disabled(option: str) -> None:
+    assert "no_verify_ssl is not taken" in refused(amqp_url=f"{URL}?{option}")
+
+
+@pytest.mark.parametrize("option", ["capath=/etc", "cadata=AAAA"])
+def test_unsupported_url_options(option: str) -> None:
+    assert "put the certificates into one file" in refused(amqp_url=f"{URL}?{option}")
+
+
+def test_publisher_checks_are_off_by_default() -> None:
+    assert effective().options.publishers is None
+    assert effective(publishers="").options.publishers is None
+
+
+def test_service_user_comes_from_the_url() -> None:
+    publishers = effective(publishers=PUBLISHERS, amqp_url=URL).options.publishers
+    assert publishers is not None
+    assert publishers.own == "seat@warden"
+    assert publishers.allowed["engine"] == {Say.TURNS}
+
+
+def test_config_shows_publishers() -> None:
+    result = invoke("config", SEATWARDEN_PUBLISHERS=PUBLISHERS, SEATWARDEN_AMQP_URL=URL)
+    assert result.exit_code == 0
+    assert f"SEATWARDEN_PUBLISHERS={PUBLISHERS}\n" in result.output
+
+
+@pytest.mark.parametrize(
+    ("text", "message"),
+    [
+        ("engine=turns", "'engine=turns' is no user with what he may say"),
+        ("engine:turns", "nobody may say anything of sessions: all of that would be refused"),
+        (f"{PUBLISHERS},seat@warden:turns", "user 'seat@warden' is the service's own"),
+    ],
+)
+def test_invalid_publishers_prevent_start_up(text: str, message: str) -> None:
+    with pytest.raises(SettingsError, match=r"^SEATWARDEN_PUBLISHERS: ") as caught:
+        effective(publishers=text, amqp_url=URL)
+    assert message in str(caught.value)
+    assert "hush" not in str(caught.value)
+    result = invoke("run", SEATWARDEN_PUBLISHERS=text, SEATWARDEN_AMQP_URL=URL)
+    assert result.exit_code == 2
+    assert message in result.output
+
+
+UNSAFE = {
+    "load", "load_all", "unsafe_load", "unsafe_load_all", "full_load", "full_load_all", "Loader",
+    "UnsafeLoader", "FullLoader", "CLoader", "CUnsafeLoader", "CFullLoader", "Dumper",
+}  # fmt: skip
+
+
+def test_only_the_safe_yaml_loader_is_used() -> None:
+    for folder in ("actors", "statecharts"):
+        for file in (ROOT / folder).rglob("*.py"):
+            for node in ast.walk(ast.parse(file.read_text())):
+                if isinstance(node, ast.ImportFrom):
+                    assert node.module != "yaml", file
+                if isinstance(node, ast.Attribute) and isinstance(node.value, ast.Name):
+                    assert node.value.id != "yaml" or node.attr not in UNSAFE, (file, node.attr)
