@@ -1,5 +1,5 @@
 # What each alert is for, played by `promtool test rules`.  {} after a time: nothing fires then.
-rule_files: [../../deploy/prometheus/alerts.yaml]
+rule_files: [../../../deploy/prometheus/alerts.yaml]
 evaluation_interval: 30s
 tests:
   - name: all is well
