@@ -40,10 +40,9 @@ def manifests() -> list[Plain]:
     ]
 
 
-def manifest(kind: str) -> Plain:
-    """Return the one object of a kind."""
-    (found,) = [one for one in manifests() if one["kind"] == kind]
-    return found
+def manifest(kind: str, name: str = "seatwarden") -> Plain:
+    """Return the Kubernetes object with this kind and name."""
+    return {(item["kind"], item["metadata"]["name"]): item for item in manifests()}[kind, name]
 
 
 def dockerfile() -> list[tuple[str, str]]:

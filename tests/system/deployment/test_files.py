@@ -7,6 +7,7 @@ from pathlib import Path
 
 import pytest
 
+from actors.cli.console import ConsoleSettings
 from actors.cli.settings import PREFIX, Settings
 from actors.worker.telemetry.server import LETS_FINISH
 from actors.worker.worker import STOP_SECONDS
@@ -23,9 +24,12 @@ from tests.system.deployment.files import (
     unit,
 )
 
-SETTINGS = {f"{PREFIX}{name.upper()}" for name in Settings.model_fields}
+SETTINGS = {
+    f"{PREFIX}{name.upper()}" for name in Settings.model_fields | ConsoleSettings.model_fields
+}
 STOPPING = STOP_SECONDS + 2 * LETS_FINISH
 """Seconds that a worker may take to end."""
+DEPLOYMENTS = ("seatwarden", "seatwarden-console")
 WORKERS = ("worker-1", "worker-2")
 EXCLUDED = {"clients", "secrets", "__pycache__"}
 FILES = sorted(
@@ -64,7 +68,6 @@ def test_the_settings_can_be_used(
         monkeypatch.setenv(name, value)
     # Where it will be, or as the unit gives it.
     monkeypatch.setenv("SEATWARDEN_AMQP_PASSWORD_FILE", str(secret))
-    monkeypatch.setenv("SEATWARDEN_CONSOLE_TOKEN_FILE", str(secret))
     used = Settings()
     assert used.amqp_url.startswith("amqp://seatwarden:a-secret-of-some-length@")
     assert used.amqp_url.endswith("/seatwarden")
@@ -84,14 +87,13 @@ def test_ports_are_those_that_are_set() -> None:
     for name in WORKERS:
         environment = services[name]["environment"]
         assert environment["SEATWARDEN_HEALTH"].endswith(f":{HEALTH}")
-        assert environment["SEATWARDEN_CONSOLE"].endswith(f":{CONSOLE}")
-        (port,) = services[name]["ports"]
-        assert port.endswith(f":{CONSOLE}")
+    assert services["console"]["environment"]["SEATWARDEN_CONSOLE"].endswith(f":{CONSOLE}")
+    assert services["console"]["ports"] == [f"127.0.0.1:{CONSOLE}:{CONSOLE}"]
     assert ("EXPOSE", f"{HEALTH} {CONSOLE}") in final_stage()
     pod = manifest("Deployment")["spec"]["template"]
     (container,) = pod["spec"]["containers"]
     named = {port["name"]: str(port["containerPort"]) for port in container["ports"]}
-    assert named == {"health": HEALTH, "console": CONSOLE}
+    assert named == {"health": HEALTH}
     assert pod["metadata"]["annotations"]["prometheus.io/port"] == HEALTH
     for port in manifest("Service")["spec"]["ports"]:
         assert str(port["port"]) == named[port["targetPort"]]
@@ -132,7 +134,7 @@ def test_secrets_are_those_that_are_made_and_each_has_its_file() -> None:
     for service in found["services"].values():
         for one in service.get("secrets", ()):
             assert (one["source"] if isinstance(one, dict) else one) in found["secrets"]
-    for name in WORKERS:
+    for name in (*WORKERS, "console"):
         environment = found["services"][name]["environment"]
         files = {value for key, value in environment.items() if key.endswith("_FILE")}
         assert files == {f"/run/secrets/{one}" for one in found["services"][name]["secrets"]}
@@ -179,8 +181,9 @@ def test_containers_are_confined() -> None:
         assert "healthcheck" in compose()["services"][name]
 
 
-def test_pods_are_confined() -> None:
-    pod = manifest("Deployment")["spec"]["template"]["spec"]
+@pytest.mark.parametrize("name", DEPLOYMENTS)
+def test_pods_are_confined(name: str) -> None:
+    pod = manifest("Deployment", name)["spec"]["template"]["spec"]
     (container,) = pod["containers"]
     user = next(argument for instruction, argument in final_stage() if instruction == "USER")
     assert user == f"{pod['securityContext']['runAsUser']}:{pod['securityContext']['runAsGroup']}"
@@ -200,7 +203,9 @@ def test_labels_find_the_pods() -> None:
     assert spec["selector"]["matchLabels"] == labels
     assert manifest("Service")["spec"]["selector"] == labels
     assert manifest("PodDisruptionBudget")["spec"]["selector"]["matchLabels"] == labels
-    assert manifest("NetworkPolicy")["spec"]["podSelector"]["matchLabels"] == labels
+    (selector,) = manifest("NetworkPolicy")["spec"]["podSelector"]["matchExpressions"]
+    pods = [manifest("Deployment", name)["spec"]["template"] for name in DEPLOYMENTS]
+    assert selector["values"] == [pod["metadata"]["labels"][selector["key"]] for pod in pods]
     assert spec["replicas"] > manifest("PodDisruptionBudget")["spec"]["maxUnavailable"]
     for one in manifests():
         assert one["kind"] == "Namespace" or one["metadata"]["namespace"] == "seatwarden"
@@ -220,8 +225,9 @@ def test_the_image_is_named_for_the_version() -> None:
     (version,) = re.findall(r'^version = "(.*)"$', project, re.MULTILINE)
     image = f"seatwarden:{version}"
     assert {compose()["services"][name]["image"] for name in WORKERS} == {image}
-    (container,) = manifest("Deployment")["spec"]["template"]["spec"]["containers"]
-    assert container["image"] == image
+    for name in DEPLOYMENTS:
+        (container,) = manifest("Deployment", name)["spec"]["template"]["spec"]["containers"]
+        assert container["image"] == image
     assert image in (DEPLOY / "Dockerfile").read_text()
 
 
