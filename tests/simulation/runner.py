@@ -46,7 +46,9 @@ def run(plan: Plan, *, verbose: bool = False) -> Result:
         random.seed(plan.seed)
         for module in UUID_USERS:
             stack.enter_context(
-                mock.patch(f"{module}.uuid4", side_effect=lambda: uuid.UUID(int=ids.getrandbits(128)))
+                mock.patch(
+                    f"{module}.uuid4", side_effect=lambda: uuid.UUID(int=ids.getrandbits(128))
+                )
             )
         for name, size in plan.sizes.items():
             stack.enter_context(mock.patch(name, size))

@@ -8,9 +8,9 @@ import pytest
 
 from actors.cli.settings import SettingsError, effective
 from actors.worker.telemetry.endpoint import HealthError, listen
+from tests.support.cli import invoke
 from tests.support.rabbitmq.ports import LOCALHOST
 from tests.support.service import Service
-from tests.unit.cli.test_commands import call
 
 NOWHERE = "amqp://127.0.0.1:1/"
 
@@ -69,7 +69,7 @@ def test_the_extra_that_is_missing_is_told(monkeypatch: pytest.MonkeyPatch) -> N
     monkeypatch.setattr(
         "actors.worker.telemetry.endpoint.NEEDS", ("starlette", "seatwarden_without")
     )
-    result = call("config", SEATWARDEN_HEALTH="127.0.0.1:8641")
+    result = invoke("config", SEATWARDEN_HEALTH="127.0.0.1:8641")
     assert result.exit_code == 2
     assert "pip install '.[http]'" in result.stderr
-    assert call("config").exit_code == 0
+    assert invoke("config").exit_code == 0

@@ -22,9 +22,9 @@ from actors.cli.settings import SettingsError, effective
 from actors.shard.spans import Commit
 from actors.worker.telemetry import TracingError, tracing
 from actors.worker.telemetry.tracing import Otlp, Troubles, Watched, exporting
+from tests.support.cli import invoke
 from tests.support.otlp import PLANTED, collecting, spans_of
 from tests.support.workers import House, a_house
-from tests.unit.cli.test_commands import call
 
 START = "00-" + "a" * 32 + "-" + "1" * 16 + "-01"
 LOSS = "00-" + "b" * 32 + "-" + "2" * 16 + "-01"
@@ -337,10 +337,10 @@ def test_it_is_off_unless_asked_for() -> None:
 
 def test_the_extra_that_is_missing_is_told(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("actors.worker.telemetry.TRACING_MODULES", ("seatwarden_without.sdk",))
-    result = call("config", SEATWARDEN_TRACES="otlp")
+    result = invoke("config", SEATWARDEN_TRACES="otlp")
     assert result.exit_code == 2
     assert "pip install '.[traces]'" in result.stderr
-    assert call("config").exit_code == 0
+    assert invoke("config").exit_code == 0
 
 
 def test_nothing_of_the_library_is_imported_unless_asked() -> None:
