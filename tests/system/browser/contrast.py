@@ -75,7 +75,7 @@ _SCRIPT = """
 """
 
 
-async def too_faint(page: Page) -> list[str]:
-    """Return the texts whose contrast with their ground is too low, each with its ratio."""
+async def low_contrast_texts(page: Page) -> list[str]:
+    """Return the texts whose contrast with their background is too low, each with its ratio."""
     found: list[str] = await page.evaluate(_SCRIPT, [ENOUGH, ENOUGH_IF_LARGE])
     return found

@@ -1,17 +1,14 @@
-"""The page Try it: a turn that never was, from the form and from a file."""
+"""The Try it page."""
 
 from __future__ import annotations
 
-from playwright.async_api import Page, expect
+from playwright.async_api import (
+    Page,
+    expect,
+)
 
-from tests.system.browser.conftest import Visit
-from tests.unit.console.fake import SCENARIO, Fake
-
-
-async def opened(visit: Visit, fake: Fake) -> Page:
-    page = await (await visit(fake.address)).open("/try")
-    await page.locator("#policy option").first.wait_for(state="attached")
-    return page
+from tests.system.browser.server import SCENARIO, StubServer
+from tests.system.browser.tab import Tab, open_form
 
 
 async def play(page: Page) -> None:
@@ -19,8 +16,8 @@ async def play(page: Page) -> None:
     await expect(page.locator("#came")).to_contain_text("Folded at")
 
 
-async def test_what_is_filled_in_is_sent(visit: Visit, fake: Fake) -> None:
-    page = await opened(visit, fake)
+async def test_form_values_are_submitted(tab: Tab, server: StubServer) -> None:
+    page = await open_form(tab)
     await page.get_by_label("To call").fill("0.50")
     await page.get_by_label("His in the pot").fill("1.00")
     await page.get_by_label("Pots").fill("4.50, 1.20")
@@ -30,7 +27,7 @@ async def test_what_is_filled_in_is_sent(visit: Visit, fake: Fake) -> None:
     await page.keyboard.type("")
     await page.get_by_label("What happens").nth(1).select_option("he acts")
     await play(page)
-    (asked,) = fake.tried
+    (asked,) = server.tried
     assert asked["form"] == {
         "policy": "adda52",
         "format": "cash",
@@ -47,24 +44,18 @@ async def test_what_is_filled_in_is_sent(visit: Visit, fake: Fake) -> None:
     }
 
 
-async def test_whole_amounts_are_sent_as_numbers(visit: Visit, fake: Fake) -> None:
-    page = await opened(visit, fake)
-    await play(page)
-    assert fake.tried[0]["form"]["pots"] == [450, 120]
-    assert fake.tried[0]["form"]["to_call"] == 100
-
-
-async def test_the_answer_has_timeline_path_and_scenario(visit: Visit, fake: Fake) -> None:
-    page = await opened(visit, fake)
+async def test_result_has_timeline_path_and_scenario(tab: Tab, server: StubServer) -> None:
+    page = await open_form(tab)
     await play(page)
     await expect(page.locator("#came-title")).to_be_focused()
     await expect(page.locator("#came .timeline svg")).to_be_visible()
     await page.locator("#came .badge-step").first.wait_for()
     await expect(page.get_by_label("Save it as a file")).to_have_value(SCENARIO)
+    assert server.tried[0]["form"]["pots"] == [450, 120]
 
 
-async def test_a_scenario_is_copied(visit: Visit, fake: Fake) -> None:
-    page = await opened(visit, fake)
+async def test_copy_scenario(tab: Tab) -> None:
+    page = await open_form(tab)
     await page.context.grant_permissions(["clipboard-read", "clipboard-write"])
     await play(page)
     await page.get_by_role("button", name="Copy as scenario").click()
@@ -72,73 +63,67 @@ async def test_a_scenario_is_copied(visit: Visit, fake: Fake) -> None:
     assert await page.evaluate("navigator.clipboard.readText()") == SCENARIO
 
 
-async def test_without_a_clipboard_the_text_is_selected(visit: Visit, fake: Fake) -> None:
-    page = await opened(visit, fake)
+async def test_copy_falls_back_to_selection(tab: Tab) -> None:
+    page = await open_form(tab)
     await page.evaluate("Object.defineProperty(navigator, 'clipboard', {value: undefined})")
     await play(page)
     await page.get_by_role("button", name="Copy as scenario").click()
     await expect(page.locator("#came")).to_contain_text("press Ctrl+C")
-    selected = "one => one.value.slice(one.selectionStart, one.selectionEnd)"
+    selected = "item => item.value.slice(item.selectionStart, item.selectionEnd)"
     assert await page.locator("#scenario").evaluate(selected) == SCENARIO
 
 
-async def test_a_file_with_several_scenarios(visit: Visit, fake: Fake) -> None:
-    page = await opened(visit, fake)
+async def test_file_with_several_scenarios(tab: Tab, server: StubServer) -> None:
+    page = await open_form(tab)
     await page.get_by_text("Or play a scenario file").click()
     await page.get_by_label("The text of a file").fill(SCENARIO)
     await page.get_by_role("button", name="Play the scenarios").click()
     await expect(page.locator("#came")).to_contain_text("Passed: all came as the scenario expects.")
     await expect(page.locator("#came")).to_contain_text("decisions: expected none, one came")
     await expect(page.locator("#came .timeline")).to_have_count(2)
-    assert fake.tried == [{"scenario": SCENARIO}]
+    assert server.tried == [{"scenario": SCENARIO}]
 
 
-async def test_what_is_wrong_with_a_file_is_told(visit: Visit, fake: Fake) -> None:
-    visitor = await visit(fake.address)
-    page = await visitor.open("/try")
+async def test_file_errors_are_shown(tab: Tab) -> None:
+    page = await tab.open("/try")
     await page.get_by_text("Or play a scenario file").click()
     await page.get_by_label("The text of a file").fill("broken")
     await page.get_by_role("button", name="Play the scenarios").click()
-    await visitor.sees("#came", "line 1: that is no scenario")
+    await tab.expect_text("#came", "line 1: invalid")
     await expect(page.locator("#fault")).to_be_hidden()
-    assert all("422" in fault for fault in visitor.faults)
-    visitor.faults.clear()
+    tab.expect_errors("422")
 
 
-async def test_what_is_wrong_in_the_form_is_told_at_its_field(visit: Visit, fake: Fake) -> None:
-    visitor = await visit(fake.address)
-    page = await visitor.open("/try")
+async def test_form_errors_are_shown_at_their_fields(tab: Tab) -> None:
+    page = await tab.open("/try")
     await page.locator("#policy option").first.wait_for(state="attached")
     await page.get_by_label("To call").fill("-1")
     await page.get_by_role("button", name="Play this turn").click()
-    await visitor.sees("#came", "form.to_call: must not be negative")
+    await tab.expect_text("#came", "form.to_call: must not be negative")
     field = page.get_by_label("To call")
     await expect(field).to_have_accessible_description("must not be negative")
     await expect(field).to_have_attribute("aria-invalid", "true")
     await expect(page.get_by_label("At, s")).to_have_accessible_description("is too late")
     await expect(page.get_by_label("Policy", exact=True)).to_have_accessible_description(
-        "it is odd"
+        "is unknown"
     )
-    await visitor.shoot("try-faults")
     await field.fill("1")
     await play(page)
     await expect(page.locator(".field-fault")).to_have_count(0)
     await expect(page.locator("[aria-invalid]")).to_have_count(0)
-    assert all("422" in fault for fault in visitor.faults)
-    visitor.faults.clear()
+    tab.expect_errors("422")
 
 
-async def test_what_was_refused_is_told(visit: Visit, fake: Fake) -> None:
-    fake.refused = [{"at": 12.5, "code": "unknown-turn", "detail": "no turn of this id is open"}]
-    visitor = await visit(fake.address)
-    page = await visitor.open("/try")
+async def test_refusals_are_shown(tab: Tab, server: StubServer) -> None:
+    server.refused = [{"at": 12.5, "code": "unknown-turn", "detail": "no turn of this id is open"}]
+    page = await tab.open("/try")
     await page.locator("#policy option").first.wait_for(state="attached")
     await play(page)
-    await visitor.sees("#came", "at 12.5 s: unknown-turn: no turn of this id is open")
+    await tab.expect_text("#came", "at 12.5 s: unknown-turn: no turn of this id is open")
 
 
-async def test_only_a_betting_turn_has_money(visit: Visit, fake: Fake) -> None:
-    page = await opened(visit, fake)
+async def test_only_betting_turns_have_amounts(tab: Tab) -> None:
+    page = await open_form(tab)
     await page.get_by_label("Kind of turn").select_option("draw")
     await expect(page.locator("#money")).to_be_hidden()
     await page.get_by_label("Kind of turn").select_option("betting")

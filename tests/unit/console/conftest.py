@@ -1,25 +1,51 @@
-"""Where nothing comes for a while, nothing will come; in memory that is soon known."""
+"""Consoles on the in-memory broker."""
 
 from __future__ import annotations
 
+from collections.abc import AsyncIterator
+
 import pytest
 
-from actors.admin import dead_letters
-from actors.console.projections import audits, journals, layouts, search
-
-QUIETS = (
-    (audits, "QUIET"),
-    (dead_letters, "PATIENCE_SECONDS"),
-    (journals, "QUIET"),
-    (layouts, "SOON"),
-    (search, "QUIET"),
+from tests.support.console.client import (
+    TOKEN,
+    Client,
+    running_console,
 )
-SHORTER = 10
+from tests.support.workers import House, a_house
 
 
 @pytest.fixture(autouse=True)
-def quiet(request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch) -> None:
-    """Wait less where no broker is asked over a network."""
-    if request.node.get_closest_marker("broker") is None:
-        for module, name in QUIETS:
-            monkeypatch.setattr(module, name, getattr(module, name) / SHORTER)
+def _short_waits(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Shorten the waits that allow for network latency."""
+    for name in (
+        "audit.IDLE_SECONDS",
+        "audit.SAMPLE_IDLE_SECONDS",
+        "journal.IDLE_SECONDS",
+        "monitor.LAYOUT_IDLE_SECONDS",
+        "monitor.MIN_RETRY_SECONDS",
+        "monitor.POLL_SECONDS",
+        "search.IDLE_SECONDS",
+    ):
+        monkeypatch.setattr(f"actors.console.projections.{name}", 0.01)
+    monkeypatch.setattr("actors.admin.dead_letters.PATIENCE_SECONDS", 0.2)
+
+
+@pytest.fixture
+async def house() -> AsyncIterator[House]:
+    async with a_house() as running:
+        yield running
+
+
+@pytest.fixture
+async def console(house: House) -> AsyncIterator[Client]:
+    """A console without a token."""
+    async with running_console(house) as client:
+        yield client
+
+
+@pytest.fixture
+async def secured(house: House) -> AsyncIterator[Client]:
+    """A console that requires a token, and a client that has not signed in."""
+    origins = ("https://console.example.org",)
+    async with running_console(house, token=TOKEN, origins=origins) as client:
+        yield client

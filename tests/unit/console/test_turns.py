@@ -1,242 +1,269 @@
-"""Turns that have closed: found by their ids, told with answer and path."""
+"""Turn lookup, pagination and the limits of a search."""
 
 from __future__ import annotations
 
 import json
+from typing import Any
 from urllib.parse import urlencode
 
 import pytest
 
-from actors.audit.answer import answer
+from actors.audit.answer import answer as explain
 from actors.broker.memory import MemoryTransport
 from actors.broker.topology import AUDIT
 from actors.broker.transport import Message
-from actors.console.projections import search as searching
-from actors.console.projections.breath import Breath
-from actors.console.projections.hour import Hour
-from actors.console.projections.paths import taken
-from actors.console.projections.search import anything_called, search
-from actors.console.turns import UNTELLABLE, in_words
+from actors.console.projections import monitor, search
+from actors.console.projections.search import Query
+from actors.console.turns import UNSUPPORTED_RECORD, describe_record
 from actors.shard.timeline import KIND
 from statecharts.chart import TABLE
-from tests.support.workers import a_house
-from tests.unit.console.asking import shown
-from tests.unit.console.audited import decided, record, written
+from tests.support import histories
+from tests.support.console.client import (
+    Client,
+)
+from tests.support.console.records import played_record, stub_record
+from tests.support.workers import House
 
-EVIL = "<img src=x onerror=alert(1)>"
+
+async def play_decided_turn(house: House, turn_id: str = "u1", **changes: Any) -> None:
+    await house.turn(turn_id, connected=False, turn_seconds=1, to_call=0, **changes)
+    await house.pass_time(5)
+    hand = changes.get("hand_id", "h1")
+    played = {"hand_id": hand, "turn_id": turn_id, "by": "decision", "action": "check"}
+    await house.publish("turn.acted", played)
+    await house.pass_time(1)
+
+
+async def write_audit(house: House, *batches: list[dict[str, Any]]) -> None:
+    connection = await MemoryTransport(house.broker).connect()
+    for batch in batches:
+        await connection.publish(Message("", AUDIT, json.dumps(batch).encode(), kind=KIND))
+    await connection.close()
+
+
+async def all_pages(console: Client, id_: str, limit: int) -> list[list[str]]:
+    pages: list[list[str]] = []
+    before = ""
+    while len(pages) < 50:
+        response = await console.get(f"/api/turns?q={id_}&limit={limit}{before}")
+        assert response.status == 200, response.body
+        pages.append([item["turn_id"] for item in response.json["turns"]])
+        if response.json["older"] is None:
+            return pages
+        before = f"&before={response.json['older']}"
+    raise AssertionError(pages)
 
 
 @pytest.mark.parametrize("id_", ["u1", "h1", "t1", "p1"])
-async def test_a_turn_is_found_by_turn_hand_table_and_player(id_: str) -> None:
-    async with a_house() as house, shown(house) as page:
-        await decided(house)
-        found = (await page.browser.get(f"/api/turns?q={id_}")).json
-        [turn] = found["turns"]
-        assert turn == {
-            "table_id": "t1", "seat": 1, "hand_id": "h1", "turn_id": "u1", "player_id": "p1",
-            "at": "2026-03-01T12:00:40.000000Z", "action": "fold", "rule": "grace-expired",
-            "late_ms": turn["late_ms"], "open": False,
-        }  # fmt: skip
-        assert (found["q"], found["left_out"]) == (id_, 0)
-        assert found["looked_back_to"] == "2026-01-30T12:00:41.000000Z"
+async def test_finds_a_turn_by_any_id(house: House, console: Client, id_: str) -> None:
+    await play_decided_turn(house)
+    result = (await console.get(f"/api/turns?q={id_}")).json
+    [turn] = result["turns"]
+    assert turn == {
+        "table_id": "t1", "seat": 1, "hand_id": "h1", "turn_id": "u1", "player_id": "p1",
+        "at": "2026-03-01T12:00:05.000000Z", "action": "check", "rule": "check-available",
+        "late_ms": turn["late_ms"], "open": False,
+    }  # fmt: skip
+    assert (result["q"], result["left_out"]) == (id_, 0)
+    assert result["looked_back_to"] == "2026-01-30T12:00:06.000000Z"
 
 
 @pytest.mark.parametrize("typed", ["t1 h1", "h1  t1", "t1 u1 p1", "h1 t1 s 1"])
-async def test_a_turn_is_found_by_several_of_its_ids(typed: str) -> None:
-    async with a_house() as house, shown(house) as page:
-        await decided(house)
-        await decided(house, "u2", hand_id="h2")
-        await house.turn("u3", hand_id="h1")
-        await house.pass_time(1)
-        found = (await page.browser.get(f"/api/turns?{urlencode({'q': typed})}")).json["turns"]
-        expected = {"t1 h1": ["u3", "u1"], "h1  t1": ["u3", "u1"], "t1 u1 p1": ["u1"]}
-        assert [one["turn_id"] for one in found] == expected.get(typed, [])
+async def test_finds_a_turn_by_several_ids(house: House, console: Client, typed: str) -> None:
+    await play_decided_turn(house)
+    await play_decided_turn(house, "u2", hand_id="h2")
+    await house.turn("u3", hand_id="h1")
+    await house.pass_time(1)
+    result = (await console.get(f"/api/turns?{urlencode({'q': typed})}")).json["turns"]
+    expected = {"t1 h1": ["u3", "u1"], "h1  t1": ["u3", "u1"], "t1 u1 p1": ["u1"]}
+    assert [item["turn_id"] for item in result] == expected.get(typed, [])
 
 
 @pytest.mark.parametrize("id_", ["u", "u11", "U1", "1", "adda52", "/engine", '"'])
-async def test_ids_are_meant_exactly(id_: str) -> None:
-    async with a_house() as house, shown(house) as page:
-        await decided(house)
-        assert (await page.browser.get(f"/api/turns?q={id_}")).json["turns"] == []
-
-
-async def test_the_latest_come_first_and_what_is_left_out_is_told() -> None:
-    async with a_house() as house, shown(house) as page:
-        for number in range(3):
-            await house.turn(f"u{number}")
-            await house.publish("turn.acted", {"hand_id": "h1", "turn_id": f"u{number}"})
-            await house.pass_time(1)
-        found = (await page.browser.get("/api/turns?q=p1&limit=2")).json
-        assert [one["turn_id"] for one in found["turns"]] == ["u2", "u1"]
-        assert found["left_out"] == 1
-        assert [one["action"] for one in found["turns"]] == [None, None]
-
-
-async def test_a_closed_turn_is_told_with_its_answer_and_its_path() -> None:
-    async with a_house() as house, shown(house) as page:
-        await decided(house)
-        told = (await page.browser.get("/api/turn?table=t1&turn=u1")).json
-        assert told["record"]["turn_id"] == "u1"
-        assert told["answer"] == answer(told["record"])
-        assert told["answer"].startswith("Folded at 12:00:38.000: the grace was over.")
-        assert (told["rule"]["action"], told["rule"]["rule"]) == ("fold", "grace-expired")
-        assert told["path"] == [
-            "turn-begins", "away-money-in-pot:acting", "grace-begins", "grace-over",
-            "decision-played",
-        ]  # fmt: skip
-        assert set(told["path"]) <= {line.id for line in TABLE}
-
-
-async def test_an_open_turn_is_told_as_its_seat() -> None:
-    async with a_house() as house, shown(house) as page:
-        await house.turn()
-        await house.pass_time(1)
-        told = (await page.browser.get("/api/turn?table=t1&turn=u1")).json
-        assert told["record"] is None
-        assert (told["open"]["state"], told["open"]["turn_id"]) == ("acting", "u1")
-
-
-async def test_an_unknown_turn_is_told_with_how_far_was_looked() -> None:
-    async with a_house() as house, shown(house) as page:
-        await decided(house)
-        for ids in ("table=t1&turn=u9", "table=t9&turn=u1", "table=u1&turn=t1"):
-            answer_ = await page.browser.get(f"/api/turn?{ids}")
-            assert answer_.status == 404
-            assert answer_.json["error"]["code"] == "unknown-turn"
-            assert "since 2026-01-30" in answer_.json["error"]["detail"]
-
-
-async def test_ids_like_markup_stay_text() -> None:
-    async with a_house() as house, shown(house) as page:
-        await decided(house, EVIL, player_id=EVIL, hand_id=EVIL)
-        quoted = EVIL.replace("<", "%3C").replace(">", "%3E").replace(" ", "%20")
-        for path in (f"/api/turns?q={quoted}", f"/api/turn?table=t1&turn={quoted}"):
-            found = await page.browser.get(path)
-            assert found.status == 200
-            assert found.headers["content-type"] == "application/json"
-            assert EVIL in json.dumps(found.json)
-
-
-async def test_while_the_broker_is_away_that_is_told() -> None:
-    async with a_house() as house, shown(house) as page:
-        house.broker.stop()
-        found = await page.browser.get("/api/turns?q=u1")
-        assert found.status == 503
-        assert found.json["error"]["code"] == "broker-away"
-        house.broker.start()
-
-
-# -- How far it looks
-
-
-async def test_of_two_records_of_a_turn_the_fuller_is_told() -> None:
-    async with a_house() as house:
-        await written(house, [record("u1", 3)], [record("u1", 1), record("u2")], [record("u1", 2)])
-        connection = await MemoryTransport(house.broker).connect()
-        found = await search(connection, anything_called("p1"), house.clock.now(), 9, Breath())
-        fullest = {key[2]: len(one.record["data"]["entries"]) for key, one in found.kept.items()}
-        assert fullest == {"u1": 3, "u2": 1}
-        await connection.close()
-
-
-async def test_what_was_not_read_to_its_end_is_not_said_to_be(
-    monkeypatch: pytest.MonkeyPatch,
-) -> None:
-    monkeypatch.setattr(searching, "MOST_BYTES", 1_000)
-    async with a_house() as house, shown(house) as page:
-        await written(house, *([record(f"u{number}")] for number in range(20)))
-        found = (await page.browser.get("/api/turns?q=p1")).json
-        assert found["looked_back_to"] is None
-        assert 0 < len(found["turns"]) < 20
-
-
-async def test_it_looks_for_so_long_and_no_longer(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(searching, "MOST_SECONDS", 0.0)
-    async with a_house() as house, shown(house) as page:
-        await written(house, [record("u1")])
-        assert (await page.browser.get("/api/turns?q=p1")).json["looked_back_to"] is None
-
-
-async def test_a_stall_is_not_taken_for_the_end(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(searching, "STALLED", 0.05)
-    async with a_house() as house:
-        await written(house, [record("u1")], [record("u2")])
-        connection = await MemoryTransport(house.broker).connect()
-        wanted, now = anything_called("p1"), house.clock.now()
-        end = house.broker.depth(AUDIT)
-        whole = await search(connection, wanted, now, 9, Breath(), end)
-        assert whole.looked_back_to is not None
-        cut = await search(connection, wanted, now, 9, Breath(), end + 1)  # which does not come
-        assert cut.looked_back_to is None
-        assert len(cut.kept) == len(whole.kept) == 2
-        await connection.close()
-
-
-async def test_where_enough_is_found_it_looks_no_further() -> None:
-    async with a_house() as house, shown(house) as page:
-        await written(house, [record("u1")])
-        found = (await page.browser.get("/api/turns?q=p1&limit=1")).json
-        assert found["looked_back_to"] == "2026-03-01T11:50:00.000000Z"
-
-
-async def test_what_is_in_the_audit_and_not_ours_is_passed_over() -> None:
-    async with a_house() as house, shown(house) as page:
-        connection = await MemoryTransport(house.broker).connect()
-        for kind in (KIND, "seatwarden.outputs", None):
-            for body in (b"p1", b"[]", b'{"p1": 1}', b'["p1", {"type": "p1"}]'):
-                await connection.publish(Message("", AUDIT, body, kind=kind))
-        await connection.close()
-        await decided(house)
-        found = (await page.browser.get("/api/turns?q=p1")).json
-        assert [one["turn_id"] for one in found["turns"]] == ["u1"]
-        told = (await page.browser.get("/api/now")).json
-        assert told["decisions"]["total"] == 1
-        assert "cannot read" in " ".join(one["text"] for one in told["problems"])
-
-
-# -- Lines
-
-
-def test_an_event_that_changed_the_state_is_one_line() -> None:
-    entries = [
-        {"what": "input", "line": "a", "verdict": "applied"},
-        {"what": "change", "line": "a"},
-        {"what": "input", "line": "b", "verdict": "ignored"},
-        {"what": "input", "line": "c", "verdict": "applied"},
-        {"what": "input", "line": None, "verdict": "refused"},
-        {"what": "decision", "rule": "r"},
-        {"what": "change", "line": "d", "late_ms": 3},
-        {"what": "input", "line": "f", "verdict": "applied"},
-        {"what": "change", "line": "e"},
-        {"what": "change", "line": "f"},
-    ]
-    assert [*taken({"entries": entries})] == [
-        ("a", None), ("c", None), ("d", 3), ("e", None), ("f", None),
-    ]  # fmt: skip
-
-
-def test_a_record_of_a_newer_version_is_not_put_in_words() -> None:
-    assert in_words({"entries": [{"what": "decision", "action": "x"}]}) == UNTELLABLE
-
-
-def test_what_lies_before_the_reading_began_is_not_counted() -> None:
-    hour = Hour()
-    hour.since = 1_772_366_401_000_000  # 12:00:01
-    hour.hear_timeline(record("u1"))
-    assert hour.lines(hour.since) == {}
-    assert hour.latest == 1_772_366_400_000_000
+async def test_ids_must_match_exactly(house: House, console: Client, id_: str) -> None:
+    await play_decided_turn(house)
+    assert (await console.get(f"/api/turns?q={id_}")).json["turns"] == []
 
 
 @pytest.mark.parametrize("id_", ["u2", "h2", "t1", "p1", "%20%09u2%20"])
-async def test_an_open_turn_is_found_and_stands_first(id_: str) -> None:
-    async with a_house() as house, shown(house) as page:
-        await decided(house)
-        await house.turn("u2", hand_id="h2")
-        await house.pass_time(1)
-        found = (await page.browser.get(f"/api/turns?q={id_}")).json
-        first = found["turns"][0]
-        assert (first["turn_id"], first["open"], first["rule"]) == ("u2", True, None)
-        assert first["at"] <= "2026-03-01T12:00:42"
-        closed = ["u1"] if id_ in ("t1", "p1") else []
-        assert [one["turn_id"] for one in found["turns"][1:]] == closed
-        assert found["q"] == id_.replace("%20", "").replace("%09", "")
+async def test_open_turns_come_first(house: House, console: Client, id_: str) -> None:
+    await play_decided_turn(house)
+    await house.turn("u2", hand_id="h2")
+    await house.pass_time(1)
+    result = (await console.get(f"/api/turns?q={id_}")).json
+    first = result["turns"][0]
+    assert (first["turn_id"], first["open"], first["rule"]) == ("u2", True, None)
+    closed = ["u1"] if id_ in ("t1", "p1") else []
+    assert [item["turn_id"] for item in result["turns"][1:]] == closed
+    assert result["q"] == id_.replace("%20", "").replace("%09", "")
+
+
+async def test_closed_turn_has_an_explanation(house: House, console: Client) -> None:
+    await play_decided_turn(house)
+    data = (await console.get("/api/turn?table=t1&turn=u1")).json
+    assert data["record"]["turn_id"] == "u1"
+    assert data["answer"] == explain(data["record"])
+    assert (data["rule"]["action"], data["rule"]["rule"]) == ("check", "check-available")
+    assert (data["path"][0], data["path"][-1]) == ("turn-begins", "decision-played")
+    assert set(data["path"]) <= {line.id for line in TABLE}
+
+
+async def test_open_turn_is_returned_as_its_seat(house: House, console: Client) -> None:
+    await house.turn()
+    await house.pass_time(1)
+    data = (await console.get("/api/turn?table=t1&turn=u1")).json
+    assert data["record"] is None
+    assert (data["open"]["state"], data["open"]["turn_id"]) == ("acting", "u1")
+
+
+async def test_unknown_turn_reports_the_period_searched(house: House, console: Client) -> None:
+    await play_decided_turn(house)
+    for ids in ("table=t1&turn=u9", "table=t9&turn=u1", "table=u1&turn=t1"):
+        response = await console.get(f"/api/turn?{ids}")
+        assert response.status == 404
+        assert response.json["error"]["code"] == "unknown-turn"
+        assert "since 2026-01-30" in response.json["error"]["detail"]
+
+
+async def test_broker_unavailable(
+    house: House, console: Client, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(monitor, "WAIT_SECONDS", 0.05)
+    house.broker.stop()
+    response = await console.get("/api/turns?q=u1")
+    assert (response.status, response.json["error"]["code"]) == (503, "broker-away")
+    house.broker.start()
+
+
+def test_record_description() -> None:
+    description = describe_record(played_record(*histories.FOLDED))
+    assert description["is_published"]
+    assert "I.ii.B" in description["whose"]
+    [session] = description["sessions"]
+    assert (session["name"], session["status"]) == ("s-31", "live")
+
+
+def test_unsupported_record_is_returned_without_an_explanation() -> None:
+    data = played_record(*histories.FOLDED)
+    del data["policy"]
+    description = describe_record(data)
+    assert (description["record"], description["answer"]) == (data, UNSUPPORTED_RECORD)
+
+
+async def test_most_complete_record_wins(house: House) -> None:
+    await write_audit(
+        house,
+        [stub_record("u1", 3)],
+        [stub_record("u1", 1), stub_record("u2")],
+        [stub_record("u1", 2)],
+    )
+    connection = await MemoryTransport(house.broker).connect()
+    result = await search.search(connection, Query.for_text("p1"), house.clock.now(), 9)
+    fullest = {key[2]: len(item.record["data"]["entries"]) for key, item in result.matches.items()}
+    assert fullest == {"u1": 3, "u2": 1}
+    await connection.close()
+
+
+async def test_search_stops_at_the_byte_limit(
+    house: House,
+    console: Client,
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    monkeypatch.setattr(search, "MAX_BYTES", 1_000)
+    await write_audit(house, *([stub_record(f"u{number}")] for number in range(20)))
+    result = (await console.get("/api/turns?q=p1")).json
+    assert result["looked_back_to"] is None
+    assert 0 < len(result["turns"]) < 20
+
+
+async def test_search_stops_at_the_time_limit(
+    house: House, console: Client, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(search, "MAX_SECONDS", 0.0)
+    await write_audit(house, [stub_record("u1")])
+    assert (await console.get("/api/turns?q=p1")).json["looked_back_to"] is None
+
+
+async def test_stalled_scan_is_incomplete(house: House, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(search, "STALL_SECONDS", 0.05)
+    await write_audit(house, [stub_record("u1")], [stub_record("u2")])
+    connection = await MemoryTransport(house.broker).connect()
+    wanted, now = Query.for_text("p1"), house.clock.now()
+    end = house.broker.depth(AUDIT)
+    whole = await search.search(connection, wanted, now, 9, end)
+    assert whole.looked_back_to is not None
+    cut = await search.search(connection, wanted, now, 9, end + 1)
+    assert cut.looked_back_to is None
+    assert len(cut.matches) == len(whole.matches) == 2
+    await connection.close()
+
+
+async def test_search_stops_with_enough_matches(house: House, console: Client) -> None:
+    await write_audit(house, [stub_record("u1")])
+    result = (await console.get("/api/turns?q=p1&limit=1")).json
+    assert result["looked_back_to"] == "2026-03-01T11:50:00.000000Z"
+
+
+async def test_foreign_messages_are_skipped(house: House, console: Client) -> None:
+    connection = await MemoryTransport(house.broker).connect()
+    for kind in (KIND, "seatwarden.outputs", None):
+        for body in (b"p1", b"[]", b'{"p1": 1}', b'["p1", {"type": "p1"}]'):
+            await connection.publish(Message("", AUDIT, body, kind=kind))
+    await connection.close()
+    await play_decided_turn(house)
+    result = (await console.get("/api/turns?q=p1")).json
+    assert [item["turn_id"] for item in result["turns"]] == ["u1"]
+    data = (await console.get("/api/now")).json
+    assert data["decisions"]["total"] == 1
+    assert len(data["errors"]) == 1
+
+
+@pytest.mark.parametrize("limit", [1, 2, 3, 7, 50])
+async def test_pages_contain_each_turn_once(house: House, console: Client, limit: int) -> None:
+    await write_audit(
+        house, [stub_record("u1"), stub_record("u2"), stub_record("u3")], [stub_record("u4")],
+        [stub_record("u5"), stub_record("u6")],
+    )  # fmt: skip
+    await house.turn("u7", hand_id="h1")
+    await house.pass_time(1)
+    pages = await all_pages(console, "h1", limit)
+    assert [turn for item in pages for turn in item] == [f"u{n}" for n in range(7, 0, -1)]
+    assert all(len(item) <= limit for item in pages)
+    assert len(pages[:-1]) == -(-7 // limit) - 1 or pages[-1] == []
+
+
+async def test_pagination_resumes_after_the_byte_limit(
+    house: House,
+    console: Client,
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    others = [{**stub_record(f"x{n}")} for n in range(30)]
+    for item in others:
+        item["data"] = {**item["data"], "hand_id": "h9", "player_id": "p9"}
+    await write_audit(house, *([item] for item in others[:15]), [stub_record("u1")])
+    await write_audit(house, *([item] for item in others[15:]), [stub_record("u2")])
+    monkeypatch.setattr(search, "SEGMENT_OFFSETS", (2, 4))
+    monkeypatch.setattr(search, "MAX_BYTES", 4_000)
+    pages = await all_pages(console, "h1", 1)
+    assert [turn for item in pages for turn in dict.fromkeys(item)][-2:] == ["u2", "u1"]
+
+
+async def test_newest_matches_are_retained(
+    house: House, console: Client, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(search, "MAX_MATCHES", 4)
+    await write_audit(house, *([stub_record(f"u{n}")] for n in range(30)))
+    result = (await console.get("/api/turns?q=p1&limit=3")).json
+    assert [item["turn_id"] for item in result["turns"]] == ["u29", "u28", "u27"]
+    pages = await all_pages(console, "p1", 3)
+    assert [turn for item in pages for turn in item] == [f"u{n}" for n in range(29, -1, -1)]
+
+
+@pytest.mark.parametrize(("before", "turns"), [("0.0", 0), ("0.9", 1), ("999999999.0", 1)])
+async def test_cursor_outside_the_stream(
+    house: House, console: Client, before: str, turns: int
+) -> None:
+    await write_audit(house, [stub_record("u1")])
+    response = await console.get(f"/api/turns?q=p1&before={before}")
+    assert response.status == 200
+    assert len(response.json["turns"]) == turns

@@ -1,0 +1,161 @@
+"""The real console process, with RabbitMQ and a failover, and in the demo."""
+
+from __future__ import annotations
+
+import asyncio
+import json
+import re
+import signal
+import sys
+from collections.abc import Iterable
+from datetime import UTC, datetime
+from pathlib import Path
+
+from playwright.async_api import (
+    expect,
+)
+
+from actors.broker.rabbitmq import RabbitTransport
+from actors.broker.slots import routing_key
+from actors.broker.topology import EVENTS
+from actors.broker.transport import Message, Published
+from tests.conftest import Broker
+from tests.support import histories
+from tests.support.console.client import TOKEN
+from tests.support.service import Service
+from tests.system.browser import samples
+from tests.system.browser.tab import Tab
+
+POLICY = "name: night\nbuffer_seconds: 1\ngrace: [{seconds: 8}]\n"
+TABLES = [f"ring-{number}" for number in range(1, 13)]
+PLAYER = samples.HOSTILE[0]
+SHORT_HAND = """\
+variant = "NT"
+antes = [0, 0]
+blinds_or_straddles = [1, 2]
+min_bet = 2
+starting_stacks = [200, 200]
+actions = ["d dh p1 AsKs", "d dh p2 7c2d", "p2 f"]
+"""
+
+
+async def test_console_follows_a_failover(tab: Tab, broker: Broker, tmp_path: Path) -> None:
+    policy = tmp_path / "night.yaml"
+    policy.write_text(POLICY)
+    # The console is not given this policy; it must find it in the journal.
+    settings = {"SEATWARDEN_POLICY": str(policy), "SEATWARDEN_SHARDS": "2"}
+    access = {"SEATWARDEN_CONSOLE": "127.0.0.1:0", "SEATWARDEN_CONSOLE_TOKEN": TOKEN}
+    async with (
+        Service(broker.url, settings),
+        Service(broker.url, settings) as victim,
+        Service(broker.url, access, command="console") as console,
+    ):
+        tab.address = f"http://127.0.0.1:{(await console.wait_for('console_listening'))['port']}"
+        page = await tab.open("/now")
+        await tab.sign_in(TOKEN)
+        await tab.expect_text("#shards", re.compile(r"2 workers.*all at work"))
+        owned = page.locator("#shards td", has_text=re.compile(rf"-{victim.pid}$"))
+        await expect(owned).to_have_count(1)
+
+        await start_turns(broker.url, TABLES)
+        await expect(page.locator(".seats .state-disconnection_grace")).to_have_count(len(TABLES))
+        victim.kill()
+        await expect(owned).to_have_count(0)
+        await tab.expect_text("#decisions .legend", f"grace-expired {len(TABLES)}")
+
+        await check_chart(tab)
+        await check_turn_lookup(tab)
+        await check_try_it(tab)
+        await start_turns(broker.url, ["invalid"], big_blind=0)
+        await check_redrive(tab)
+        await page.close()
+        assert await console.stop() == 0
+        assert TOKEN not in console.log.read_text()
+        assert [line for line in console.log_lines() if line["level"] == "error"] == []
+
+
+async def test_demo_serves_the_console_until_interrupted(tab: Tab, tmp_path: Path) -> None:
+    hand = tmp_path / "hand.phh"
+    hand.write_text(SHORT_HAND)
+    command = (sys.executable, "-m", "actors", "demo", "--console", "--hands", str(hand))
+    demo = await asyncio.create_subprocess_exec(*command, stdout=asyncio.subprocess.PIPE)
+    try:
+        assert demo.stdout is not None
+        output = await asyncio.wait_for(demo.stdout.readuntil(b"Ctrl-C"), 120)
+        tab.address = re.findall(r"http://127\.0\.0\.1:\d+", output.decode())[0]
+        page = await tab.open("/now")
+        await tab.expect_text("#shards", "all at work")
+        await tab.open("/chart")
+        await tab.expect_text("#lines", "turn-begins")
+        await page.close()
+        demo.send_signal(signal.SIGINT)
+        assert await asyncio.wait_for(demo.wait(), 30) == 0
+    finally:
+        if demo.returncode is None:
+            demo.kill()
+        await demo.communicate()
+
+
+async def start_turns(url: str, tables: Iterable[str], big_blind: int = 100) -> None:
+    """Start a one-second turn at each table, for a disconnected player who faces a bet."""
+    connection = await RabbitTransport(url).connect()
+    for table in tables:
+        data = {"turn_id": f"t-{table}", "player_id": PLAYER, "turn_seconds": 1, "connected": False}
+        event = {
+            "specversion": "1.0",
+            "id": table,
+            "source": "/engines/ring",
+            "type": "seatwarden.turn.started.v1",
+            "time": samples.timestamp(datetime.now(UTC)),
+            "subject": f"{table}/1",
+            "data": {**histories.TURN, **data, "big_blind": big_blind},
+        }
+        message = Message(EVENTS, routing_key(table), json.dumps(event).encode())
+        assert await connection.publish(message) is Published.CONFIRMED
+    await connection.close()
+
+
+async def check_chart(tab: Tab) -> None:
+    page = await tab.open("/chart")
+    state = page.locator('[data-state="auto_action"][aria-label]')
+    await expect(state).to_have_attribute(
+        "aria-label", f"auto action: {len(TABLES)} seats, list them"
+    )
+    await state.click()
+    await expect(page.locator(".seats tbody tr")).to_have_count(len(TABLES))
+
+
+async def check_turn_lookup(tab: Tab) -> None:
+    page = await tab.open("/turn")
+    await page.get_by_role("searchbox").fill(PLAYER)
+    await page.keyboard.press("Enter")
+    links = page.locator("#results a")
+    await expect(links).to_have_count(len(TABLES))
+    await page.get_by_role("link", name=f"t-{TABLES[0]}", exact=True).click()
+    await expect(page.locator(".answer")).to_contain_text("the grace was over")
+    await page.locator(".badge-step").first.wait_for()
+
+
+async def check_try_it(tab: Tab) -> None:
+    page = await tab.open("/try")
+    await page.locator("#policy option").first.wait_for(state="attached")
+    await page.get_by_label("Policy", exact=True).select_option("adda52")
+    await page.get_by_role("button", name="Play this turn").click()
+    await expect(page.locator(".answer")).to_contain_text("the grace was over")
+    scenario = await page.get_by_label("Save it as a file").input_value()
+    assert "grace-expired" in scenario
+    await page.get_by_text("Or play a scenario file").click()
+    await page.get_by_label("The text of a file").fill(scenario)
+    await page.get_by_role("button", name="Play the scenarios").click()
+    await tab.expect_text("#came", "Passed: all came as the scenario expects.")
+
+
+async def check_redrive(tab: Tab) -> None:
+    page = await tab.open("/letters")
+    async with asyncio.timeout(30):
+        while "1 dead letter of 1 code" not in await page.locator("#summary").inner_text():
+            await page.get_by_role("button", name="Look again").click()
+            await asyncio.sleep(0.5)
+    await page.get_by_role("button", name="Redrive it all the same ...").click()
+    await page.get_by_role("button", name="Yes, redrive").click()
+    await tab.expect_text("#done", "1 redriven")

@@ -1,0 +1,89 @@
+"""The settings and start-up errors of `seatwarden console` and `demo --console`."""
+
+from __future__ import annotations
+
+import socket
+from pathlib import Path
+
+import pytest
+
+from actors.cli.console import ConsoleSettings
+from tests.support.cli import invoke
+from tests.support.console.client import (
+    TOKEN,
+)
+
+
+def startup_error(*arguments: str, **environment: str) -> str:
+    result = invoke("console", *arguments, stdin=None, **environment)
+    assert result.exit_code == 2
+    return result.stderr
+
+
+@pytest.mark.parametrize("address", ["0.0.0.0:8642", "[::]:8642", "10.0.0.1:8642", "host-1:8642"])
+def test_public_address_needs_a_token(address: str, tmp_path: Path) -> None:
+    assert "SEATWARDEN_CONSOLE_TOKEN" in startup_error("--listen", address)
+    assert "needs a token" in startup_error(SEATWARDEN_CONSOLE=address, SEATWARDEN_CONSOLE_TOKEN="")
+    file = tmp_path / "token"
+    file.write_text(f"{TOKEN}\n")
+    assert ConsoleSettings(console=address, console_token_file=file).token == TOKEN
+
+
+@pytest.mark.parametrize("address", ["127.0.0.1:0", "localhost:8642", "[::1]:8642", "127.9.9.9:1"])
+def test_loopback_needs_no_token(address: str) -> None:
+    assert ConsoleSettings(console=address).token is None
+
+
+@pytest.mark.parametrize("token", ["short", f"{TOKEN} x", "t" * 15 + " ", "ü" * 20])
+def test_invalid_token_is_rejected_without_quoting_it(token: str, tmp_path: Path) -> None:
+    file = tmp_path / "token"
+    file.write_text(token)
+    for name, value in (("TOKEN", token), ("TOKEN_FILE", str(file))):
+        error = startup_error(**{f"SEATWARDEN_CONSOLE_{name}": value})
+        assert f"SEATWARDEN_CONSOLE_{name}:" in error
+        assert token.strip() not in error
+
+
+def test_token_file_errors(tmp_path: Path) -> None:
+    file = tmp_path / "token"
+    environment = {"SEATWARDEN_CONSOLE_TOKEN_FILE": str(file)}
+    assert "cannot be read" in startup_error(**environment)
+    file.write_bytes(b"\xff" * 30)
+    assert "not a text file" in startup_error(**environment)
+    file.write_text(TOKEN)
+    error = startup_error(**environment, SEATWARDEN_CONSOLE_TOKEN=TOKEN)
+    assert "not both" in error
+    assert TOKEN not in error
+
+
+@pytest.mark.parametrize(
+    "text",
+    ["console.example.org", "https://", "ftp://a", "https://a/", "https://a/b", "https://u@a",
+     "https://a,b", "*", "null", "https://a:x", "https://a b"],
+)  # fmt: skip
+def test_invalid_origin_is_rejected(text: str) -> None:
+    assert "SEATWARDEN_CONSOLE_ORIGIN:" in startup_error(SEATWARDEN_CONSOLE_ORIGIN=text)
+
+
+def test_unusable_address() -> None:
+    assert "host:port" in startup_error("--listen", "here")
+    with socket.create_server(("127.0.0.1", 0)) as taken:
+        address = f"127.0.0.1:{taken.getsockname()[1]}"
+        result = invoke("console", "--listen", address)
+    assert result.exit_code == 1
+    assert address in result.stderr
+
+
+@pytest.mark.parametrize("command", ["console", "demo --console"])
+def test_missing_extra(command: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("actors.cli.console.REQUIRED_PACKAGES", ("not_installed",))
+    result = invoke(*command.split())
+    assert result.exit_code == 2
+    assert ".[http]" in result.stderr
+
+
+@pytest.mark.parametrize("option", ["--speed=2", "--amqp=amqp://127.0.0.1:1/"])
+def test_demo_console_rejects_incompatible_options(option: str) -> None:
+    result = invoke("demo", "--console", option)
+    assert result.exit_code == 2
+    assert "--console" in result.stderr

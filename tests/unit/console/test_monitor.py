@@ -1,0 +1,216 @@
+"""Following the service through failovers, resharding and broker failures."""
+
+from __future__ import annotations
+
+import asyncio
+import json
+
+import pytest
+
+from actors.admin import resharding
+from actors.admin.resharding import Resharding
+from actors.broker.memory import MemoryTransport
+from actors.broker.topology import Layout
+from actors.broker.transport import Connection, Message
+from actors.console import views
+from actors.console.projections import monitor
+from actors.console.projections.reader import StreamReader
+from actors.worker.journal.records import RECORD
+from statecharts.base.time import SECOND
+from tests.support.console.client import (
+    Client,
+    in_state,
+    is_loaded,
+    running_console,
+)
+from tests.support.workers import JOURNAL, QUEUE, House, settle
+
+
+async def test_connects_only_while_viewed_and_never_writes(
+    house: House, console: Client, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    await house.turn()
+    await house.pass_time(1)
+    connections = list[Connection]()
+
+    async def connect_read_only() -> Connection:
+        connections.append(await MemoryTransport(house.broker).connect())
+        for method in ("publish", "declare", "consume", "delete"):
+            monkeypatch.setattr(connections[-1], method, None)
+        return connections[-1]
+
+    assert console.monitor.workers is None
+    monkeypatch.setattr(console.monitor.transport, "connect", connect_read_only)
+    monkeypatch.setattr(monitor, "KEEP_ALIVE_SECONDS", 0.3)
+    for _ in range(2):
+        await console.wait_for(in_state("acting"))
+        await asyncio.wait_for(connections[-1].lost, 30)
+        await settle()
+        assert console.monitor.journals == []
+
+
+async def test_seats_remain_visible_after_failover(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    monkeypatch.setattr("actors.worker.supervisor.REBALANCE_SECONDS", 0.02)
+    house = House(shards=2)
+    await house.listen()
+    stop = asyncio.Event()
+    workers = {name: house.another(name) for name in ("a", "b")}
+    running = {name: asyncio.create_task(worker.run(stop)) for name, worker in workers.items()}
+    async with running_console(house) as console:
+        await console.wait_for(
+            lambda now: is_loaded(now) and {item["owner"] for item in now["shards"]} == {"a", "b"}
+        )
+        for table in ("t1", "t2", "t3", "t4"):
+            await house.turn(f"u-{table}", f"{table}/1", connected=False)
+        await house.pass_time(21)
+        data = await console.wait_for(
+            lambda now: in_state("buffer", 4)(now) and now["workers"] == 2
+        )
+        assert {item["shard"] for item in data["seats"]} == {0, 1}
+        running["a"].cancel()
+        await asyncio.gather(running["a"], return_exceptions=True)
+        await house.pass_time(4)
+        data = await console.wait_for(in_state("disconnection_grace", 4))
+        assert {item["owner"] for item in data["shards"]} == {"b"}
+        await house.pass_time(20)
+        await console.wait_for(lambda now: in_state("auto_action", 4)(now) and now["workers"] == 1)
+        assert len(house.decisions()) == 4
+        stop.set()
+        await running["b"]
+
+
+async def test_fenced_records_are_ignored(house: House, console: Client) -> None:
+    await house.turn()
+    await house.pass_time(2)
+    await console.wait_for(in_state("acting"))
+    connection = await MemoryTransport(house.broker).connect()
+    last = [item for item in house.broker.messages(JOURNAL) if item.kind == RECORD][-1]
+    forged = json.loads(last.body)
+    forged["seats"] = [
+        [row[0], None, [*row[2][:3], "buffer", *row[2][4:]]] for row in forged["seats"]
+    ]
+    number = int(last.headers["number"]) + 100
+    headers = {**last.headers, "number": number}
+    body = json.dumps(forged).encode()
+    await connection.publish(Message("", JOURNAL, body, kind=RECORD, headers=headers))
+    house.broker.usurp(QUEUE)
+    await house.turn("u2", "t2/1")
+    await house.pass_time(3)
+    data = await console.wait_for(in_state("acting", 2))
+    assert data["states"]["buffer"] == 0
+    await connection.close()
+
+
+async def test_follows_resharding(
+    house: House, console: Client, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(resharding, "WATCH_SECONDS", 0.1)
+    await house.turn()
+    await house.turn("u2", "t2/5")
+    await house.pass_time(1)
+    await console.wait_for(in_state("acting", 2))
+    await house.stop()
+    transport = MemoryTransport(house.broker)
+    change = Resharding(transport, house.policies, house.clock, house.options, house.log)
+    assert await change.run(5) == Layout(2, 5)
+    house.restart()
+    await house.worker.ready.wait()
+    await house.pass_time(2)
+    data = await console.wait_for(
+        lambda now: is_loaded(now) and len(now["shards"]) == 5 and now["states"]["acting"] == 2
+    )
+    assert {item["owner"] for item in data["shards"]} == {"worker"}
+
+
+async def test_unreadable_journal_affects_only_its_shard() -> None:
+    house = House(shards=2)
+    await house.listen()
+    house.begin()
+    await house.worker.ready.wait()
+    stream = Layout(1, 2).journal(0)
+    async with running_console(house) as console:
+        await house.turn("u1", "t1/1")
+        await house.turn("u2", "t2/1")
+        await house.turn("u3", "t4/1")
+        await house.pass_time(1)
+        await console.wait_for(in_state("acting", 3))
+        connection = await MemoryTransport(house.broker).connect()
+        await connection.publish(Message("", stream, b"", kind="seatwarden.marker"))
+        headers = {
+            "epoch": len(house.broker.messages(stream)) - 1,
+            "number": 1,
+            "part": 0,
+            "more": 0,
+        }
+        body = b'{"version": 99}'
+        await connection.publish(Message("", stream, body, kind=RECORD, headers=headers))
+        data = await console.wait_for(lambda now: now["shards"][0]["problem"])
+        assert "version 99" in data["shards"][0]["problem"]
+        assert len(data["errors"]) == 1
+        assert data["shards"][1]["problem"] is None
+        assert data["states"]["acting"] >= 1
+        await connection.close()
+    await house.kill()
+
+
+async def test_missing_journal_is_reported(house: House) -> None:
+    await house.pass_time(1)
+    await house.stop()
+    house.broker.delete(JOURNAL)
+    async with running_console(house) as console:
+        data = await console.wait_for(lambda now: now["shards"] and now["shards"][0]["problem"])
+        assert JOURNAL in data["errors"][0]
+        assert (await console.get("/api/now")).status == 200
+    house.forget()
+
+
+async def test_missing_layout_is_reported() -> None:
+    house = House()
+    async with running_console(house) as console:
+        data = await console.wait_for(lambda now: now["errors"])
+        assert "layout" in data["errors"][0]
+        assert not data["cut_off"]
+        assert data["seats"] == []
+
+
+async def test_keeps_its_data_until_the_broker_returns(house: House, console: Client) -> None:
+    await house.turn()
+    await house.pass_time(1)
+    await console.wait_for(in_state("acting"))
+    house.broker.stop()
+    data = await console.wait_for(lambda now: now["cut_off"])
+    assert "2026-03-01T12:00:01" in data["errors"][0]
+    assert data["states"]["acting"] == 1
+    house.broker.start()
+    await house.worker.ready.wait()
+    await house.pass_time(1)
+    await console.wait_for(in_state("acting"))
+
+
+async def test_shows_the_last_state_without_workers(house: House) -> None:
+    await house.turn()
+    await house.pass_time(3)
+    await house.stop()
+    house.clock.advance(3_600_000_000)
+    async with running_console(house) as console:
+        data = await console.wait_for(
+            lambda now: now["states"]["acting"] == 1 and now["workers"] == 0
+            and not now["reading"]
+        )  # fmt: skip
+        [shard] = data["shards"]
+        assert (shard["owner"], data["workers"]) == ("worker", 0)
+        assert shard["lag_seconds"] > 3_500
+    house.restart()
+    await house.worker.ready.wait()
+
+
+async def test_read_lag_is_not_attributed_to_the_worker(
+    house: House, console: Client, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    await console.wait_for(is_loaded)
+    monkeypatch.setattr(StreamReader, "backlog_seconds", 7.0)
+    console.monitor.shard_states[0].last_heartbeat = house.clock.now() - 9 * SECOND
+    overview = views.overview(console.monitor)
+    assert (overview["behind"], overview["shards"][0]["lag_seconds"]) == (7, 2)

@@ -1,0 +1,167 @@
+"""Running forms and scenario files from the Try it page."""
+
+from __future__ import annotations
+
+from pathlib import Path
+from typing import Any
+
+import pytest
+import yaml
+
+from tests.support.cli import invoke
+from tests.support.console.client import (
+    running_console,
+)
+from tests.support.workers import House
+
+FORM: dict[str, Any] = {
+    "policy": "adda52", "format": "cash", "variant": None, "kind": "betting", "to_call": "100",
+    "contributed": "50", "pots": ["450"], "big_blind": "100", "turn_seconds": 20,
+    "time_bank_seconds": 0, "connected": None,
+    "steps": [{"at": 5, "say": "player.disconnected"}],
+}  # fmt: skip
+TOO_MANY_SCENARIOS = "scenarios: [" + ", ".join(
+    f"{{name: s{n}, events: [[0, turn.started, {{}}]]}}" for n in range(26)
+) + "]"  # fmt: skip
+YAML_BOMB = "a: &a [x, x]\nb: &b [*a, *a]\nscenarios: [*b, *b]"
+
+
+async def run_request(body: object, status: int = 200) -> Any:
+    async with running_console(House()) as console:
+        response = await console.post("/api/try", body)
+        assert response.status == status, response.body
+        return response.json
+
+
+async def test_form_returns_the_decision_and_its_history() -> None:
+    data = await run_request({"form": FORM})
+    [run] = data["runs"]
+    assert data["faults"] == []
+    assert (run["decision"]["action"], run["decision"]["at_seconds"]) == ("fold", 38)
+    assert run["answer"].startswith("Folded at 00:00:38.000: the grace was over.")
+    assert run["path"][-1] == "grace-over"
+    assert run["record"]["turn_id"] == "h1-1"
+    assert run["passed"] is None
+
+
+@pytest.mark.parametrize(
+    "changes",
+    [
+        {},
+        {"steps": []},
+        {"steps": [{"at": 3, "say": "turn.acted"}]},
+        {"to_call": 0, "connected": False, "steps": []},
+        {"to_call": "0.50", "contributed": 0.25, "pots": [2, "1.5"], "big_blind": 1},
+        {"policy": None, "kind": "discard"},
+        {"kind": "discard", "steps": [{"at": 2, "say": "card.chosen"}]},
+        {"kind": "draw"},
+        {"format": "tournament", "policy": "ninestacks-tournament"},
+        {"format": "tournament"},
+        {"time_bank_seconds": 10.5, "steps": [{"at": -4, "say": "player.disconnected"}]},
+        {"steps": [{"at": 1, "say": "table.paused"}]},
+        {"steps": [{"at": 1, "say": "turn.extended"}, {"at": 2, "say": "gateway.reset"},
+                   {"at": 0, "say": "player.connected", "data": {"sole": True}}]},
+    ],
+)  # fmt: skip
+async def test_form_exports_a_passing_scenario(changes: dict[str, Any], tmp_path: Path) -> None:
+    text = (await run_request({"form": {**FORM, **changes}}))["scenario"]
+    file = tmp_path / "tried.yaml"
+    file.write_text(text)
+    result = invoke("policy", "test", str(file))
+    assert result.stdout == "1 passed, 0 failed\n", text
+    again = await run_request({"scenario": text})
+    assert [item["passed"] for item in again["runs"]] == [True]
+    assert again["scenario"] == text
+
+
+async def test_failed_expectation_is_reported() -> None:
+    text = "scenarios: [{name: a, events: [[0, turn.started, {}]], decisions: [[20, fold]]}]"
+    [run] = (await run_request({"scenario": text}))["runs"]
+    assert run["passed"] is False
+    [fault] = run["expected_faults"]
+    assert fault.startswith("decisions: expected [[20, 'fold']], came [[20.0, 'check', {'rule': ")
+
+
+async def test_missing_expectations_are_filled_in(tmp_path: Path) -> None:
+    text = "policy: relax\nscenarios: [{name: a, events: [[0, turn.started, {}]]}]"
+    data = await run_request({"scenario": text})
+    assert data["runs"][0]["passed"] is None
+    document = yaml.safe_load(data["scenario"])
+    assert document["policy"] == "relax"
+    assert document["scenarios"][0]["decisions"]
+    (tmp_path / "a.yaml").write_text(data["scenario"])
+    assert invoke("policy", "test", str(tmp_path / "a.yaml")).exit_code == 0
+
+
+async def test_inline_policy() -> None:
+    text = """
+policy: {name: mine, grace: [{seconds: 1}], buffer_seconds: 0}
+scenarios:
+- name: a
+  events: [[0, turn.started, {to_call: 5, contributed: 5, pots: [9], connected: false}]]
+"""
+    [run] = (await run_request({"scenario": text}))["runs"]
+    assert run["decision"]["at_seconds"] == 21
+    assert run["decision"]["policy"]["name"] == "mine"
+
+
+@pytest.mark.parametrize(
+    ("body", "message"),
+    [
+        (b"", "Invalid JSON"),
+        (b"[]", "an object"),
+        ({}, "give either form or scenario"),
+        ({"form": FORM, "scenario": "a"}, "give either form or scenario"),
+        ({"form": {**FORM, "turn_seconds": -1}}, "turn_seconds: Input should be greater than 0"),
+        ({"form": {**FORM, "turn_seconds": "NaN"}}, "turn_seconds"),
+        ({"form": {**FORM, "policy": "/etc/passwd"}}, "there is no policy of this name"),
+        ({"form": {**FORM, "steps": [{"at": 1, "say": "boo"}]}}, "steps.0.say"),
+        ({"form": {**FORM, "steps": [{"at": 1, "say": "turn.acted"}] * 101}}, "at most 100"),
+        ({"form": {**FORM, "big_blind": 0}}, "big_blind must be above 0"),
+        ({"form": {**FORM, "contributed": 999}}, "contributed is above the sum of pots"),
+        ({"form": {**FORM, "to_call": "a lot"}}, "to_call"),
+        ({"form": {**FORM, "pots": []}}, "pots"),
+        ({"form": {**FORM, "more": 1}}, "more"),
+        ({"scenario": ""}, "file: must be an object"),
+        ({"scenario": "{"}, "not YAML"),
+        ({"scenario": "[" * 5_000}, "nested too deeply"),
+        ({"scenario": YAML_BOMB}, "anchors"),
+        ({"scenario": TOO_MANY_SCENARIOS}, "26 scenarios with 26 events; at most 25 with 300"),
+        ({"scenario": "x" * 40_000}, "at most 16000 characters"),
+        ({"scenario": "policy: ../secret.yaml\nscenarios: [{name: a, events: []}]"}, "available"),
+        ({"scenario": "policy: {name: x, grace: 3}\nscenarios: [{name: a, events: []}]"}, "grace"),
+    ],
+)
+async def test_invalid_request_is_rejected(body: object, message: str) -> None:
+    response = await run_request(body, 422)
+    assert response["faults"]
+    assert message in " ".join(response["faults"])
+    assert response["error"]["code"] == "unusable"
+    assert response["runs"] == []
+
+
+async def test_oversized_body_is_rejected() -> None:
+    response = await run_request(b"x" * 70_000, 413)
+    assert response["error"]["code"] == "too-large"
+
+
+async def test_scenario_may_expect_a_refusal() -> None:
+    text = "scenarios: [{name: a, events: [[0, nonsense, {}]], refused: [[0, unknown-type]]}]"
+    [run] = (await run_request({"scenario": text}))["runs"]
+    assert run["passed"] is True
+    assert (run["decision"], run["record"], run["answer"], run["path"]) == (None, None, None, [])
+
+
+async def test_refusals_are_listed() -> None:
+    text = """
+scenarios:
+- name: a
+  events: [[0, turn.started, {big_blind: 0}], [1.5, nonsense, {}]]
+"""
+    [run] = (await run_request({"scenario": text}))["runs"]
+    assert [(item["at"], item["code"]) for item in run["refused"]] == [
+        (0, "invalid"), (1.5, "unknown-type"),
+    ]  # fmt: skip
+    assert "big_blind must be above 0" in run["refused"][0]["detail"]
+    [run] = (await run_request({"form": FORM}))["runs"]
+    assert run["refused"] == []

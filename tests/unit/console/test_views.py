@@ -1,0 +1,203 @@
+"""The data of the Now and Chart pages."""
+
+from __future__ import annotations
+
+from actors.broker.memory import MemoryTransport
+from actors.broker.topology import AUDIT
+from actors.console import views
+from actors.policy import DEFAULT, bundled
+from statecharts.base.time import SECOND
+from statecharts.model.context import Interruption
+from tests.support.console.client import (
+    Client,
+    in_state,
+    is_loaded,
+)
+from tests.support.workers import House, settle
+
+
+async def test_forecast_matches_the_later_decision(house: House, console: Client) -> None:
+    await house.turn()
+    await house.lose()
+    await house.pass_time(21)
+    data = await console.wait_for(in_state("buffer"))
+    [seat] = data["seats"]
+    assert seat == {
+        "table_id": "t1", "seat": 1, "player_id": "p1", "hand_id": "h1", "turn_id": "u1",
+        "policy": "adda52", "since": "2026-03-01T12:00:00.000000Z", "state": "buffer",
+        "connected": False,
+        "until": "2026-03-01T12:00:23.000000Z", "paused": False, "pot_big_blinds": "1.5",
+        "to_call": "100", "shard": 0, "held": False,
+        "next": {
+            "at": "2026-03-01T12:00:38.000000Z", "action": "fold", "rule": "grace-expired",
+            "sentence": seat["next"]["sentence"], "basis": "text",
+            "whose": "The published policy says so.",
+        },
+    }  # fmt: skip
+    assert data["workers"] == 1
+    assert data["shards"] == [
+        {
+            "shard": 0, "slots": "0-255", "owner": "worker",
+            "since": "2026-03-01T12:00:00.000000Z", "backlog": 0,
+            "lag_seconds": data["shards"][0]["lag_seconds"], "problem": None,
+        }
+    ]  # fmt: skip
+    assert data["shards"][0]["lag_seconds"] <= 2
+    await house.pass_time(18)
+    data = await console.wait_for(in_state("auto_action"))
+    assert data["seats"] == []
+    [decision] = house.of_type("decision.made")
+    forecast = seat["next"]
+    assert (decision["deadline"], decision["rule"]) == (forecast["at"], forecast["rule"])
+
+
+async def test_decisions_are_counted_by_rule_and_minute(house: House, console: Client) -> None:
+    await house.turn()
+    await house.lose()
+    await house.pass_time(40)
+    data = await console.wait_for(lambda now: is_loaded(now) and now["decisions"]["total"])
+    decisions = data["decisions"]
+    assert decisions["by_rule"] == {"grace-expired": 1}
+    assert decisions["late"] == 0
+    assert 0 <= decisions["worst_late_ms"] <= 60
+    assert len(decisions["minutes"]) == 60
+    assert decisions["minutes"][-1] == {
+        "at": "2026-03-01T12:00:00.000000Z", "by_rule": {"grace-expired": 1},
+    }  # fmt: skip
+    assert decisions["since"] == "2026-03-01T11:00:40.000000Z"
+
+
+async def test_transitions_are_counted_once_despite_duplicate_records(
+    house: House, console: Client
+) -> None:
+    await house.turn()
+    await house.lose()
+    await house.pass_time(40)
+    await console.wait_for(lambda now: is_loaded(now) and now["decisions"]["total"])
+    lines = ("turn-begins", "presence-noted:acting:player.disconnected",
+             "away-money-in-pot:acting", "grace-begins", "grace-over")  # fmt: skip
+    once = {line: {"taken": 1, "late": 0} for line in lines}
+    assert views.chart(console.monitor)["lines"] == once
+    played = {"hand_id": "h1", "turn_id": "u1", "by": "decision", "action": "fold"}
+    await house.publish("turn.acted", played)
+    await house.pass_time(1)
+    await console.wait_for(in_state("idle"))
+    both = {**once, "decision-played": {"taken": 1, "late": 0}}
+    for _ in range(2):
+        await settle()
+        assert views.chart(console.monitor)["lines"] == both
+        connection = await MemoryTransport(house.broker).connect()
+        for message in house.broker.messages(AUDIT):
+            await connection.publish(message)
+        await connection.close()
+
+
+async def test_storm_is_listed(house: House, console: Client) -> None:
+    for number in range(1, 41):
+        subject, player = f"t{number}/1", f"p{number}"
+        await house.turn(f"u{number}", subject, player_id=player)
+    for number in range(1, 31):
+        session = {"player_id": f"p{number}", "session_id": "s"}
+        await house.publish("player.disconnected", session, subject=f"t{number}/1")
+    await house.pass_time(2)
+    storms = house.of_type("connection.storm")
+    data = await console.wait_for(lambda now: is_loaded(now) and now["storms"])
+    assert {(item["lost"], item["open_turns"], item["gateway"]) for item in data["storms"]} == {
+        (item["lost"], item["open_turns"], item["gateway"]) for item in storms
+    }
+    first = data["storms"][0]
+    assert (first["policy"], first["shard"]) == ("adda52", 0)
+
+
+async def test_seats_are_limited_to_the_earliest_deadlines(house: House, console: Client) -> None:
+    for number in range(1, 206):
+        subject = f"t{number}/1"
+        await house.turn(f"u{number}", subject, turn_seconds=1 + number % 7, connected=False)
+    await house.pass_time(8.5)
+    data = await console.wait_for(lambda now: is_loaded(now) and len(now["seats"]) == 200)
+    assert data["seats_left_out"] == 5
+    until = [item["until"] for item in data["seats"]]
+    assert until == sorted(until)
+    seats = (await console.get("/api/seats?state=disconnection_grace&limit=3")).json
+    assert len(seats["seats"]) == 3
+    assert seats["total"] == data["states"]["disconnection_grace"]
+
+
+async def test_idle_seat_has_no_turn_fields(house: House, console: Client) -> None:
+    await house.turn()
+    await house.publish("turn.acted", {"hand_id": "h1", "turn_id": "u1"})
+    await house.pass_time(1)
+    await console.wait_for(in_state("idle"))
+    [seat] = (await console.get("/api/seats?state=idle")).json["seats"]
+    assert (seat["table_id"], seat["seat"], seat["state"]) == ("t1", 1, "idle")
+    names = ("player_id", "turn_id", "until", "next", "connected", "to_call")
+    assert [seat[name] for name in names] == [None] * len(names)
+
+
+async def test_paused_seat_has_no_forecast(house: House, console: Client) -> None:
+    await house.turn()
+    await house.pass_time(1)
+    await house.publish("table.paused", {}, subject="t1")
+    await house.pass_time(1)
+    await console.wait_for(in_state("acting"))
+    [seat] = (await console.get("/api/seats?state=acting")).json["seats"]
+    assert seat["paused"]
+    assert (seat["until"], seat["next"]) == (None, None)
+
+
+async def test_seats_past_their_turn_time_come_first(house: House, console: Client) -> None:
+    await house.turn("u1", "t1/1", player_id="q1", turn_seconds=60, connected=False)
+    await house.turn("u2", "t2/1", player_id="q2", turn_seconds=30, connected=False)
+    await house.turn("u3", "t3/1", player_id="q3", turn_seconds=1, connected=False)
+    await house.turn("u4", "t4/1", player_id="q4", turn_seconds=60)
+    await house.turn("u5", "t5/1", player_id="q5", turn_seconds=1, connected=False)
+    await house.pass_time(2)
+    await house.publish("table.paused", {}, subject="t5")
+    await house.pass_time(1)
+    data = await console.wait_for(lambda now: is_loaded(now) and len(now["seats"]) == 4)
+    assert [item["turn_id"] for item in data["seats"]] == ["u3", "u2", "u1", "u5"]
+    assert [item["connected"] for item in data["seats"]] == [False] * 4
+    session = {"player_id": "q1", "session_id": "s"}
+    await house.publish("player.connected", session, subject="t1/1")
+    await house.pass_time(1)
+    data = await console.wait_for(lambda now: len(now["seats"]) == 3)
+    assert "u1" not in [item["turn_id"] for item in data["seats"]]
+
+
+async def test_outage_is_listed_for_an_hour(house: House, console: Client) -> None:
+    data = await console.wait_for(lambda now: is_loaded(now) and now["workers"])
+    assert data["interruptions"] == []
+    await house.turn()
+    await house.pass_time(3)
+    await house.stop()
+    house.clock.advance(38_000_000)
+    house.restart()
+    await house.worker.ready.wait()
+    await house.pass_time(2)
+    data = await console.wait_for(lambda now: is_loaded(now) and now["interruptions"])
+    [item] = data["interruptions"]
+    assert item["seconds"] >= 38
+    assert item["from"].startswith("2026-03-01T12:00:0")
+    assert (item["shards"], item["moved"], item["tables"]) == ([0], 1, ["t1"])
+    house.clock.advance(3_700_000_000)
+    await console.wait_for(lambda now: now["interruptions"] == [])
+
+
+async def test_overlapping_outages_are_merged() -> None:
+    by_shard = {
+        0: [Interruption(10 * SECOND, 20 * SECOND)],
+        1: [Interruption(12 * SECOND, 25 * SECOND), Interruption(90 * SECOND, 95 * SECOND)],
+    }
+    moved = {("t1", 1, "u1"): 25 * SECOND, ("t1", 2, "u2"): 20 * SECOND, ("t9", 1, "u9"): 3}
+    data = views.describe_outages(by_shard, moved, 100 * SECOND)
+    assert [(item["shards"], item["moved"], item["tables"]) for item in data] == [
+        ([1], 0, []), ([0, 1], 2, ["t1"]),
+    ]  # fmt: skip
+    assert [item["seconds"] for item in data] == [5, 15]
+
+
+def test_only_the_unmodified_default_policy_is_cited() -> None:
+    digest = bundled().by_name[DEFAULT].digest
+    assert "I.ii.B" in views.attribution(DEFAULT, digest, "text", "I.ii.B")
+    assert "I.ii.B" not in views.attribution(DEFAULT, digest, "ours", "I.ii.B")
+    assert "I.ii.B" not in views.attribution(DEFAULT, "modified", "text", "I.ii.B")
