@@ -6,6 +6,7 @@ import asyncio
 import json
 import re
 from collections.abc import AsyncIterator
+from contextlib import suppress
 from importlib.metadata import version
 
 from starlette.requests import Request
@@ -49,6 +50,7 @@ class Api:
         self._dead_letters = DeadLetters(monitor.transport, monitor.clock, monitor.log)
         self._scenario_lock = asyncio.Lock()
         self._streams = 0
+        self._closed = asyncio.Event()
         self._cache: tuple[float, Json] | None = None
 
     def routes(self) -> list[Route]:
@@ -66,6 +68,10 @@ class Api:
             Route("/api/letters/redrive", self._redrive, methods=["POST"]),
             Route("/api/live", self._live),
         ]
+
+    def close(self) -> None:
+        """End all event streams, which would otherwise prevent a graceful shutdown."""
+        self._closed.set()
 
     async def _me(self, _: Request) -> Response:
         return JSONResponse(
@@ -144,12 +150,13 @@ class Api:
         deadline = loop.time() + STREAM_SECONDS
         self._streams += 1
         try:
-            while loop.time() < deadline:
+            while loop.time() < deadline and not self._closed.is_set():
                 self._monitor.keep_alive()
                 yield _event("now", self._overview())
                 if with_chart:
                     yield _event("chart", views.chart(self._monitor))
-                await asyncio.sleep(UPDATE_SECONDS)
+                with suppress(TimeoutError):
+                    await asyncio.wait_for(self._closed.wait(), UPDATE_SECONDS)
         finally:
             self._streams -= 1
 

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import asyncio
+import logging
 import socket
 from collections.abc import AsyncIterator, Sequence
 from contextlib import asynccontextmanager
@@ -52,11 +54,16 @@ async def serve_console(
         log: Receives sign-ins, redrives and errors.
     """
     monitor = Monitor(transport, policies, clock, log)
-    app = create_app(Api(monitor, access).routes(), Authenticator(access, log))
+    api = Api(monitor, access)
+    app = create_app(api.routes(), Authenticator(access, log))
     host, port = listener.getsockname()[:2]
     log.info("console_listening", host=host, port=port)
+    logging.getLogger("uvicorn.error").addFilter(_is_not_cancellation)
     async with served(listener, app, log, "console", (monitor.run(),)):
-        yield
+        try:
+            yield
+        finally:
+            api.close()
 
 
 def create_app(api_routes: Sequence[Route], authenticator: Authenticator) -> ASGIApp:
@@ -77,6 +84,11 @@ def create_app(api_routes: Sequence[Route], authenticator: Authenticator) -> ASG
     )
     # Wrapped from outside, so that responses to unhandled exceptions get the headers too.
     return SecurityMiddleware(app, authenticator)
+
+
+def _is_not_cancellation(record: logging.LogRecord) -> bool:
+    """Drop the traceback of a request that is cancelled at shutdown. uvicorn logs their number."""
+    return not (record.exc_info and isinstance(record.exc_info[1], asyncio.CancelledError))
 
 
 def _file_route(path: str, file: Path, headers: dict[str, str] | None = None) -> Route:

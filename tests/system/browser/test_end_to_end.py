@@ -7,6 +7,7 @@ import json
 import re
 import signal
 import sys
+from asyncio.subprocess import PIPE
 from collections.abc import Iterable
 from datetime import UTC, datetime
 from pathlib import Path
@@ -78,22 +79,23 @@ async def test_demo_serves_the_console_until_interrupted(tab: Tab, tmp_path: Pat
     hand = tmp_path / "hand.phh"
     hand.write_text(SHORT_HAND)
     command = (sys.executable, "-m", "actors", "demo", "--console", "--hands", str(hand))
-    demo = await asyncio.create_subprocess_exec(*command, stdout=asyncio.subprocess.PIPE)
+    demo = await asyncio.create_subprocess_exec(*command, stdout=PIPE, stderr=PIPE)
     try:
         assert demo.stdout is not None
         output = await asyncio.wait_for(demo.stdout.readuntil(b"Ctrl-C"), 120)
         tab.address = re.findall(r"http://127\.0\.0\.1:\d+", output.decode())[0]
-        page = await tab.open("/now")
+        await tab.open("/now")
         await tab.expect_text("#shards", "all at work")
         await tab.open("/chart")
         await tab.expect_text("#lines", "turn-begins")
-        await page.close()
+        tab.expect_errors("ERR_")  # The page stays open while its server stops.
         demo.send_signal(signal.SIGINT)
         assert await asyncio.wait_for(demo.wait(), 30) == 0
     finally:
         if demo.returncode is None:
             demo.kill()
-        await demo.communicate()
+        _, errors = await demo.communicate()
+    assert errors == b""
 
 
 async def start_turns(url: str, tables: Iterable[str], big_blind: int = 100) -> None:
