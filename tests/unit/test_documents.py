@@ -8,6 +8,7 @@ from pathlib import Path
 
 import pytest
 
+from actors.cli.console import ConsoleSettings
 from actors.cli.settings import PREFIX, Settings
 
 ROOT = Path(__file__).parents[2]
@@ -75,4 +76,5 @@ def test_every_setting_is_documented_and_nothing_else_is() -> None:
     told = re.findall(
         r"^\| `(\w+)` \|", (ROOT / "deploy/settings.md").read_text("utf-8"), re.MULTILINE
     )
-    assert sorted(told) == sorted(f"{PREFIX}{name.upper()}" for name in Settings.model_fields)
+    names = Settings.model_fields | ConsoleSettings.model_fields
+    assert sorted(told) == sorted(f"{PREFIX}{name.upper()}" for name in names)
