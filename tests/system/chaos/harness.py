@@ -118,8 +118,9 @@ class Harness:
             summary += [f"Worker {number}:", *log.splitlines()[-15:]]
         for node in self._nodes:
             (self._artifacts / f"{node.name}.log").write_text(node.log)
-        for name, messages in {"events": self.backend.heard, **self.backend.outputs}.items():
-            (self._artifacts / f"{name}.txt").write_text("\n".join(map(str, messages)))
+        (self._artifacts / "events.txt").write_text("\n".join(map(str, self.backend.heard)))
+        for name, outputs in self.backend.outputs.items():
+            (self._artifacts / f"{name}.txt").write_text("\n".join(map(str, outputs)))
         print("\n".join(summary))  # noqa: T201
 
     def _save_broker_state(self, recorded: journals.Journals) -> None:

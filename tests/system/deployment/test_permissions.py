@@ -2,6 +2,7 @@
 
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
+from unittest.mock import AsyncMock
 
 import aio_pika
 import pytest
@@ -168,7 +169,7 @@ async def test_backends_cannot_declare_or_bind(connection: AbstractConnection, u
 async def test_queue_access(connection: AbstractConnection, readable: tuple[str, ...]) -> None:
     for queue in SERVICE_QUEUES + BACKEND_QUEUES:
         async with allowed(connection) if queue in readable else refused(connection) as channel:
-            await channel.basic_consume(queue, lambda _: None)
+            await channel.basic_consume(queue, AsyncMock())
     for queue in BACKEND_QUEUES:
         async with refused(connection) as channel:
             await channel.queue_delete(queue)
