@@ -1,4 +1,4 @@
-"""RabbitMQ fixtures.
+"""The Hypothesis profile and RabbitMQ fixtures.
 
 A run tests one version: the one in `SEATWARDEN_TEST_RABBITMQ`, or else the newest installed.
 """
@@ -9,7 +9,10 @@ from dataclasses import dataclass
 
 import pytest
 
+from tests.support.profiles import configure_hypothesis
 from tests.support.rabbitmq.nodes import BrokerMissingError, Installation, Node, find, running
+
+configure_hypothesis()
 
 
 @dataclass(frozen=True)

@@ -27,10 +27,10 @@ from statecharts.base.time import MILLISECOND, SECOND
 from statecharts.messages.batches import Batch, is_batch, split
 from statecharts.messages.errors import Refusal
 from statecharts.messages.events import decode
-from tests.property.model import Told
-from tests.property.test_fuzz import ANYTHING, BODIES
-from tests.property.test_stories import EVENTS as LIFE
+from tests.property.model import ModelEvent
+from tests.property.strategies import SEAT_EVENTS
 from tests.property.world import POLICIES, START, encoded
+from tests.support.messages import ANYTHING, BODIES
 from tests.support.telemetry import counts
 
 IN_A_BATCH = re.compile(r"element \d+ of the batch \(from 0\): ")
@@ -42,10 +42,10 @@ KEYS = st.sampled_from([routing_key("t1")] * 8 + [routing_key("another"), TO_ALL
 @st.composite
 def lives(draw: st.DrawFn) -> bytes:
     """An event of one seat's life, mostly of the same few turns and sessions."""
-    name, data, _, late = draw(LIFE.filter(lambda one: one[0] != "interruption"))
+    name, data, _, late = draw(SEAT_EVENTS.filter(lambda one: one[0] != "interruption"))
     stamp = START + draw(st.integers(0, 20)) * SECOND - late * SECOND
     id_ = f"e{draw(st.integers(0, 99))}"
-    return encoded(Told(name, stamp, data, seat=1, id=id_, source="/source"))
+    return encoded(ModelEvent(name, stamp, data, seat=1, id=id_, source="/source"))
 
 
 @dataclass

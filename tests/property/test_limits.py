@@ -1,6 +1,5 @@
 """What is counted over a player's turns, as the model counts it: whatever he and the engine do."""
 
-import json
 from collections import Counter
 from dataclasses import dataclass, field, replace
 from typing import Any
@@ -9,12 +8,18 @@ from hypothesis import example, given
 from hypothesis import strategies as st
 
 from actors.shard.shard import Shard
-from actors.shard.snapshots import dump, load
 from statecharts.messages.outputs import DecisionMade, Output, SeatAdvice, SeatChanged
-from tests.property.model import SECOND, Heard, Model, Room, Told, presence, seconds, turns
-from tests.property.rooms import asks_for_the_loss, rooms
-from tests.property.test_seat import is_left_out
-from tests.property.world import FOR_EVER, START, World, policies_of, tell
+from tests.property.model import SECOND, Arrival, Model, ModelEvent, Room, presence, seconds, turns
+from tests.property.strategies import asks_for_the_loss, rooms
+from tests.property.world import (
+    FOR_EVER,
+    START,
+    World,
+    is_left_out,
+    policies_of,
+    restored,
+    tell,
+)
 
 FACING = {"to_call": 100, "contributed": 50, "pots": [150], "big_blind": 100}
 MONEY: list[dict[str, Any]] = [
@@ -135,9 +140,9 @@ class Script:
     room: dict[str, Any]
     turn: int = 0
     hand: int = 1
-    ended: list[Told] = field(default_factory=list)
+    ended: list[ModelEvent] = field(default_factory=list)
 
-    def all_told(self, what: str, stamp: int, number: int) -> list[Told]:
+    def all_told(self, what: str, stamp: int, number: int) -> list[ModelEvent]:
         """Return what is told where that may be more than one event, or none."""
         if what == "again":
             return self.ended[:30]
@@ -146,7 +151,7 @@ class Script:
             return [] if told is None else [told]
         first = stamp - MANY if what == "hands" else START - SECOND
         hands = [
-            Told("hand.ended", first + of_them, {"hand_id": f"h{self.hand + of_them}"})
+            ModelEvent("hand.ended", first + of_them, {"hand_id": f"h{self.hand + of_them}"})
             for of_them in range(MANY)
         ]
         self.hand += MANY
@@ -156,7 +161,7 @@ class Script:
 
     def told(  # noqa: C901, PLR0911, PLR0912 - one case for each event
         self, what: str, stamp: int, number: int
-    ) -> Told | None:
+    ) -> ModelEvent | None:
         ids = {"hand_id": f"h{self.hand}", "turn_id": f"u{self.turn}"}
         player = {"player_id": "p"}
         word = {**player, "session_id": f"s{number % 2}"}
@@ -166,38 +171,42 @@ class Script:
                 self.turn += 1
                 ids |= {"turn_id": f"u{self.turn}"}
                 data = {**ids, **player, "turn_seconds": 5, "format": "cash", **MONEY[number]}
-                return Told("turn.started", stamp, data, seat=1)
+                return ModelEvent("turn.started", stamp, data, seat=1)
             case "hand":
                 self.hand += 1
                 players = {"players": ["q"]} if number == 0 else {}
-                return Told("hand.ended", stamp, {"hand_id": ids["hand_id"], **players})
+                return ModelEvent("hand.ended", stamp, {"hand_id": ids["hand_id"], **players})
             case "gone":  # nobody has heard of it
                 word |= {"session_id": f"s{self.turn + 9}"}
-                return Told("player.disconnected", stamp, word, seat=1, source="/gateway")
+                return ModelEvent("player.disconnected", stamp, word, seat=1, source="/gateway")
             case "lost":
-                return Told("player.disconnected", stamp, word | reason, seat=1, source="/gateway")
+                return ModelEvent(
+                    "player.disconnected", stamp, word | reason, seat=1, source="/gateway"
+                )
             case "up" | "sole":
                 word |= {"sole": what == "sole"}  # type: ignore[dict-item]
-                return Told("player.connected", stamp, word, seat=1, source="/gateway")
+                return ModelEvent("player.connected", stamp, word, seat=1, source="/gateway")
             case "acted" | "played":
                 by = "player" if what == "acted" else "decision"
-                return Told("turn.acted", stamp, {**ids, "by": by}, seat=1)
+                return ModelEvent("turn.acted", stamp, {**ids, "by": by}, seat=1)
             case "off":
-                return Told("turn.cancelled", stamp, ids, seat=1)
+                return ModelEvent("turn.cancelled", stamp, ids, seat=1)
             case "away" | "back":
-                return Told(f"player.{what}", stamp, player, seat=1)
+                return ModelEvent(f"player.{what}", stamp, player, seat=1)
             case "left":
-                return Told("seat.vacated", stamp, player, seat=1)
+                return ModelEvent("seat.vacated", stamp, player, seat=1)
             case "extend":
-                return Told("turn.extended", stamp, {**ids, "seconds": number + 1}, seat=1)
+                return ModelEvent("turn.extended", stamp, {**ids, "seconds": number + 1}, seat=1)
             case "reset" if not asks_for_the_loss(self.room):
-                return Told("gateway.reset", stamp, {"gateway": "/gateway"}, source="/gateway")
+                return ModelEvent(
+                    "gateway.reset", stamp, {"gateway": "/gateway"}, source="/gateway"
+                )
             case "closed":
-                return Told("table.closed", stamp, {}) if number == 0 else None
+                return ModelEvent("table.closed", stamp, {}) if number == 0 else None
             case "protect":
-                return Told("protection.reset", stamp, player if number % 2 else {})
+                return ModelEvent("protection.reset", stamp, player if number % 2 else {})
             case "pause" | "resume":
-                return Told(f"table.{what}d", stamp, {})
+                return ModelEvent(f"table.{what}d", stamp, {})
         return None
 
 
@@ -295,7 +304,7 @@ class Ledger:
         """What a turn takes is from the loss on; words are waited for until that is settled."""
         turn = self._turn(next(name for name, one in self.turns.items() if one is used))
         start, left = max(lost, self.given_to), self._left(used.hand)
-        assert at <= max(settled, lost + self.heard.room.grace(turn.told.data))
+        assert at <= max(settled, lost + self.heard.room.grace(turn.event.data))
         assert left is None or at <= max(settled, start + left)
         self.given_to = max(self.given_to, at)
         taken = max(0, at - start)
@@ -309,15 +318,15 @@ class Ledger:
         if self.room.get("grace_uses_per_hand") is not None:
             return  # it may be for those that none was his
         lost = self._lost(one.turn_id, one.at, one.at)
-        over = min(one.at, lost + self.heard.room.grace(self._turn(one.turn_id).told.data))
+        over = min(one.at, lost + self.heard.room.grace(self._turn(one.turn_id).event.data))
         taken = min(max(0, over - max(lost, self.given_to)), left)
         self.given_to = max(self.given_to, over)
         self.given += taken
         self.by_hand[one.hand_id] += taken
 
-    def _turn(self, turn_id: str) -> Heard:
-        starts = [h for h in self.heard.history if h.told.type == "turn.started"]
-        return next(h for h in starts if h.told.data["turn_id"] == turn_id)
+    def _turn(self, turn_id: str) -> Arrival:
+        starts = [h for h in self.heard.history if h.event.type == "turn.started"]
+        return next(h for h in starts if h.event.data["turn_id"] == turn_id)
 
     def _lost(self, turn_id: str, at: int, ended: int) -> int:
         """Return when he was lost, of whom that was known at an instant."""
@@ -348,15 +357,15 @@ class Ledger:
         left = self._left(used.hand)
         assert left is None or left >= 0
 
-    def begin(self, told: Told, at: int) -> None:
+    def begin(self, told: ModelEvent, at: int) -> None:
         """Take an event that is about to be told; a hand counts before the turn that it ends."""
         self.heard.hear(told, at)
         if told.type == "hand.ended" and told.data["hand_id"] not in self.over:
             self.over.add(told.data["hand_id"])
-            begun = [h.time for h in self.heard.history if h.told.type == "turn.started"]
+            begun = [h.time for h in self.heard.history if h.event.type == "turn.started"]
             self.hands += bool(begun) and min(told.stamp, at) > min(begun)
 
-    def hear(self, told: Told) -> None:
+    def hear(self, told: ModelEvent) -> None:
         """Take what makes something whole again."""
         if told.type == "protection.reset":
             self.protected = 0
@@ -396,9 +405,7 @@ def test_dropping_and_returning_never_gets_more_than_the_policy_says(
         for output in shard.fire(now):
             ledger.see(output)
         if what == "restart":
-            picture = load(json.loads(json.dumps(dump(shard.picture()))), policies.by_digest)
-            shard = Shard(policies)
-            shard.restore(picture)
+            shard = restored(shard)
         if what in ("pause", "resume", "extend", "restart"):
             continue
         for number_, told in enumerate(script.all_told(what, now - seconds(late), number)):

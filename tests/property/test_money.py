@@ -1,76 +1,17 @@
-"""The arithmetic of the pots, against the slowest way to do it."""
+"""Amount validation and arithmetic, checked against exact fractions."""
 
 import re
 from fractions import Fraction
-from itertools import groupby
 from typing import Any
 
-import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 from pydantic import ValidationError
 
-from statecharts.base.money import Pots, check, in_big_blinds, is_zero, pots
+from statecharts.base.money import check, in_big_blinds, is_zero
 from statecharts.messages.payloads import BettingTurn
 from tests.property.model import SECOND
 from tests.property.world import POLICIES
-
-STAKES = st.lists(st.integers(0, 40), max_size=10)
-
-
-def chip_by_chip(stakes: list[int]) -> Pots:
-    """Look at each chip's height on its own, and who has put in that many.
-
-    Chips at a height that one player alone has reached are returned to him; neighbouring heights
-    that the same players have reached are one pot.
-    """
-    heights = range(1, max(stakes, default=0) + 1)
-    players = [frozenset(n for n, stake in enumerate(stakes) if stake >= h) for h in heights]
-    layers = [(len(who), len([*same])) for who, same in groupby(players)]
-    return Pots(
-        tuple(count * height for count, height in layers if count > 1),
-        sum(height for count, height in layers if count == 1),
-    )
-
-
-@given(STAKES)
-def test_pots_are_what_counting_each_chip_gives(stakes: list[int]) -> None:
-    assert pots(stakes) == chip_by_chip(stakes)
-
-
-@given(st.lists(st.integers(0, 10**18), max_size=10))
-def test_no_chip_is_made_or_lost(stakes: list[int]) -> None:
-    cut, uncalled = pots(stakes)
-    assert sum(cut) + uncalled == sum(stakes)
-    assert all(pot > 0 for pot in cut)
-    assert uncalled == max(max(stakes) - sorted(stakes)[-2] if len(stakes) > 1 else
-                           sum(stakes), 0)  # fmt: skip
-
-
-@given(STAKES, st.randoms(use_true_random=False))
-def test_the_order_of_the_seats_and_seats_without_chips_do_not_matter(
-    stakes: list[int], chance: Any
-) -> None:
-    shuffled = [*stakes, 0, 0]
-    chance.shuffle(shuffled)
-    assert pots(shuffled) == pots(stakes)
-
-
-@given(STAKES, st.integers(1, 1000))
-def test_pots_of_larger_chips_are_larger_in_the_same_measure(stakes: list[int], by: int) -> None:
-    cut, uncalled = pots(stakes)
-    assert pots([by * stake for stake in stakes]) == ((*(by * pot for pot in cut),), by * uncalled)
-
-
-@given(st.lists(st.integers(1, 40), min_size=2, max_size=10))
-def test_nobody_can_win_more_from_another_than_his_own_stake(stakes: list[int]) -> None:
-    # T5: from each other player one can win as much as one has put in, and no more.
-    cut, _ = pots(stakes)
-    lowest = min(stakes)
-    assert cut[0] == lowest * len(stakes)
-
-
-# -- Amounts
 
 DIGITS = st.text("0123456789", min_size=1, max_size=20)
 DECIMALS = st.builds(
@@ -148,17 +89,3 @@ def test_five_big_blinds_are_five_big_blinds_however_large(blind: int, off: int)
     assert (in_big_blinds(pot, blind) < 5) == (off < 0)
     grace = POLICIES.default.grace_for(pot, blind, 0)
     assert grace == (15 if off < 0 else 25) * SECOND
-
-
-@pytest.mark.parametrize(
-    ("stakes", "expected"),
-    [
-        ([300, 500, 800], Pots((900, 400), 300)),
-        ([300, 500, 900, 1000], Pots((1200, 600, 800), 100)),
-        ([], Pots((), 0)),
-        ([70], Pots((), 70)),
-        ([50, 50], Pots((100,), 0)),
-    ],
-)
-def test_the_examples_of_the_policys_text(stakes: list[int], expected: Pots) -> None:
-    assert pots(stakes) == expected

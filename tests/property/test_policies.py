@@ -27,10 +27,13 @@ from actors.policy.diff import given as given_by
 from actors.policy.scenarios import Scenario
 from statecharts.policies.policy import Policy
 from statecharts.policies.rules import Rule
-from tests.property.rooms import ADDA52_LADDER, VALUES, nested
+from tests.property.strategies import ADDA52_LADDER, VALUES, nested
+from tests.support.profiles import LONG
 
 DRAWN = 1000
 PARTS = 8
+STRIDE = PARTS if LONG else 10 * PARTS
+"""A short run samples a tenth of the policies."""
 Keys = dict[str, Any]
 
 
@@ -189,7 +192,7 @@ SOME = [
 @pytest.mark.parametrize("part", range(PARTS))
 def test_a_policy_is_refused_for_a_contradiction_or_works(part: int) -> None:
     worked = 0
-    for number, keys in enumerate(MADE[part::PARTS]):
+    for number, keys in enumerate(MADE[part::STRIDE]):
         file = _file(keys)
         policy, faults = validation.read(yaml.safe_dump(file, sort_keys=False))
         if policy is None:
@@ -251,8 +254,8 @@ def test_whatever_a_file_holds_it_is_a_policy_or_has_faults(
 
 
 def test_each_value_of_each_key_works_somewhere() -> None:
-    working = [keys for keys in MADE if validation.read(yaml.safe_dump(_file(keys)))[0]]
     for key, values in VALUES.items():
         for value in values:
             if not _is_usual(key, value):
-                assert any(keys.get(key) == value for keys in working), (key, value)
+                files = (yaml.safe_dump(_file(keys)) for keys in MADE if keys.get(key) == value)
+                assert any(validation.read(file)[0] for file in files), (key, value)

@@ -1,7 +1,4 @@
-"""Seats of a table, driven at random and compared with the model after each step.
-
-The number of examples is that of the profile, `ci` or `long`: see `conftest.py`.
-"""
+"""Drive seats with random events and compare them with the reference model after each one."""
 
 from collections.abc import Mapping
 from dataclasses import replace
@@ -11,9 +8,9 @@ from hypothesis import given
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, precondition, rule
 
-from tests.property.model import SECOND, Told, seconds, turns
-from tests.property.rooms import ROOMS, asks_for_the_loss
-from tests.property.world import World
+from tests.property.model import SECOND, ModelEvent, seconds, turns
+from tests.property.strategies import ROOMS, asks_for_the_loss
+from tests.property.world import World, check_forecasts, is_left_out
 
 MAX_TURNS = 16
 """So many turns of a seat are remembered at the least, and so many extensions."""
@@ -63,33 +60,7 @@ OPTIONS = st.sampled_from(
 )
 
 
-def is_left_out(world: World, told: Told) -> bool:
-    """Whether this is a start that comes after its own end: known to be settled by last words.
-
-    A session's earlier words are not kept, so that who was there at that end is told from the last
-    word before it only where nothing has been heard of the session since.  Or an action of his own
-    in no open turn: what that is to the advice stands in `test_found_words.yaml`.
-    """
-    if told.type == "turn.acted":
-        return _is_elsewhere(world, told)
-    if told.type != "turn.started":
-        return False
-    known = any(one.data.get("turn_id") == told.data["turn_id"] for one, _ in world.told)
-    if not known and world.now > told.stamp and world.room.get("away_status"):
-        return True  # it is to be answered at its start, which is over: the same
-    return not known and world.now > told.stamp + seconds(told.data["turn_seconds"])
-
-
-def _is_elsewhere(world: World, told: Told) -> bool:
-    if not world.room.get("advice") or told.data.get("by", "player") != "player":
-        return False
-    model = world.model
-    opened = turns.opened(model, told.table, told.seat)
-    its = [turn for turn in opened if turn.told.data["turn_id"] == told.data["turn_id"]]
-    return all(turns.closing(model, turn) is not None for turn in its)
-
-
-def _is_discard_of(hand: str, told: Told) -> bool:
+def _is_discard_of(hand: str, told: ModelEvent) -> bool:
     return told.data["hand_id"] == hand and "cards" in told.data
 
 
@@ -107,12 +78,12 @@ class SeatMachine(RuleBasedStateMachine):
     )
     def begin(self, lag: int | None, room: dict[str, Any]) -> None:
         self.world = World(lag, room)
-        self.turns: dict[int, list[Told]] = {1: [], 2: []}
+        self.turns: dict[int, list[ModelEvent]] = {1: [], 2: []}
         self.extensions = {1: 0, 2: 0}
         # A table's closing tells nothing to a seat that nobody has named yet.
         for seat in self.turns:
             turn = {"hand_id": "h0", "turn_id": f"{seat}-0"}
-            self.world.tell(Told("turn.acted", self.world.now, turn, seat=seat))
+            self.world.tell(ModelEvent("turn.acted", self.world.now, turn, seat=seat))
 
     @property
     def here(self) -> World:
@@ -134,16 +105,16 @@ class SeatMachine(RuleBasedStateMachine):
         if isinstance(late, str):
             model = self.here.model
             ends = [
-                turns.begins(model, turn) + seconds(turn.told.data["turn_seconds"])
+                turns.begins(model, turn) + seconds(turn.event.data["turn_seconds"])
                 for turn in turns.opened(model, "t1", seat or 1)
             ]
             return ends[-1] if ends else self.here.now
         return self.here.now - seconds(late)
 
     def _say(self, type_: str, late: float | str, source: str, seat: int, **data: Any) -> None:
-        self._tell(Told(type_, self._stamp(late, seat), data, "t1", seat, source))
+        self._tell(ModelEvent(type_, self._stamp(late, seat), data, "t1", seat, source))
 
-    def _tell(self, told: Told) -> None:
+    def _tell(self, told: ModelEvent) -> None:
         if not is_left_out(self.here, told):
             self.here.tell(told)
 
@@ -190,7 +161,7 @@ class SeatMachine(RuleBasedStateMachine):
             data["hand_id"] = max([data["hand_id"], *(t.data["hand_id"] for t in self.turns[seat])])
         turn_id = f"{seat}-{len(self.turns[seat]) + 1}"
         stamp = self._stamp(late, seat)
-        told = Told("turn.started", stamp, {"turn_id": turn_id, **data}, "t1", seat, source)
+        told = ModelEvent("turn.started", stamp, {"turn_id": turn_id, **data}, "t1", seat, source)
         self.turns[seat].append(told)
         self._tell(told)
 
@@ -260,7 +231,7 @@ class SeatMachine(RuleBasedStateMachine):
         # Losses of one instant have one reason.
         reason = REASONS[min(stamp, self.here.now) // SECOND % len(REASONS)]
         word = {"player_id": f"{player}{seat}", "session_id": session, **reason}
-        self._tell(Told("player.disconnected", stamp, word, "t1", seat, GATEWAYS[session[0]]))
+        self._tell(ModelEvent("player.disconnected", stamp, word, "t1", seat, GATEWAYS[session[0]]))
 
     # -- Ends. One rule for all of them, so that most turns live long enough to be decided.
 
@@ -306,6 +277,7 @@ class SeatMachine(RuleBasedStateMachine):
     def the_model_agrees(self) -> None:
         if self.world is not None:
             self.world.check()
+            check_forecasts(self.world.shard)
 
     def teardown(self) -> None:
         if self.world is not None and not self.world.disagreed:
@@ -328,18 +300,18 @@ WORDS = st.lists(
 )
 
 
-def _word(what: str, session: str, stamp: int) -> Told:
+def _word(what: str, session: str, stamp: int) -> ModelEvent:
     gateway = GATEWAYS[session[0]]
     word = {"player_id": "p1", "session_id": session}
     match what:
         case "acted":
-            return Told("turn.acted", stamp, {"hand_id": "h1", "turn_id": "1-1"}, seat=1)
+            return ModelEvent("turn.acted", stamp, {"hand_id": "h1", "turn_id": "1-1"}, seat=1)
         case "reset":
-            return Told("gateway.reset", stamp, {"gateway": gateway}, source=gateway)
+            return ModelEvent("gateway.reset", stamp, {"gateway": gateway}, source=gateway)
         case "lost":
-            return Told("player.disconnected", stamp, word, seat=1, source=gateway)
+            return ModelEvent("player.disconnected", stamp, word, seat=1, source=gateway)
     back = {**word, "sole": what == "sole"}
-    return Told("player.connected", stamp, back, seat=1, source=gateway)
+    return ModelEvent("player.connected", stamp, back, seat=1, source=gateway)
 
 
 @given(
@@ -365,7 +337,7 @@ def test_the_buffer_and_the_grace_are_given_by_the_words_of_presence(
             "format": "cash", "time_bank_seconds": bank, **said, **amounts}  # fmt: skip
     for number, (later, word_late, what, session) in enumerate(words):
         if number == before:
-            world.tell(Told("turn.started", world.now - seconds(late), data, seat=1))
+            world.tell(ModelEvent("turn.started", world.now - seconds(late), data, seat=1))
             world.check()
         world.wait(world.now + seconds(later))
         if what == "restart":

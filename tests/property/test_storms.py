@@ -1,6 +1,5 @@
 """Many lost at once: nothing is decided earlier for it, and it hangs on nothing but the events."""
 
-import json
 from collections.abc import Iterable
 from typing import Any
 
@@ -8,12 +7,12 @@ from hypothesis import example, given
 from hypothesis import strategies as st
 
 from actors.shard.shard import Shard
-from actors.shard.snapshots import dump, load
+from statecharts.base.states import State
 from statecharts.messages.outputs import ConnectionStorm, DecisionMade, Output
 from statecharts.model.context import Interruption
 from statecharts.policies.policy import Policies, Policy
-from tests.property.model import Told, seconds
-from tests.property.world import FOR_EVER, START, tell
+from tests.property.model import ModelEvent, seconds
+from tests.property.world import FOR_EVER, START, check_forecasts, restored, tell
 
 TABLES = 5
 SETTLE = seconds(3)
@@ -80,7 +79,7 @@ def _known(keys: dict[str, Any], hold: float) -> Policies:
     return Policies({room.name: room for room in rooms}, "a")
 
 
-def _told(events: Iterable[Event]) -> list[tuple[Told, int]]:
+def _told(events: Iterable[Event]) -> list[tuple[ModelEvent, int]]:
     at, turns = START, dict.fromkeys(range(1, TABLES + 1), 0)
     told = []
     for number, (what, table, later, gateway, money) in enumerate(events):
@@ -91,20 +90,20 @@ def _told(events: Iterable[Event]) -> list[tuple[Told, int]]:
         if what == "turn":
             policy = "b" if table % 2 else "a"
             data = {**ids, "player_id": "p", "turn_seconds": 4, "format": "cash", "policy": policy}
-            one = Told("turn.started", at, data | money, f"t{table}", 1)
+            one = ModelEvent("turn.started", at, data | money, f"t{table}", 1)
         elif what == "acted":
-            one = Told("turn.acted", at, ids, f"t{table}", 1)
+            one = ModelEvent("turn.acted", at, ids, f"t{table}", 1)
         elif what == "reset":
-            one = Told("gateway.reset", at, {"gateway": gateway}, source=gateway)
+            one = ModelEvent("gateway.reset", at, {"gateway": gateway}, source=gateway)
         else:
             name = "player.disconnected" if what == "lost" else "player.connected"
-            one = Told(name, at, word, f"t{table}", 1, gateway)
-        told.append((Told(**{**vars(one), "id": f"e{number}"}), at))
+            one = ModelEvent(name, at, word, f"t{table}", 1, gateway)
+        told.append((ModelEvent(**{**vars(one), "id": f"e{number}"}), at))
     return told
 
 
 def _play(
-    known: Policies, told: list[tuple[Told, int]], *,
+    known: Policies, told: list[tuple[ModelEvent, int]], *,
     restarts: Iterable[int] = (), again: Iterable[int] = (), is_slow: bool = False,
     interruption: Interruption | None = None,
 ) -> list[Output]:  # fmt: skip
@@ -119,9 +118,7 @@ def _play(
             outputs += shard.fire(at)
         outputs += tell(shard, one, at).outputs
         if number in restarts:
-            picture = load(json.loads(json.dumps(dump(shard.picture()))), known.by_digest)
-            shard = Shard(known)
-            shard.restore(picture)
+            shard = restored(shard)
         if number in again:
             outputs += tell(shard, told[number // 2][0], at).outputs
     outputs += shard.fire(FOR_EVER)
@@ -222,6 +219,32 @@ def test_a_storm_does_not_hang_on_what_an_interruption_keeps_open(
         least = unheld if one.connected else decided
         assert turn in least
         assert one.at >= least[turn].at
+
+
+@given(events=EVENTS, keys=KEYS, hold=st.sampled_from([0, 20]), cut=st.booleans())
+def test_forecasts_allow_for_storms_and_outages(
+    events: list[Event], keys: dict[str, Any], hold: float, cut: bool
+) -> None:
+    known = _known(keys, hold)
+    shard = Shard(known)
+    for number, (one, at) in enumerate(_told(events)):
+        shard.fire(at)
+        tell(shard, one, at)
+        if cut and number == len(events) // 2:
+            shard.interrupt(Interruption(at, at + 6_000_000), at)
+        check_forecasts(shard)
+
+
+def test_a_decided_turn_has_no_forecast() -> None:
+    known = _known({"grace": [{"seconds": 5}]}, 0)
+    shard = Shard(known)
+    lost: list[Event] = [("turn", 1, 0, "/a", {"to_call": 1, "contributed": 1, "pots": [9]})]
+    (one, at), *_ = _told([(*lost[0][:4], {**lost[0][4], "big_blind": 1})])
+    tell(shard, one, at)
+    assert check_forecasts(shard) == 1
+    shard.fire(FOR_EVER)
+    assert shard.states[State.AUTO_ACTION] == 1
+    assert check_forecasts(shard) == 0
 
 
 def _storms(outputs: list[Output]) -> list[ConnectionStorm]:

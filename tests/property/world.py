@@ -16,7 +16,8 @@ from hypothesis import note
 from actors.policy import bundled
 from actors.policy.diff import given
 from actors.shard.shard import Applied, Shard, Verdict
-from actors.shard.snapshots import dump, load
+from actors.shard.snapshots import dump, load, surroundings
+from statecharts.machine import outlook
 from statecharts.messages.events import decode
 from statecharts.messages.outputs import DecisionMade, OfATurn, Output, SeatAdvice, SeatChanged
 from statecharts.policies.policy import Policies, Policy
@@ -24,9 +25,9 @@ from tests.property.model import (
     MILLISECOND,
     SECOND,
     Model,
+    ModelEvent,
     Room,
     Step,
-    Told,
     presence,
     seconds,
     turns,
@@ -74,7 +75,7 @@ class World:
         self.slow = Shard(self.policies, max_clock_lag=max_clock_lag)
         self.now = START
         self.disagreed = False
-        self.told: list[tuple[Told, int]] = []
+        self.told: list[tuple[ModelEvent, int]] = []
         self.outputs: list[Output] = []
         self.slow_outputs: list[Output] = []
 
@@ -87,7 +88,7 @@ class World:
         assert _bytes(fired) == _bytes(self.restarted.fire(self.now))
         self.outputs += fired
 
-    def tell(self, told: Told) -> Applied:
+    def tell(self, told: ModelEvent) -> Applied:
         """Tell an event that arrives now; it gets an id if it has none."""
         told = replace(told, id=told.id or f"e{len(self.told)}")
         self.told.append((told, self.now))
@@ -112,11 +113,7 @@ class World:
 
     def restart(self) -> None:
         """Put one of the shards down as JSON and take it up again."""
-        picture = self.restarted.picture()
-        again = load(json.loads(json.dumps(dump(picture))), self.policies.by_digest)
-        assert again == picture
-        self.restarted = Shard(self.policies, max_clock_lag=self.lag)
-        self.restarted.restore(again)
+        self.restarted = restored(self.restarted)
 
     # -- What must hold
 
@@ -157,21 +154,21 @@ class World:
 
     def _check_decision(self, one: DecisionMade) -> None:
         for h in self.model.history:
-            if h.told.type == "turn.acted" and h.told.data["turn_id"] == one.turn_id:
+            if h.event.type == "turn.acted" and h.event.data["turn_id"] == one.turn_id:
                 assert h.at > one.at, "he acted in time"
         turn = next(
             h
             for h in self.model.history
-            if h.told.type == "turn.started" and h.told.data["turn_id"] == one.turn_id
+            if h.event.type == "turn.started" and h.event.data["turn_id"] == one.turn_id
         )
-        data = turn.told.data
+        data = turn.event.data
         last = turns.begins(self.model, turn) + seconds(data["turn_seconds"])
         last += seconds(data.get("time_bank_seconds", 0))
         policy = self.policies.default
         longest = max(
             (step.lasts(seconds(data["turn_seconds"])) for step in policy.grace), default=0
         )
-        if not any(h.told.type in CLOCK for h in self.model.history):
+        if not any(h.event.type in CLOCK for h in self.model.history):
             assert one.at <= last + policy.buffer + longest + policy.after_return
         assert one.rule in given(policy)
         if one.rule in ("check-available", "nothing-in-pot", "no-grace"):
@@ -182,10 +179,64 @@ class World:
         return scenario(self.told, expected, self.room)
 
 
+def is_left_out(world: World, told: ModelEvent) -> bool:
+    """Whether this is a start that comes after its own end: known to be settled by last words.
+
+    A session's earlier words are not kept, so that who was there at that end is told from the last
+    word before it only where nothing has been heard of the session since.  Or an action of his own
+    in no open turn: what that is to the advice stands in `regressions/event_order.yaml`.
+    """
+    if told.type == "turn.acted":
+        return _is_elsewhere(world, told)
+    if told.type != "turn.started":
+        return False
+    known = any(one.data.get("turn_id") == told.data["turn_id"] for one, _ in world.told)
+    if not known and world.now > told.stamp and world.room.get("away_status"):
+        return True  # it is to be answered at its start, which is over: the same
+    return not known and world.now > told.stamp + seconds(told.data["turn_seconds"])
+
+
+def _is_elsewhere(world: World, told: ModelEvent) -> bool:
+    if not world.room.get("advice") or told.data.get("by", "player") != "player":
+        return False
+    model = world.model
+    opened = turns.opened(model, told.table, told.seat)
+    its = [turn for turn in opened if turn.event.data["turn_id"] == told.data["turn_id"]]
+    return all(turns.closing(model, turn) is not None for turn in its)
+
+
+def restored(shard: Shard) -> Shard:
+    """Return a new shard restored from a JSON snapshot of this one."""
+    snapshot = shard.picture()
+    loaded = load(json.loads(json.dumps(dump(snapshot))), shard.policies.by_digest)
+    assert loaded == snapshot
+    successor = Shard(shard.policies, max_clock_lag=shard.max_clock_lag)
+    successor.restore(loaded)
+    return successor
+
+
+def check_forecasts(shard: Shard) -> int:
+    """Assert that the forecasts match the decisions that follow, and return their number."""
+    snapshot = shard.picture()
+    forecasts = []
+    for (table_id, _), seat in snapshot.seats.items():
+        table = snapshot.tables[table_id]
+        assert seat is not None
+        assert table is not None
+        before = seat.value.copy()
+        if decision := outlook(seat.value, surroundings(snapshot, table.value)):
+            forecasts.append(decision)
+        assert seat.value == before
+    outputs = restored(shard).fire(FOR_EVER)
+    decisions = [output for output in outputs if isinstance(output, DecisionMade)]
+    assert _by_seat(forecasts) == _by_seat(decisions)
+    return len(decisions)
+
+
 # -- Events, as publishers write them
 
 
-def cloudevent(told: Told) -> dict[str, Any]:
+def cloudevent(told: ModelEvent) -> dict[str, Any]:
     event = {
         "specversion": "1.0",
         "id": told.id,
@@ -201,11 +252,11 @@ def cloudevent(told: Told) -> dict[str, Any]:
     return event
 
 
-def encoded(told: Told) -> bytes:
+def encoded(told: ModelEvent) -> bytes:
     return json.dumps(cloudevent(told)).encode()
 
 
-def tell(shard: Shard, told: Told, at: int) -> Applied:
+def tell(shard: Shard, told: ModelEvent, at: int) -> Applied:
     return shard.apply(decode(encoded(told)), at)
 
 
@@ -278,7 +329,7 @@ def in_short(steps_: Iterable[Step]) -> list[str]:
 
 
 def scenario(
-    told: Iterable[tuple[Told, int]],
+    told: Iterable[tuple[ModelEvent, int]],
     expected: Iterable[Step],
     room: Mapping[str, Any] | None = None,
 ) -> str:

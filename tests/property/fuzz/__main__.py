@@ -26,6 +26,7 @@ from tests.support.workers import START
 
 Target = Callable[[bytes], Counter[str]]
 TELL_EVERY = 30.0
+MAX_DECODE_SECONDS = 0.5
 CHANGED = 0.6
 """Of the messages of one input for the loop, so many are worse than they were."""
 
@@ -100,7 +101,12 @@ def by_chance(name: str, target: Target, seconds: float, seed: int) -> int:
 
 
 def _decode(body: bytes) -> Counter[str]:
-    return Counter([decoder.check(body)])
+    """Check one message, and also report it if decoding is slow enough to stall a worker."""
+    start = time.thread_time()
+    result = decoder.check(body)
+    if (elapsed := time.thread_time() - start) > MAX_DECODE_SECONDS:
+        raise decoder.FoundError(f"{elapsed:.1f} s of CPU time for {len(body)} bytes")
+    return Counter([result])
 
 
 def _play(runner: asyncio.Runner, houses: Houses, body: bytes) -> Counter[str]:

@@ -2,15 +2,17 @@
 
 from __future__ import annotations
 
+from functools import cache
 from pathlib import Path
 
 from actors.policy import scenarios
-from statecharts.base import time as instants
+from statecharts.base.time import from_seconds
 
 SCENARIOS = Path(__file__).parents[3] / "statecharts" / "policies" / "scenarios"
 IN_A_BATCH = 3
 
 
+@cache
 def messages(start: int = scenarios.START) -> list[bytes]:
     """Return each message of the bundled scenarios once; `start` is when each of them begins."""
     found: dict[bytes, None] = {}
@@ -18,7 +20,7 @@ def messages(start: int = scenarios.START) -> list[bytes]:
         _, cases = scenarios.load(file)
         for case in cases:
             for number, (seconds, name, data) in enumerate(case.events):
-                stamp = start + instants.from_seconds(seconds)
+                stamp = start + from_seconds(seconds)
                 # As the player of scenarios writes it, what was left out filled in.
                 found[scenarios._message(str(number), stamp, name, data)] = None  # noqa: SLF001
     return list(found)

@@ -1,22 +1,17 @@
-"""The decoder under any bytes: an event or a refusal, soon, and nothing lost on the way."""
+"""Fuzz target: any bytes must either decode without loss or be rejected with a code."""
 
 from __future__ import annotations
 
 import json
-import time
 from typing import Any
 
 import pydantic_core
 
 from actors.shard.shard import refused
-from actors.worker.journal.reader import collector
 from statecharts.base.time import from_rfc3339
 from statecharts.messages.batches import MAX_EVENTS, Batch, is_batch
 from statecharts.messages.errors import Code, Refusal
 from statecharts.messages.events import Event, decode
-
-MOST_MS = 500.0
-"""Processor time that a message may take; the largest take a tenth on an idle machine."""
 
 
 class FoundError(AssertionError):
@@ -25,13 +20,7 @@ class FoundError(AssertionError):
 
 def check(body: bytes) -> str:
     """Decode a message, and return what came of it; raises FoundError, or what it has found."""
-    with collector.rests():  # what else the process holds is not the message's affair
-        began = time.thread_time()
-        told = _of_batch(body) if is_batch(body) else _of_event(body)
-        took = (time.thread_time() - began) * 1000
-    if took > MOST_MS:
-        raise FoundError(f"{took:.0f} ms for {len(body)} bytes")
-    return told
+    return _of_batch(body) if is_batch(body) else _of_event(body)
 
 
 def _of_event(body: bytes) -> str:

@@ -20,7 +20,7 @@ from tests.support.workers import START
 
 SEEDS = 150
 LONGEST = 1 << 17
-PACKAGES = ("statecharts", "actors.worker", "actors.shard", "actors.stories")
+PACKAGES = ("statecharts", "actors.worker", "actors.shard")
 
 
 def fuzz(
@@ -29,11 +29,8 @@ def fuzz(
     """Fuzz for so long; 1 if anything is found.  libFuzzer tells how far it is, and ends us."""
     known = corpus.messages(START)
     mutator = Mutator(Random(1), known + corpus.batches(known))
-    executions = 0
 
     def one(data: bytes) -> None:
-        nonlocal executions
-        executions += 1
         target(data)
 
     def changed(data: bytes, most: int, seed: int) -> bytes:

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import json
 from random import Random
 
 import pydantic_core
@@ -14,15 +13,12 @@ from statecharts.messages.errors import Code, Refusal
 from tests.property.fuzz.__main__ import inputs
 from tests.property.fuzz.decoder import FoundError, check
 from tests.property.fuzz.loop import Houses
+from tests.support.messages import event
+from tests.support.profiles import LONG
 
-DECODED, PLAYED = 1500, 40
-EVENT = json.dumps(
-    {
-        "specversion": "1.0", "id": "e1", "source": "/engine",
-        "type": "seatwarden.seat.vacated.v1", "time": "2026-03-01T12:00:00Z", "subject": "t1/1",
-        "data": {"player_id": "p1"},
-    }
-).encode()  # fmt: skip
+DECODED = 1500 if LONG else 300
+PLAYED = 40
+EVENT = event()
 
 
 @pytest.mark.parametrize("seed", range(2))

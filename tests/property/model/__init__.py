@@ -1,66 +1,69 @@
-"""What should happen in a seat, computed from the whole history of what was heard.
+"""A reference model that computes a seat's expected behaviour from the full event history.
 
-This is not a state machine and shares no code with one. It keeps every event with its arrival
-and answers each question by looking through all of them again: slow, short, and written from
-the rooms' published texts, how we read them (``statecharts/policies``) and the contract alone. A
-room's keys are those of its file, and read here as they stand there. Instants are integers,
-in microseconds. It forgets nothing, so it is right only within the contract's bounds of memory
-(16 turns and 8 sessions of a seat, 16 hands of a table).
+It shares no code with the statechart and is written from the published policies and the
+contract. Times are in microseconds. It never forgets an event, so it agrees with the service
+only within the contract's memory limits: 16 turns and 8 sessions per seat, and 16 hands per
+table.
 """
 
 from __future__ import annotations
 
 from dataclasses import replace
 
-from tests.property.model import cards, life, turns
-from tests.property.model.course import Step
-from tests.property.model.history import Heard, Past, Told
-from tests.property.model.room import Room
-from tests.property.model.values import MILLISECOND, SECOND, seconds
+from tests.property.model import decisions, turns
+from tests.property.model.history import (
+    MILLISECOND,
+    SECOND,
+    Arrival,
+    History,
+    ModelEvent,
+    Room,
+    seconds,
+)
+from tests.property.model.state import Step, discard_end
 
-__all__ = ["MILLISECOND", "SECOND", "Heard", "Model", "Room", "Step", "Told", "seconds"]
+__all__ = ["MILLISECOND", "SECOND", "Arrival", "Model", "ModelEvent", "Room", "Step", "seconds"]
 
 STALE = 600 * SECOND
 
 
-class Model(Past):
-    """All that was heard in one shard, and what should come of it."""
+class Model(History):
+    """The events received by one shard, and their expected results."""
 
-    def hear(self, told: Told, at: int) -> str | None:
-        """Take note of an event, unless it is refused: then return the code.
-
-        Applying an event twice is applying it once, whatever its id.
-        """
-        code = self._refusal(told, at)
+    def hear(self, event: ModelEvent, at: int) -> str | None:
+        """Record an event unless it is a duplicate. Return the error code if it is rejected."""
+        code = self._refusal(event, at)
         known = any(
-            replace(h.told, id=told.id) == told or _same_but_later(h.told, told)
+            replace(h.event, id=event.id) == event or _same_but_later(h.event, event)
             for h in self.history
         )
         if code is None and not known:
-            self.history.append(Heard(len(self.history), at, told))
+            self.history.append(Arrival(len(self.history), at, event))
         return code
 
     def steps(self, table: str, seat: int, fired: int) -> list[Step]:
         """Return every change of a seat, deadlines strictly before ``fired`` included."""
-        return life.steps(self, table, seat, fired)
+        return decisions.steps(self, table, seat, fired)
 
-    def _refusal(self, told: Told, at: int) -> str | None:
-        if told.type == "turn.started":
-            if at - told.stamp > STALE:
+    def _refusal(self, event: ModelEvent, at: int) -> str | None:
+        if event.type == "turn.started":
+            if at - event.stamp > STALE:
                 return "stale"
-            if "to_call" in told.data and told.data.get("stack") == 0:
+            if "to_call" in event.data and event.data.get("stack") == 0:
                 return "no-decision-to-make"
-        if told.type == "card.chosen" and told.data["card"] is not None:
-            for turn in turns.opened(self, told.table, told.seat):
-                mine = turn.told.data["hand_id"] == told.data["hand_id"]
-                discard = turn.told.data.get("kind") == "discard"
-                undecided = at <= cards.discard_end(self, turn)
+        if event.type == "card.chosen" and event.data["card"] is not None:
+            for turn in turns.opened(self, event.table, event.seat):
+                mine = turn.event.data["hand_id"] == event.data["hand_id"]
+                discard = turn.event.data.get("kind") == "discard"
+                undecided = at <= discard_end(self, turn)
                 if mine and discard and undecided and turns.closing(self, turn) is None:
-                    return None if told.data["card"] in turn.told.data["cards"] else "unknown-card"
+                    return (
+                        None if event.data["card"] in turn.event.data["cards"] else "unknown-card"
+                    )
         return None
 
 
-def _same_but_later(known: Told, told: Told) -> bool:
-    """Of the same end told twice by one clock, the earlier one is no news after the later."""
-    older = told.type in turns.ENDS and told.stamp < known.stamp
-    return older and replace(known, id=told.id, stamp=told.stamp) == told
+def _same_but_later(known: ModelEvent, event: ModelEvent) -> bool:
+    """Return whether the same departure is already known with a later timestamp."""
+    older = event.type in turns.ENDS and event.stamp < known.stamp
+    return older and replace(known, id=event.id, stamp=event.stamp) == event

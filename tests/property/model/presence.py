@@ -1,11 +1,15 @@
-"""Whether the player on turn is connected, or how he was lost."""
+"""Whether the acting player is connected, and whether they are marked away."""
 
 from __future__ import annotations
 
 from dataclasses import dataclass
 
 from tests.property.model import turns
-from tests.property.model.history import Heard, Past, Told
+from tests.property.model.history import (
+    Arrival,
+    History,
+    ModelEvent,
+)
 
 
 @dataclass(frozen=True)
@@ -19,38 +23,38 @@ class Session:
 
 
 def sessions(
-    past: Past, turn: Heard, known: list[Heard], instant: int | None = None
+    past: History, turn: Arrival, known: list[Arrival], instant: int | None = None
 ) -> list[Session]:
-    """Return the sessions of the player on turn by these words, at this instant or last."""
-    words: dict[str, list[Heard]] = {}
-    kills: list[tuple[Heard, str]] = []
+    """Return the acting player's sessions, optionally as of an instant."""
+    reports: dict[str, list[Arrival]] = {}
+    kills: list[tuple[Arrival, str]] = []
     forgotten: dict[str, int] = {}
-    resets = [h for h in known if h.told.type == "gateway.reset"]
+    resets = [h for h in known if h.event.type == "gateway.reset"]
     for h in known:
-        said = h.told
+        event = h.event
         # What is forgotten after the turn end changes nothing of how it was then.
-        if turns.empties(said, turn.told) and (instant is None or h.at <= instant):
-            is_old = turns.is_old_news(past, h, turn)
-            for name, heard in [*words.items()]:
+        if turns.empties(event, turn.event) and (instant is None or h.at <= instant):
+            is_old = turns.is_outdated(past, h, turn)
+            for name, heard in [*reports.items()]:
                 gone = [w for w in heard + _ends(heard, resets) if w.n < h.n]
-                latest = max(w.told.stamp for w in gone)
-                same_clock = heard[0].told.source == said.source
-                if latest <= said.stamp if same_clock else not is_old:
+                latest = max(w.event.stamp for w in gone)
+                same_clock = heard[0].event.source == event.source
+                if latest <= event.stamp if same_clock else not is_old:
                     forgotten[name] = latest
-                    del words[name]
-        if not _is_word(said, turn.told):
+                    del reports[name]
+        if not _is_presence_event(event, turn.event):
             continue
-        name = said.data["session_id"]
-        if forgotten.get(name, said.stamp - 1) >= said.stamp:
+        name = event.data["session_id"]
+        if forgotten.get(name, event.stamp - 1) >= event.stamp:
             continue
-        own = words.setdefault(name, [])
+        own = reports.setdefault(name, [])
         own.append(h)
         before = [w for w in own + _ends(own, resets) if w.n < h.n]
-        if said.data.get("sole") and all(_precedes(w, h) for w in before):
-            kills += [(h, other) for other in words if other != name]
+        if event.data.get("sole") and all(_precedes(w, h) for w in before):
+            kills += [(h, other) for other in reports if other != name]
 
     found = []
-    for name, heard in words.items():
+    for name, heard in reports.items():
         then = [w for w in heard if instant is None or w.time <= instant]
         if then:
             ends = [r for r in _ends(then, resets) if instant is None or r.time <= instant]
@@ -60,23 +64,23 @@ def sessions(
     return found
 
 
-def _session(words: list[Heard], resets: list[Heard], kills: list[Heard]) -> Session:
-    """Return what is known of a session: lost is it with the first loss since it was live."""
-    ups = [w for w in words if w.told.type == "player.connected"]
-    own = [w for w in words if w.told.type == "player.disconnected"]
-    up = max(ups, key=lambda w: w.told.stamp, default=None)
-    begun = min(w.told.stamp for w in own) if up is None else up.told.stamp
-    losses = [w for w in own if up is None or w.told.stamp > begun]
-    losses += [r for r in resets if r.told.stamp > begun]
-    # Of two with one stamp the one that came first; no reset comes before the first word.
-    heard_of = min(w.n for w in words)
-    first = min(losses, key=lambda w: (w.told.stamp, max(w.n, heard_of), w not in own),
+def _session(reports: list[Arrival], resets: list[Arrival], kills: list[Arrival]) -> Session:
+    """Return a session's state. The first disconnect after its last connect ends it."""
+    ups = [w for w in reports if w.event.type == "player.connected"]
+    own = [w for w in reports if w.event.type == "player.disconnected"]
+    up = max(ups, key=lambda w: w.event.stamp, default=None)
+    begun = min(w.event.stamp for w in own) if up is None else up.event.stamp
+    losses = [w for w in own if up is None or w.event.stamp > begun]
+    losses += [r for r in resets if r.event.stamp > begun]
+    # Of two with one stamp the one that came first; no reset comes before the first report.
+    heard_of = min(w.n for w in reports)
+    first = min(losses, key=lambda w: (w.event.stamp, max(w.n, heard_of), w not in own),
                 default=None)  # fmt: skip
     if up is None:
         assert first is not None
         return Session(
             is_live=False, was_live=False, since=first.time,
-            reason=first.told.data.get("reason"),
+            reason=first.event.data.get("reason"),
         )  # fmt: skip
     kills = [by for by in kills if by.n > up.n]
     if first is None:
@@ -85,15 +89,16 @@ def _session(words: list[Heard], resets: list[Heard], kills: list[Heard]) -> Ses
     for by in kills:
         if up.time <= by.time < first.time:
             first = by
-    reason = first.told.data.get("reason")
+    reason = first.event.data.get("reason")
     return Session(is_live=False, was_live=True, since=first.time, reason=reason)
 
 
-def lost(past: Past, turn: Heard, known: list[Heard], instant: int | None = None) -> Session | None:
-    """Return the session with which a player who is away was lost; None if none is known.
+def lost(
+    past: History, turn: Arrival, known: list[Arrival], instant: int | None = None
+) -> Session | None:
+    """Return the session whose end disconnected the player, or None.
 
-    It is the first loss since he was last connected. One of a session that nobody has heard of
-    as connected counts if there is no other.
+    Sessions never reported as connected count only if there are no others.
     """
     found = [one for one in sessions(past, turn, known, instant) if not one.is_live]
     if any(one.was_live for one in found):
@@ -101,30 +106,98 @@ def lost(past: Past, turn: Heard, known: list[Heard], instant: int | None = None
     return min(found, key=lambda one: one.since, default=None)
 
 
-def connected(past: Past, turn: Heard, known: list[Heard], instant: int | None = None) -> bool:
-    """Say whether the player on turn is connected by these words, at this instant or last."""
+def connected(
+    past: History, turn: Arrival, known: list[Arrival], instant: int | None = None
+) -> bool:
+    """Return whether the acting player is connected, optionally as of an instant."""
     found = sessions(past, turn, known, instant)
     if found:
         return any(session.is_live for session in found)
-    return bool(turn.told.data.get("connected", True))
+    return bool(turn.event.data.get("connected", True))
 
 
-def _precedes(earlier: Heard, later: Heard) -> bool:
+def _precedes(earlier: Arrival, later: Arrival) -> bool:
     """Whether the one yields to the other, both of one session: by the stamps of one clock."""
-    pair = [(h.told.stamp, h.told.type == "player.connected") for h in (earlier, later)]
+    pair = [(h.event.stamp, h.event.type == "player.connected") for h in (earlier, later)]
     return pair[0] < pair[1]
 
 
-def _ends(words: list[Heard], resets: list[Heard]) -> list[Heard]:
-    """Return the resets that speak of a session: its gateway's, later than its first word."""
-    first = min(w.told.stamp for w in words)
-    gateway = words[0].told.source
-    return [r for r in resets if r.told.data["gateway"] == gateway and r.told.stamp > first]
+def _ends(reports: list[Arrival], resets: list[Arrival]) -> list[Arrival]:
+    """Return the resets that speak of a session: its gateway's, later than its first report."""
+    first = min(w.event.stamp for w in reports)
+    gateway = reports[0].event.source
+    return [r for r in resets if r.event.data["gateway"] == gateway and r.event.stamp > first]
 
 
-def _is_word(said: Told, begun: Told) -> bool:
-    """Whether this is a word on the presence of the player on turn."""
-    return said.type in ("player.connected", "player.disconnected") and (
-        (said.table, said.seat, said.data["player_id"])
+def _is_presence_event(event: ModelEvent, begun: ModelEvent) -> bool:
+    """Whether this is a report on the presence of the player on turn."""
+    return event.type in ("player.connected", "player.disconnected") and (
+        (event.table, event.seat, event.data["player_id"])
         == (begun.table, begun.seat, begun.data["player_id"])
+    )
+
+
+def is_marked_away(past: History, turn: Arrival, known: list[Arrival]) -> bool:
+    """Whether the latest status event or action leaves the player marked away."""
+    if past.room["away_status"] == "not_offered":
+        return False
+    begun = turn.event
+    latest: dict[str, tuple[int, bool]] = {}  # by source: stamp, and if he is back
+    is_away = False
+    for h in known:
+        if turns.empties(h.event, begun) and not turns.is_outdated(past, h, turn):
+            latest, is_away = (
+                {source: (report[0], True) for source, report in latest.items()},
+                False,
+            )
+        if h.event.type == "turn.acted" and (
+            _is_own_action(past, h, begun) or (is_away and _is_action_outside_turn(past, h, begun))
+        ):
+            report = (h.event.stamp, True)
+        elif (
+            h.event.type in ("player.away", "player.back")
+            and (h.event.table, h.event.seat) == (begun.table, begun.seat)
+            and h.event.data["player_id"] == begun.data["player_id"]
+        ):
+            report = (h.event.stamp, h.event.type == "player.back")
+        else:
+            continue
+        if h.event.source not in latest or report > latest[h.event.source]:
+            latest[h.event.source], is_away = report, not report[1]
+    return is_away
+
+
+def _is_action_outside_turn(past: History, acted: Arrival, begun: ModelEvent) -> bool:
+    """Whether the seat's last known player acted outside an open turn."""
+    return (
+        acted.event.data.get("by", "player") == "player"
+        and (acted.event.table, acted.event.seat) == (begun.table, begun.seat)
+        and not any(
+            turns.ends_turn(acted, turn) and turns.closing(past, turn) is acted
+            for turn in turns.opened(past, begun.table, begun.seat)
+            if turn.n < acted.n
+        )
+        and _whose(past, acted, begun) == begun.data["player_id"]
+    )
+
+
+def _whose(past: History, acted: Arrival, begun: ModelEvent) -> str | None:
+    """Return the player of the seat's last turn, or else of its last status event."""
+    before = past.history[: acted.n]
+    here = [h for h in before if (h.event.table, h.event.seat) == (begun.table, begun.seat)]
+    starts = [h for h in turns.new_starts(past, begun.table, begun.seat) if h.n < acted.n]
+    event = [h for h in here if h.event.type in ("player.away", "player.back")]
+    last = (starts or event)[-1:]
+    return str(last[0].event.data["player_id"]) if last else None
+
+
+def _is_own_action(past: History, acted: Arrival, begun: ModelEvent) -> bool:
+    """Whether the same player closed one of their turns with this action."""
+    return acted.event.data.get("by", "player") == "player" and any(
+        turn.event.data["player_id"] == begun.data["player_id"]
+        and turn.n < acted.n
+        and turns.ends_turn(acted, turn)
+        and (end := turns.closing(past, turn)) is not None
+        and end.n == acted.n
+        for turn in turns.opened(past, begun.table, begun.seat)
     )

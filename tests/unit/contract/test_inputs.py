@@ -13,8 +13,8 @@ from hypothesis import strategies as st
 
 from actors.contract.schemas import EXTRA_CONSTRAINTS
 from statecharts.messages.errors import Code
-from tests.property.test_fuzz import mutated, stamps, valid
 from tests.support.invalid_events import WRONG, Event, enveloped, the
+from tests.support.messages import mutated, stamps, valid
 from tests.support.schemas import is_valid, refusal_of
 
 # The decoder's errors for the rules in EXTRA_CONSTRAINTS.

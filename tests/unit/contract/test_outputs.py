@@ -18,7 +18,7 @@ from actors.contract.messages import OUTPUTS, full_type
 from actors.policy import scenarios, simulate
 from actors.shard.shard import Shard
 from statecharts.messages.outputs import Output
-from tests.property.test_fuzz import BODIES
+from tests.support.messages import BODIES
 from tests.support.schemas import closed, schema_of
 
 FOLDER = Path(statecharts.__file__).parent / "policies" / "scenarios"

@@ -2,33 +2,12 @@
 
 from __future__ import annotations
 
-import json
-from typing import Any
-
 import pytest
 
 from statecharts.messages import events
 from statecharts.messages.batches import MAX_BYTES, MAX_EVENTS, Batch, is_batch, split
 from statecharts.messages.errors import Code, Refusal
-
-
-def event(id_: str = "e1", **changed: Any) -> bytes:
-    return json.dumps(
-        {
-            "specversion": "1.0",
-            "id": id_,
-            "source": "/engine",
-            "type": "seatwarden.seat.vacated.v1",
-            "time": "2026-03-01T12:00:00Z",
-            "subject": "t1/1",
-            "data": {"player_id": "p1"},
-        }
-        | changed
-    ).encode()
-
-
-def batch(*elements: bytes) -> bytes:
-    return b"[" + b",".join(elements) + b"]"
+from tests.support.messages import batch, event
 
 
 def told(body: bytes) -> list[str]:

@@ -12,16 +12,7 @@ from statecharts.messages import batches, events
 from statecharts.messages.batches import Batch
 from statecharts.messages.errors import Code, Refusal
 from statecharts.messages.events import MAX_DIGITS, decode
-from tests.support.workers import encode_event
-
-
-def event(id_: str = "e1", **overrides: object) -> bytes:
-    body = encode_event("seat.vacated", id_, {"player_id": "p1"}, "t1/1")
-    return json.dumps(json.loads(body) | overrides).encode()
-
-
-def batch(*elements: bytes) -> bytes:
-    return b"[" + b",".join(elements) + b"]"
+from tests.support.messages import batch, event
 
 
 def code_of(body: bytes) -> tuple[Code, str]:

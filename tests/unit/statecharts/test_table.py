@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import itertools
 from collections import Counter
+from unittest.mock import patch
 
 import pytest
 
@@ -14,6 +15,7 @@ from statecharts.guards import QUESTIONS
 from statecharts.messages.errors import Code, Refusal
 from statecharts.messages.outputs import DecisionMade, SeatChanged
 from statecharts.model.seat import dump
+from statecharts.model.step import Step
 from statecharts.model.transitions import Ignored, Line, Refused, Row
 from statecharts.policies.rules import Action, Rule
 from tests.unit.statecharts.walks import met
@@ -93,6 +95,21 @@ def test_every_line_is_met_and_does_what_it_says(line: Line) -> None:
             runs = outcome.seat.state in OPEN and turn is not None and turn.paused_at is None
             assert (outcome.seat.deadline is not None) == runs
     assert dump(step.seat) == before, "a step changed the seat that it was given"
+
+
+@pytest.mark.parametrize("effect", EFFECTS)
+def test_a_failing_effect_leaves_the_seat_unchanged(effect: str) -> None:
+    step = met()[next(row.id for row in ROWS if row.effect == effect)]
+    before, original = dump(step.seat), EFFECTS[effect]
+
+    def fail_afterwards(draft: Step, row: Row) -> None:
+        original(draft, row)
+        raise RuntimeError(effect)
+
+    with patch.dict(EFFECTS, {effect: fail_afterwards}), pytest.raises(RuntimeError, match=effect):
+        step.again()
+    assert dump(step.seat) == before
+    assert step.again() == step.result
 
 
 def _check_row(row: Row, state: State, outputs: list[object]) -> None:

@@ -1,35 +1,19 @@
-"""The small values that all else is made of: stamps, money, pots, slots, policies, digests."""
+"""Timestamps, amounts, slots and policy values."""
 
 from __future__ import annotations
 
-import doctest
-import importlib
-import pkgutil
 from fractions import Fraction
 from pathlib import Path
 
 import pytest
 
-import actors
-import statecharts
 from actors import policy as policies
 from actors.broker.slots import is_addressed_right, routing_key, slot_of
 from actors.policy import PolicyError
 from statecharts.base import money
-from statecharts.base.money import in_big_blinds, pots
-from statecharts.base.time import SECOND, from_rfc3339, to_rfc3339
+from statecharts.base.money import in_big_blinds
+from statecharts.base.time import from_rfc3339, to_rfc3339
 from statecharts.policies.policy import Policy
-
-MODULES = [
-    module.name
-    for package in (actors, statecharts)
-    for module in pkgutil.walk_packages(package.__path__, f"{package.__name__}.")
-]
-
-
-@pytest.mark.parametrize("name", MODULES)
-def test_examples_in_docstrings_hold(name: str) -> None:
-    assert doctest.testmod(importlib.import_module(name)).failed == 0
 
 
 @pytest.mark.parametrize(
@@ -67,20 +51,9 @@ def test_anything_else_is_no_stamp(stamp: str) -> None:
         from_rfc3339(stamp)
 
 
-def test_the_policys_own_examples_of_pots() -> None:
-    assert pots([300, 500, 800]) == ((900, 400), 300)
-    assert pots([300, 500, 900, 1000]) == ((1200, 600, 800), 100)
-
-
 def test_a_pot_counts_in_big_blinds_exactly() -> None:
     assert in_big_blinds(499, 100) < 5 == in_big_blinds(500, 100)
     assert in_big_blinds(1, 3) == Fraction(1, 3)
-
-
-def test_grace_by_the_pot_is_exact_at_five_big_blinds_whatever_the_unit() -> None:
-    policy = policies.bundled().default
-    assert policy.grace_for(5 * 10**17 - 1, 10**17, 0) == 15 * SECOND
-    assert policy.grace_for(5 * 10**17, 10**17, 0) == 25 * SECOND
 
 
 @pytest.mark.parametrize(

@@ -1,20 +1,20 @@
-"""Random walks of one seat, until every line of the table has been met in real life.
+"""Random walks of one seat that reach every entry of the transition table.
 
-The walker knows no guard: it plays events of a small alphabet with awkward stamps, its deadlines,
-wrong wake-ups and interruptions, under policies that differ in each key, and keeps for each line
-the first step in which it applied.  So that a line is reachable is proved by a path to it.
+Walks play events, deadlines and outages under varied policies and keep the first step that takes
+each entry, which proves it reachable. Each walk aims at a missing entry and resumes from an
+earlier position that meets many of its conditions.
 """
 
 from __future__ import annotations
 
 import random
 from dataclasses import dataclass
-from functools import cache
+from functools import cache, partial
 from itertools import count
 from typing import Any, NamedTuple
 
 from actors import policy as policies
-from statecharts import machine as kernel
+from statecharts import machine
 from statecharts.base.digests import short
 from statecharts.base.states import State, Trigger
 from statecharts.base.time import SECOND
@@ -96,6 +96,13 @@ POLICIES = tuple(
             "all_in_protection": {"uses": 2},
             "storm": {"hold_seconds": 5},
         },
+        {
+            "grace": [{"seconds": 1}],
+            "grace_counts_from": "loss",
+            "grace_needs": "nothing",
+            "buffer_seconds": 0,
+            "free_check": "never",
+        },
     )
 )
 START = 1_800_000_000 * SECOND
@@ -121,7 +128,9 @@ class Met:
 
     def again(self) -> Outcome:
         """Take the same step once more."""
-        return kernel.step(self.seat, self.event, self.at, self.reference, self.policy, self.around)
+        return machine.step(
+            self.seat, self.event, self.at, self.reference, self.policy, self.around
+        )
 
 
 class Place(NamedTuple):
@@ -139,7 +148,27 @@ Places = dict[State, dict[tuple[str, ...], list[Place]]]
 """By state, and by what would be answered at its deadline: a walk goes on from the rare as often as
 from the usual."""
 
-ASKED = ("storm", "player", "own_end", "bank", "grace", "check", "protection", "uses", "silence")
+ASKED = (
+    "storm",
+    "player",
+    "own_end",
+    "bank",
+    "grace",
+    "check",
+    "protection",
+    "uses",
+    "silence",
+    "kind",
+    "price",
+    "away_answer",
+)
+PRECURSORS = {
+    Trigger.TURN_STARTED: (Trigger.SEAT_VACATED, Trigger.HAND_ENDED),
+    Trigger.ANSWER: (Trigger.PLAYER_AWAY,),
+    Trigger.PLAYER_BACK: (Trigger.PLAYER_AWAY,),
+    Trigger.DEADLINE: (Trigger.PLAYER_CONNECTED, Trigger.PLAYER_DISCONNECTED),
+}
+"""Events that set up the rarer table entries of a trigger."""
 
 
 @cache
@@ -147,17 +176,31 @@ def met() -> dict[str, Met]:
     """Return for each line's id a step in which it applied; lines never met are missing."""
     found: dict[str, Met] = {}
     places: Places = {}
+    missing = list(TABLE)
     for number in range(MAX_WALKS):
-        missing = [line for line in TABLE if line.id not in found]
+        missing = [line for line in missing if line.id not in found]
         if not missing:
             break
         chance = random.Random(number)
         aim = chance.choice(missing)
         place = Place(Seat("t1", 1), Surroundings(), START, chance.choice(POLICIES))
-        if number % 4 and aim.source in places:  # go on from where another walk has been
-            place = chance.choice(chance.choice([*places[aim.source].values()]))
+        state = aim.source if number % 3 else chance.choice([State.IDLE, State.ACTING])
+        if number % 8 and state in places:  # go on from where another walk has been
+            candidates = chance.choices([*places[state]], k=chance.choice([1, 30]))
+            nearest = min(candidates, key=partial(_distance, aim))
+            place = chance.choice(places[state][nearest])
         _Walk(chance, found, places, place, aim.trigger).go()
     return found
+
+
+def _distance(line: Line, answers: tuple[str, ...]) -> int:
+    """Count the conditions of a line that a place does not meet."""
+    known = dict(zip(ASKED, answers, strict=False))
+    return sum(
+        known[name] not in ((wanted,) if isinstance(wanted, str) else wanted)
+        for name, wanted in line.when.items()
+        if name in known
+    )
 
 
 def _answers(place: Place) -> tuple[str, ...]:
@@ -167,7 +210,11 @@ def _answers(place: Place) -> tuple[str, ...]:
     due = seat.turn.deadline or place.now
     draft = Step(seat, WakeUp(due, due), due, due, place.policy, around, around.table)
     still_arrive = bool(seat.turn.at_end) and place.now < (seat.turn.buffer_end or due)
-    return (str(still_arrive), *(QUESTIONS[asked].ask(draft) for asked in ASKED))
+    return (
+        *(QUESTIONS[asked].ask(draft) for asked in ASKED),
+        str(still_arrive),
+        place.policy.away_status,
+    )
 
 
 class _Walk:
@@ -183,17 +230,16 @@ class _Walk:
         self.found = found
         self.places = places
         self.seat, self.around, self.now, self.policy, self.heard = place
-        self.turns = count()
+        self.turns = count(chance.randrange(1000))
         # Each walk has a taste for some events and for a pace, so that rare courses come soon.
         self.pace = chance.choice([0.1, 0.5, 2])
         self.taste = {trigger: 4 ** chance.randint(0, 3) for trigger in PAYLOADS}
         self.taste[Trigger.TURN_STARTED] = 4 ** chance.randint(0, 2)
-        self.wakes = 0.2
-        if favourite is Trigger.DEADLINE:  # what comes of one is mostly a matter of presence
-            favourite = chance.choice([Trigger.PLAYER_CONNECTED, Trigger.PLAYER_DISCONNECTED])
-            self.wakes = chance.choice([0.2, 0.6])
-        if favourite in self.taste:
-            self.taste[favourite] *= chance.choice([8, 512])
+        self.wakes = chance.choice([0.2, 0.6] if favourite is Trigger.DEADLINE else [0.02, 0.2])
+        weight = chance.choice([64, 2048])
+        for trigger in (favourite, chance.choice(PRECURSORS.get(favourite, (favourite,)))):
+            if trigger in self.taste:
+                self.taste[trigger] = weight
         self.lags = chance.sample([0, 0, 0, 0.2, 1, 5, 5, 25, 700], 3)
 
     def go(self) -> None:
@@ -226,7 +272,7 @@ class _Walk:
             self.learn(event, reference)
         before, around, result = self.seat, self.around, None
         try:
-            result = kernel.step(before, event, at, reference, self.policy, self.around)
+            result = machine.step(before, event, at, reference, self.policy, self.around)
         except Refusal as refusal:
             lines: tuple[Line, ...] = tuple(
                 one

@@ -1,4 +1,4 @@
-# Found by the property tests of what is counted over turns, cut down to what matters.
+# Limits that apply across turns.
 policy:
   name: found
   grace: [{seconds: 30}]

@@ -1,6 +1,5 @@
 """An interruption, of ours or of the broker's, gives a player time and takes none."""
 
-import json
 from typing import Any
 
 import pytest
@@ -8,13 +7,18 @@ from hypothesis import example, given
 from hypothesis import strategies as st
 
 from actors.shard.shard import Shard
-from actors.shard.snapshots import dump, load
 from statecharts.base.states import State
 from statecharts.messages.outputs import DecisionMade, Output, SeatChanged
 from statecharts.model.context import Interruption
 from statecharts.policies.policy import WITHOUT_GRACE, Policies, Policy
-from tests.property.model import SECOND, Told
-from tests.property.world import FOR_EVER, START, scenario, tell
+from tests.property.model import SECOND, ModelEvent
+from tests.property.world import (
+    FOR_EVER,
+    START,
+    restored,
+    scenario,
+    tell,
+)
 from tests.property.world import POLICIES as BUNDLED
 
 SETTLE = 3 * SECOND
@@ -79,14 +83,17 @@ TURN = st.one_of(BETTING, BETTING, BETTING, DISCARD)
 
 def told(
     words: list[Word], turn: dict[str, Any], *, early: float = 0, late: float = 0
-) -> list[tuple[Told, int]]:
+) -> list[tuple[ModelEvent, int]]:
     """Return a turn of 10 s, and words from `early` seconds before it on, with their arrivals.
 
     Its start arrives `late` seconds after it.
     """
     ids = {"hand_id": "h", "turn_id": "t"}
     data = {**ids, "player_id": "p", "turn_seconds": 10, "format": "cash", **turn}
-    start = (Told("turn.started", START, data, seat=1, id="start"), START + int(late * SECOND))
+    start = (
+        ModelEvent("turn.started", START, data, seat=1, id="start"),
+        START + int(late * SECOND),
+    )
     at = START - int(early * SECOND)
     events = [start]
     for number, (later, on_the_way, what, session) in enumerate(words):
@@ -94,22 +101,22 @@ def told(
         stamp = max(START - int(early * SECOND), at - int(on_the_way * SECOND))
         id_ = f"{number}"
         if what == "acted":
-            one = Told("turn.acted", stamp, ids, seat=1, id=id_)
+            one = ModelEvent("turn.acted", stamp, ids, seat=1, id=id_)
         elif what == "card":
             chosen = {"hand_id": "h", "card": "As" if session == "s1" else None}
-            one = Told("card.chosen", stamp, chosen, seat=1, id=id_)
+            one = ModelEvent("card.chosen", stamp, chosen, seat=1, id=id_)
         elif what == "reset":
-            one = Told("gateway.reset", stamp, {"gateway": "/gateway"}, id=id_)
+            one = ModelEvent("gateway.reset", stamp, {"gateway": "/gateway"}, id=id_)
         else:
             name = "player.disconnected" if what == "lost" else "player.connected"
             who = {"player_id": "p", "session_id": session}
             sole = {"sole": True} if what == "sole" else {}
-            one = Told(name, stamp, {**who, **sole}, seat=1, source="/gateway", id=id_)
+            one = ModelEvent(name, stamp, {**who, **sole}, seat=1, source="/gateway", id=id_)
         events.append((one, at))
     return sorted(events, key=lambda event: event[1])
 
 
-def play(events: list[tuple[Told, int]], *interruptions: Interruption) -> list[Output]:
+def play(events: list[tuple[ModelEvent, int]], *interruptions: Interruption) -> list[Output]:
     """Play events in virtual time; those of an interruption are read when it is over.
 
     The service may have been away: what it knew comes from a snapshot.
@@ -123,9 +130,7 @@ def play(events: list[tuple[Told, int]], *interruptions: Interruption) -> list[O
             one = to_come.pop(0)
             outputs.extend(shard.fire(one.start))
             outputs.extend(shard.interrupt(one, one.end - SETTLE))
-            picture = json.loads(json.dumps(dump(shard.picture())))
-            shard = Shard(POLICIES)
-            shard.restore(load(picture, POLICIES.by_digest))
+            shard = restored(shard)
 
     for one, at in events:
         interrupt_until(at)

@@ -1,4 +1,4 @@
-# What a turn takes of a budget where the extra time of one loss is shorter than the budget.
+# Budget charges when the grace period is shorter than the budget.
 policy:
   name: ladder
   grace: [{seconds: 20}]

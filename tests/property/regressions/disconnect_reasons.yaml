@@ -1,4 +1,4 @@
-# Found by a reader of the policies: a loss told twice, with two reasons. The first loss is the loss.
+# A disconnect is reported twice with different reasons. The first counts.
 policy: partypoker-classic
 scenarios:
   - name: an app in the background, which pings no more after that

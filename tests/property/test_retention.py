@@ -7,25 +7,27 @@ from hypothesis import strategies as st
 
 from actors.shard.shard import Shard
 from statecharts.messages.outputs import DecisionMade, Output
-from tests.property.model import SECOND, Told
+from tests.property.model import SECOND, ModelEvent
 from tests.property.world import FOR_EVER, POLICIES, START, World, tell
 
 FREE_CHECK = {"turn_seconds": 20, "format": "cash", "to_call": 0, "contributed": 50, "pots": [150],
               "big_blind": 100}  # fmt: skip
 
 
-def start(number: int, stamp: int, source: str = "/engine", hand: str = "h") -> Told:
+def start(number: int, stamp: int, source: str = "/engine", hand: str = "h") -> ModelEvent:
     data = {**FREE_CHECK, "hand_id": hand, "turn_id": f"t{number}", "player_id": "p"}
-    return Told("turn.started", stamp, data, seat=1, source=source)
+    return ModelEvent("turn.started", stamp, data, seat=1, source=source)
 
 
-def acted(number: int, stamp: int) -> Told:
-    return Told("turn.acted", stamp, {"hand_id": "h", "turn_id": f"t{number}"}, seat=1)
+def acted(number: int, stamp: int) -> ModelEvent:
+    return ModelEvent("turn.acted", stamp, {"hand_id": "h", "turn_id": f"t{number}"}, seat=1)
 
 
-def word(session: str, stamp: int, *, live: bool) -> Told:
+def word(session: str, stamp: int, *, live: bool) -> ModelEvent:
     name = "player.connected" if live else "player.disconnected"
-    return Told(name, stamp, {"player_id": "p", "session_id": session}, seat=1, source="/gateway")
+    return ModelEvent(
+        name, stamp, {"player_id": "p", "session_id": session}, seat=1, source="/gateway"
+    )
 
 
 def rules(world: World) -> list[str]:
@@ -97,7 +99,7 @@ def test_sixteen_turns_are_remembered_however_they_were_closed(
 def test_sixteen_hands_are_remembered_to_have_ended(hands: list[int], again: list[int]) -> None:
     world = World()
     for hand in hands:
-        world.tell(Told("hand.ended", world.now, {"hand_id": f"h{hand}"}))
+        world.tell(ModelEvent("hand.ended", world.now, {"hand_id": f"h{hand}"}))
         world.wait(world.now + SECOND)
     for number, hand in enumerate(again):
         world.wait(world.now + SECOND)
@@ -144,7 +146,7 @@ def test_deadlines_fire_by_instant_table_and_seat(
     world.wait(START + 2 * SECOND)
     for (table, seat), offset in zip(seats, offsets, strict=False):
         data = {**start(1, 0).data, "turn_id": f"{table}/{seat}"}
-        world.tell(Told("turn.started", START + offset * SECOND, data, table, seat))
+        world.tell(ModelEvent("turn.started", START + offset * SECOND, data, table, seat))
     world.wait(FOR_EVER)
     fired = [(o.at, o.table_id, o.seat) for o in world.outputs if isinstance(o, DecisionMade)]
     assert len(fired) == len(seats)

@@ -17,54 +17,14 @@ from statecharts.base.time import SECOND
 from statecharts.chart import OPEN
 from statecharts.messages.outputs import SeatChanged, TurnUncovered
 from statecharts.model.context import Interruption
-from tests.property.model import Told as ModelTold
+from tests.property.model import ModelEvent
+from tests.property.strategies import SEAT_EVENTS
 from tests.property.world import FOR_EVER, POLICIES, START
 from tests.property.world import tell as tell_shard
-from tests.support.histories import DISCARD, TURN, taken_over
-
-TURNS = st.builds(
-    lambda base, turn, **changed: {**base, **changed, "turn_id": turn, "hand_id": turn[:2]},
-    st.sampled_from([TURN, {**TURN, "to_call": 0}, {**TURN, "contributed": 0}, DISCARD]),
-    st.sampled_from(["h1-1", "h1-2", "h2-1"]),
-    format=st.sampled_from(["cash", "cash", "cash", "tournament"]),
-    turn_seconds=st.sampled_from([1, 5]),
-)
-SESSIONS = st.builds(
-    lambda player, session: {"player_id": player, "session_id": session},
-    st.sampled_from(["p9", "p9", "p1"]),
-    st.sampled_from(["s1", "s2"]),
-)
-CHOICES = st.builds(
-    lambda hand, card: {"hand_id": hand, "card": card},
-    st.sampled_from(["h1", "h2"]),
-    st.sampled_from(["As", "Kd", "Qh", None]),
-)
-DATA = {
-    "turn.started": TURNS,
-    "turn.acted": st.builds(
-        lambda turn, by: {"hand_id": turn[:2], "turn_id": turn, "by": by},
-        st.sampled_from(["h1-1", "h1-2", "h2-1"]),
-        st.sampled_from(["player", "decision", "engine"]),
-    ),
-    "card.chosen": CHOICES,
-    "player.connected": SESSIONS,
-    "player.disconnected": SESSIONS,
-    "seat.vacated": st.just({"player_id": "p9"}),
-    "hand.ended": st.sampled_from([{"hand_id": "h1"}, {"hand_id": "h2"}]),
-    "table.closed": st.just({}),
-    "gateway.reset": st.just({"gateway": "/source"}),
-    "interruption": st.just({}),
-}
-EVENTS = st.sampled_from(
-    ["turn.started"] * 4 + ["player.connected", "player.disconnected"] * 3 + sorted(DATA)
-).flatmap(
-    lambda name: st.tuples(
-        st.just(name), DATA[name], st.sampled_from([0, 1, 4, 18]), st.sampled_from([0, 0, 2])
-    )
-)
+from tests.support.histories import taken_over
 
 
-@given(st.lists(EVENTS, max_size=40))
+@given(st.lists(SEAT_EVENTS, max_size=40))
 def test_the_story_never_changes_what_is_decided(
     events: list[tuple[str, dict[str, Any], int, int]],
 ) -> None:
@@ -83,7 +43,7 @@ def test_the_story_never_changes_what_is_decided(
             assert telling.interrupt(span, now) == successor.interrupt(span, now) == came
         else:
             stamp = now - late * SECOND
-            event = ModelTold(name, stamp, data, seat=1, id=f"e{number}", source="/source")
+            event = ModelEvent(name, stamp, data, seat=1, id=f"e{number}", source="/source")
             applied = tell_shard(plain, event, now)
             assert tell_shard(telling, event, now) == tell_shard(successor, event, now) == applied
             came = applied.outputs

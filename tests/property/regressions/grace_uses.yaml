@@ -1,4 +1,4 @@
-# Found by the property tests of uses and pauses, cut down to what matters.
+# Limits on grace uses, combined with table pauses.
 policy:
   name: uses
   grace: [{seconds: 30}]

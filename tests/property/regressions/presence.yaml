@@ -1,4 +1,4 @@
-# Found by the property tests, cut down to what matters. Format: contract, "Scenario files".
+# Minimal examples of presence and ordering bugs.
 policy: adda52
 scenarios:
   # Presence: "a word of it that is older [than the reset] and arrives later is dead too".

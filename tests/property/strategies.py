@@ -1,6 +1,6 @@
-"""Rooms that differ from adda52 in some keys: all values of each, as far as they go together.
+"""Hypothesis strategies for policies and for the events of one seat.
 
-Keys within keys stand with a dot; `nested` makes of them what a file holds.
+Nested policy keys have dotted names here; `nested` converts them to the file's structure.
 """
 
 from collections.abc import Mapping
@@ -11,6 +11,7 @@ from pydantic import ValidationError
 
 from statecharts.policies.policy import Policy
 from tests.property.world import keys_of
+from tests.support.histories import DISCARD, TURN
 
 ADDA52_LADDER = [{"pot_below_big_blinds": 5, "seconds": 15}, {"seconds": 25}]
 LADDERS: list[list[dict[str, float]]] = [
@@ -106,3 +107,45 @@ def rooms(keys: list[str]) -> st.SearchStrategy[dict[str, Any]]:
 
 
 ROOMS = rooms([key for key in VALUES if key.partition(".")[0] not in NOT_MODELLED])
+
+
+TURNS = st.builds(
+    lambda base, turn, **changed: {**base, **changed, "turn_id": turn, "hand_id": turn[:2]},
+    st.sampled_from([TURN, {**TURN, "to_call": 0}, {**TURN, "contributed": 0}, DISCARD]),
+    st.sampled_from(["h1-1", "h1-2", "h2-1"]),
+    format=st.sampled_from(["cash", "cash", "cash", "tournament"]),
+    turn_seconds=st.sampled_from([1, 5]),
+)
+SESSIONS = st.builds(
+    lambda player, session: {"player_id": player, "session_id": session},
+    st.sampled_from(["p9", "p9", "p1"]),
+    st.sampled_from(["s1", "s2"]),
+)
+CHOICES = st.builds(
+    lambda hand, card: {"hand_id": hand, "card": card},
+    st.sampled_from(["h1", "h2"]),
+    st.sampled_from(["As", "Kd", "Qh", None]),
+)
+DATA = {
+    "turn.started": TURNS,
+    "turn.acted": st.builds(
+        lambda turn, by: {"hand_id": turn[:2], "turn_id": turn, "by": by},
+        st.sampled_from(["h1-1", "h1-2", "h2-1"]),
+        st.sampled_from(["player", "decision", "engine"]),
+    ),
+    "card.chosen": CHOICES,
+    "player.connected": SESSIONS,
+    "player.disconnected": SESSIONS,
+    "seat.vacated": st.just({"player_id": "p9"}),
+    "hand.ended": st.sampled_from([{"hand_id": "h1"}, {"hand_id": "h2"}]),
+    "table.closed": st.just({}),
+    "gateway.reset": st.just({"gateway": "/source"}),
+    "interruption": st.just({}),
+}
+SEAT_EVENTS = st.sampled_from(
+    ["turn.started"] * 4 + ["player.connected", "player.disconnected"] * 3 + sorted(DATA)
+).flatmap(
+    lambda name: st.tuples(
+        st.just(name), DATA[name], st.sampled_from([0, 1, 4, 18]), st.sampled_from([0, 0, 2])
+    )
+)

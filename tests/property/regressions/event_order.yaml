@@ -1,4 +1,4 @@
-# Found by trying to break it: words of several clocks, late ones, repeated ones.
+# Late and duplicate events from sources with different clocks.
 policy:
   name: words
   grace: [{seconds: 120}]

@@ -1,4 +1,4 @@
-# Found by a reader of the policies: who is away before his turn, and is told to be lost again in it.
+# A player disconnects before the turn, and the disconnect is reported again during it.
 policy:
   name: away-before
   grace: [{seconds: 120}]

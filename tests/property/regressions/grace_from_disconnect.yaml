@@ -1,4 +1,4 @@
-# Found by a reader of the policies: ways to more time than a budget that counts from the loss has.
+# Attempts to exceed a budget that counts from the disconnect.
 policy: ggpoker
 scenarios:
   # The loss is the first word of it since he was last connected.

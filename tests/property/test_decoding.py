@@ -14,155 +14,9 @@ from actors.shard.shard import Shard, Verdict, refused
 from statecharts.messages.errors import Code, Refusal
 from statecharts.messages.events import MAX_BYTES, MAX_DEPTH, MAX_DIGITS, Event, decode
 from statecharts.messages.outputs import EventRefused, Output
-from tests.property.model import SECOND, Told
-from tests.property.world import FOR_EVER, POLICIES, START, cloudevent, encoded, rfc3339, tell
-
-# -- Valid messages, and what can be wrong with them
-
-# Mostly the same few ids and seats, so that the events of one run meet.
-IDS = st.sampled_from(["h1"] * 12 + ["h2", "x" * 256, "é", "𝟙", " ", "\x00", "a/b", '"', "#"])
-PLACES = st.sampled_from(["t1/1"] * 6 + ["t1/2", "t2/1", "T.x:_-/10", "t" * 64 + "/1"])
-STAMPS = (st.integers(-10, 10) | st.sampled_from([-700, -600, 3600])).map(
-    lambda late: rfc3339(START + late * SECOND)
-)
-INTEGERS = st.sampled_from([0, 1, 50, 100, 499, 500, 10**18 - 1])
-DECIMALS = st.sampled_from(
-    ["0", "0.0", "00.50", "0.50", "1", "999999999999999999", "0." + "0" * 200 + "1", "5.00"]
-)
-
-
-def amounts(kind: st.SearchStrategy[Any]) -> st.SearchStrategy[dict[str, Any]]:
-    """The money of a turn, in one unit, with pots that hold what the player has put in."""
-    return st.fixed_dictionaries(
-        {"to_call": kind, "contributed": kind, "others": st.lists(kind, max_size=3)},
-        optional={"stack": kind, "contributed_voluntarily": kind},
-    ).map(lambda d: {**d, "pots": [d["contributed"], *d.pop("others")]})
-
-
-TURN: dict[str, st.SearchStrategy[Any]] = {
-    "hand_id": IDS,
-    "turn_id": IDS,
-    "player_id": IDS,
-    "turn_seconds": st.sampled_from([0.001, 1, 20, 600]),
-    "format": st.sampled_from(["cash", "cash", "tournament"]),
-}
-TURN_OPTIONS: dict[str, st.SearchStrategy[Any]] = {
-    "variant": st.sampled_from(["holdem", "crazy pineapple", "Crazy-Pineapple"]),
-    "street": IDS,
-    "policy": st.sampled_from(["adda52", "none of ours"]),
-    "connected": st.booleans(),
-}
-BETTING = st.builds(
-    lambda turn, money, blind: {
-        **turn,
-        **money,
-        "big_blind": blind if isinstance(money["to_call"], int) else str(blind),
-    },
-    st.fixed_dictionaries(
-        TURN, optional={**TURN_OPTIONS, "time_bank_seconds": st.sampled_from([0, 0.5, 30, 86400])}
-    ),
-    amounts(INTEGERS) | amounts(DECIMALS),
-    st.sampled_from([1, 100, 10**18 - 1]),
-)
-CARDS = st.lists(
-    st.sampled_from(["As", "Kd", "7c", "#1", "é"]), min_size=2, max_size=5, unique=True
-)
-DISCARD = st.fixed_dictionaries(
-    {**TURN, "kind": st.just("discard"), "cards": CARDS},
-    optional={**TURN_OPTIONS, "chosen": st.sampled_from(["As", "2h"])},
-)
-SESSION = {"player_id": IDS, "session_id": IDS}
-DATA: dict[str, st.SearchStrategy[dict[str, Any]]] = {
-    "turn.started": BETTING | DISCARD,
-    "turn.acted": st.fixed_dictionaries(
-        {"hand_id": IDS, "turn_id": IDS},
-        optional={"action": IDS, "by": st.sampled_from(["player", "decision", "engine"])},
-    ),
-    "card.chosen": st.fixed_dictionaries(
-        {"hand_id": IDS, "card": st.sampled_from(["As", "Kd", "2h", None])},
-        optional={"turn_id": IDS},
-    ),
-    "player.connected": st.fixed_dictionaries(SESSION, optional={"sole": st.booleans()}),
-    "player.disconnected": st.fixed_dictionaries(SESSION, optional={"reason": IDS}),
-    "seat.vacated": st.fixed_dictionaries({"player_id": IDS}),
-    "hand.ended": st.fixed_dictionaries({"hand_id": IDS}, optional={"players": st.lists(IDS)}),
-    "table.closed": st.just({}),
-    "gateway.reset": st.fixed_dictionaries({"gateway": IDS}),
-}
-
-
-@st.composite
-def valid(draw: st.DrawFn) -> dict[str, Any]:
-    """A message as a publisher should write it; some of the values are at their bounds."""
-    name = draw(st.sampled_from([*sorted(DATA), *["turn.started"] * 4]))
-    place = draw(PLACES)
-    table = name in ("hand.ended", "table.closed")
-    return {
-        "specversion": "1.0",
-        "id": draw(IDS),
-        "source": draw(st.sampled_from(["/engine", "h1", "é"])),
-        "type": f"seatwarden.{name}.v1",
-        "time": draw(STAMPS),
-        "subject": place.partition("/")[0] if table else place,
-        "data": draw(DATA[name]),
-    }
-
-
-# Text with lone surrogates, unicode digits and the like.
-TEXT = st.text(st.characters(exclude_categories=()), max_size=12) | st.sampled_from(
-    ["\ud800", "٣", "５０", "-1", "1e3", "+1", "1_0", " 1", "1 ", "1.", ".5", "0x1", "NaN",
-     "1" * 19, "0." + "0" * 255, "t1/11", "t1/0", "t1/01", "/1", "t1/1/1", "t1/1\n", "a" * 257,
-     "2026-01-01T00:00:00", "2016-12-31T23:59:60Z", "0001-01-01T00:00:00+23:59"]
-)  # fmt: skip
-NUMBERS = (
-    st.integers()
-    | st.floats()
-    | st.sampled_from([10**18, -(10**18), 2**63, 2**64, 10**309, -0.0, 1e308, 5e-324, 10**4000])
-)
-ANYTHING = st.recursive(
-    st.none() | st.booleans() | NUMBERS | TEXT,
-    lambda inner: st.lists(inner, max_size=3) | st.dictionaries(TEXT, inner, max_size=3),
-    max_leaves=6,
-)
-
-
-@st.composite
-def mutated(draw: st.DrawFn) -> bytes:
-    """A valid message in which up to three things were changed, written as JSON."""
-    event = draw(valid())
-    for _ in range(draw(st.integers(1, 3))):
-        where = event
-        if isinstance(event.get("data"), dict) and event["data"] and draw(st.integers(0, 3)):
-            where = event["data"]
-        key = draw(st.sampled_from([*where, "arrival", "unknown"]))
-        change = draw(st.sampled_from(["remove", "replace", "replace", "replace", "wrap"]))
-        if change == "remove":
-            where.pop(key, None)
-        elif change == "wrap":
-            where[key] = [where.get(key)]
-        else:
-            where[key] = draw(ANYTHING)
-    body = json.dumps(event, ensure_ascii=draw(st.booleans())).encode("utf-8", "surrogatepass")
-    return draw(st.sampled_from([_as_is] * 8 + [_key_twice, _cut, _with_garbage]))(body)
-
-
-def _as_is(body: bytes) -> bytes:
-    return body
-
-
-def _key_twice(body: bytes) -> bytes:
-    return body.replace(b'"data":', b'"data": {"hand_id": 1}, "data":', 1)
-
-
-def _cut(body: bytes) -> bytes:
-    return body[: len(body) * 2 // 3]
-
-
-def _with_garbage(body: bytes) -> bytes:
-    return body.replace(b"e", b"\xff", 1)
-
-
-BODIES = valid().map(lambda event: json.dumps(event).encode()) | mutated() | st.binary()
+from tests.property.model import SECOND, ModelEvent
+from tests.property.world import FOR_EVER, POLICIES, START, cloudevent, encoded, tell
+from tests.support.messages import BODIES, stamps
 
 # -- What must hold for each
 
@@ -213,7 +67,7 @@ def turn_of_another_table(shard: Shard) -> list[bytes]:
         (22, "player.connected", word),
         (24, "player.disconnected", word),
     ):
-        told = Told(name, at + later * SECOND, data, "next", 3, "/next", "n")
+        told = ModelEvent(name, at + later * SECOND, data, "next", 3, "/next", "n")
         outputs += shard.fire(told.stamp)
         outputs += tell(shard, told, told.stamp).outputs
     outputs += shard.fire(FOR_EVER)
@@ -247,7 +101,7 @@ def test_the_simulator_plays_any_lines_the_same_way_each_time(lines: list[bytes]
 
 # -- Too much of something
 
-START_OF_TURN = Told(
+START_OF_TURN = ModelEvent(
     "turn.started", START,
     {"hand_id": "h1", "turn_id": "t", "player_id": "p", "turn_seconds": 20, "format": "cash",
      "to_call": 100, "contributed": 50, "pots": [150], "big_blind": 100},
@@ -309,26 +163,12 @@ def test_numbers_of_any_length_are_answered(digits: int, field: str) -> None:
 # -- Time
 
 
-@st.composite
-def stamps(draw: st.DrawFn) -> str:
-    """RFC 3339 stamps, or nearly, with every part at or over its bounds at times."""
-    year = draw(st.sampled_from(["0000", "0001", "1969", "1970", "2026", "8999", "9000", "9999"]))
-    day = draw(st.sampled_from(["01-01", "12-31", "02-29", "00-10", "13-01", "02-30"]))
-    time = draw(st.sampled_from(["00:00:00", "23:59:59", "23:59:60", "24:00:00", "12:60:00"]))
-    fraction = draw(st.sampled_from(["", ".", ".5", ".000001", ".999999", ".9999999", ".25" * 2]))
-    offset = draw(
-        st.sampled_from(["Z", "z", "", "+00:00", "-00:00", "+23:59", "-23:59", "+24:00", "+0100",
-                         "+01", "+00:60", "-99:99", "+14:00:30"])
-    )  # fmt: skip
-    return f"{year}-{day}{draw(st.sampled_from(['T', 't', ' ', '']))}{time}{fraction}{offset}"
-
-
 @given(text=stamps(), arrival=st.sampled_from(["", None]) | stamps(), turn=st.booleans())
 @example(text="0001-01-01T00:00:00+23:59", arrival=None, turn=True)
 @example(text="9999-12-31T23:59:59-23:59", arrival=None, turn=True)
 @example(text="8999-12-31T23:59:59.999999Z", arrival=None, turn=True)
 def test_a_stamp_is_read_exactly_or_refused(text: str, arrival: str | None, turn: bool) -> None:
-    told = START_OF_TURN if turn else Told("table.closed", START, {}, id="1")
+    told = START_OF_TURN if turn else ModelEvent("table.closed", START, {}, id="1")
     message = {**cloudevent(told), "time": text}
     if arrival is not None:
         message["arrival"] = arrival

@@ -1,0 +1,19 @@
+"""Replay the scenarios in `regressions/`, each of which once exposed a bug."""
+
+from pathlib import Path
+
+import pytest
+
+from actors.policy import scenarios
+from actors.policy.scenarios import Scenario
+from statecharts.policies.policy import Policies
+
+FILES = sorted(Path(__file__).parent.glob("regressions/*.yaml"))
+CASES = [(known, case) for known, cases in map(scenarios.load, FILES) for case in cases]
+
+
+@pytest.mark.parametrize(
+    ("known", "case"), [pytest.param(known, case, id=case.name) for known, case in CASES]
+)
+def test_regression(known: Policies, case: Scenario) -> None:
+    assert scenarios.play(case, known) == []

@@ -1,0 +1,24 @@
+"""How many examples the randomized tests try.
+
+The examples are the same in every run, so a build cannot fail by chance. `SEATWARDEN_TEST_LONG=1`
+tries more of them. `SEATWARDEN_EXAMPLES=10000` makes Hypothesis try that many new examples instead.
+"""
+
+import os
+
+from hypothesis import HealthCheck, settings
+
+LONG = os.environ.get("SEATWARDEN_TEST_LONG") == "1"
+
+
+def configure_hypothesis() -> None:
+    """Load the profile that the environment selects."""
+    examples = int(os.environ.get("SEATWARDEN_EXAMPLES", "0"))
+    settings.register_profile(
+        "seatwarden",
+        max_examples=examples or (100 if LONG else 50),
+        derandomize=not examples,
+        deadline=None,
+        suppress_health_check=[HealthCheck.too_slow],
+    )
+    settings.load_profile("seatwarden")

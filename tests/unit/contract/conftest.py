@@ -1,3 +1,0 @@
-"""Use the Hypothesis profile of the property tests."""
-
-import tests.property.conftest  # noqa: F401
