@@ -59,7 +59,7 @@ def engine(seed: int, dealt: game.Deals | None = None, pace_: Pace = script.ACCE
         pace=pace_,
         policy=KNOWN.default,
         start=START,
-        last_start=LAST_START if dealt is None else None,
+        last_start=START + LAST_START if dealt is None else None,
     )
 
 

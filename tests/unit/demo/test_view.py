@@ -36,7 +36,7 @@ def show_all(*watchers: View | PlainView, clock: VirtualClock | None = None) -> 
     dealt = game.shuffled(records.bundled(), 6, random.Random(7))
     engine = Engine(
         dealt, run="7", seed=7, pace=script.ACCELERATED, policy=KNOWN.default, start=START,
-        last_start=LAST_START,
+        last_start=START + LAST_START,
     )  # fmt: skip
     frames = []
     for number, each in enumerate(rehearse(engine, Shard(KNOWN))):
