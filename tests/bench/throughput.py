@@ -85,12 +85,16 @@ def _publish_with_client(publisher: client.Publisher, event: TimedEvent) -> Awai
 
 
 def _watch_drain(worker: harness.Worker, count: int) -> tuple[harness.Sample, harness.Sample]:
-    """Return samples from before the worker's first commit and after its last."""
+    """Return the samples just before the worker's first commit and just after its last."""
     samples = worker.watch()
-    first = next(samples)
+    first = last = next(samples)
     if first.events >= count:
         raise BenchmarkError("the backlog is too small to measure")
-    return first, next(sample for sample in samples if sample.events >= count)
+    while last.events < count:
+        if not last.events:
+            first = last
+        last = next(samples)
+    return first, last
 
 
 def _check_decisions(url: str, events: Sequence[TimedEvent]) -> None:
