@@ -75,12 +75,12 @@ def test_a_fault_in_it_would_be_seen(of_compose: Draft7Validator) -> None:
     assert faults(of_compose, wrong)
 
 
-@pytest.mark.parametrize("one", manifests(), ids=lambda one: f"{one['kind']}")
+@pytest.mark.parametrize("one", manifests(), ids="{kind}/{metadata[name]}".format_map)
 def test_what_kubernetes_is_told(kubernetes: zipfile.ZipFile, one: dict[str, Any]) -> None:
     assert faults(of_kind(kubernetes, one["apiVersion"], one["kind"]), one) == []
 
 
-@pytest.mark.parametrize("one", manifests(), ids=lambda one: f"{one['kind']}")
+@pytest.mark.parametrize("one", manifests(), ids="{kind}/{metadata[name]}".format_map)
 def test_a_fault_in_that_would_be_seen(kubernetes: zipfile.ZipFile, one: dict[str, Any]) -> None:
     wrong = {**one, "metadata": {**one["metadata"], "lables": {}}}
     assert faults(of_kind(kubernetes, one["apiVersion"], one["kind"]), wrong)
