@@ -7,8 +7,7 @@ from typing import Any, NamedTuple
 from actors.broker.streams import StreamMissing, end_of
 from actors.broker.topology import WORKERS, Layout
 from actors.broker.transport import Connection
-from actors.worker.journal import reader
-from actors.worker.journal import records
+from actors.worker.journal import reader, records
 from actors.worker.journal.records import Owner
 from statecharts.base.time import SECOND
 from statecharts.model.seat import SnapshotError

@@ -29,9 +29,9 @@ CLOCK_MARGIN = 60 * SECOND
 """Allowed skew between event times and the broker's clock, which indexes the stream."""
 READ_AHEAD = 3600 * SECOND
 """How far past the end of a span to look for related messages."""
-_DECISION_FIELDS = {"table_id", "seat", "hand_id", "turn_id", "player_id", "action", "rule", "policy",
-          "deadline", "late_ms"}  # fmt: skip
-_CHANGE_FIELDS = {"table_id", "seat", "hand_id", "turn_id", "player_id", "to", "trigger", "until"}
+_TURN_FIELDS = {"table_id", "seat", "hand_id", "turn_id", "player_id"}
+_DECISION_FIELDS = _TURN_FIELDS | {"action", "rule", "policy", "deadline", "late_ms"}
+_CHANGE_FIELDS = _TURN_FIELDS | {"to", "trigger", "until"}
 _START_TRANSITIONS = {
     line.id for line in TABLE if isinstance(line, Row) and line.effect == "open_turn"
 }
