@@ -20,7 +20,7 @@ def patch_pamqp() -> None:
     applies it at start-up; importing a module never does. Repeated calls are harmless.
     """
     decode.METHODS["shortstr"] = _decode_short_string
-    Basic.Properties.unmarshal = _unmarshal_properties  # type: ignore[method-assign]
+    Basic.Properties.unmarshal = _unmarshal_properties  # type: ignore[method-assign, assignment]
 
 
 def _decode_short_string(value: bytes) -> tuple[int, str]:

@@ -6,7 +6,8 @@ from contextlib import suppress
 from functools import partial
 from itertools import count
 
-from aiormq.abc import AbstractChannel, DeliveredMessage
+from aiormq import Channel
+from aiormq.abc import DeliveredMessage
 from aiormq.exceptions import ChannelInvalidStateError, DeliveryError, PublishError
 from pamqp.commands import Basic
 from pamqp.common import FieldTable
@@ -29,7 +30,7 @@ reply to a channel error, and the broker later closes the whole connection.
 class Publisher:
     """Publishes in call order, with many confirms outstanding at a time."""
 
-    def __init__(self, session: Session, channel: AbstractChannel) -> None:
+    def __init__(self, session: Session, channel: Channel) -> None:
         """Take over a channel that is in confirm mode."""
         self._session = session
         self._channel = channel
@@ -95,7 +96,7 @@ class Publisher:
 class RabbitConsumer:
     """A `Consumer` of a RabbitMQ queue or stream."""
 
-    _channel: AbstractChannel
+    _channel: Channel
 
     def __init__(self, session: Session, deliver: Callable[[Delivery], None]) -> None:
         self._session = session

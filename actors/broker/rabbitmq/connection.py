@@ -225,9 +225,12 @@ class RabbitConnection:
     async def _is_stream(self, queue: str) -> bool:
         """Detect a stream by subscribing at an offset, which other queue types reject."""
 
+        async def ignore(_: object) -> None:
+            """Discard a delivery, which removes nothing from a stream."""
+
         async def subscribe(channel: AbstractChannel) -> None:
             await channel.basic_qos(prefetch_count=1)
-            await channel.basic_consume(queue, lambda _: None, arguments={STREAM_OFFSET: "next"})
+            await channel.basic_consume(queue, ignore, arguments={STREAM_OFFSET: "next"})
 
         try:
             await self._request(subscribe)

@@ -5,11 +5,10 @@ import logging
 import ssl
 from collections.abc import Callable, Coroutine
 from functools import partial
-from typing import Any, Self, TypeVar
+from typing import Any, Self, TypeVar, cast
 
 import aio_pika
-from aiormq import TransportFactory
-from aiormq.abc import AbstractChannel
+from aiormq import Channel, TransportFactory
 from aiormq.exceptions import AMQPConnectionError, ConnectionClosed
 from pamqp.constants import REPLY_SUCCESS
 from yarl import URL
@@ -111,17 +110,18 @@ class Session:
         """Whether the broker has blocked the connection, as of the last poll."""
         return self._blocked and self.is_open
 
-    async def open_channel(self, *, confirms: bool = False) -> AbstractChannel:
+    async def open_channel(self, *, confirms: bool = False) -> Channel:
         """Open an aiormq channel. Call this only from within an operation."""
         # aio-pika 10.2's own channel wrapper leaves a callback on the connection for every channel
         # ever opened, and workers open one each time they inspect a queue.
-        return await self._underlay.channel(
+        channel = await self._underlay.channel(
             publisher_confirms=confirms,
             on_return_raises=confirms,
             # Prefetch already bounds this buffer. With a limit, deliveries to a channel whose
             # close has timed out would fill it and stall the whole connection.
             frame_buffer_size=0,
         )
+        return cast("Channel", channel)
 
     async def run(self, operation: Operation[T]) -> T:
         """Run an operation and return its result. It continues if the caller is cancelled.
