@@ -37,7 +37,11 @@ async def test_landmarks_and_labels(tab: Tab, path: str) -> None:
         await expect(page.get_by_role(landmark)).to_have_count(1)
     marked = page.locator('header [aria-current="page"]')
     await expect(marked).to_have_attribute("href", path)
-    nameless = await page.evaluate()
+    nameless = await page.evaluate(
+        """() => [...document.querySelectorAll("input, select, textarea, button, a[href]")]
+             .filter((one) => !one.labels?.length && !one.textContent.trim()
+                              && !one.getAttribute("aria-label")).map((one) => one.outerHTML)"""
+    )
     assert nameless == []
     ids = "[...document.querySelectorAll('[id]')].map((item) => item.id)"
     found = await page.evaluate(ids)
@@ -47,7 +51,17 @@ async def test_landmarks_and_labels(tab: Tab, path: str) -> None:
 async def tab_to(page: Page, what: str) -> None:
     for _ in range(80):
         await page.keyboard.press("Tab")
-        found: dict[str, str] = await page.evaluate()
+        found: dict[str, str] = await page.evaluate(
+            """() => {
+              const one = document.activeElement;
+              const label = one.labels?.[0]?.textContent;
+              return {
+                text: one.getAttribute("aria-label") ?? label ?? one.textContent,
+                ring: getComputedStyle(one).outlineStyle,
+                stroke: getComputedStyle(one.querySelector("path") ?? one).strokeWidth,
+              };
+            }"""
+        )
         if found["text"].strip().startswith(what):
             assert found["ring"] != "none" or found["stroke"] == "4px"
             return

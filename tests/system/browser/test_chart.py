@@ -60,14 +60,53 @@ async def test_badges_do_not_cover_labels(tab: Tab, server: StubServer) -> None:
     await page.locator(".badge-late").wait_for()
     server.data.lines["grace-begins"] = {"taken": 12_345_678, "late": 0}
     await page.locator(".badge-edge text", has_text="12345678").wait_for()
-    covered = await page.evaluate()
+    covered = await page.evaluate(
+        """() => {
+          const box = (one) => one.getBoundingClientRect();
+          const words = [...document.querySelectorAll("#diagram text:not(.badges *)")].map(box);
+          const badges = [...document.querySelectorAll(".badges rect")].filter((one) =>
+            one.checkVisibility()).map(box);
+          const touches = (a, b) => a.left < b.right && b.left < a.right
+            && a.top < b.bottom && b.top < a.bottom;
+          return badges.filter((badge) => words.some((word) => touches(badge, word))).length;
+        }"""
+    )
     assert covered == 0
 
 
 async def test_labels_do_not_overlap_edges_or_each_other(tab: Tab) -> None:
     page = await tab.open("/chart")
     await page.locator("#diagram svg .graph").wait_for()
-    found = await page.evaluate()
+    found = await page.evaluate(
+        """() => {
+          const root = document.querySelector("#diagram svg");
+          const words = [...root.querySelectorAll("text:not(.badges *)")].map((one) => [
+            one.textContent, one.getBBox()]);
+          const bad = [];
+          for (const path of root.querySelectorAll("path")) {
+            const hit = new Set();
+            for (let at = 0; at <= path.getTotalLength(); at += 1) {
+              const { x, y } = path.getPointAtLength(at);
+              for (const [text, box] of words)
+                if (x > box.x - 1 && x < box.x + box.width + 1 && y > box.y + 1
+                  && y < box.y + box.height - 1) hit.add(text);
+            }
+            bad.push(...hit);
+          }
+          const { width, height } = root.viewBox.baseVal;
+          const { e: left, f: top } = root.querySelector(".graph").transform.baseVal
+            .consolidate().matrix;
+          for (const [text, box] of words) {
+            if (box.x < 1 - left || box.x + box.width > width - left - 1 || box.y < 1 - top
+              || box.y + box.height > height - top - 1) bad.push(text);
+            for (const [other, its] of words)
+              if (box !== its && box.x < its.x + its.width && its.x < box.x + box.width
+                && box.y < its.y + its.height - 3 && its.y < box.y + box.height - 3)
+                bad.push(`${text} / ${other}`);
+          }
+          return bad;
+        }"""
+    )
     assert found == []
 
 
