@@ -17,9 +17,7 @@ from structlog.testing import LogCapture
 
 from actors.broker.memory import MemoryTransport
 from actors.console import api, views
-from actors.console.access import (
-    Access,
-)
+from actors.console.access import Access
 from actors.console.app import create_app
 from actors.console.projections.monitor import Monitor
 from actors.console.security import Authenticator

@@ -1,4 +1,4 @@
-"""One Chromium for the session, with a fresh context and stub server for each test."""
+"""One Chromium for the session, with a fresh tab and stub server for each test."""
 
 from __future__ import annotations
 
@@ -9,11 +9,7 @@ from pathlib import Path
 
 import pytest
 import pytest_asyncio
-from playwright.async_api import (
-    Browser,
-    async_playwright,
-    expect,
-)
+from playwright.async_api import BrowserContext, async_playwright, expect
 
 from tests.system.browser.server import StubServer
 from tests.system.browser.tab import DESKTOP, Tab
@@ -41,7 +37,7 @@ def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
 
 
 @pytest_asyncio.fixture(scope="session", loop_scope="session")
-async def browser() -> AsyncIterator[Browser]:
+async def context() -> AsyncIterator[BrowserContext]:
     program = shutil.which("chromium")
     if program is None:
         reason = "Chromium is not installed; as root on Debian, run `tests/setup.sh browser`"
@@ -50,7 +46,9 @@ async def browser() -> AsyncIterator[Browser]:
         pytest.skip(reason)
     async with async_playwright() as playwright:
         chromium = await playwright.chromium.launch(executable_path=program, args=FLAGS)
-        yield chromium
+        shared = await chromium.new_context(viewport=DESKTOP)
+        await shared.new_page()  # Keeps the window open, so that a test only has to open a tab.
+        yield shared
         await chromium.close()
 
 
@@ -63,10 +61,13 @@ async def server() -> AsyncIterator[StubServer]:
 
 
 @pytest_asyncio.fixture(loop_scope="session")
-async def tab(browser: Browser, server: StubServer) -> AsyncIterator[Tab]:
+async def tab(context: BrowserContext, server: StubServer) -> AsyncIterator[Tab]:
     """A tab on the stub server. Any unexpected browser error fails the test."""
-    async with await browser.new_context(viewport=DESKTOP) as context:
-        opened = Tab(await context.new_page(), server.address)
-        yield opened
+    opened = Tab(await context.new_page(), server.address)
+    yield opened
+    for page in context.pages[1:]:
+        await page.close()
+    await context.clear_cookies()
+    await context.clear_permissions()
     allowed = opened.allowed_error
     assert [error for error in opened.errors if not allowed or allowed not in error] == []

@@ -15,9 +15,7 @@ from starlette.responses import JSONResponse, Response, StreamingResponse
 from starlette.routing import Route
 from starlette.types import Receive, Scope, Send
 
-from actors.console.access import (
-    Access,
-)
+from actors.console.access import Access
 from actors.console.app import create_app
 from actors.console.errors import ApiError
 from actors.console.projections.search import Query

@@ -6,13 +6,7 @@ import os
 import re
 from pathlib import Path
 
-from playwright.async_api import (
-    ConsoleMessage,
-    Dialog,
-    Page,
-    ViewportSize,
-    expect,
-)
+from playwright.async_api import ConsoleMessage, Dialog, Page, ViewportSize, expect
 
 from tests.system.browser.contrast import low_contrast_texts
 

@@ -5,10 +5,7 @@ from __future__ import annotations
 import re
 
 import pytest
-from playwright.async_api import (
-    Page,
-    expect,
-)
+from playwright.async_api import Page, expect
 
 from actors.console.security import PAGES
 from tests.system.browser import samples

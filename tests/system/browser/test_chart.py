@@ -4,9 +4,7 @@ from __future__ import annotations
 
 import re
 
-from playwright.async_api import (
-    expect,
-)
+from playwright.async_api import expect
 
 from tests.system.browser import samples
 from tests.system.browser.server import StubServer

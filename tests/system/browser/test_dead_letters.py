@@ -2,9 +2,7 @@
 
 from __future__ import annotations
 
-from playwright.async_api import (
-    expect,
-)
+from playwright.async_api import expect
 
 from tests.system.browser import samples
 from tests.system.browser.server import StubServer

@@ -12,9 +12,7 @@ from collections.abc import Iterable
 from datetime import UTC, datetime
 from pathlib import Path
 
-from playwright.async_api import (
-    expect,
-)
+from playwright.async_api import expect
 
 from actors.broker.rabbitmq import RabbitTransport
 from actors.broker.slots import routing_key

@@ -4,9 +4,7 @@ from __future__ import annotations
 
 import re
 
-from playwright.async_api import (
-    expect,
-)
+from playwright.async_api import expect
 
 from statecharts.base.states import State
 from tests.system.browser import samples
@@ -19,7 +17,7 @@ FIRST_ROW = ".seats tbody tr:first-child"
 async def test_countdown_uses_the_server_clock(tab: Tab, server: StubServer) -> None:
     server.data.seats = [samples.seat(1, lasts=300)]
     page = tab.page
-    await page.clock.install(time=0)
+    await page.add_init_script("Date.now = () => 0")
     await page.goto(f"{server.address}/now")
     countdown = page.locator(f"{FIRST_ROW} .c-decided span")
     await expect(countdown).to_have_text(re.compile(r"^04:[45]\d\.\d$"))

@@ -5,9 +5,7 @@ from __future__ import annotations
 from urllib.parse import urlencode
 
 import pytest
-from playwright.async_api import (
-    expect,
-)
+from playwright.async_api import expect
 
 from tests.support.console.client import TOKEN
 from tests.system.browser import samples

@@ -2,10 +2,7 @@
 
 from __future__ import annotations
 
-from playwright.async_api import (
-    Page,
-    expect,
-)
+from playwright.async_api import Page, expect
 
 from tests.system.browser.server import SCENARIO, StubServer
 from tests.system.browser.tab import Tab, open_form

@@ -2,9 +2,7 @@
 
 from __future__ import annotations
 
-from playwright.async_api import (
-    expect,
-)
+from playwright.async_api import expect
 
 from tests.support import histories
 from tests.support.console.records import STORM_POLICY, played_record

@@ -9,9 +9,7 @@ import pytest
 
 from actors.cli.console import ConsoleSettings
 from tests.support.cli import invoke
-from tests.support.console.client import (
-    TOKEN,
-)
+from tests.support.console.client import TOKEN
 
 
 def startup_error(*arguments: str, **environment: str) -> str:

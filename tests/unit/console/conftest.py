@@ -6,27 +6,24 @@ from collections.abc import AsyncIterator
 
 import pytest
 
-from tests.support.console.client import (
-    TOKEN,
-    Client,
-    running_console,
-)
+from tests.support.console.client import TOKEN, Client, running_console
 from tests.support.workers import House, a_house
 
 
 @pytest.fixture(autouse=True)
 def _short_waits(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Shorten the waits that allow for network latency."""
+    """Detect an idle stream by event loop iterations, so that machine load has no effect."""
+    monkeypatch.setattr("actors.console.projections.reader.WAIT_SLICES", 60)
     for name in (
         "audit.IDLE_SECONDS",
         "audit.SAMPLE_IDLE_SECONDS",
         "journal.IDLE_SECONDS",
         "monitor.LAYOUT_IDLE_SECONDS",
-        "monitor.MIN_RETRY_SECONDS",
-        "monitor.POLL_SECONDS",
         "search.IDLE_SECONDS",
     ):
-        monkeypatch.setattr(f"actors.console.projections.{name}", 0.01)
+        monkeypatch.setattr(f"actors.console.projections.{name}", 0)
+    for name in ("MIN_RETRY_SECONDS", "POLL_SECONDS"):
+        monkeypatch.setattr(f"actors.console.projections.monitor.{name}", 0.02)
     monkeypatch.setattr("actors.admin.dead_letters.PATIENCE_SECONDS", 0.2)
 
 

@@ -15,11 +15,7 @@ from actors.console.access import (
     Access,
     RateLimiter,
 )
-from tests.support.console.client import (
-    HOST,
-    ORIGIN,
-    TOKEN,
-)
+from tests.support.console.client import HOST, ORIGIN, TOKEN
 
 LOG = structlog.wrap_logger(structlog.ReturnLogger())
 

@@ -10,11 +10,7 @@ import pytest
 
 from actors.console import api
 from statecharts.base.states import State
-from tests.support.console.client import (
-    ORIGIN,
-    TOKEN,
-    Client,
-)
+from tests.support.console.client import ORIGIN, TOKEN, Client
 
 
 @pytest.mark.parametrize(

@@ -16,12 +16,7 @@ from actors.broker.topology import DEAD_LETTERS, EVENTS
 from actors.broker.transport import Binding, Message, Queue, Topology
 from actors.console import dead_letters
 from statecharts.messages.errors import Code
-from tests.support.console.client import (
-    TOKEN,
-    Client,
-    Response,
-    running_console,
-)
+from tests.support.console.client import TOKEN, Client, Response, running_console
 from tests.support.dead_letters import NOW, event, letter, start
 from tests.support.workers import House, a_house, settle
 
@@ -93,8 +88,8 @@ async def test_repeated_rejection_is_predicted() -> None:
         codes = (await console.get("/api/letters")).json["codes"]
         result = {item["code"]: (item["gets_better"], item["refused_again"]) for item in codes}
         assert result == {"stale": (False, 1), "failed": (True, 0), "malformed": (False, 1)}
-        letters = {item["code"]: item["letters"][0]["refused_again"] for item in codes}
-        assert letters == {"stale": "stale", "failed": None, "malformed": "malformed"}
+        reasons = {item["code"]: item["letters"][0]["refused_again"] for item in codes}
+        assert reasons == {"stale": "stale", "failed": None, "malformed": "malformed"}
 
 
 async def test_examples_are_limited() -> None:

@@ -17,12 +17,7 @@ from actors.console.projections import monitor
 from actors.console.projections.reader import StreamReader
 from actors.worker.journal.records import RECORD
 from statecharts.base.time import SECOND
-from tests.support.console.client import (
-    Client,
-    in_state,
-    is_loaded,
-    running_console,
-)
+from tests.support.console.client import Client, in_state, is_loaded, running_console
 from tests.support.workers import JOURNAL, QUEUE, House, settle
 
 

@@ -9,9 +9,7 @@ import pytest
 import yaml
 
 from tests.support.cli import invoke
-from tests.support.console.client import (
-    running_console,
-)
+from tests.support.console.client import running_console
 from tests.support.workers import House
 
 FORM: dict[str, Any] = {

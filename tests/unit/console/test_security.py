@@ -7,17 +7,9 @@ from urllib.parse import urlencode, urlsplit
 import pytest
 
 from actors.console import api
-from actors.console.access import (
-    Access,
-)
+from actors.console.access import Access
 from actors.console.security import COOKIE, PAGES, SECURITY_HEADERS
-from tests.support.console.client import (
-    HOST,
-    TOKEN,
-    Client,
-    Response,
-    running_console,
-)
+from tests.support.console.client import HOST, TOKEN, Client, Response, running_console
 from tests.support.workers import House
 
 PROXY = "https://console.example.org"

@@ -18,9 +18,7 @@ from actors.console.turns import UNSUPPORTED_RECORD, describe_record
 from actors.shard.timeline import KIND
 from statecharts.chart import TABLE
 from tests.support import histories
-from tests.support.console.client import (
-    Client,
-)
+from tests.support.console.client import Client
 from tests.support.console.records import played_record, stub_record
 from tests.support.workers import House
 

@@ -8,11 +8,7 @@ from actors.console import views
 from actors.policy import DEFAULT, bundled
 from statecharts.base.time import SECOND
 from statecharts.model.context import Interruption
-from tests.support.console.client import (
-    Client,
-    in_state,
-    is_loaded,
-)
+from tests.support.console.client import Client, in_state, is_loaded
 from tests.support.workers import House, settle
 
 
@@ -20,6 +16,7 @@ async def test_forecast_matches_the_later_decision(house: House, console: Client
     await house.turn()
     await house.lose()
     await house.pass_time(21)
+    await console.wait_for(lambda now: is_loaded(now) and now["shards"][0]["backlog"] is not None)
     data = await console.wait_for(in_state("buffer"))
     [seat] = data["seats"]
     assert seat == {
