@@ -143,7 +143,7 @@ async def serve(settings: Settings, active: Policies, log: FilteringBoundLogger)
 def _answering(
     listener: socket.socket, worker: Worker, log: FilteringBoundLogger
 ) -> AbstractAsyncContextManager[None]:
-    from actors.worker.telemetry.server import answering  # noqa: PLC0415 - needs the extra
+    from actors.worker.health import answering  # noqa: PLC0415 - needs the extra
 
     return answering(listener, worker, log)
 

@@ -27,7 +27,7 @@ from actors.console.api import Api
 from actors.console.errors import ApiError
 from actors.console.projections.monitor import Monitor
 from actors.console.security import HOME, PAGES, SIGN_IN, Authenticator, SecurityMiddleware
-from actors.worker.telemetry.server import served
+from actors.worker.health import served
 from statecharts.policies.policy import Policies
 
 WEB = Path(__file__).parent / "web"

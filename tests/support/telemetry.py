@@ -14,8 +14,8 @@ import prometheus_client
 import structlog
 from prometheus_client.parser import text_string_to_metric_families
 
+from actors.worker.health import answering
 from actors.worker.telemetry.endpoint import listen
-from actors.worker.telemetry.server import answering
 from actors.worker.worker import Worker
 from tests.support.workers import settle
 

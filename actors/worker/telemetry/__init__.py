@@ -1,7 +1,7 @@
-"""Logs, metrics, health endpoints and traces.
+"""Logs, metrics and traces.
 
-`server` needs the `http` extra and `tracing` needs the `traces` extra. The other modules, and the
-names defined here, can be imported without either.
+Only `tracing` needs the `traces` extra. The other modules, and the
+names defined here, can be imported without it.
 """
 
 from __future__ import annotations

@@ -115,7 +115,7 @@ class Figures:
         self.loop_lag = histogram("loop_delay_seconds", "Event loop lag")
 
     def _declare_gauges(self) -> None:
-        """Declare the gauges, which `actors.worker.telemetry.server` keeps up to date."""
+        """Declare the gauges, which `actors.worker.health` keeps up to date."""
         gauge = partial(Gauge, namespace=NAMESPACE, registry=self.registry)
         self.seats = gauge("seats", "Seats in memory", ["state"])
         self.shards = gauge("shards", "Shards by ownership state", ["standing"])

@@ -22,7 +22,7 @@ from actors.console.projections.search import Query
 from actors.console.security import Authenticator
 from actors.console.turns import NO_RECORD, describe_record, summarize_record
 from actors.console.views import Json
-from actors.worker.telemetry.server import served
+from actors.worker.health import served
 from statecharts.base.states import State
 from tests.system.browser import samples
 

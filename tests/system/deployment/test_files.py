@@ -9,7 +9,7 @@ import pytest
 
 from actors.cli.console import ConsoleSettings
 from actors.cli.settings import PREFIX, Settings
-from actors.worker.telemetry.server import LETS_FINISH
+from actors.worker.health import LETS_FINISH
 from actors.worker.worker import STOP_SECONDS
 from tests.system.deployment.files import (
     DEPLOY,

@@ -53,7 +53,7 @@ def test_it_has_what_health_and_amqp_need_and_no_tools_of_ours(installed: Path) 
     run_tool(
         installed / "python",
         "-c",
-        "import actors.worker.telemetry.server, actors.broker.rabbitmq",
+        "import actors.worker.health, actors.broker.rabbitmq",
         cwd=installed,
     )
     there = "import importlib.util as u; print([n for n in ('pytest', 'mypy') if u.find_spec(n)])"

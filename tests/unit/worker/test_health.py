@@ -12,7 +12,7 @@ import structlog
 from starlette.responses import Response
 
 from actors.broker.transport import ConnectionLost
-from actors.worker.telemetry import server
+from actors.worker import health
 from actors.worker.telemetry.endpoint import listen
 from tests.support.rabbitmq.ports import LOCALHOST
 from tests.support.telemetry import ask, health_server, samples
@@ -94,7 +94,7 @@ async def test_what_the_server_stumbles_over_does_not_end_the_worker(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     async with a_house() as house, health_server(house.worker) as port:
-        monkeypatch.setattr("actors.worker.telemetry.server.generate_latest", None)
+        monkeypatch.setattr("actors.worker.health.generate_latest", None)
         assert (await ask(port, "/metrics")).status == 500
         monkeypatch.undo()
         assert samples((await ask(port, "/metrics")).body)
@@ -104,13 +104,13 @@ async def test_what_the_server_stumbles_over_does_not_end_the_worker(
 async def test_backlog_is_omitted_when_unknown(
     hangs: bool, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(server, "BACKLOG_POLL_SECONDS", 0.01)
+    monkeypatch.setattr(health, "BACKLOG_POLL_SECONDS", 0.01)
     async with a_house() as house, health_server(house.worker) as port, asyncio.timeout(30):
         assert (await ask(port, "/metrics")).value("seatwarden_backlog_messages", shard="0") == 0
         failure = asyncio.Event().wait if hangs else ConnectionLost("closed")
         monkeypatch.setattr(house.worker, "backlogs", AsyncMock(side_effect=failure))
         if hangs:
-            monkeypatch.setattr(server, "BACKLOG_EXPIRY_SECONDS", 0.02)
+            monkeypatch.setattr(health, "BACKLOG_EXPIRY_SECONDS", 0.02)
         while b"seatwarden_backlog_messages{" in (await ask(port, "/metrics")).body:
             await settle()
 
@@ -129,7 +129,7 @@ async def test_bad_and_excess_requests_are_rejected_without_logging(
 ) -> None:
     listener = listen(LOCALHOST, 0)
     port = listener.getsockname()[1]
-    async with server.served(
+    async with health.served(
         listener, Response(), structlog.get_logger(), "test", max_connections=2
     ):
         assert (await ask(port, "/")).status == 200
