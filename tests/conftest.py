@@ -3,6 +3,7 @@
 A run tests one version: the one in `SEATWARDEN_TEST_RABBITMQ`, or else the newest installed.
 """
 
+import logging
 import os
 from collections.abc import Iterator
 from dataclasses import dataclass
@@ -30,6 +31,16 @@ def pytest_itemcollected(item: pytest.Item) -> None:
         item.add_marker("broker")
     if "own_node" in fixtures:
         item.add_marker("slow")
+
+
+@pytest.fixture(autouse=True)
+def _restore_log_handlers() -> Iterator[None]:
+    """Remove the handlers that in-process commands install, since their stream gets closed."""
+    loggers = [logging.getLogger(name) for name in ("asyncio", "uvicorn")]
+    original = {logger: list(logger.handlers) for logger in loggers}
+    yield
+    for logger, handlers in original.items():
+        logger.handlers = handlers
 
 
 @pytest.fixture(scope="session")
