@@ -15,13 +15,13 @@ def main() -> None:
     worker and an early Ctrl-C prints no traceback.
     """
     if sys.argv[1:2] == ["run"]:
-        hangups.note()
+        hangups.defer()
     is_usual = signal.getsignal(signal.SIGINT) is signal.default_int_handler
     if is_usual:
         signal.signal(signal.SIGINT, signal.SIG_DFL)
     from actors.cli import app  # noqa: PLC0415 - the signals come first
 
-    command = app.asked()
+    command = app.build_requested_app()
     if is_usual:
         signal.signal(signal.SIGINT, signal.default_int_handler)
     app.run(command)

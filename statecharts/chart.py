@@ -14,14 +14,23 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 from statecharts.base.states import State, Trigger
-from statecharts.model.transitions import Line, Link, Row, When, go, ignore, note, refuse
+from statecharts.model.transitions import (
+    Link,
+    TableEntry,
+    Transition,
+    When,
+    go,
+    ignore,
+    note,
+    refuse,
+)
 from statecharts.policies.rules import Action, Rule
 
 IDLE, ACTING, TIME_BANK, BUFFER = State.IDLE, State.ACTING, State.TIME_BANK, State.BUFFER
 GRACE, RETURNED = State.DISCONNECTION_GRACE, State.RETURNED
 DISCARDING, AUTO_ACTION = State.DISCARDING, State.AUTO_ACTION
 
-STATES: Mapping[State, str] = {
+STATE_DESCRIPTIONS: Mapping[State, str] = {
     IDLE: "no turn is open",
     ACTING: "the turn time runs",
     TIME_BANK: "the time bank runs",
@@ -33,10 +42,10 @@ STATES: Mapping[State, str] = {
 }
 
 EVERY = tuple(State)
-OPEN = (ACTING, TIME_BANK, BUFFER, GRACE, RETURNED, DISCARDING)  # nothing is decided yet
+OPEN_STATES = (ACTING, TIME_BANK, BUFFER, GRACE, RETURNED, DISCARDING)  # nothing is decided yet
 BETTING = (ACTING, TIME_BANK, BUFFER, GRACE, RETURNED)
-WITH_TURN = (*OPEN, AUTO_ACTION)
-PRESENCE = (Trigger.PLAYER_CONNECTED, Trigger.PLAYER_DISCONNECTED, Trigger.GATEWAY_RESET)
+WITH_TURN = (*OPEN_STATES, AUTO_ACTION)
+PRESENCE_TRIGGERS = (Trigger.PLAYER_CONNECTED, Trigger.PLAYER_DISCONNECTED, Trigger.GATEWAY_RESET)
 
 # -- The turn end: asked when the turn time is over, or the time bank
 
@@ -48,7 +57,7 @@ DECIDED: When = {"silence": "decided"}
 LEFT: When = {"silence": "left"}
 
 
-def turn_end(source: State, when: When) -> tuple[Line, ...]:
+def turn_end(source: State, when: When) -> tuple[TableEntry, ...]:
     """Rows for the end of the turn time, or of the time bank (`source`)."""
     over = {"deadline": "due", **when}
     due = {**over, "kind": "betting"}
@@ -99,16 +108,16 @@ def turn_end(source: State, when: When) -> tuple[Line, ...]:
             {**at_once, "grace": ("none", "used_up"), "protection": "left"},
             AUTO_ACTION, "decide", "he has all-in protection, and plays on for what he has paid",
             decision=(Action.ALL_IN, Rule.ALL_IN_PROTECTED)),
-        *go(f"away-held:{source}", source, Trigger.DEADLINE,
+        *go(f"storm-hold-at-turn-end:{source}", source, Trigger.DEADLINE,
             {**due, **AWAY, "grace": NOT_HIS, "storm": "holds"},
             GRACE, "hold_at_end", "many were lost at once: what would be decided is held"),
-        *go(f"away-money-in-pot:{source}", source, Trigger.DEADLINE,
+        *go(f"buffer-begins:{source}", source, Trigger.DEADLINE,
             {**due, **AWAY, "grace": "his", "buffer": "passes"},
             BUFFER, "enter_buffer", "I.ii.B, T7: the buffer stands before the disconnection grace"),
         *go(f"away-no-buffer:{source}", source, Trigger.DEADLINE,
             {**due, **AWAY, "grace": "his", "buffer": "skips"},
             GRACE, "enter_grace_at_once", "I.ii.B: the grace is his, and the policy has no buffer"),
-        *go(f"silent-money-in-pot:{source}", source, Trigger.DEADLINE,
+        *go(f"buffer-begins-connected:{source}", source, Trigger.DEADLINE,
             {**due, **SILENT, "own_end": "there", "buffer": "passes"},
             BUFFER, "enter_buffer", "reading 1: the word of a loss may still be on its way"),
         *go(f"silent-check-free:{source}", source, Trigger.DEADLINE,
@@ -131,7 +140,7 @@ def turn_end(source: State, when: When) -> tuple[Line, ...]:
 
 DEADLINES = (
     *ignore("no-deadline-here", (IDLE, AUTO_ACTION), Trigger.DEADLINE, {}, "no deadline runs here"),
-    *ignore("deadline-has-moved", OPEN, Trigger.DEADLINE, {"deadline": "moved"},
+    *ignore("deadline-has-moved", OPEN_STATES, Trigger.DEADLINE, {"deadline": "moved"},
             "the deadline that this wake-up names is not the one that runs"),
     *go("time-bank-begins", ACTING, Trigger.DEADLINE, {"deadline": "due", "bank": "runs"},
         TIME_BANK, "start_bank", "reading 3: the turn time is over and he has a time bank"),
@@ -166,7 +175,7 @@ DEADLINES = (
         {"deadline": "due", **AWAY, "storm": "none", "protection": "none", "check": "refused"},
         AUTO_ACTION, "decide", "still away, and the policy takes no free check for one who is",
         decision=(Action.FOLD, Rule.NO_FREE_CHECK)),
-    *note("grace-held", GRACE, Trigger.DEADLINE, {"deadline": "due", **AWAY, "storm": "holds"},
+    *note("storm-hold-in-grace", GRACE, Trigger.DEADLINE, {"deadline": "due", **AWAY, "storm": "holds"},
           "hold", "many were lost at once: what would be decided is held"),
     *go("silent-in-grace", GRACE, Trigger.DEADLINE, {"deadline": "due", **SILENT, "price": "bet"},
         AUTO_ACTION, "decide", "reading 2: connected when the grace is over, but silent",
@@ -223,9 +232,9 @@ STARTS = (
 )  # fmt: skip
 
 ENDS = (
-    *go("acted", OPEN, Trigger.TURN_ACTED, {"turn": "this"}, IDLE, "act",
+    *go("acted", OPEN_STATES, Trigger.TURN_ACTED, {"turn": "this"}, IDLE, "act",
         "I: the turn is closed before its time is over"),
-    *go("decision-played", AUTO_ACTION, Trigger.TURN_ACTED, {"turn": "this"}, IDLE, "act",
+    *go("decision-applied", AUTO_ACTION, Trigger.TURN_ACTED, {"turn": "this"}, IDLE, "act",
         "the engine has closed the turn"),
     *go("cancelled", WITH_TURN, Trigger.TURN_CANCELLED, {"turn": "this"}, IDLE, "close_turn",
         "the engine has called the turn off"),
@@ -253,12 +262,12 @@ ENDS = (
     *note("departure-before-turn", WITH_TURN, Trigger.SEAT_VACATED,
           {"departure": "earlier"}, "forget",
           "the same source has started the open turn later than that"),
-    *note("closing-before-turn", OPEN, Trigger.TABLE_CLOSED,
+    *note("closing-before-turn", OPEN_STATES, Trigger.TABLE_CLOSED,
           {"departure": "earlier", "clock": "runs"}, "forget",
           "the same source has started the open turn later than that"),
     *note("closing-before-turn", AUTO_ACTION, Trigger.TABLE_CLOSED, {"departure": "earlier"},
           "forget", "the same source has started the turn later than that"),
-    *note("closing-ends-pause", OPEN, Trigger.TABLE_CLOSED,
+    *note("closing-ends-pause", OPEN_STATES, Trigger.TABLE_CLOSED,
           {"departure": "earlier", "clock": "stands"}, "forget_and_go_on",
           "the open turn has begun later, and the table that was paused is closed"),
     *note("no-turn-of-his", EVERY, Trigger.SEAT_VACATED, {"departure": "another"}, "forget",
@@ -270,30 +279,30 @@ ENDS = (
 # -- Presence: the word is written down first, then the table is asked
 
 WORDS = (
-    *ignore("word-repeated", EVERY, PRESENCE, {"word": "old"},
+    *ignore("word-repeated", EVERY, PRESENCE_TRIGGERS, {"word": "old"},
             "a word as new or newer about that session is known already"),
-    *note("presence-noted", (IDLE, ACTING, TIME_BANK, DISCARDING, AUTO_ACTION), PRESENCE,
+    *note("presence-recorded", (IDLE, ACTING, TIME_BANK, DISCARDING, AUTO_ACTION), PRESENCE_TRIGGERS,
           {"word": "new"}, "keep", "who is connected counts at the turn end, not before"),
-    *go("back-in-buffer", BUFFER, PRESENCE,
+    *go("back-in-buffer", BUFFER, PRESENCE_TRIGGERS,
         {"word": "new", "turn_end": "away", "player": "connected"},
         RETURNED, "come_back", "reading 2: he was away at the turn end and is back"),
-    *note("away-in-buffer", BUFFER, PRESENCE,
+    *note("away-in-buffer", BUFFER, PRESENCE_TRIGGERS,
           {"word": "new", "turn_end": "away", "player": "away"}, "keep",
           "reading 1: the grace will be his if this still holds when the buffer ends"),
-    *note("connected-at-turn-end", BUFFER, PRESENCE, {"word": "new", "turn_end": "connected"},
+    *note("connected-at-turn-end", BUFFER, PRESENCE_TRIGGERS, {"word": "new", "turn_end": "connected"},
           "keep", "reading 1: who was connected at the turn end and leaves later gets no grace"),
-    *go("back-in-grace", GRACE, PRESENCE,
+    *go("back-in-grace", GRACE, PRESENCE_TRIGGERS,
         {"word": "new", "turn_end": "away", "player": "connected"},
         RETURNED, "come_back", "reading 2: back, he may act until the grace would have ended"),
-    *note("still-away", GRACE, PRESENCE, {"word": "new", "turn_end": "away", "player": "away"},
+    *note("still-away", GRACE, PRESENCE_TRIGGERS, {"word": "new", "turn_end": "away", "player": "away"},
           "keep", "he is still away"),
-    *go("away-again", RETURNED, PRESENCE,
+    *go("away-again", RETURNED, PRESENCE_TRIGGERS,
         {"word": "new", "turn_end": "away", "player": "away", "uses": "left"},
         GRACE, "leave_again", "reading 2: one turn grants one grace, its end stays"),
-    *go("away-too-often", RETURNED, PRESENCE,
+    *go("away-too-often", RETURNED, PRESENCE_TRIGGERS,
         {"word": "new", "turn_end": "away", "player": "away", "uses": "none"},
         GRACE, "leave_for_good", "the policy lets nobody be away so often in one turn"),
-    *note("still-back", RETURNED, PRESENCE,
+    *note("still-back", RETURNED, PRESENCE_TRIGGERS,
           {"word": "new", "turn_end": "away", "player": "connected"}, "keep", "he is still back"),
     *go("connected-after-all", (GRACE, RETURNED), Trigger.PLAYER_CONNECTED,
         {"word": "new", "turn_end": "connected"}, BUFFER, "back_to_buffer",
@@ -320,30 +329,30 @@ STATUSES = (
             "a word as new or newer on that is known already"),
     *note("status-noted", EVERY, STATUS, {"status": "new"}, "note_status",
           "kept for the turns to come"),
-    *note("status-of-turn", OPEN, STATUS, {"status": "his"}, "answer_at_once",
+    *note("status-of-turn", OPEN_STATES, STATUS, {"status": "his"}, "answer_at_once",
           "while he says that he is away, his turns are answered at once"),
-    *ignore("no-answer-here", (IDLE, AUTO_ACTION), Trigger.ANSWER, {}, "no answer is due here"),
-    *ignore("answer-has-moved", OPEN, Trigger.ANSWER, {"deadline": "moved"},
+    *ignore("no-answer-here", (IDLE, AUTO_ACTION), Trigger.AWAY_TIMER, {}, "no answer is due here"),
+    *ignore("answer-has-moved", OPEN_STATES, Trigger.AWAY_TIMER, {"deadline": "moved"},
             "the answer that this wake-up names is no longer due"),
-    *go("away-status-check", BETTING, Trigger.ANSWER, {"deadline": "due", "away_answer": "check"},
+    *go("away-status-check", BETTING, Trigger.AWAY_TIMER, {"deadline": "due", "away_answer": "check"},
         AUTO_ACTION, "decide", "he has said that he is away, and a check is free",
         decision=(Action.CHECK, Rule.AWAY_STATUS)),
-    *go("away-status-fold", BETTING, Trigger.ANSWER, {"deadline": "due", "away_answer": "fold"},
+    *go("away-status-fold", BETTING, Trigger.AWAY_TIMER, {"deadline": "due", "away_answer": "fold"},
         AUTO_ACTION, "decide", "he has said that he is away",
         decision=(Action.FOLD, Rule.AWAY_STATUS)),
-    *go("away-status-post", (ACTING, TIME_BANK), Trigger.ANSWER,
+    *go("away-status-post", (ACTING, TIME_BANK), Trigger.AWAY_TIMER,
         {"deadline": "due", "away_answer": "bring_in"},
         AUTO_ACTION, "decide", "he has said that he is away, and the bring-in is his to post",
         decision=(Action.POST, Rule.BRING_IN_POSTED)),
-    *go("away-status-stand-pat", (ACTING, TIME_BANK), Trigger.ANSWER,
+    *go("away-status-stand-pat", (ACTING, TIME_BANK), Trigger.AWAY_TIMER,
         {"deadline": "due", "away_answer": "draw"},
         AUTO_ACTION, "decide", "he has said that he is away, so he stands pat",
         decision=(Action.STAND_PAT, Rule.STOOD_PAT)),
-    *go("away-status-chosen-card", DISCARDING, Trigger.ANSWER,
+    *go("away-status-chosen-card", DISCARDING, Trigger.AWAY_TIMER,
         {"deadline": "due", "away_answer": "discard", "card": "chosen"},
         AUTO_ACTION, "decide", "he has said that he is away; the card that he has chosen goes",
         decision=(Action.DISCARD, Rule.CHOSEN_CARD)),
-    *go("away-status-rightmost-card", DISCARDING, Trigger.ANSWER,
+    *go("away-status-rightmost-card", DISCARDING, Trigger.AWAY_TIMER,
         {"deadline": "due", "away_answer": "discard", "card": "none"},
         AUTO_ACTION, "decide", "he has said that he is away; the rightmost card goes",
         decision=(Action.DISCARD, Rule.RIGHTMOST_CARD)),
@@ -379,33 +388,33 @@ CLOCK = (
           "keep_extension", "it overtakes its turn, and is kept for it"),
     *ignore("no-clock-here", (IDLE, AUTO_ACTION), (Trigger.TABLE_PAUSED, Trigger.TABLE_RESUMED), {},
             "no clock runs here"),
-    *note("clock-stops", OPEN, Trigger.TABLE_PAUSED, {"clock": "runs"}, "stop_clock",
+    *note("clock-stops", OPEN_STATES, Trigger.TABLE_PAUSED, {"clock": "runs"}, "stop_clock",
           "the table is paused: what is left of the turn is kept"),
-    *ignore("clock-stands", OPEN, Trigger.TABLE_PAUSED, {"clock": "stands"},
+    *ignore("clock-stands", OPEN_STATES, Trigger.TABLE_PAUSED, {"clock": "stands"},
             "the clock stands still already"),
-    *note("clock-starts", OPEN, Trigger.TABLE_RESUMED, {"clock": "stands"}, "start_clock",
+    *note("clock-starts", OPEN_STATES, Trigger.TABLE_RESUMED, {"clock": "stands"}, "start_clock",
           "the table goes on, and the turn with what was left of it"),
     *ignore("protection-kept", EVERY, Trigger.PROTECTION_RESET, {},
             "it is counted at the table, for whatever turn comes"),
-    *ignore("clock-runs", OPEN, Trigger.TABLE_RESUMED, {"clock": "runs"}, "the clock runs already"),
+    *ignore("clock-runs", OPEN_STATES, Trigger.TABLE_RESUMED, {"clock": "runs"}, "the clock runs already"),
 )  # fmt: skip
 
 # -- Interruptions of the service or of the broker
 
 INTERRUPTIONS = (
-    *ignore("nothing-to-move", (IDLE, AUTO_ACTION), Trigger.INTERRUPTION, {},
+    *ignore("nothing-to-move", (IDLE, AUTO_ACTION), Trigger.OUTAGE, {},
             "no deadline runs here"),
-    *note("turn-end-moved", (ACTING, TIME_BANK), Trigger.INTERRUPTION,
+    *note("turn-end-moved", (ACTING, TIME_BANK), Trigger.OUTAGE,
           {"interrupted": "deadline"}, "move_turn_end",
           "the turn end moves to the interruption's end, and who is there at its own is kept"),
-    *note("deadline-moved", (BUFFER, GRACE, RETURNED, DISCARDING), Trigger.INTERRUPTION,
+    *note("deadline-moved", (BUFFER, GRACE, RETURNED, DISCARDING), Trigger.OUTAGE,
           {"interrupted": "deadline"}, "move_deadlines",
           "a deadline within an interruption moves to its end, so it can only give more time"),
-    *ignore("deadline-outside", OPEN, Trigger.INTERRUPTION, {"interrupted": "none"},
+    *ignore("deadline-outside", OPEN_STATES, Trigger.OUTAGE, {"interrupted": "none"},
             "the deadline lies outside the interruption"),
 )  # fmt: skip
 
-TABLE: tuple[Line, ...] = (
+TABLE: tuple[TableEntry, ...] = (
     *STARTS,
     *DEADLINES,
     *WORDS,
@@ -415,4 +424,4 @@ TABLE: tuple[Line, ...] = (
     *CLOCK,
     *INTERRUPTIONS,
 )
-ROWS: tuple[Row, ...] = tuple(line for line in TABLE if isinstance(line, Row))
+TRANSITIONS: tuple[Transition, ...] = tuple(line for line in TABLE if isinstance(line, Transition))

@@ -12,38 +12,48 @@ from functools import partial
 
 from transitions import Machine
 
-from statecharts.base.digests import short
+from statecharts.base.digests import digest64
 from statecharts.base.states import State, Trigger
 from statecharts.base.time import MILLISECOND
-from statecharts.chart import OPEN, PRESENCE, TABLE
+from statecharts.chart import OPEN_STATES, PRESENCE_TRIGGERS, TABLE
 from statecharts.effects import EFFECTS
-from statecharts.effects.timers import bank_used, running
+from statecharts.effects.timers import bank_used, cap_at_pause
 from statecharts.guards import holds
-from statecharts.messages.errors import Code, Refusal
+from statecharts.messages.errors import EventRejectedError, RejectionCode
 from statecharts.messages.events import Event
 from statecharts.messages.outputs import (
     DecisionMade,
-    OfATurn,
     Output,
-    PolicyName,
+    PolicyRef,
     SeatChanged,
+    TurnOutput,
     TurnUncovered,
 )
-from statecharts.messages.traces import Trace
-from statecharts.model.context import Surroundings
+from statecharts.messages.traces import TraceContext
+from statecharts.model.context import ShardContext
 from statecharts.model.grace import budget_left
-from statecharts.model.presence import Attendance, Reset, Resets, Sessions, Word, after_reset, hear
+from statecharts.model.presence import (
+    PresenceEvent,
+    PresenceSnapshot,
+    SessionReset,
+    SessionResets,
+    Sessions,
+    apply_presence_event,
+    apply_reset,
+)
 from statecharts.model.seat import Seat, Turn
-from statecharts.model.step import Interrupted, Step, WakeUp
+from statecharts.model.step import OutageDetected, Step, TimerFired
 from statecharts.model.table import Table
-from statecharts.model.transitions import Line, Refused, Row
-from statecharts.policies.fields import REASONS
+from statecharts.model.transitions import Rejected, TableEntry, Transition
+from statecharts.policies.fields import DISCONNECT_REASONS
 from statecharts.policies.policy import Policy
 
 MAX_FORECAST_STEPS = 32
 """More than the longest chain of deadlines: turn, time bank, buffer, grace and storm hold."""
 
-ABANDONED = Row("abandoned", State.IDLE, Trigger.DEADLINE, {}, State.IDLE, "", "a fault of ours")
+ABANDONED = Transition(
+    "abandoned", State.IDLE, Trigger.DEADLINE, {}, State.IDLE, "", "a fault of ours"
+)
 """Stands in for a table row in the history of an abandoned turn."""
 
 
@@ -52,26 +62,26 @@ class Outcome:
     """The result of a step: the new seat, the table entries taken and the outputs."""
 
     seat: Seat
-    lines: tuple[Line, ...]
+    entries: tuple[TableEntry, ...]
     outputs: tuple[Output, ...] = ()
     table: Table | None = None
     """The new table state, or None if it is unchanged."""
-    trace: Trace | None = None
+    trace: TraceContext | None = None
     """The trace context of the event, or else that of the turn."""
 
     @property
-    def line(self) -> Line:
+    def entry(self) -> TableEntry:
         """The last entry taken. There are two only when a new turn replaces another."""
-        return self.lines[-1]
+        return self.entries[-1]
 
 
 def step(
     seat: Seat,
-    event: Event | WakeUp | Interrupted,
+    event: Event | TimerFired | OutageDetected,
     at: int,
-    reference: int,
+    effective_time: int,
     policy: Policy,
-    around: Surroundings,
+    context: ShardContext,
 ) -> Outcome:
     """Apply an event, a deadline or an outage to a seat, atomically.
 
@@ -89,28 +99,28 @@ def step(
     Raises:
         Refusal: If the transition table rejects the event.
     """
-    draft = Step(seat.copy(), event, at, reference, policy, around, around.table)
-    if event.name in PRESENCE:
+    draft = Step(seat.copy(), event, at, effective_time, policy, context, context.table)
+    if event.name in PRESENCE_TRIGGERS:
         _record_presence(draft)
-    lines: list[Line] = []
+    lines: list[TableEntry] = []
     while True:
         # The draft is both the model and the argument passed to conditions and callbacks.
         MACHINE.events[event.name].trigger(draft, draft)
-        line = draft.line
-        if isinstance(line, Refused):
+        line = draft.entry
+        if isinstance(line, Rejected):
             assert isinstance(event, Event)  # noqa: S101 - only messages are refused
-            raise Refusal(Code(line.code), line.why, event.identity)
+            raise EventRejectedError(RejectionCode(line.code), line.description, event.identity)
         assert line is not None  # noqa: S101 - the table covers every cell
         lines.append(line)
-        if not isinstance(line, Row):
+        if not isinstance(line, Transition):
             return Outcome(seat, tuple(lines), trace=event.trace)
-        if not line.again:
-            table = None if draft.table is around.table else draft.table
+        if not line.redispatch:
+            table = None if draft.table is context.table else draft.table
             trace, outputs = _propagate_trace(draft, seat.turn)
             return Outcome(draft.seat, tuple(lines), outputs, table, trace)
 
 
-def outlook(seat: Seat, around: Surroundings) -> DecisionMade | None:
+def forecast_decision(seat: Seat, context: ShardContext) -> DecisionMade | None:
     """Forecast the decision that follows if no more events arrive.
 
     The seat is stepped through its deadlines. Other seats are not, which matters only if one
@@ -128,13 +138,15 @@ def outlook(seat: Seat, around: Surroundings) -> DecisionMade | None:
         turn, due = seat.turn, seat.deadline
         if turn is None or due is None:
             return None
-        outcome = step(seat, WakeUp(due, due, seat.wakes_for), due, due, turn.policy, around)
+        outcome = step(
+            seat, TimerFired(due, due, seat.timer_trigger), due, due, turn.policy, context
+        )
         for output in outcome.outputs:
             if isinstance(output, DecisionMade):
                 return output
         if outcome.table is not None:
-            around = around._replace(table=outcome.table)
-        if outcome.seat.deadline == due and outcome.seat.wakes_for is seat.wakes_for:
+            context = context._replace(table=outcome.table)
+        if outcome.seat.deadline == due and outcome.seat.timer_trigger is seat.timer_trigger:
             return None  # the deadline did not advance
         seat = outcome.seat
     return None
@@ -150,11 +162,11 @@ def abandon(seat: Seat, at: int) -> Outcome | None:
         An idle seat and a `turn.uncovered` notice, or None if there is no undecided turn.
     """
     turn = seat.turn
-    if turn is None or seat.state not in OPEN:
+    if turn is None or seat.state not in OPEN_STATES:
         return None
     idle = seat.copy()
     idle.turn, idle.state = None, State.IDLE
-    idle.closed_turns = (*seat.closed_turns, short(turn.turn_id))
+    idle.closed_turns = (*seat.closed_turns, digest64(turn.turn_id))
     notice = TurnUncovered(
         at=at,
         table_id=seat.table_id,
@@ -163,50 +175,50 @@ def abandon(seat: Seat, at: int) -> Outcome | None:
         turn_id=turn.turn_id,
         player_id=turn.player_id,
         seq=idle.next_seq(),
-        policy=PolicyName(name=turn.policy.name, digest=turn.policy.digest),
+        policy=PolicyRef(name=turn.policy.name, digest=turn.policy.digest),
         reason="failed",
     )
-    return Outcome(idle, (ABANDONED,), (notice.within(turn.trace),), trace=turn.trace)
+    return Outcome(idle, (ABANDONED,), (notice.with_trace(turn.trace),), trace=turn.trace)
 
 
 def _build_machine() -> Machine:
     """Register every table entry as a transition with one condition and one callback."""
     machine = Machine(model=None, states=State, initial=State.IDLE, auto_transitions=False)
     # Guards are mutually exclusive, so the order is free. Try the common entries first.
-    for line in sorted(TABLE, key=lambda line: not isinstance(line, Row)):
+    for line in sorted(TABLE, key=lambda line: not isinstance(line, Transition)):
         machine.add_transition(
             trigger=line.trigger.value,
             source=line.source,
-            dest=line.target if isinstance(line, Row) else None,  # None: internal transition
+            dest=line.target if isinstance(line, Transition) else None,  # None: internal transition
             conditions=partial(holds, when=line.when),
             after=partial(_run_effect, line),
         )
     return machine
 
 
-def _run_effect(line: Line, draft: Step) -> None:
+def _run_effect(line: TableEntry, draft: Step) -> None:
     """Run the effect of the matching entry, then report the new state or deadline."""
-    draft.line = line
-    if not isinstance(line, Row):
+    draft.entry = line
+    if not isinstance(line, Transition):
         return
     turn = draft.seat.turn
-    connected = draft.connected() if turn else None
+    connected = draft.is_connected() if turn else None
     EFFECTS[line.effect](draft, line)
     turn = draft.seat.turn or turn
     if line.target is not None:
         assert turn is not None  # noqa: S101 - every state change involves a turn
         draft.outputs.append(_seat_changed(draft, line, turn, connected))
-    if draft.moved_by is not None:
+    if draft.rescheduled_by is not None:
         assert turn is not None  # noqa: S101 - only turns have deadlines
         change = _seat_changed(draft, line, turn, connected)
         draft.outputs.append(
-            change.model_copy(update={"from_": change.to, "trigger": draft.moved_by})
+            change.model_copy(update={"from_": change.to, "trigger": draft.rescheduled_by})
         )
 
 
-def _seat_changed(draft: Step, row: Row, turn: Turn, connected: bool | None) -> SeatChanged:
+def _seat_changed(draft: Step, row: Transition, turn: Turn, connected: bool | None) -> SeatChanged:
     seat = draft.seat
-    closes = row.source in OPEN and seat.state not in OPEN
+    closes = row.source in OPEN_STATES and seat.state not in OPEN_STATES
     left = budget_left(draft.table.accounts, turn) if closes else None
     return SeatChanged(
         at=draft.at,
@@ -220,16 +232,18 @@ def _seat_changed(draft: Step, row: Row, turn: Turn, connected: bool | None) -> 
         to=seat.state,
         trigger=row.trigger,
         until=seat.deadline,
-        connected=draft.connected() if connected is None else connected,
+        connected=draft.is_connected() if connected is None else connected,
         time_bank_used_ms=bank_used(draft, row, turn) // MILLISECOND if closes else None,
         budget_left_ms=None if left is None else left // MILLISECOND,
-        is_later=row.trigger is Trigger.TURN_STARTED
-        and seat.state in OPEN
-        and turn.started > turn.stamp,
+        starts_late=row.trigger is Trigger.TURN_STARTED
+        and seat.state in OPEN_STATES
+        and turn.started > turn.timestamp,
     )
 
 
-def _propagate_trace(draft: Step, before: Turn | None) -> tuple[Trace | None, tuple[Output, ...]]:
+def _propagate_trace(
+    draft: Step, before: Turn | None
+) -> tuple[TraceContext | None, tuple[Output, ...]]:
     """Return the step's trace context, and its outputs with that context attached.
 
     An event's trace applies to all its outputs. Without one, a turn's trace applies to the
@@ -240,7 +254,7 @@ def _propagate_trace(draft: Step, before: Turn | None) -> tuple[Trace | None, tu
     trace = event_trace or (before.trace if before is not None else None)
     if trace is None or not outputs:
         return trace, tuple(outputs)
-    step_trace = trace.through(outputs[0].span_id)
+    step_trace = trace.with_span(outputs[0].span_id)
     if (
         event_trace is not None
         and turn is not None
@@ -251,7 +265,7 @@ def _propagate_trace(draft: Step, before: Turn | None) -> tuple[Trace | None, tu
     return trace, tuple(
         output.model_copy(update={"trace": step_trace})
         if event_trace is not None
-        or (isinstance(output, OfATurn) and output.turn_id == previous_turn_id)
+        or (isinstance(output, TurnOutput) and output.turn_id == previous_turn_id)
         else output
         for output in outputs
     )
@@ -260,54 +274,58 @@ def _propagate_trace(draft: Step, before: Turn | None) -> tuple[Trace | None, tu
 def _record_presence(draft: Step) -> None:
     """Apply a presence event to the seat's sessions and to the turn-end snapshots."""
     seat, turn = draft.seat, draft.seat.turn
-    keep = short(turn.player_id) if turn else None
-    sessions = _update_sessions(draft, seat.sessions, draft.around.resets, keep)
+    keep = digest64(turn.player_id) if turn else None
+    sessions = _update_sessions(draft, seat.sessions, draft.context.resets, keep)
     if sessions is not None:
         seat.sessions = sessions
-        draft.word_is_new = True
-    if turn is None or not turn.at_end:
+        draft.presence_changed = True
+    if turn is None or not turn.end_snapshots:
         return
-    at_end = tuple(_correct_snapshot(draft, turn, snapshot, keep) for snapshot in turn.at_end)
-    if at_end != turn.at_end:
-        seat.turn = turn._replace(at_end=at_end)
-        draft.word_is_new = True
+    at_end = tuple(
+        _correct_snapshot(draft, turn, snapshot, keep) for snapshot in turn.end_snapshots
+    )
+    if at_end != turn.end_snapshots:
+        seat.turn = turn._replace(end_snapshots=at_end)
+        draft.presence_changed = True
 
 
 def _correct_snapshot(
-    draft: Step, turn: Turn, snapshot: Attendance, keep: int | None
-) -> Attendance:
+    draft: Step, turn: Turn, snapshot: PresenceSnapshot, keep: int | None
+) -> PresenceSnapshot:
     """Apply a late report, unless it is dated after the snapshot or the snapshot is final."""
-    now = running(turn, draft.at)
+    now = cap_at_pause(turn, draft.at)
     settled = [end for end in (snapshot.until, turn.buffer_end) if end is not None]
-    if draft.reference > snapshot.at or any(now > end for end in settled):
+    if draft.effective_time > snapshot.at or any(now > end for end in settled):
         return snapshot
     before = {
-        source: tuple(reset for reset in resets if reset.reference <= snapshot.at)
-        for source, resets in draft.around.resets.items()
+        source: tuple(reset for reset in resets if reset.effective_time <= snapshot.at)
+        for source, resets in draft.context.resets.items()
     }
     sessions = _update_sessions(draft, snapshot.sessions, before, keep)
     return snapshot if sessions is None else snapshot._replace(sessions=sessions)
 
 
 def _update_sessions(
-    draft: Step, sessions: Sessions, resets: Resets, keep: int | None
+    draft: Step, sessions: Sessions, resets: SessionResets, keep: int | None
 ) -> Sessions | None:
     data = draft.data
     if draft.event.name is Trigger.GATEWAY_RESET:
-        return after_reset(sessions, Reset(short(data.gateway), draft.stamp, draft.reference))
+        return apply_reset(
+            sessions, SessionReset(digest64(data.gateway), draft.timestamp, draft.effective_time)
+        )
     connected = draft.event.name is Trigger.PLAYER_CONNECTED
-    report = Word(
-        session=short(data.session_id),
-        player=short(data.player_id),
+    report = PresenceEvent(
+        session=digest64(data.session_id),
+        player=digest64(data.player_id),
         source=draft.source,
-        stamp=draft.stamp,
-        reference=draft.reference,
+        timestamp=draft.timestamp,
+        effective_time=draft.effective_time,
         connected=connected,
         sole=connected and data.sole,
-        reason=None if connected or data.reason not in REASONS else data.reason,
+        reason=None if connected or data.reason not in DISCONNECT_REASONS else data.reason,
         trace=None if connected or draft.event.trace is None else draft.event.trace.parent,
     )
-    return hear(sessions, report, resets, keep)
+    return apply_presence_event(sessions, report, resets, keep)
 
 
 MACHINE = _build_machine()

@@ -6,15 +6,15 @@ import asyncio
 from collections.abc import Awaitable, Callable
 from typing import TypeVar
 
-from actors.broker.streams import StreamMissing
+from actors.broker.streams import StreamMissingError
 from actors.broker.transport import Connection, Transport, TransportError
 from actors.worker.journal import JournalError
 from actors.worker.layout import LayoutError
-from actors.worker.worker import GivenUp
+from actors.worker.worker import WorkerAbortedError
 
 T = TypeVar("T")
 
-BROKER_ERRORS = (TransportError, LayoutError, JournalError, StreamMissing, GivenUp)
+BROKER_ERRORS = (TransportError, LayoutError, JournalError, StreamMissingError, WorkerAbortedError)
 """Expected failures, whose messages are written for the operator."""
 POLL_SECONDS = 0.5
 BLOCKED_SECONDS = 3.0

@@ -15,27 +15,27 @@ from actors.admin.connection import (
     BrokerBlockedError,
     with_connection,
 )
-from actors.admin.owners import Held, Holders
-from actors.audit.stream import AuditScan, Decision, Span, scan_decisions
+from actors.admin.owners import Ownership, ShardStatus
+from actors.audit.stream import AuditScan, Decision, TimeRange, scan_decisions
 from actors.broker.clock import Clock
-from actors.broker.streams import StreamMissing
+from actors.broker.streams import StreamMissingError
 from actors.broker.topology import DEAD_LETTERS, DECISIONS, EVENTS, LAYOUT
 from actors.broker.transport import (
-    CannotConnect,
+    AuthenticationError,
+    ConnectError,
     Connection,
-    ConnectionLost,
+    ConnectionLostError,
     Delivery,
     Message,
-    NoEntry,
-    NotLetIn,
     Queue,
     Topology,
     Transport,
     TransportError,
+    VhostAccessError,
 )
 from actors.worker import layout
 from actors.worker.options import Options
-from actors.worker.ticks import AHEAD, PROBE
+from actors.worker.ticks import MAX_CLOCK_SKEW, PROBE_TYPE
 from statecharts.base.time import MILLISECOND, SECOND, from_rfc3339, to_rfc3339
 from statecharts.policies.policy import Policies
 
@@ -81,7 +81,7 @@ class Level(StrEnum):
     OK = "ok"
     WARNING = "warning"
     """The service works, but a guarantee is weakened or something needs attention."""
-    FAULT = "fault"
+    ERROR = "fault"
     """The service cannot work correctly."""
 
 
@@ -90,8 +90,8 @@ class Finding(NamedTuple):
 
     check: str
     level: Level
-    told: str
-    to_do: str = ""
+    message: str
+    remedy: str = ""
 
 
 class CheckContext(NamedTuple):
@@ -122,7 +122,7 @@ _NOT_APPLIED = Finding(
 )
 
 
-async def examine(transport: Transport, context: CheckContext) -> AsyncIterator[Finding]:
+async def run_checks(transport: Transport, context: CheckContext) -> AsyncIterator[Finding]:
     """Run every check, yielding findings in the order in which they should be fixed.
 
     Each check has its own connection, so one failure does not affect the next. Only an unreachable
@@ -130,7 +130,7 @@ async def examine(transport: Transport, context: CheckContext) -> AsyncIterator[
     """
     try:
         connection = await transport.connect()
-    except CannotConnect as error:
+    except ConnectError as error:
         for finding in _not_connected(error):
             yield finding
         return
@@ -142,7 +142,7 @@ async def examine(transport: Transport, context: CheckContext) -> AsyncIterator[
             for finding in await _run_check(transport, name, check, context):
                 yield finding
     except BrokerBlockedError as error:
-        yield Finding("resources", Level.FAULT, str(error), "then examine again: the rest waits")
+        yield Finding("resources", Level.ERROR, str(error), "then examine again: the rest waits")
 
 
 async def _run_check(
@@ -154,28 +154,28 @@ async def _run_check(
     try:
         return await with_connection(transport, with_timeout)
     except TimeoutError:
-        return [Finding(name, Level.FAULT, f"no answer in {CHECK_TIMEOUT_SECONDS:g} s", _SEE_LOG)]
+        return [Finding(name, Level.ERROR, f"no answer in {CHECK_TIMEOUT_SECONDS:g} s", _SEE_LOG)]
     except BrokerBlockedError:
         raise
     except BROKER_ERRORS as error:
         message = str(error)
         return [
             Finding(
-                name, Level.FAULT, message, _GRANT_PERMISSIONS if REFUSED in message else _SEE_LOG
+                name, Level.ERROR, message, _GRANT_PERMISSIONS if REFUSED in message else _SEE_LOG
             )
         ]
 
 
-def _not_connected(error: CannotConnect) -> list[Finding]:
+def _not_connected(error: ConnectError) -> list[Finding]:
     message = str(error)
-    if isinstance(error, NotLetIn):
+    if isinstance(error, AuthenticationError):
         to_do = "user and password of SEATWARDEN_AMQP_URL; `rabbitmqctl list_users` has those known"
-        return [_CONNECTED[0], Finding(_USER, Level.FAULT, message, to_do)]
-    if isinstance(error, NoEntry):
+        return [_CONNECTED[0], Finding(_USER, Level.ERROR, message, to_do)]
+    if isinstance(error, VhostAccessError):
         to_do = f"`rabbitmqctl list_vhosts`; `rabbitmqctl add_vhost VHOST`; {_GRANT_PERMISSIONS}"
-        return [*_CONNECTED[:2], Finding(_VHOST, Level.FAULT, message, to_do)]
+        return [*_CONNECTED[:2], Finding(_VHOST, Level.ERROR, message, to_do)]
     to_do = "start the broker, or put host, port and TLS of SEATWARDEN_AMQP_URL right"
-    return [Finding(_BROKER, Level.FAULT, message, to_do)]
+    return [Finding(_BROKER, Level.ERROR, message, to_do)]
 
 
 def _parse_version(version: str) -> tuple[int, int] | None:
@@ -193,7 +193,7 @@ async def check_version(connection: Connection, _: CheckContext) -> list[Finding
         return [Finding("version", Level.WARNING, message, "use RabbitMQ 3.10 or later")]
     if found < MIN_VERSION:
         message = f"RabbitMQ {version}: the service needs 3.10 or later"
-        return [Finding("version", Level.FAULT, message, "upgrade the broker, to 4.x at best")]
+        return [Finding("version", Level.ERROR, message, "upgrade the broker, to 4.x at best")]
     has = ["quorum queues, streams, single active consumers"]
     if found >= TIMESTAMP_VERSION:
         has.append("stamps, if configured")
@@ -211,12 +211,12 @@ async def check_permissions(connection: Connection, _: CheckContext) -> list[Fin
         arrived: asyncio.Queue[Delivery] = asyncio.Queue()
         await connection.consume(queue, arrived.put_nowait, prefetch=1)
         tried = f"write to {EVENTS}"
-        await connection.publish(Message(EVENTS, "doctor", b"", kind=PROBE, expires=1))
+        await connection.publish(Message(EVENTS, "doctor", b"", kind=PROBE_TYPE, expires=1))
     except TransportError as error:
         if REFUSED in str(error):
             message = f"the user may not {tried}: {error}"
-            return [Finding("permissions", Level.FAULT, message, _GRANT_PERMISSIONS)]
-        if not (isinstance(error, ConnectionLost) and "NOT_FOUND" in str(error)):
+            return [Finding("permissions", Level.ERROR, message, _GRANT_PERMISSIONS)]
+        if not (isinstance(error, ConnectionLostError) and "NOT_FOUND" in str(error)):
             raise
         # There is no such exchange yet: the first worker makes it.
     return [Finding("permissions", Level.OK, "the user may configure, write and read")]
@@ -236,7 +236,7 @@ async def _temporary_queue(connection: Connection) -> str:
     return name
 
 
-async def check_stamps(connection: Connection, context: CheckContext) -> list[Finding]:
+async def check_timestamps(connection: Connection, context: CheckContext) -> list[Finding]:
     """Check that the broker overwrites a forged timestamp, and compare clocks."""
     queue = await _temporary_queue(connection)
     arrived: asyncio.Queue[Delivery] = asyncio.Queue()
@@ -255,16 +255,14 @@ async def check_stamps(connection: Connection, context: CheckContext) -> list[Fi
 
 def _timestamps_missing(version: str, context: CheckContext) -> Finding:
     can_stamp = (_parse_version(version) or (0, 0)) >= TIMESTAMP_VERSION
-    how = f"rabbitmq.conf: {INTERCEPTOR}; then SEATWARDEN_BROKER_STAMPS=true"
+    how = f"rabbitmq.conf: {INTERCEPTOR}; then SEATWARDEN_TRUST_BROKER_TIMESTAMPS=true"
     to_do = how if can_stamp else f"upgrade to RabbitMQ 3.12 or later, {how}"
-    if context.options.broker_stamps:
-        message = (
-            "SEATWARDEN_BROKER_STAMPS is true, but this broker leaves what a publisher has put"
-        )
-        to_do = f"SEATWARDEN_BROKER_STAMPS=false, or in rabbitmq.conf {INTERCEPTOR}"
+    if context.options.trust_broker_timestamps:
+        message = "SEATWARDEN_TRUST_BROKER_TIMESTAMPS is true, but this broker leaves what a publisher has put"
+        to_do = f"SEATWARDEN_TRUST_BROKER_TIMESTAMPS=false, or in rabbitmq.conf {INTERCEPTOR}"
         return Finding(
             "stamps",
-            Level.FAULT,
+            Level.ERROR,
             f"{message} into {_TIMESTAMP_HEADER}: anybody's is believed",
             to_do,
         )
@@ -272,11 +270,11 @@ def _timestamps_missing(version: str, context: CheckContext) -> Finding:
 
 
 def _timestamps_present(context: CheckContext) -> Finding:
-    if context.options.broker_stamps:
+    if context.options.trust_broker_timestamps:
         return Finding("stamps", Level.OK, "the broker stamps each message, and is believed")
     message = f"the broker stamps each message, but we are told not to believe it: {_NO_TIMESTAMPS}"
     return Finding(
-        "stamps", Level.WARNING, message, "SEATWARDEN_BROKER_STAMPS=true for every worker"
+        "stamps", Level.WARNING, message, "SEATWARDEN_TRUST_BROKER_TIMESTAMPS=true for every worker"
     )
 
 
@@ -286,9 +284,9 @@ def _clock_skew(stamp: int, before: int, after: int) -> Finding:
     off = before - last if before > last else first - after if first > after else 0
     message = f"our clock is {off / SECOND:.1f} s {'ahead of' if before > last else 'behind'}"
     to_do = "synchronise the clocks of all workers and of the broker (NTP)"
-    if off > AHEAD:
+    if off > MAX_CLOCK_SKEW:
         return Finding(
-            "clock", Level.FAULT, f"{message} the broker's: stamps are not usable", to_do
+            "clock", Level.ERROR, f"{message} the broker's: stamps are not usable", to_do
         )
     if off > SKEW_WARNING:
         return Finding("clock", Level.WARNING, f"{message} the broker's", to_do)
@@ -302,7 +300,7 @@ async def check_topology(connection: Connection, context: CheckContext) -> list[
         return [await _without_layout(connection)]
     options = context.options
     found = [
-        Finding("topology", Level.FAULT, line, _topology_remedy(line))
+        Finding("topology", Level.ERROR, line, _topology_remedy(line))
         for line in await topology.differences(connection, active, options.audit)
     ]
     if active.shards != options.shards:
@@ -315,15 +313,15 @@ async def check_topology(connection: Connection, context: CheckContext) -> list[
 
 async def _without_layout(connection: Connection) -> Finding:
     """Distinguish a new broker from one whose layout stream was deleted."""
-    left = await layout.left_over(connection)
-    if not left or await layout.history(connection):
+    left = await layout.find_existing_queues(connection)
+    if not left or await layout.read_history(connection):
         return _NOT_APPLIED
     message = f"there is a queue {left[-1]}, but no layout in the stream {LAYOUT}: that was deleted"
     to_do = (
         "stop all workers: they go on by what they have read, no other can join them. Then"
-        " `seatwarden topology apply --begin-anew`, which gives up the turns that are open"
+        " `seatwarden topology apply --recreate-journals`, which gives up the turns that are open"
     )
-    return Finding("topology", Level.FAULT, message, to_do)
+    return Finding("topology", Level.ERROR, message, to_do)
 
 
 async def check_journals(connection: Connection, context: CheckContext) -> list[Finding]:
@@ -333,10 +331,10 @@ async def check_journals(connection: Connection, context: CheckContext) -> list[
         return []
     faults = (await topology.journal_errors(connection, active, context.policies)).values()
     to_do = (
-        "its shard is served by nobody; `seatwarden topology apply --begin-anew` makes it again,"
+        "its shard is served by nobody; `seatwarden topology apply --recreate-journals` makes it again,"
         " and gives up the turns that were open in it"
     )
-    return [Finding("journals", Level.FAULT, fault, to_do) for fault in faults] or [
+    return [Finding("journals", Level.ERROR, fault, to_do) for fault in faults] or [
         Finding("journals", Level.OK, f"all {active.shards} can be read")
     ]
 
@@ -346,14 +344,14 @@ async def check_workers(connection: Connection, context: CheckContext) -> list[F
     active = await layout.find(connection)
     if active is None:
         return []
-    found = await owners.holders(connection, active)
+    found = await owners.read_ownership(connection, active)
     if not found.workers:
         message = "no worker is there: nothing is decided"
-        return [Finding("workers", Level.FAULT, message, "start one: `seatwarden run`")]
+        return [Finding("workers", Level.ERROR, message, "start one: `seatwarden run`")]
     return [_served(found, context.clock.now())]
 
 
-def _served(found: Holders, now: int) -> Finding:
+def _served(found: Ownership, now: int) -> Finding:
     silent = [one for one in found.shards if (one.lag(now) or 0) > STALLED_SECONDS]
     if silent:
         return _stalled_shards(silent, found, now)
@@ -361,11 +359,11 @@ def _served(found: Holders, now: int) -> Finding:
     if ahead:
         message = f"the clocks of {', '.join(sorted(ahead))} are ahead of this machine's"
         to_do = "put them right (NTP): without stamps of the broker they decide what was in time"
-        return Finding("workers", Level.FAULT, message, to_do)
+        return Finding("workers", Level.ERROR, message, to_do)
     lost = [f"{one.shard} {one.fault}" for one in found.shards if one.fault]
     if lost:
         message = f"nobody can serve the shards {', '.join(lost)}"
-        return Finding("workers", Level.FAULT, message, "see what is said of the journals here")
+        return Finding("workers", Level.ERROR, message, "see what is said of the journals here")
     names = {one.owner.worker for one in found.shards if one.owner}
     message = f"{found.workers} there, the shards are served by {', '.join(sorted(names))}"
     if found.workers == 1:
@@ -373,7 +371,7 @@ def _served(found: Holders, now: int) -> Finding:
     return Finding("workers", Level.OK, message)
 
 
-def _stalled_shards(silent: list[Held], found: Holders, now: int) -> Finding:
+def _stalled_shards(silent: list[ShardStatus], found: Ownership, now: int) -> Finding:
     shards = ", ".join(str(one.shard) for one in silent)
     longest = max(one.lag(now) or 0 for one in silent)
     owners_ = sorted({one.owner.worker for one in silent if one.owner})
@@ -387,12 +385,12 @@ def _stalled_shards(silent: list[Held], found: Holders, now: int) -> Finding:
         " neither tells, a program of others takes from the shard's queue (`rabbitmqctl"
         " list_consumers`); and this machine's clock must be right"
     )
-    return Finding("workers", Level.FAULT, message, to_do)
+    return Finding("workers", Level.ERROR, message, to_do)
 
 
 async def check_dead_letters(connection: Connection, _: CheckContext) -> list[Finding]:
     """Check that the dead-letter queue is empty."""
-    survey = await connection.survey(DEAD_LETTERS)
+    survey = await connection.queue_stats(DEAD_LETTERS)
     if survey is None:
         return []
     if not survey.messages:
@@ -424,7 +422,7 @@ async def check_decisions(connection: Connection, context: CheckContext) -> list
         for one in scan.decisions()
         if from_rfc3339(one.event["time"]) <= known_until - ENGINE_TIMEOUT
     ]
-    silent = [one for one in due if not one.is_played]
+    silent = [one for one in due if not one.is_acknowledged]
     if not due:
         nothing = (
             f"none in the last {LOOKBACK_MINUTES} minutes that is"
@@ -437,7 +435,7 @@ async def check_decisions(connection: Connection, context: CheckContext) -> list
         played = f"the engines have closed the turns of all {len(due)}"
         return [Finding("decisions", Level.OK, f"{played} of the last {LOOKBACK_MINUTES} minutes")]
     is_all = len(silent) == len(due) >= MIN_DECISIONS
-    level = Level.FAULT if is_all else Level.WARNING
+    level = Level.ERROR if is_all else Level.WARNING
     return [Finding("decisions", level, _unplayed(silent, due), _unplayed_remedy(silent))]
 
 
@@ -482,9 +480,9 @@ async def check_policies(connection: Connection, context: CheckContext) -> list[
 async def _scan_audit(connection: Connection, now: int) -> AuditScan | None:
     try:
         return await scan_decisions(
-            connection, Span(now - LOOKBACK_MINUTES * 60 * SECOND), MAX_AUDIT_MESSAGES
+            connection, TimeRange(now - LOOKBACK_MINUTES * 60 * SECOND), MAX_AUDIT_MESSAGES
         )
-    except StreamMissing:
+    except StreamMissingError:
         return None  # reported by check_topology
 
 
@@ -508,7 +506,7 @@ CHECKS: Mapping[str, Check] = {
     "version": check_version,
     "permissions": check_permissions,
     "resources": check_resources,
-    "stamps": check_stamps,
+    "stamps": check_timestamps,
     "topology": check_topology,
     "journals": check_journals,
     "workers": check_workers,

@@ -17,19 +17,19 @@ from actors.broker.clock import Clock
 from actors.broker.topology import EVENTS, WORKERS, Layout
 from actors.broker.transport import (
     Connection,
-    ConnectionLost,
+    ConnectionLostError,
     Delivery,
     Message,
-    Published,
+    PublishResult,
     Transport,
 )
-from actors.shard.snapshots import Picture
+from actors.shard.snapshots import ShardSnapshot
 from actors.worker import layout
-from actors.worker.journal import Journal, Record, begin
-from actors.worker.layout import IN_FORCE, PREPARED, ensure
-from actors.worker.messages import passed_on_for
+from actors.worker.journal import Journal, Record, initialize_journal
+from actors.worker.layout import ACTIVE, PREPARED, declare_missing
+from actors.worker.messages import relay_headers
 from actors.worker.options import Options
-from actors.worker.processor import key_of
+from actors.worker.processor import dedup_key
 from actors.worker.ticks import is_probe, is_tick
 from actors.worker.worker import Worker
 from statecharts.policies.policy import Policies
@@ -43,11 +43,11 @@ QUIET_SECONDS = 0.5
 """After so long without a message a queue has given all it held."""
 
 
-class NotNow(Exception):
+class ReshardError(Exception):
     """Somebody works or publishes, or something is in the way; nothing has been changed."""
 
 
-class Resharding:
+class Resharder:
     """One change of the number of shards."""
 
     def __init__(
@@ -69,7 +69,7 @@ class Resharding:
         """Change to so many shards; raises NotNow, JournalError, LayoutError, TransportError."""
         connection = await self._transport.connect()
         try:
-            old = await layout.in_force(connection)
+            old = await layout.require(connection)
             await self._check_quiet(connection, old)
             await self._work_off(connection, old)
             return await self._change(connection, old, shards)
@@ -77,19 +77,19 @@ class Resharding:
             await connection.close()
 
     async def _check_quiet(self, connection: Connection, old: Layout) -> None:
-        survey = await connection.survey(WORKERS)
+        survey = await connection.queue_stats(WORKERS)
         if survey and survey.consumers:
-            raise NotNow(f"{survey.consumers} workers are at work: stop them first")
+            raise ReshardError(f"{survey.consumers} workers are at work: stop them first")
         before = await self._depth(connection, old)
         await asyncio.sleep(WATCH_SECONDS)
         after = await self._depth(connection, old)
         if after > before:
-            raise NotNow(
+            raise ReshardError(
                 f"{after - before} messages came within {WATCH_SECONDS:g} s: stop those who publish"
             )
 
     async def _depth(self, connection: Connection, old: Layout) -> int:
-        surveys = [await connection.survey(old.queue(shard)) for shard in range(old.shards)]
+        surveys = [await connection.queue_stats(old.queue(shard)) for shard in range(old.shards)]
         return sum(survey.messages for survey in surveys if survey)
 
     async def _work_off(self, connection: Connection, old: Layout) -> None:
@@ -105,9 +105,9 @@ class Resharding:
                 await asyncio.sleep(POLL_SECONDS)
                 if working.done():
                     working.result()
-                survey = await connection.survey(WORKERS)
+                survey = await connection.queue_stats(WORKERS)
                 if survey and survey.consumers > 1:
-                    raise NotNow(f"{survey.consumers - 1} workers have come: stop them first")
+                    raise ReshardError(f"{survey.consumers - 1} workers have come: stop them first")
                 live = worker.owns(old.shards)
                 quiet = quiet + 1 if live and not await self._depth(connection, old) else 0
         finally:
@@ -115,10 +115,10 @@ class Resharding:
             await working
 
     async def _change(self, connection: Connection, old: Layout, shards: int) -> Layout:
-        told = await layout.history(connection)
+        told = await layout.read_history(connection)
         generation = max(one.generation for one, _ in told) + 1
         new = Layout(generation, shards)
-        await layout.tell(connection, new, PREPARED)
+        await layout.publish(connection, new, PREPARED)
         journals = [
             Journal(connection, old.journal(shard), f"reshard-{generation}-{shard}")
             for shard in range(old.shards)
@@ -127,26 +127,28 @@ class Resharding:
             restored = [await journal.open(self._policies) for journal in journals]
             unsent = sum(len(record.outbox) for record in restored)
             if unsent:
-                raise NotNow(f"{unsent} messages of ours could not be sent: run a worker first")
-            await ensure(connection, new.journals())
-            for shard, record in enumerate(divided(restored, new)):
-                await begin(connection, new.journal(shard), record)
-            await ensure(connection, new.queues())
+                raise ReshardError(
+                    f"{unsent} messages of ours could not be sent: run a worker first"
+                )
+            await declare_missing(connection, new.journals())
+            for shard, record in enumerate(repartition(restored, new)):
+                await initialize_journal(connection, new.journal(shard), record)
+            await declare_missing(connection, new.queues())
             await connection.unbind(old.bindings().bindings)
             await connection.declare(new.bindings())
-            await layout.tell(connection, new, IN_FORCE)
+            await layout.publish(connection, new, ACTIVE)
         finally:
             for journal in journals:
                 await journal.close()
         for shard, record in enumerate(restored):
-            await self._move_rest(connection, old.queue(shard), set(record.covered))
+            await self._move_rest(connection, old.queue(shard), set(record.dedup_keys))
             await connection.delete(old.queue(shard))
         return new
 
     def _speaker(self, delivery: Delivery) -> str | None:
         """Return who has said it first, where that counts."""
         known = self._options.publishers
-        return None if known is None else known.speaker(delivery)
+        return None if known is None else known.principal(delivery)
 
     async def _move_rest(self, connection: Connection, queue: str, covered: set[str]) -> None:
         """Bring what came at the last moment to the new queues."""
@@ -160,18 +162,20 @@ class Resharding:
                 except TimeoutError:
                     return
                 speaker = self._speaker(delivery)
-                key = key_of(delivery, speaker)
+                key = dedup_key(delivery, speaker)
                 if not (is_tick(delivery) or is_probe(delivery) or key in covered):
-                    headers = passed_on_for(speaker)
+                    headers = relay_headers(speaker)
                     moved = Message(EVENTS, delivery.routing_key, delivery.body, headers=headers)
-                    if await connection.publish(moved) is not Published.CONFIRMED:
-                        raise ConnectionLost(f"the new queues do not take what {queue} still held")
+                    if await connection.publish(moved) is not PublishResult.CONFIRMED:
+                        raise ConnectionLostError(
+                            f"the new queues do not take what {queue} still held"
+                        )
                 await consumer.acknowledge(delivery.tag, multiple=True)
         finally:
             await consumer.close()
 
 
-def divided(restored: Iterable[Record], new: Layout) -> list[Record]:
+def repartition(restored: Iterable[Record], new: Layout) -> list[Record]:
     """Add up what the old shards knew, and divide it among the new ones.
 
     What a shard knows beside its seats and tables goes to each: resets, interruptions (they only
@@ -180,19 +184,19 @@ def divided(restored: Iterable[Record], new: Layout) -> list[Record]:
     old = list(restored)
     pictures = [record.changes for record in old]
     common = Record(
-        Picture(
+        ShardSnapshot(
             {},
             {},
             tuple(dict.fromkeys(reset for one in pictures for reset in one.resets)),
-            tuple(dict.fromkeys(each for one in pictures for each in one.interruptions)),
+            tuple(dict.fromkeys(each for one in pictures for each in one.outages)),
             max(one.seq_floor for one in pictures),
-            min(one.swept for one in pictures),
-            max(one.mark for one in pictures),
+            min(one.last_sweep for one in pictures),
+            max(one.watermark for one in pictures),
         ),
-        covered=tuple(dict.fromkeys(key for record in old for key in record.covered)),
-        keep=sum(record.keep for record in old),
-        sign_of_life=min(record.sign_of_life or 0 for record in old),
-        trying={key: tries for record in old for key, tries in record.trying.items()},
+        dedup_keys=tuple(dict.fromkeys(key for record in old for key in record.dedup_keys)),
+        dedup_window=sum(record.dedup_window for record in old),
+        last_heartbeat=min(record.last_heartbeat or 0 for record in old),
+        attempts={key: tries for record in old for key, tries in record.attempts.items()},
     )
     seats = [(key, known) for one in pictures for key, known in one.seats.items()]
     tables = [(key, known) for one in pictures for key, known in one.tables.items()]

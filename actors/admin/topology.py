@@ -5,17 +5,17 @@ from __future__ import annotations
 from collections.abc import AsyncIterator, Iterator
 from typing import NamedTuple
 
-from actors.audit.stream import Event, outputs, read_audit
-from actors.broker.slots import SLOTS, TO_ALL
-from actors.broker.streams import StreamMissing, end_of
-from actors.broker.topology import EVENTS, Layout, Retention, common
-from actors.broker.transport import Binding, Connection, Message, Published, Topology
-from actors.shard.snapshots import Picture
+from actors.audit.stream import Event, parse_outputs, read_audit
+from actors.broker.slots import BROADCAST_KEY, SLOTS
+from actors.broker.streams import StreamMissingError, find_end_offset
+from actors.broker.topology import EVENTS, Layout, Retention, shared_topology
+from actors.broker.transport import Binding, Connection, Message, PublishResult, Topology
+from actors.shard.snapshots import ShardSnapshot
 from actors.worker import layout
-from actors.worker.journal import JournalError, Record, begin, reader
-from actors.worker.layout import LayoutError, ensure
-from actors.worker.ticks import PROBE
-from statecharts.base.formatting import clock, shown
+from actors.worker.journal import JournalError, Record, initialize_journal, reader
+from actors.worker.layout import LayoutError, declare_missing
+from actors.worker.ticks import PROBE_TYPE
+from statecharts.base.formatting import escape_unprintable, format_time_of_day
 from statecharts.base.states import State
 from statecharts.base.time import SECOND
 from statecharts.messages.errors import STALE_AFTER
@@ -69,11 +69,16 @@ def describe(active: Layout, audit: Retention) -> Iterator[str]:
 
 
 async def apply(
-    connection: Connection, spec: TopologySpec, policies: Policies, now: int, *, begin_anew: bool
+    connection: Connection,
+    spec: TopologySpec,
+    policies: Policies,
+    now: int,
+    *,
+    recreate_journals: bool,
 ) -> tuple[list[str], list[str]]:
     """Create whatever is missing.
 
-    Lost journals are recreated only with `begin_anew`, because that abandons their open turns.
+    Lost journals are recreated only with `recreate_journals`, because that abandons their open turns.
 
     Returns:
         The changes made, and the problems that remain.
@@ -84,9 +89,9 @@ async def apply(
     """
     active = await layout.find(connection)
     if active is None:
-        return await _create(connection, spec, now, begin_anew=begin_anew)
-    made = await ensure(connection, common(spec.audit))
-    done = [f"made {name}" for name in made + await ensure(connection, active.queues())]
+        return await _create(connection, spec, now, recreate_journals=recreate_journals)
+    made = await declare_missing(connection, shared_topology(spec.audit))
+    done = [f"made {name}" for name in made + await declare_missing(connection, active.queues())]
     if [line async for line in _unrouted(connection, active)]:
         await connection.declare(active.bindings())
         done.append(f"bound the shards' queues to {EVENTS}")
@@ -96,11 +101,13 @@ async def apply(
         fault = await _journal_error(connection, journal, policies)
         if fault is None:
             continue
-        if begin_anew:
+        if recreate_journals:
             await _recreate_journal(connection, active, shard, now)
             done.append(f"began {journal} anew")
         else:
-            problems.append(f"{fault}; --begin-anew forgets its open turns and makes it again")
+            problems.append(
+                f"{fault}; --recreate-journals forgets its open turns and makes it again"
+            )
     return done, problems
 
 
@@ -140,20 +147,20 @@ async def journal_errors(
 
 
 async def _create(
-    connection: Connection, spec: TopologySpec, now: int, *, begin_anew: bool
+    connection: Connection, spec: TopologySpec, now: int, *, recreate_journals: bool
 ) -> tuple[list[str], list[str]]:
     first = Layout(1, spec.shards)
     try:
         first = await layout.prepare(connection, first)
     except LayoutError as error:
-        if not begin_anew:
+        if not recreate_journals:
             return [], [str(error)]
-        for queue in await layout.left_over(connection):
+        for queue in await layout.find_existing_queues(connection):
             old = Layout(int(queue.split(".")[2]), 1)
             await _unbind(connection, old)
             first = first._replace(generation=old.generation + 1)
-    since = now - STALE_AFTER if begin_anew else now
-    await layout.establish(connection, first, spec.audit, since)
+    since = now - STALE_AFTER if recreate_journals else now
+    await layout.create(connection, first, spec.audit, since)
     return [f"made generation {first.generation} with {first.shards} shards"], []
 
 
@@ -161,24 +168,26 @@ async def _unbind(connection: Connection, old: Layout) -> None:
     """Unbind the queues of a generation whose shard count is unknown."""
     for shard in range(SLOTS):
         queue = old.queue(shard)
-        if await connection.survey(queue) is None:
+        if await connection.queue_stats(queue) is None:
             return
-        keys = (*(f"{slot}.#" for slot in range(SLOTS)), TO_ALL)
+        keys = (*(f"{slot}.#" for slot in range(SLOTS)), BROADCAST_KEY)
         await connection.unbind(Binding(queue, EVENTS, key) for key in keys)
 
 
 async def _recreate_journal(connection: Connection, active: Layout, shard: int, now: int) -> None:
     journals = active.journals()
-    await ensure(connection, journals.only(active.journal(shard)))
+    await declare_missing(connection, journals.only(active.journal(shard)))
     # The outage's length is unknown. Turn starts older than STALE_AFTER are refused anyway.
-    empty = Record(Picture({}, {}), sign_of_life=now - STALE_AFTER)
-    await begin(connection, active.journal(shard), empty, anew=True)
+    empty = Record(ShardSnapshot({}, {}), last_heartbeat=now - STALE_AFTER)
+    await initialize_journal(connection, active.journal(shard), empty, overwrite=True)
 
 
 async def _journal_error(connection: Connection, journal: str, policies: Policies) -> str | None:
-    if await connection.survey(journal) is None:
+    if await connection.queue_stats(journal) is None:
         return f"the journal {journal} is missing"
-    last = await reader.last_counting(connection, journal, await end_of(connection, journal))
+    last = await reader.find_last_record(
+        connection, journal, await find_end_offset(connection, journal)
+    )
     if last is None:
         return f"the journal {journal} has no first record"
     try:
@@ -194,9 +203,9 @@ async def _unrouted(connection: Connection, active: Layout) -> AsyncIterator[str
         missing = []
         for binding in active.bindings().bindings:
             key = binding.key.replace("#", "probe")
-            probe = Message(EVENTS, key, b"", kind=PROBE, expires=1)
+            probe = Message(EVENTS, key, b"", kind=PROBE_TYPE, expires=1)
             if binding.queue == active.queue(shard) and (
-                await connection.publish(probe) is Published.RETURNED
+                await connection.publish(probe) is PublishResult.RETURNED
             ):
                 missing.append(binding.key)
         if missing:
@@ -205,7 +214,7 @@ async def _unrouted(connection: Connection, active: Layout) -> AsyncIterator[str
 
 
 def _required_topology(active: Layout, audit: Retention) -> Topology:
-    shared = common(audit)
+    shared = shared_topology(audit)
     queues = (*shared.queues, *active.queues().queues, *active.journals().queues)
     return Topology(shared.exchanges, queues)
 
@@ -219,9 +228,9 @@ async def preview_loss(connection: Connection, policies: Policies, now: int) -> 
     active = await layout.find(connection)
     if active is None:
         first = Layout(1, 1).queue(0)
-        if await layout.history(connection) or await connection.survey(first) is None:
+        if await layout.read_history(connection) or await connection.queue_stats(first) is None:
             return None
-        faults = {0: layout.WITHOUT_LAYOUT.format(queue=first)}
+        faults = {0: layout.ORPHANED_QUEUE.format(queue=first)}
         active = Layout(1, 1)  # a single shard covers all slots
     else:
         faults = await journal_errors(connection, active, policies)
@@ -231,7 +240,7 @@ async def preview_loss(connection: Connection, policies: Policies, now: int) -> 
     named = [f"{one.start}-{one.stop - 1}" for one in slots]
     try:
         open_ = await _open_turns(connection, now)
-    except StreamMissing as error:
+    except StreamMissingError as error:
         return DataLoss([*faults.values()], named, [], str(error))
     turns = [one for one in open_ if active.shard_of(one["data"]["table_id"]) in faults]
     return DataLoss([*faults.values()], named, turns)
@@ -239,15 +248,15 @@ async def preview_loss(connection: Connection, policies: Policies, now: int) -> 
 
 def describe_loss(loss: DataLoss) -> Iterator[str]:
     """Yield the lines to show before the operator confirms the loss."""
-    yield from (f"to be begun anew: {shown(fault)}" for fault in loss.faults)
+    yield from (f"to be begun anew: {escape_unprintable(fault)}" for fault in loss.faults)
     yield f"given up is every turn that is open at the tables of slots {', '.join(loss.slots)}"
     if loss.problem is not None:
-        yield f"  which ones cannot be told: {shown(loss.problem)}"
+        yield f"  which ones cannot be told: {escape_unprintable(loss.problem)}"
         return
     for change in loss.turns[:MAX_TURNS_SHOWN]:
         data = change["data"]
-        until = f" until {clock(data['until'])}" if data["until"] else ""
-        yield shown(
+        until = f" until {format_time_of_day(data['until'])}" if data["until"] else ""
+        yield escape_unprintable(
             f"  {data['table_id']}/{data['seat']}  turn {data['turn_id']} of hand"
             f" {data['hand_id']}, player {data['player_id']}: {data['to'].replace('_', ' ')}{until}"
         )
@@ -265,6 +274,6 @@ async def _open_turns(connection: Connection, now: int) -> list[Event]:
     seats: dict[tuple[str, int], Event] = {}
     async with read_audit(connection, now - LOOKBACK) as deliveries:
         async for delivery in deliveries:
-            for change in outputs(delivery, SeatChanged, _CHANGE_FIELDS):
+            for change in parse_outputs(delivery, SeatChanged, _CHANGE_FIELDS):
                 seats[change["data"]["table_id"], change["data"]["seat"]] = change
     return [seats[key] for key in sorted(seats) if seats[key]["data"]["to"] not in _CLOSED_STATES]

@@ -12,7 +12,7 @@ from itertools import pairwise
 from typing import Any, NamedTuple
 
 from actors.audit import sessions
-from statecharts.base.formatting import clock, lasting, shown
+from statecharts.base.formatting import escape_unprintable, format_duration, format_time_of_day
 from statecharts.base.time import MILLISECOND, SECOND, from_rfc3339
 from statecharts.policies.rules import Rule
 
@@ -75,7 +75,7 @@ class _PresenceChange(NamedTuple):
     entry: Entry | None
 
 
-def answer(data: Mapping[str, Any]) -> str:
+def explain_outcome(data: Mapping[str, Any]) -> str:
     """Explain the outcome of a turn, given the `data` of its audit record."""
     entries = data["entries"]
     index = next((n for n, one in enumerate(entries) if one["what"] == "decision"), None)
@@ -95,19 +95,19 @@ def answer(data: Mapping[str, Any]) -> str:
         ]
     moved = [one for one in entries if one["what"] == "interruption" and one["until"]]
     if moved:
-        until = clock(moved[-1]["until"])
+        until = format_time_of_day(moved[-1]["until"])
         text.append(f"An interruption had moved his deadline to {until}, which gave him more time.")
     return " ".join(text)
 
 
 def _decided(decision: Entry, hold: Entry | None) -> str:
-    card = f" {shown(decision['card'])}" if "card" in decision else ""
+    card = f" {escape_unprintable(decision['card'])}" if "card" in decision else ""
     done = _DONE.get(decision["action"], decision["action"])
     rule = decision["rule"]
     why = _REASONS.get(rule, f"by the rule {rule}")
     if hold is not None and hold["from"] != hold["to"]:
         why = _HELD_AT_END.get(rule, why)
-    return f"{done}{card} at {clock(decision['deadline'])}: {why}."
+    return f"{done}{card} at {format_time_of_day(decision['deadline'])}: {why}."
 
 
 def _hold(entries: list[Entry]) -> Entry | None:
@@ -116,17 +116,17 @@ def _hold(entries: list[Entry]) -> Entry | None:
 
 
 def _is_hold(line: str) -> bool:
-    return line.partition(":")[0] in {"grace-held", "away-held"}
+    return line.partition(":")[0] in {"storm-hold-in-grace", "storm-hold-at-turn-end"}
 
 
 def _held(hold: Entry | None) -> Iterator[str]:
     if hold is None or not hold["until"]:
         return
     over = "The grace itself" if hold["from"] == hold["to"] else "His time"
-    more = lasting(from_rfc3339(hold["until"]) - from_rfc3339(hold["at"]))
+    more = format_duration(from_rfc3339(hold["until"]) - from_rfc3339(hold["at"]))
     yield (
-        f"{over} was over at {clock(hold['at'])}; many players had been lost at once (a storm), so"
-        f" the decision was held for {more} more, until {clock(hold['until'])}."
+        f"{over} was over at {format_time_of_day(hold['at'])}; many players had been lost at once (a storm), so"
+        f" the decision was held for {more} more, until {format_time_of_day(hold['until'])}."
     )
 
 
@@ -141,9 +141,7 @@ def _presence(
         if last is None or last.entry is None or not last.connected:
             text = f"For us he was connected{_by_another(data, decision)}"
         else:
-            text = (
-                f"For us he was back since {clock(last.entry['arrival'])}{_event_time(last.entry)}"
-            )
+            text = f"For us he was back since {format_time_of_day(last.entry['arrival'])}{_event_time(last.entry)}"
         lost = later[0].entry if later else None
         if lost is None:
             yield f"{text}."
@@ -156,10 +154,10 @@ def _presence(
     if back is None:
         yield f"{text}; no word of a return came before this was written."
         return
-    yield f"{text}, and came back, for us, at {clock(back['arrival'])}, {_after(back, decision)}."
+    yield f"{text}, and came back, for us, at {format_time_of_day(back['arrival'])}, {_after(back, decision)}."
     if from_rfc3339(back["time"]) <= from_rfc3339(decision["deadline"]):
         yield (
-            f"The gateway stamped that word {clock(back['time'])}, before the deadline;"
+            f"The gateway stamped that word {format_time_of_day(back['time'])}, before the deadline;"
             " what counts is when it reached the broker."
         )
 
@@ -172,15 +170,17 @@ def _by_another(data: Mapping[str, Any], decision: Entry) -> str:
     live = [digest for digest, one in known.items() if one.is_live]
     lost = next(sessions.losses(data, reversed(entries[:index])), None)
     if lost is not None:
-        named = shown(lost["facts"]["session_id"])
-        when = f"{clock(lost['arrival'])}{_event_time(lost)}"
+        named = escape_unprintable(lost["facts"]["session_id"])
+        when = f"{format_time_of_day(lost['arrival'])}{_event_time(lost)}"
         text = f": the word that his session {named} was lost came at {when}"
     else:
         dead = [one for one in sessions.at_start(data).values() if one.is_live is False]
         latest = max(dead, key=lambda one: one.since, default=None)
         if latest is None or all(known[one].since > latest.since for one in live):
             return ""  # none was lost, or he has come back since
-        text = f": his {latest} was lost at {clock(latest.since)}, before his turn began"
+        text = (
+            f": his {latest} was lost at {format_time_of_day(latest.since)}, before his turn began"
+        )
     if not live:
         return f"{text}, but another connection of his was open"
     later = sessions.after(data, entries)
@@ -199,17 +199,19 @@ def _since(data: Mapping[str, Any], last: _PresenceChange | None) -> str:
             heard = "its clock is ahead of ours"
         else:
             is_later = late >= MILLISECOND
-            heard = f"we heard it {lasting(late)} later" if is_later else "we heard it at once"
-        return f"since {clock(entry['time'])} (the gateway's stamp; {heard})"
+            heard = (
+                f"we heard it {format_duration(late)} later" if is_later else "we heard it at once"
+            )
+        return f"since {format_time_of_day(entry['time'])} (the gateway's stamp; {heard})"
     ends = [one["since"] for one in data["facts"]["sessions"] if one["status"] != "gone"]
     if ends:
-        return f"since {clock(max(ends))}, before his turn began"
+        return f"since {format_time_of_day(max(ends))}, before his turn began"
     return "since before his turn began, as the engine said"
 
 
 def _lateness(decision: Entry) -> Iterator[str]:
     late = decision["late_ms"]
-    when = f"{lasting(late * MILLISECOND)} after" if late else "within a millisecond of"
+    when = f"{format_duration(late * MILLISECOND)} after" if late else "within a millisecond of"
     yield f"We made the decision {when} its deadline."
 
 
@@ -218,12 +220,12 @@ def _ending(data: Mapping[str, Any], decision: Entry, entries: list[Entry]) -> I
     if closing is None:
         return
     cause, change = closing
-    when = clock(change["at"])
+    when = format_time_of_day(change["at"])
     if cause.get("type") != "turn.acted":
         yield f"The turn was over at {when}: {_why(change, data)}."
         return
     by, action = cause["facts"].get("by"), cause["facts"].get("action")
-    what = f" ({shown(action)})" if action else ""
+    what = f" ({escape_unprintable(action)})" if action else ""
     if by == "decision":
         yield f"The engine has played it{what}: it said so at {when}."
     elif by == "engine":
@@ -242,7 +244,7 @@ def _undecided(data: Mapping[str, Any]) -> str:
     change = next((one for one in reversed(entries) if one["what"] == "change"), None)
     if change is None:
         return f"{nothing} the policy does not cover this turn, as was told before in this hand."
-    when = clock(change["at"])
+    when = format_time_of_day(change["at"])
     acted = next(
         (one for one in entries if one.get("type") == "turn.acted" and one["verdict"] == "applied"),
         None,
@@ -250,7 +252,7 @@ def _undecided(data: Mapping[str, Any]) -> str:
     if change["trigger"] != "turn.acted" or acted is None:
         return f"{nothing} at {when}, {_why(change, data)}."
     by, action = acted["facts"].get("by"), acted["facts"].get("action")
-    what = f" ({shown(action)})" if action else ""
+    what = f" ({escape_unprintable(action)})" if action else ""
     if by == "engine":
         return f"{nothing} the engine has closed the turn by itself{what}, at {when}."
     if by == "decision":
@@ -284,12 +286,16 @@ def _presence_changes(
 def _event_time(entry: Entry) -> str:
     """Format the event time if it differs noticeably from the arrival time."""
     late = from_rfc3339(entry["arrival"]) - from_rfc3339(entry["time"])
-    return "" if abs(late) < SECOND // 100 else f" (the gateway's stamp: {clock(entry['time'])})"
+    return (
+        ""
+        if abs(late) < SECOND // 100
+        else f" (the gateway's stamp: {format_time_of_day(entry['time'])})"
+    )
 
 
 def _after(entry: Entry, decision: Entry) -> str:
     after = from_rfc3339(entry["arrival"]) - from_rfc3339(decision["deadline"])
-    span = "less than 1 ms" if 0 <= after < MILLISECOND else lasting(after)
+    span = "less than 1 ms" if 0 <= after < MILLISECOND else format_duration(after)
     return f"{span} after the deadline"
 
 

@@ -9,9 +9,14 @@ from collections.abc import Callable, Iterator, Mapping
 from typing import Any, NamedTuple
 
 from actors.audit import sessions
-from actors.audit.answer import answer, has_text, reason
+from actors.audit.answer import explain_outcome, has_text, reason
 from actors.audit.stream import Decision, Event
-from statecharts.base.formatting import clock, lasting, made_late, shown
+from statecharts.base.formatting import (
+    escape_unprintable,
+    format_duration,
+    format_lateness,
+    format_time_of_day,
+)
 from statecharts.base.time import MILLISECOND, SECOND, from_rfc3339
 
 Record = Mapping[str, Any]
@@ -34,24 +39,24 @@ class Line(NamedTuple):
 
 def explained(record: Record) -> dict[str, Any]:
     """Return the answer beside the record itself, as JSON types."""
-    return {"answer": answer(record["data"]), "timeline": record}
+    return {"answer": explain_outcome(record["data"]), "timeline": record}
 
 
-def told(record: Record) -> Iterator[Line]:
+def format_turn(record: Record) -> Iterator[Line]:
     """Yield a turn's heading, timeline and summary."""
     data = record["data"]
     entries = data["entries"]
     start = _start(entries, record["time"])
     yield Line(
-        f"Turn {shown(data['turn_id'])} of hand {shown(data['hand_id'])}, "
-        f"table {shown(data['table_id'])}, seat {data['seat']}, "
-        f"player {shown(data['player_id'])}",
+        f"Turn {escape_unprintable(data['turn_id'])} of hand {escape_unprintable(data['hand_id'])}, "
+        f"table {escape_unprintable(data['table_id'])}, seat {data['seat']}, "
+        f"player {escape_unprintable(data['player_id'])}",
         "bold",
     )
     policy = data["policy"]
     yield Line(
         f"{record['time'][:10]}, all times in UTC; "
-        f"policy {shown(policy['name'])} ({shown(policy['digest'])})"
+        f"policy {escape_unprintable(policy['name'])} ({escape_unprintable(policy['digest'])})"
     )
     yield from _sessions(data)
     yield Line("")
@@ -67,7 +72,7 @@ def told(record: Record) -> Iterator[Line]:
             "dim",
         )
     yield Line("")
-    yield Line(answer(data), "bold")
+    yield Line(explain_outcome(data), "bold")
 
 
 class _Context(NamedTuple):
@@ -97,7 +102,9 @@ def _sessions(data: Mapping[str, Any]) -> Iterator[Line]:
     for one in data["facts"]["sessions"]:
         session = known[one["session"]]
         status = {"live": "live", "gone": "forgotten"}.get(one["status"], "dead")
-        yield Line(f"known when the turn began: {session}, {status} since {clock(session.since)}")
+        yield Line(
+            f"known when the turn began: {session}, {status} since {format_time_of_day(session.since)}"
+        )
     if any(session.name.startswith("#") for session in known.values()):
         yield Line(f"({sessions.HOW})", "dim")
 
@@ -109,9 +116,9 @@ def _input(entry: Entry, context: _Context) -> Iterator[Line]:
     yield Line(f"{context.when(entry['arrival'])}{name}{f': {words}' if words else ''}", style)
     ours = entry["received"]
     stamps = [
-        f"{shown(entry['source'])} said it {clock(entry['time']) if entry['time'] else '?'}",
-        f"broker {clock(entry['arrival'])}",
-        f"ours {clock(ours)}" if ours else "ours: in virtual time",
+        f"{escape_unprintable(entry['source'])} said it {format_time_of_day(entry['time']) if entry['time'] else '?'}",
+        f"broker {format_time_of_day(entry['arrival'])}",
+        f"ours {format_time_of_day(ours)}" if ours else "ours: in virtual time",
     ]
     yield Line(f"{INDENT}{', '.join(stamps)}; {_verdict(entry, context)}", "dim")
 
@@ -123,8 +130,8 @@ def _verdict(entry: Entry, context: _Context) -> str:
         why = None  # the change tells it
     elif verdict == "applied" and context.is_decided:
         why = "noted, but the decision is final"
-    about = f", event {shown(entry['id'])}"
-    return f"{verdict}{code}{f': {shown(why)}' if why else ''}{about}"
+    about = f", event {escape_unprintable(entry['id'])}"
+    return f"{verdict}{code}{f': {escape_unprintable(why)}' if why else ''}{about}"
 
 
 def _why(entry: Entry, context: _Context) -> str | None:
@@ -136,24 +143,27 @@ def _change(entry: Entry, context: _Context) -> Iterator[Line]:
     until = entry["until"]
     lasts = ""
     if until:
-        span = lasting(from_rfc3339(until) - from_rfc3339(entry["at"]))
-        lasts = f", until {clock(until)} ({span})"
+        span = format_duration(from_rfc3339(until) - from_rfc3339(entry["at"]))
+        lasts = f", until {format_time_of_day(until)} ({span})"
     source, target = (entry[name].replace("_", " ") for name in ("from", "to"))
     stays = source == target
     if stays and not until:
         lasts = ", and its time stands still"
     change = source if stays else f"{source} -> {target}"
     yield Line(f"{context.when(entry['at'])}{change}{lasts}", "cyan")
-    late = f"; noticed {made_late(entry['late_ms'])}" if "late_ms" in entry else ""
-    why = shown(_why(entry, context) or entry["line"])
-    yield Line(f"{INDENT}{clock(entry['at'])}, by {entry['trigger']}{late}: {why}", "dim")
+    late = f"; noticed {format_lateness(entry['late_ms'])}" if "late_ms" in entry else ""
+    why = escape_unprintable(_why(entry, context) or entry["line"])
+    yield Line(
+        f"{INDENT}{format_time_of_day(entry['at'])}, by {entry['trigger']}{late}: {why}", "dim"
+    )
     yield from _left(entry)
 
 
 def _left(entry: Entry) -> Iterator[Line]:
     if (left := entry.get("budget_left_ms")) is not None:
         yield Line(
-            f"{INDENT}{lasting(left * MILLISECOND)} of his disconnection time is left", "dim"
+            f"{INDENT}{format_duration(left * MILLISECOND)} of his disconnection time is left",
+            "dim",
         )
     if (left := entry.get("protection_left")) is not None:
         yield Line(f"{INDENT}all-in protection is left {left} times", "dim")
@@ -173,21 +183,21 @@ def _advice(entry: Entry, context: _Context) -> Iterator[Line]:
 
 
 def _decision(entry: Entry, context: _Context) -> Iterator[Line]:
-    card = f" {shown(entry['card'])}" if "card" in entry else ""
+    card = f" {escape_unprintable(entry['card'])}" if "card" in entry else ""
     yield Line(f"{context.when(entry['deadline'])}DECISION: {entry['action']}{card}", "bold red")
     point = entry["point"]
     policy = context.data["policy"]["name"]
     if not has_text(policy):
-        basis = f"of the policy {shown(policy)}"
+        basis = f"of the policy {escape_unprintable(policy)}"
     elif entry["basis"] == "text":
         basis = f"point {point} of the policy"
     elif point == "ours":
         basis = "our reading of what the policy leaves open"
     else:
         basis = f"our reading of point {point} of the policy"
-    late = made_late(entry["late_ms"])
+    late = format_lateness(entry["late_ms"])
     yield Line(
-        f"{INDENT}rule {entry['rule']}, {basis}; due {clock(entry['deadline'])}, made {late}"
+        f"{INDENT}rule {entry['rule']}, {basis}; due {format_time_of_day(entry['deadline'])}, made {late}"
     )
     yield Line(f'{INDENT}"{entry["sentence"]}"', "italic")
     yield from _left(entry)
@@ -196,8 +206,10 @@ def _decision(entry: Entry, context: _Context) -> Iterator[Line]:
 def _interruption(entry: Entry, context: _Context) -> Iterator[Line]:
     span = "within a time in which nothing could be heard"
     if entry["start"]:
-        span = f"nothing could be heard from {clock(entry['start'])} to {clock(entry['end'])}"
-    until = f"; the deadline moves to {clock(entry['until'])}" if entry["until"] else ""
+        span = f"nothing could be heard from {format_time_of_day(entry['start'])} to {format_time_of_day(entry['end'])}"
+    until = (
+        f"; the deadline moves to {format_time_of_day(entry['until'])}" if entry["until"] else ""
+    )
     yield Line(f"{context.when(entry['at'])}interruption: {span}{until}", "magenta")
 
 
@@ -206,7 +218,7 @@ def _uncovered(entry: Entry, context: _Context) -> Iterator[Line]:
 
 
 def _unknown(entry: Entry, _context: _Context) -> Iterator[Line]:
-    yield Line(f"{INDENT}{shown(entry['what'])}: of a newer version than this program")
+    yield Line(f"{INDENT}{escape_unprintable(entry['what'])}: of a newer version than this program")
 
 
 Renderer = Callable[[Entry, _Context], Iterator[Line]]
@@ -223,7 +235,7 @@ _RENDERERS: Mapping[str, Renderer] = {
 
 def _started(facts: Facts, context: _Context) -> str:
     if facts["turn_id"] != context.data["turn_id"]:
-        return f"another turn, {shown(facts['turn_id'])} of hand {shown(facts['hand_id'])}"
+        return f"another turn, {escape_unprintable(facts['turn_id'])} of hand {escape_unprintable(facts['hand_id'])}"
     if "turn_seconds" not in facts:
         return "this turn, told again"
     parts = [f"{facts['turn_seconds']:g} s to act", f"{facts['format']} game", facts["kind"]]
@@ -248,12 +260,14 @@ def _started(facts: Facts, context: _Context) -> str:
         parts.append(
             "connected, says the engine" if facts["connected"] else "away, says the engine"
         )
-    return shown(", ".join(parts))
+    return escape_unprintable(", ".join(parts))
 
 
 def _acted(facts: Facts, context: _Context) -> str:
     action = f": {facts['action']}" if "action" in facts else ""
-    return shown(f"{_named(facts, context)} is closed{action}, by {facts.get('by', 'player')}")
+    return escape_unprintable(
+        f"{_named(facts, context)} is closed{action}, by {facts.get('by', 'player')}"
+    )
 
 
 def _named(facts: Facts, context: _Context) -> str:
@@ -262,18 +276,20 @@ def _named(facts: Facts, context: _Context) -> str:
 
 
 def _cancelled(facts: Facts, context: _Context) -> str:
-    return shown(f"{_named(facts, context)} is called off")
+    return escape_unprintable(f"{_named(facts, context)} is called off")
 
 
 def _extended(facts: Facts, context: _Context) -> str:
-    return shown(f"{_named(facts, context)} lasts {facts['seconds']:g} s longer")
+    return escape_unprintable(f"{_named(facts, context)} lasts {facts['seconds']:g} s longer")
 
 
 def _chosen(facts: Facts, _context: _Context) -> str:
     if "card" not in facts:
         return "a choice that is none of this discard"
     return (
-        "the choice is withdrawn" if facts["card"] is None else shown(f"he chose {facts['card']}")
+        "the choice is withdrawn"
+        if facts["card"] is None
+        else escape_unprintable(f"he chose {facts['card']}")
     )
 
 
@@ -285,15 +301,15 @@ def _session(facts: Facts, context: _Context) -> str:
         parts.append("all his others are dead")
     if "reason" in facts:
         parts.append(facts["reason"])
-    return shown(", ".join(parts))
+    return escape_unprintable(", ".join(parts))
 
 
 def _generic(facts: Facts, _context: _Context) -> str:
-    return shown(", ".join(f"{name} {value}" for name, value in facts.items()))
+    return escape_unprintable(", ".join(f"{name} {value}" for name, value in facts.items()))
 
 
 def _template(name: str, text: str) -> Callable[[Facts, _Context], str]:
-    return lambda facts, _: shown(text.format(facts.get(name, "?")))
+    return lambda facts, _: escape_unprintable(text.format(facts.get(name, "?")))
 
 
 _PHRASES: Mapping[str, Callable[[Facts, _Context], str]] = {
@@ -311,7 +327,7 @@ _PHRASES: Mapping[str, Callable[[Facts, _Context], str]] = {
     "table.closed": lambda _facts, _context: "the table is closed",
     "table.paused": lambda _facts, _context: "the table's clocks stand still",
     "table.resumed": lambda _facts, _context: "the table's clocks go on",
-    "protection.reset": lambda facts, _context: shown(
+    "protection.reset": lambda facts, _context: escape_unprintable(
         f"the all-in protection of {facts.get('player_id', 'everybody at the table')} is whole"
     ),
     "gateway.reset": _template("gateway", "all older sessions of {} are dead"),
@@ -323,26 +339,26 @@ def format_decision(decision: Decision) -> str:
     data = decision.event["data"]
     card = f" {data['card']}" if data.get("card") else ""
     deadline = data["deadline"]
-    return shown(
-        f"{deadline[:10]} {clock(deadline)}  {data['table_id']}/{data['seat']}"
+    return escape_unprintable(
+        f"{deadline[:10]} {format_time_of_day(deadline)}  {data['table_id']}/{data['seat']}"
         f"  {data['action']}{card}  {data['rule']}"
         f"  turn {data['turn_id']} of hand {data['hand_id']}, player {data['player_id']},"
-        f" policy {data['policy']['name']}; made {made_late(data['late_ms'])}; {_outcome(decision)}"
+        f" policy {data['policy']['name']}; made {format_lateness(data['late_ms'])}; {_outcome(decision)}"
     )
 
 
 def _outcome(decision: Decision) -> str:
     if decision.ending is None:
         return "no word that it was played"
-    by, when = decision.ending.by, clock(decision.ending.at)
-    if decision.is_played:
+    by, when = decision.ending.by, format_time_of_day(decision.ending.at)
+    if decision.is_acknowledged:
         return f"{_OUTCOMES[by]}, said at {when}"
     return f"no word that it was played; the turn closed at {when} by {by}"
 
 
 def summarize_decisions(decisions: list[Decision]) -> str:
     """Format the number of decisions, and how many no engine has reported on."""
-    pending = sum(not decision.is_played for decision in decisions)
+    pending = sum(not decision.is_acknowledged for decision in decisions)
     total = _count(len(decisions), "decision")
     return f"{total}, of which {pending} without a word of the engine on what became of it"
 
@@ -350,9 +366,13 @@ def summarize_decisions(decisions: list[Decision]) -> str:
 def format_moved_deadline(change: Event) -> str:
     """Format a moved deadline on one line."""
     data = change["data"]
-    until = f"moved to {clock(data['until'])}" if data["until"] else "its time stands still"
-    return shown(
-        f"{change['time'][:10]} {clock(change['time'])}  {data['table_id']}/{data['seat']}"
+    until = (
+        f"moved to {format_time_of_day(data['until'])}"
+        if data["until"]
+        else "its time stands still"
+    )
+    return escape_unprintable(
+        f"{change['time'][:10]} {format_time_of_day(change['time'])}  {data['table_id']}/{data['seat']}"
         f"  {data['to'].replace('_', ' ')}  turn {data['turn_id']} of hand {data['hand_id']},"
         f" player {data['player_id']}: {until}"
     )

@@ -6,8 +6,8 @@ from collections.abc import Iterable, Iterator, Mapping
 from typing import Any, NamedTuple
 
 from actors.shard.timeline import session_digest
-from statecharts.base.digests import short
-from statecharts.base.formatting import clock, shown
+from statecharts.base.digests import digest64
+from statecharts.base.formatting import escape_unprintable, format_time_of_day
 
 Entry = Mapping[str, Any]
 
@@ -33,13 +33,13 @@ class Session(NamedTuple):
 
     def __str__(self) -> str:
         """Return what it is called, in words."""
-        return f"session {shown(self.name)}"
+        return f"session {escape_unprintable(self.name)}"
 
 
 def names(entries: Iterable[Entry]) -> dict[str, str]:
     """Return the ids of the sessions that the words of a turn name, by their digests."""
     told = (one["facts"]["session_id"] for one in entries if "session_id" in one.get("facts", {}))
-    return {session_digest(short(name)): name for name in told}
+    return {session_digest(digest64(name)): name for name in told}
 
 
 def at_start(data: Mapping[str, Any]) -> dict[str, Session]:
@@ -79,7 +79,7 @@ def losses(data: Mapping[str, Any], entries: Iterable[Entry]) -> Iterator[Entry]
 
 def listed(sessions: Iterable[Session]) -> str:
     """Name sessions with the time since which they are open."""
-    told = [f"{one}, open since {clock(one.since)}" for one in sessions]
+    told = [f"{one}, open since {format_time_of_day(one.since)}" for one in sessions]
     return "; ".join(told)
 
 
@@ -92,7 +92,7 @@ def _hear(known: dict[str, Session], entry: Entry, player: str) -> None:
         return
     if entry["type"] not in _WORDS or facts["player_id"] != player:
         return
-    digest, opens = session_digest(short(facts["session_id"])), _WORDS[entry["type"]]
+    digest, opens = session_digest(digest64(facts["session_id"])), _WORDS[entry["type"]]
     before = known.get(digest)
     if facts.get("sole") and opens:
         known.update({key: one._replace(is_live=False) for key, one in known.items()})

@@ -14,15 +14,15 @@ from typing import Any, NamedTuple
 
 import pydantic_core
 
-from actors.broker.streams import end_of, messages
-from actors.broker.topology import AUDIT, OUTPUTS
-from actors.broker.transport import Connection, Delivery, Since
-from actors.shard.timeline import fullness, records
+from actors.broker.streams import find_end_offset, read_range
+from actors.broker.topology import AUDIT, OUTPUTS_TYPE
+from actors.broker.transport import Connection, Delivery, StreamPosition
+from actors.shard.timeline import entry_count, parse_records
 from statecharts.base.states import Trigger
 from statecharts.base.time import SECOND, from_rfc3339, to_datetime
 from statecharts.chart import TABLE
 from statecharts.messages.outputs import DecisionMade, Output, SeatChanged
-from statecharts.model.transitions import Row
+from statecharts.model.transitions import Transition
 
 Event = Mapping[str, Any]
 CLOCK_MARGIN = 60 * SECOND
@@ -33,17 +33,17 @@ _TURN_FIELDS = {"table_id", "seat", "hand_id", "turn_id", "player_id"}
 _DECISION_FIELDS = _TURN_FIELDS | {"action", "rule", "policy", "deadline", "late_ms"}
 _CHANGE_FIELDS = _TURN_FIELDS | {"to", "trigger", "until"}
 _START_TRANSITIONS = {
-    line.id for line in TABLE if isinstance(line, Row) and line.effect == "open_turn"
+    line.id for line in TABLE if isinstance(line, Transition) and line.effect == "open_turn"
 }
 
 
-class Span(NamedTuple):
+class TimeRange(NamedTuple):
     """A half-open time range. None means unbounded."""
 
     since: int | None = None
     until: int | None = None
 
-    def has(self, instant: int) -> bool:
+    def contains(self, instant: int) -> bool:
         """Return whether the range contains an instant."""
         return (self.since is None or instant >= self.since) and (
             self.until is None or instant < self.until
@@ -71,7 +71,7 @@ class TurnFilter(NamedTuple):
             self.turn in (None, data["turn_id"])
             and self.table in (None, data["table_id"])
             and self.hand in (None, data["hand_id"])
-            and Span(self.since, self.until).has(from_rfc3339(record["time"]))
+            and TimeRange(self.since, self.until).contains(from_rfc3339(record["time"]))
         )
 
 
@@ -91,7 +91,7 @@ class Decision(NamedTuple):
     """None if the turn is not known to have closed."""
 
     @property
-    def is_played(self) -> bool:
+    def is_acknowledged(self) -> bool:
         """Whether the engine has closed the turn, with this decision or otherwise."""
         return self.ending is not None and self.ending.by in {"decision", "player", "engine"}
 
@@ -99,7 +99,7 @@ class Decision(NamedTuple):
 class AuditScan:
     """Accumulates the decisions made and the policies used in a time range."""
 
-    def __init__(self, span: Span) -> None:
+    def __init__(self, span: TimeRange) -> None:
         self._span = span
         self._events: dict[tuple[str, str], Event] = {}
         self._endings: dict[tuple[str, str], Ending] = {}
@@ -113,18 +113,18 @@ class AuditScan:
         """The same counts, for turns that did not request a policy."""
 
     @property
-    def is_past_span(self) -> bool:
+    def is_past_range(self) -> bool:
         """Whether later messages can no longer concern the range."""
         return self._span.until is not None and self.latest > self._span.until + READ_AHEAD
 
     def add(self, delivery: Delivery) -> None:
         """Process an audit message. Unknown messages are ignored."""
-        for event in outputs(delivery, DecisionMade, _DECISION_FIELDS):
+        for event in parse_outputs(delivery, DecisionMade, _DECISION_FIELDS):
             at = self._at(event)
-            if self._span.has(at):
+            if self._span.contains(at):
                 self._events.setdefault(_turn(event), event)
-        for record in records(delivery):
-            if self._span.has(self._at(record)):
+        for record in parse_records(delivery):
+            if self._span.contains(self._at(record)):
                 policy = record["data"]["policy"]
                 which = policy["name"], policy["digest"]
                 self.policies[which] += 1
@@ -149,15 +149,19 @@ async def read_audit(
     connection: Connection, since: int | None, margin: int = 0
 ) -> AsyncIterator[AsyncIterator[Delivery]]:
     """Read from `margin` before `since`, or from the start, to the stream's current end."""
-    start: Since = "first" if since is None else to_datetime(since - margin)
-    async with messages(connection, AUDIT, start, await end_of(connection, AUDIT)) as deliveries:
+    start: StreamPosition = "first" if since is None else to_datetime(since - margin)
+    async with read_range(
+        connection, AUDIT, start, await find_end_offset(connection, AUDIT)
+    ) as deliveries:
         yield deliveries
 
 
-def outputs(delivery: Delivery, kind: type[Output], fields: Collection[str]) -> Iterator[Event]:
+def parse_outputs(
+    delivery: Delivery, kind: type[Output], fields: Collection[str]
+) -> Iterator[Event]:
     """Yield the outputs in an audit message that are of type `kind` and have all `fields`."""
     type_ = f"seatwarden.{kind.name}.v1"
-    if delivery.kind != OUTPUTS or type_.encode() not in delivery.body:
+    if delivery.kind != OUTPUTS_TYPE or type_.encode() not in delivery.body:
         return
     try:
         batch = pydantic_core.from_json(delivery.body)
@@ -174,29 +178,31 @@ async def search(connection: Connection, turns: TurnFilter) -> list[Event]:
     async with read_audit(connection, turns.since) as deliveries:
         async for delivery in deliveries:
             if turns.may_be_in(delivery.body):
-                found += filter(turns.matches, records(delivery))
-    return fullest(found)
+                found += filter(turns.matches, parse_records(delivery))
+    return most_complete(found)
 
 
-def fullest(histories: Iterable[Event]) -> list[Event]:
+def most_complete(histories: Iterable[Event]) -> list[Event]:
     """Keep the most complete record of each turn, in order of first appearance."""
     kept: dict[tuple[str, int, str], Event] = {}
     for record in histories:
         data = record["data"]
         key = (data["table_id"], data["seat"], data["turn_id"])
-        if key not in kept or fullness(record) > fullness(kept[key]):
+        if key not in kept or entry_count(record) > entry_count(kept[key]):
             kept[key] = record
     return list(kept.values())
 
 
-async def scan_decisions(connection: Connection, span: Span, limit: int | None = None) -> AuditScan:
+async def scan_decisions(
+    connection: Connection, span: TimeRange, limit: int | None = None
+) -> AuditScan:
     """Collect the decisions in a time range, reading at most `limit` messages."""
     scan, count = AuditScan(span), 0
     async with read_audit(connection, span.since, margin=CLOCK_MARGIN) as deliveries:
         async for delivery in deliveries:
             scan.add(delivery)
             count += 1
-            if scan.is_past_span:
+            if scan.is_past_range:
                 break
             if count == limit:
                 scan.is_complete = False
@@ -204,15 +210,15 @@ async def scan_decisions(connection: Connection, span: Span, limit: int | None =
     return scan
 
 
-async def moved_deadlines(connection: Connection, span: Span) -> list[Event]:
+async def moved_deadlines(connection: Connection, span: TimeRange) -> list[Event]:
     """Return the distinct state changes in which an outage moved a deadline, oldest first."""
     found: dict[str, Event] = {}
     async with read_audit(connection, span.since, margin=CLOCK_MARGIN) as deliveries:
         async for delivery in deliveries:
             latest = 0
-            for one in outputs(delivery, SeatChanged, _CHANGE_FIELDS):
+            for one in parse_outputs(delivery, SeatChanged, _CHANGE_FIELDS):
                 latest = from_rfc3339(one["time"])
-                if one["data"]["trigger"] == Trigger.INTERRUPTION and span.has(latest):
+                if one["data"]["trigger"] == Trigger.OUTAGE and span.contains(latest):
                     found.setdefault(one["id"], one)
             if span.until is not None and latest > span.until + READ_AHEAD:
                 break

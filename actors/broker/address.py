@@ -15,7 +15,7 @@ TLS_FILES = ("cafile", "certfile", "keyfile", "keypasswordfile")
 _UNREADABLE = "(an address that cannot be read)"
 
 
-def redacted(url: str) -> str:
+def redact_url(url: str) -> str:
     """Return an address without password and options, for messages and logs.
 
     >>> redacted("amqp://worker:secret@broker:5672/poker?heartbeat=5")
@@ -26,7 +26,7 @@ def redacted(url: str) -> str:
     >>> redacted("amqp://worker:12/3@broker/")
     '(an address that cannot be read)'
     """
-    if fault_in(url):
+    if find_url_error(url):
         return _UNREADABLE
     parts = urlsplit(url)
     host = parts.netloc.rpartition("@")[2]
@@ -34,7 +34,7 @@ def redacted(url: str) -> str:
     return f"{parts.scheme}://{user}{host}{parts.path}"
 
 
-def fault_in(url: str) -> str | None:
+def find_url_error(url: str) -> str | None:
     """Say what is wrong with an address, without quoting it; None if nothing is.
 
     >>> fault_in("amqps://broker/poker")
@@ -73,7 +73,7 @@ def _fault_in_options(scheme: str, options: Mapping[str, str]) -> str | None:
     return None
 
 
-def user_of(url: str) -> str:
+def url_user(url: str) -> str:
     """Return the user with whom an address is used.
 
     >>> user_of("amqps://a%40b:secret@broker/"), user_of("amqp://broker/")

@@ -5,7 +5,7 @@ from __future__ import annotations
 from zlib import crc32
 
 SLOTS = 256
-TO_ALL = "all"
+BROADCAST_KEY = "all"
 """The routing key of what concerns every shard."""
 
 
@@ -23,7 +23,7 @@ def routing_key(table_id: str) -> str:
     return f"{slot_of(table_id)}.{table_id.replace('.', '-')}"
 
 
-def is_addressed_right(key: str, table_id: str) -> bool:
+def is_routed_correctly(key: str, table_id: str) -> bool:
     """Say whether a message stands in the right slot; `table_id` is "" for what goes to all."""
     first = key.partition(".")[0]
-    return first == (str(slot_of(table_id)) if table_id else TO_ALL)
+    return first == (str(slot_of(table_id)) if table_id else BROADCAST_KEY)

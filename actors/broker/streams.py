@@ -9,61 +9,61 @@ from uuid import uuid4
 
 from actors.broker.transport import (
     Connection,
-    ConnectionLost,
+    ConnectionLostError,
     Delivery,
     Message,
-    Published,
-    Since,
+    PublishResult,
+    StreamPosition,
     TransportError,
-    close,
+    close_consumer,
 )
 
 if TYPE_CHECKING:
     from collections.abc import AsyncIterator
 
 PREFETCH = 500
-LOOK = "seatwarden.look"
+END_MARKER_TYPE = "seatwarden.look"
 """The type of the marker message that a reader publishes to find the end of a stream."""
-PATIENCE = 10.0
+READ_TIMEOUT_SECONDS = 10.0
 """The read timeout in seconds. RabbitMQ may silently drop a reader when it moves a stream."""
 
 
-class StreamMissing(Exception):
+class StreamMissingError(Exception):
     """A stream does not exist or does not accept messages."""
 
 
-class StreamSilent(TransportError):
+class StreamTimeoutError(TransportError):
     """A stream stopped delivering before its end."""
 
 
-async def end_of(connection: Connection, stream: str) -> int:
+async def find_end_offset(connection: Connection, stream: str) -> int:
     """Publish a marker and return its offset, which is after every message confirmed so far.
 
     Raises:
         StreamMissing: If the marker cannot be published.
         TransportError: If reading times out or the connection is lost.
     """
-    if await connection.survey(stream) is None:
-        raise StreamMissing(f"the stream {stream} is missing")
+    if await connection.queue_stats(stream) is None:
+        raise StreamMissingError(f"the stream {stream} is missing")
     nonce = uuid4().hex
     arrived: asyncio.Queue[Delivery] = asyncio.Queue()
     reader = await connection.read(stream, arrived.put_nowait, since="next", prefetch=PREFETCH)
     try:
-        marker = Message("", stream, nonce.encode(), "text/plain", LOOK)
-        if await connection.publish(marker) is not Published.CONFIRMED:
-            raise StreamMissing(f"the stream {stream} takes no messages")
+        marker = Message("", stream, nonce.encode(), "text/plain", END_MARKER_TYPE)
+        if await connection.publish(marker) is not PublishResult.CONFIRMED:
+            raise StreamMissingError(f"the stream {stream} takes no messages")
         while True:
             delivery = await _next(connection, stream, arrived)
-            if delivery.kind == LOOK and delivery.body == marker.body:
+            if delivery.kind == END_MARKER_TYPE and delivery.body == marker.body:
                 return delivery.offset or 0
             await reader.acknowledge(delivery.tag)
     finally:
-        await close(reader)
+        await close_consumer(reader)
 
 
 @asynccontextmanager
-async def messages(
-    connection: Connection, stream: str, since: Since, until: int
+async def read_range(
+    connection: Connection, stream: str, since: StreamPosition, until: int
 ) -> AsyncIterator[AsyncIterator[Delivery]]:
     """Provide an iterator over a stream from `since` up to, but excluding, offset `until`.
 
@@ -87,7 +87,7 @@ async def messages(
     try:
         yield read()
     finally:
-        await close(reader)
+        await close_consumer(reader)
 
 
 async def _next(connection: Connection, stream: str, arrived: asyncio.Queue[Delivery]) -> Delivery:
@@ -96,13 +96,13 @@ async def _next(connection: Connection, stream: str, arrived: asyncio.Queue[Deli
     get = asyncio.ensure_future(arrived.get())
     try:
         ends: set[asyncio.Future[Any]] = {get, connection.lost}
-        await asyncio.wait(ends, timeout=PATIENCE, return_when=asyncio.FIRST_COMPLETED)
+        await asyncio.wait(ends, timeout=READ_TIMEOUT_SECONDS, return_when=asyncio.FIRST_COMPLETED)
         if get.done():
             return get.result()
         if connection.lost.done():
-            raise ConnectionLost(connection.lost.result())
-        raise StreamSilent(
-            f"the broker has given nothing of the stream {stream} for {PATIENCE:g} s, though there"
+            raise ConnectionLostError(connection.lost.result())
+        raise StreamTimeoutError(
+            f"the broker has given nothing of the stream {stream} for {READ_TIMEOUT_SECONDS:g} s, though there"
             " is more"
         )
     finally:

@@ -24,7 +24,7 @@ class TlsError(ValueError):
     """A file for TLS cannot be used; the message begins with its setting, and quotes none of it."""
 
 
-def context(url: str) -> ssl.SSLContext:
+def create_context(url: str) -> ssl.SSLContext:
     """Return what a connection to an amqps address needs; raises TlsError.
 
     The files are read anew each time, so that a renewed certificate counts from the next connection

@@ -4,23 +4,23 @@ from __future__ import annotations
 
 from typing import NamedTuple
 
-from actors.broker.slots import SLOTS, TO_ALL, slot_of
+from actors.broker.slots import BROADCAST_KEY, SLOTS, slot_of
 from actors.broker.transport import Binding, Exchange, Queue, Topology
 
 EVENTS = "seatwarden.events"
 DECISIONS = "seatwarden.decisions"
-DEAD = "seatwarden.dead"
+DEAD_LETTER_EXCHANGE = "seatwarden.dead"
 DEAD_LETTERS = "seatwarden.dead-letters"
 AUDIT = "seatwarden.audit"
 """A stream of what was said and why: see `audit`."""
-OUTPUTS = "seatwarden.outputs"
+OUTPUTS_TYPE = "seatwarden.outputs"
 """AMQP type of the audit messages that hold copies of published outputs."""
 LAYOUT = "seatwarden.layout"
 WORKERS = "seatwarden.workers"
 """A queue without messages: its consumers are the workers."""
 
 GIB = 1 << 30
-SEGMENT = 32 << 20
+SEGMENT_BYTES = 32 << 20
 
 
 class Retention(NamedTuple):
@@ -30,7 +30,7 @@ class Retention(NamedTuple):
     gib: int = 64
 
 
-FIVE_YEARS = Retention()
+DEFAULT_RETENTION = Retention()
 
 
 class Layout(NamedTuple):
@@ -74,7 +74,7 @@ class Layout(NamedTuple):
             bindings=tuple(
                 Binding(self.queue(shard), EVENTS, key)
                 for shard in range(self.shards)
-                for key in (*(f"{slot}.#" for slot in self.slots(shard)), TO_ALL)
+                for key in (*(f"{slot}.#" for slot in self.slots(shard)), BROADCAST_KEY)
             )
         )
 
@@ -82,30 +82,30 @@ class Layout(NamedTuple):
         """Return the shards' journals: kept by size, far above what is needed, never by age."""
         return Topology(
             queues=tuple(
-                Queue(self.journal(shard), "stream", max_bytes=GIB, segment_bytes=SEGMENT)
+                Queue(self.journal(shard), "stream", max_bytes=GIB, segment_bytes=SEGMENT_BYTES)
                 for shard in range(self.shards)
             )
         )
 
 
-def common(audit: Retention = FIVE_YEARS) -> Topology:
+def shared_topology(audit: Retention = DEFAULT_RETENTION) -> Topology:
     """Return what there is once, whatever the layout.
 
     The audit is bounded in bytes too: a full disk stops all who publish.
     """
     return Topology(
-        exchanges=(Exchange(EVENTS), Exchange(DECISIONS), Exchange(DEAD)),
+        exchanges=(Exchange(EVENTS), Exchange(DECISIONS), Exchange(DEAD_LETTER_EXCHANGE)),
         queues=(
             Queue(DEAD_LETTERS, max_bytes=GIB),
             Queue(WORKERS),
-            Queue(LAYOUT, "stream", max_bytes=GIB, segment_bytes=SEGMENT),
+            Queue(LAYOUT, "stream", max_bytes=GIB, segment_bytes=SEGMENT_BYTES),
             Queue(
                 AUDIT,
                 "stream",
                 max_bytes=audit.gib * GIB,
                 max_days=audit.days,
-                segment_bytes=8 * SEGMENT,
+                segment_bytes=8 * SEGMENT_BYTES,
             ),
         ),
-        bindings=(Binding(DEAD_LETTERS, DEAD),),
+        bindings=(Binding(DEAD_LETTERS, DEAD_LETTER_EXCHANGE),),
     )

@@ -13,12 +13,12 @@ from enum import Enum
 from typing import Literal, Protocol
 
 Headers = Mapping[str, str | int]
-PASSED_ON_FOR = "seatwarden-publisher"
+ORIGINAL_PUBLISHER_HEADER = "seatwarden-publisher"
 """The header that names the original publisher of a republished message.
 
 A connection always sends such a message with its own user in `user_id`.
 """
-Since = int | Literal["first", "next"] | datetime
+StreamPosition = int | Literal["first", "next"] | datetime
 """The position at which to start reading a stream."""
 
 _CLOSE_TIMEOUT_SECONDS = 2.0
@@ -28,27 +28,27 @@ class TransportError(Exception):
     """The base class of broker and network errors."""
 
 
-class CannotConnect(TransportError):
+class ConnectError(TransportError):
     """A connection could not be opened."""
 
 
-class NotLetIn(CannotConnect):
+class AuthenticationError(ConnectError):
     """The user name or password is wrong."""
 
 
-class NoEntry(CannotConnect):
+class VhostAccessError(ConnectError):
     """The virtual host does not exist, or the user has no access to it."""
 
 
-class ConnectionLost(TransportError):
+class ConnectionLostError(TransportError):
     """The connection or channel has closed and cannot be used again."""
 
 
-class NotPermitted(TransportError):
+class AccessRefusedError(TransportError):
     """The user lacks a required permission (AMQP 403)."""
 
 
-class TopologyConflict(TransportError):
+class TopologyConflictError(TransportError):
     """A queue or exchange has other properties, or is exclusive to another connection."""
 
 
@@ -128,7 +128,7 @@ class Message:
     """The `user_id` property. Naming another user closes the connection."""
 
 
-class Published(Enum):
+class PublishResult(Enum):
     """The outcome of a publish."""
 
     CONFIRMED = "confirmed"
@@ -158,7 +158,7 @@ class Delivery:
 
 
 @dataclass(frozen=True, slots=True)
-class Survey:
+class QueueStats:
     """A queue's counts of ready messages and consumers.
 
     RabbitMQ counts only the active consumer of a single-active queue. For a stream it counts no
@@ -225,7 +225,7 @@ class Connection(Protocol):
     async def unbind(self, bindings: Iterable[Binding]) -> None:
         """Remove these bindings if they exist."""
 
-    async def survey(self, queue: str) -> Survey | None:
+    async def queue_stats(self, queue: str) -> QueueStats | None:
         """Return a queue's counts, or None if it does not exist.
 
         Raises:
@@ -258,7 +258,7 @@ class Connection(Protocol):
         stream: str,
         deliver: Callable[[Delivery], None],
         *,
-        since: Since,
+        since: StreamPosition,
         prefetch: int,
     ) -> Consumer:
         """Subscribe to a stream. Acknowledgements allow more deliveries and remove nothing.
@@ -271,7 +271,7 @@ class Connection(Protocol):
             prefetch: At least 1. RabbitMQ may exceed it by one chunk of messages.
         """
 
-    async def publish(self, message: Message) -> Published:
+    async def publish(self, message: Message) -> PublishResult:
         """Publish a message and wait for its confirm, also while the connection is blocked.
 
         Calls may overlap, and messages are sent in call order. Cancelling a call does not withdraw
@@ -296,7 +296,7 @@ class Transport(Protocol):
         """
 
 
-async def close(consumer: Consumer) -> None:
+async def close_consumer(consumer: Consumer) -> None:
     """Close a consumer with a timeout, because a blocked broker never replies.
 
     Raises:
@@ -308,4 +308,6 @@ async def close(consumer: Consumer) -> None:
     except TimeoutError:
         task = asyncio.current_task()
         if task is None or not task.cancelling():
-            raise ConnectionLost("the broker does not answer when a channel is closed") from None
+            raise ConnectionLostError(
+                "the broker does not answer when a channel is closed"
+            ) from None

@@ -15,27 +15,27 @@ from rich.table import Table
 
 from actors import policy as policies
 from actors.admin import owners, topology
-from actors.admin.doctor import CheckContext, Finding, Level, examine
-from actors.admin.resharding import NotNow, Resharding
+from actors.admin.doctor import CheckContext, Finding, Level, run_checks
+from actors.admin.resharding import Resharder, ReshardError
 from actors.admin.topology import TopologySpec
 from actors.broker.clock import SystemClock
 from actors.broker.topology import Layout
 from actors.broker.transport import Connection
-from actors.cli.common import FAILED, UNUSABLE, stop
+from actors.cli.common import EXIT_FAILURE, EXIT_USAGE, exit_with_error
 from actors.cli.connection import (
     AmqpOption,
     JsonOption,
-    on_broker,
-    policies_of,
-    run,
-    settings_of,
-    transport_of,
+    create_transport,
+    require_policies,
+    require_settings,
+    run_on_broker,
+    run_or_exit,
 )
-from actors.cli.settings import SettingsError, effective, unknown
+from actors.cli.settings import SettingsError, describe_unknown_variables, load_settings
 from actors.policy import PolicyError
 from actors.worker import layout
-from actors.worker.telemetry.logs import make_log
-from statecharts.base.formatting import shown
+from actors.worker.telemetry.logs import create_logger
+from statecharts.base.formatting import escape_unprintable
 from statecharts.base.time import to_rfc3339
 
 topology_app = typer.Typer(
@@ -46,8 +46,8 @@ topology_app = typer.Typer(
 @topology_app.command()
 def show(amqp_url: AmqpOption = None) -> None:
     """Print what there has to be, by the layout in force; makes nothing."""
-    settings = settings_of(amqp_url)
-    found = on_broker(settings, layout.find)
+    settings = require_settings(amqp_url)
+    found = run_on_broker(settings, layout.find)
     if found is None:
         typer.echo("not applied yet; `seatwarden topology apply`, or the first worker, would make:")
     for line in topology.describe(found or Layout(1, settings.shards), settings.audit):
@@ -58,7 +58,7 @@ def show(amqp_url: AmqpOption = None) -> None:
 def apply(
     amqp_url: AmqpOption = None,
     *,
-    begin_anew: Annotated[
+    recreate_journals: Annotated[
         bool,
         typer.Option(
             help="Make lost journals again; it tells which open turns that gives up, and asks."
@@ -67,16 +67,17 @@ def apply(
     yes: Annotated[bool, typer.Option("--yes", help="Do not ask.")] = False,
 ) -> None:
     """Make what is missing; nothing is deleted or changed.  Twice is once."""
-    settings = settings_of(amqp_url)
-    spec, known = TopologySpec(settings.shards, settings.audit), policies_of(settings)
+    settings = require_settings(amqp_url)
+    spec, known = TopologySpec(settings.shards, settings.audit), require_policies(settings)
     now = SystemClock().now()
     lost = None
-    if begin_anew:
-        lost = on_broker(settings, lambda one: topology.preview_loss(one, known, now))
+    if recreate_journals:
+        lost = run_on_broker(settings, lambda one: topology.preview_loss(one, known, now))
     if lost is not None:
         _confirm_loss(lost, asks=not yes)
-    done, problems = on_broker(
-        settings, lambda one: topology.apply(one, spec, known, now, begin_anew=begin_anew)
+    done, problems = run_on_broker(
+        settings,
+        lambda one: topology.apply(one, spec, known, now, recreate_journals=recreate_journals),
     )
     for line in done or (["all is there"] if not problems else []):
         typer.echo(line)
@@ -90,7 +91,7 @@ def apply(
             err=True,
         )
     if problems:
-        raise typer.Exit(FAILED)
+        raise typer.Exit(EXIT_FAILURE)
 
 
 def _confirm_loss(lost: topology.DataLoss, *, asks: bool) -> None:
@@ -103,28 +104,30 @@ def _confirm_loss(lost: topology.DataLoss, *, asks: bool) -> None:
         confirmed = typer.confirm("Give them up and begin anew?", err=True)
     except typer.Abort:
         typer.echo(err=True)
-        stop("nothing was changed: nobody answered; add --yes to begin anew unasked", FAILED)
+        exit_with_error(
+            "nothing was changed: nobody answered; add --yes to begin anew unasked", EXIT_FAILURE
+        )
     if not confirmed:
-        stop("nothing was changed", FAILED)
+        exit_with_error("nothing was changed", EXIT_FAILURE)
 
 
 @topology_app.command()
 def check(amqp_url: AmqpOption = None) -> None:
     """Tell what is missing or differs; makes nothing.  Exit 0 if all is as it should be."""
-    settings = settings_of(amqp_url)
-    spec, known = TopologySpec(settings.shards, settings.audit), policies_of(settings)
-    differences = on_broker(settings, lambda one: topology.check(one, spec, known))
+    settings = require_settings(amqp_url)
+    spec, known = TopologySpec(settings.shards, settings.audit), require_policies(settings)
+    differences = run_on_broker(settings, lambda one: topology.check(one, spec, known))
     for line in differences:
         typer.echo(line)
     if differences:
-        raise typer.Exit(FAILED)
+        raise typer.Exit(EXIT_FAILURE)
     typer.echo("all is as it should be")
 
 
 def shards(amqp_url: AmqpOption = None, *, as_json: JsonOption = False) -> None:
     """Tell who owns which shard, since when, with backlog and lag."""
-    settings = settings_of(amqp_url)
-    found = on_broker(settings, _holders)
+    settings = require_settings(amqp_url)
+    found = run_on_broker(settings, _holders)
     now = SystemClock().now()
     rows = [
         {
@@ -151,19 +154,19 @@ def reshard(
     amqp_url: AmqpOption = None,
 ) -> None:
     """Change the number of shards, while workers and publishers are stopped; nothing is lost."""
-    settings = settings_of(amqp_url)
-    known, log = policies_of(settings), make_log(settings.log_format, settings.log_level)
-    transport = transport_of(settings)
-    change = Resharding(transport, known, SystemClock(), settings.options, log)
-    new = run(change.run(shards), also=(NotNow,))
+    settings = require_settings(amqp_url)
+    known, log = require_policies(settings), create_logger(settings.log_format, settings.log_level)
+    transport = create_transport(settings)
+    change = Resharder(transport, known, SystemClock(), settings.options, log)
+    new = run_or_exit(change.run(shards), expected_errors=(ReshardError,))
     typer.echo(
         f"generation {new.generation} with {new.shards} shards is in force;"
         f" set SEATWARDEN_SHARDS={new.shards} and start the workers"
     )
 
 
-async def _holders(connection: Connection) -> owners.Holders:
-    return await owners.holders(connection, await layout.in_force(connection))
+async def _holders(connection: Connection) -> owners.Ownership:
+    return await owners.read_ownership(connection, await layout.require(connection))
 
 
 def doctor(amqp_url: AmqpOption = None, *, as_json: JsonOption = False) -> None:
@@ -183,44 +186,44 @@ def doctor(amqp_url: AmqpOption = None, *, as_json: JsonOption = False) -> None:
     levels = Counter(finding.level for finding in found)
     if as_json:
         findings = [finding._asdict() for finding in found]
-        counts = {"faults": levels[Level.FAULT], "warnings": levels[Level.WARNING]}
+        counts = {"faults": levels[Level.ERROR], "warnings": levels[Level.WARNING]}
         typer.echo(json.dumps({**counts, "findings": findings}))
     else:
-        typer.echo(f"faults: {levels[Level.FAULT]}, warnings: {levels[Level.WARNING]}")
-    if status or levels[Level.FAULT]:
-        raise typer.Exit(status or FAILED)
+        typer.echo(f"faults: {levels[Level.ERROR]}, warnings: {levels[Level.WARNING]}")
+    if status or levels[Level.ERROR]:
+        raise typer.Exit(status or EXIT_FAILURE)
 
 
 def _format_finding(finding: Finding) -> str:
-    text = f"{finding.level:<8} {finding.check:<13} {finding.told}"
-    if finding.to_do:
-        text += f". To do: {finding.to_do}"
-    return "; ".join(shown(part) for part in text.splitlines())
+    text = f"{finding.level:<8} {finding.check:<13} {finding.message}"
+    if finding.remedy:
+        text += f". To do: {finding.remedy}"
+    return "; ".join(escape_unprintable(part) for part in text.splitlines())
 
 
 def _run_checks(amqp_url: str | None, report: Callable[[Finding], None]) -> int:
     """Report every finding. Return `UNUSABLE` for invalid settings or policies, otherwise 0."""
     try:
-        settings = effective(amqp_url=amqp_url)
+        settings = load_settings(amqp_url=amqp_url)
     except SettingsError as error:
-        report(Finding("settings", Level.FAULT, str(error), "put them right; `seatwarden config`"))
-        return UNUSABLE
-    strays = unknown(os.environ)
+        report(Finding("settings", Level.ERROR, str(error), "put them right; `seatwarden config`"))
+        return EXIT_USAGE
+    strays = describe_unknown_variables(os.environ)
     for stray in strays:
         report(Finding("settings", Level.WARNING, stray, "it has no effect: rename or remove it"))
     if not strays:
         report(Finding("settings", Level.OK, "can be used"))
     status = 0
     try:
-        known = policies.for_service(settings.policy, settings.policies)
+        known = policies.load_for_service(settings.policy, settings.policies)
         report(Finding("policies", Level.OK, f"can be used; {known.default.name} is the default"))
     except PolicyError as error:
-        report(Finding("policies", Level.FAULT, str(error), "`seatwarden policy check FILE|DIR`"))
-        known, status = policies.bundled(), UNUSABLE  # journals contain their own policies
+        report(Finding("policies", Level.ERROR, str(error), "`seatwarden policy check FILE|DIR`"))
+        known, status = policies.load_bundled(), EXIT_USAGE  # journals contain their own policies
     context = CheckContext(settings.options, known, SystemClock())
 
     async def check_broker() -> None:
-        async for finding in examine(transport_of(settings), context):
+        async for finding in run_checks(create_transport(settings), context):
             report(finding)
 
     asyncio.run(check_broker())

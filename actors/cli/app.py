@@ -16,7 +16,7 @@ from typing import Annotated, TextIO
 import typer
 
 from actors.broker.pamqp_patch import patch_pamqp
-from actors.cli.common import UNUSABLE, Commands
+from actors.cli.common import EXIT_USAGE, CommandGroup
 
 COMMANDS = {
     "demo": "actors.cli.demo:demo",
@@ -39,11 +39,11 @@ COMMANDS = {
 _OUTPUT_ERRORS = (errno.EPIPE, errno.ENOSPC)
 
 
-def program(*names: str) -> typer.Typer:
+def build_app(*names: str) -> typer.Typer:
     """Build the application with the named commands, or with all of them."""
     app = typer.Typer(
         name="seatwarden",
-        cls=Commands,
+        cls=CommandGroup,
         help="Decides, by a published policy, what happens to a player who is lost on his turn.",
         no_args_is_help=True,
         pretty_exceptions_enable=False,
@@ -76,9 +76,9 @@ def _options(
     patch_pamqp()
 
 
-def asked() -> typer.Typer:
+def build_requested_app() -> typer.Typer:
     """Build the application for the command in `sys.argv`."""
-    return program(*(name for name in sys.argv[1:2] if name in COMMANDS))
+    return build_app(*(name for name in sys.argv[1:2] if name in COMMANDS))
 
 
 def run(command: Callable[[], object]) -> None:
@@ -100,7 +100,7 @@ def run(command: Callable[[], object]) -> None:
             _exit(failure)
         # On a broken pipe, typer and rich replace stdout and exit with 1 instead of 2.
         if sys.stdout is not out or _file_id(out) != file_id:
-            sys.exit(UNUSABLE)
+            sys.exit(EXIT_USAGE)
         raise
 
 
@@ -137,4 +137,4 @@ def _flush(out: TextIO | None) -> OSError | None:
 def _exit(error: OSError) -> None:
     if error.errno != errno.EPIPE:
         sys.stderr.write(f"seatwarden: cannot write to standard output: {error.strerror}\n")
-    sys.exit(UNUSABLE)
+    sys.exit(EXIT_USAGE)

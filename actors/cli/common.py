@@ -12,13 +12,13 @@ from typer.core import TyperGroup
 
 from statecharts.base.time import from_rfc3339
 
-FAILED, UNUSABLE = 1, 2
+EXIT_FAILURE, EXIT_USAGE = 1, 2
 """Exit statuses: a check failed; unusable input."""
 
 PolicyOption = Annotated[
     str | None, typer.Option("--policy", help="The name of a policy, or a policy file.")
 ]
-FolderOption = Annotated[
+PolicyDirectoryOption = Annotated[
     Path | None,
     typer.Option(
         "--policies",
@@ -43,7 +43,7 @@ _WORDS = {
 _PREFIX = "Value error, "
 
 
-def stop(message: str, status: int = UNUSABLE) -> NoReturn:
+def exit_with_error(message: str, status: int = EXIT_USAGE) -> NoReturn:
     """End the command with a message."""
     typer.echo(f"seatwarden: {message}", err=True)
     raise typer.Exit(status)
@@ -54,10 +54,10 @@ def parse_time(option: str, value: str | None) -> int | None:
     try:
         return None if value is None else from_rfc3339(value)
     except ValueError as error:
-        stop(f"{option}: {error}")
+        exit_with_error(f"{option}: {error}")
 
 
-class Commands(TyperGroup):
+class CommandGroup(TyperGroup):
     """All commands; what is wrong with an argument of one is told in words of ours."""
 
     def invoke(self, ctx: Any) -> Any:  # noqa: ANN401 - the library keeps its type to itself

@@ -11,9 +11,14 @@ from typing import Annotated
 import typer
 
 from actors.broker.clock import SystemClock
-from actors.broker.transport import ConnectionLost, NotPermitted, Transport, TransportError
-from actors.cli.common import FAILED, stop
-from actors.cli.connection import AmqpOption, JsonOption, settings_of, transport_of
+from actors.broker.transport import (
+    AccessRefusedError,
+    ConnectionLostError,
+    Transport,
+    TransportError,
+)
+from actors.cli.common import EXIT_FAILURE, exit_with_error
+from actors.cli.connection import AmqpOption, JsonOption, create_transport, require_settings
 from actors.contract.conformance.checker import Checker
 from actors.contract.conformance.rules import Role
 from actors.contract.conformance.watcher import Watcher
@@ -42,18 +47,18 @@ def conform(
     Exit status: 0 no findings, 1 findings, 2 the check could not be completed.
     """
     if sys.stdout is None:
-        stop("standard output is closed")
-    settings = settings_of(amqp_url)
+        exit_with_error("standard output is closed")
+    settings = require_settings(amqp_url)
     clock = SystemClock()
     checker = Checker(role, source)
-    watcher = Watcher(checker, clock, trust_broker_timestamps=settings.broker_stamps)
+    watcher = Watcher(checker, clock, trust_broker_timestamps=settings.trust_broker_timestamps)
     try:
-        lost = asyncio.run(_watch(transport_of(settings), watcher, seconds))
-    except NotPermitted as error:
-        stop(f"{error}. {_PERMISSIONS}")
+        lost = asyncio.run(_watch(create_transport(settings), watcher, seconds))
+    except AccessRefusedError as error:
+        exit_with_error(f"{error}. {_PERMISSIONS}")
     except TransportError as error:
         hint = ". Start the service on this broker first" if "NOT_FOUND" in str(error) else ""
-        stop(f"{error}{hint}")
+        exit_with_error(f"{error}{hint}")
 
     report = checker.report(clock.now())
     if as_json:
@@ -61,11 +66,11 @@ def conform(
     elif report.events:
         typer.echo("\n".join(report.lines()))
     if lost is not None:
-        stop(f"the report is incomplete because the connection was lost: {lost}")
+        exit_with_error(f"the report is incomplete because the connection was lost: {lost}")
     if not report.events:
-        stop(f"no events to check ({report.others} excluded by role or source)")
+        exit_with_error(f"no events to check ({report.others} excluded by role or source)")
     if report.findings:
-        raise typer.Exit(FAILED)
+        raise typer.Exit(EXIT_FAILURE)
 
 
 async def _watch(transport: Transport, watcher: Watcher, seconds: float | None) -> str | None:
@@ -82,7 +87,7 @@ async def _watch(transport: Transport, watcher: Watcher, seconds: float | None) 
     connection = await transport.connect()
     try:
         await watcher.run(connection, on_ready)
-    except ConnectionLost as error:
+    except ConnectionLostError as error:
         return str(error)
     finally:
         await connection.close()

@@ -15,11 +15,11 @@ from pydantic import SecretStr, ValidationError, field_validator, model_validato
 from pydantic_settings import BaseSettings, SettingsConfigDict
 
 from actors.broker.clock import SystemClock
-from actors.cli.common import FAILED, stop
-from actors.cli.connection import AmqpOption, policies_of, transport_of
-from actors.cli.settings import PREFIX, Settings, SettingsError, describe_errors, effective
-from actors.worker.telemetry.endpoint import HealthError, endpoint, listen
-from actors.worker.telemetry.logs import Foreign, make_log
+from actors.cli.common import EXIT_FAILURE, exit_with_error
+from actors.cli.connection import AmqpOption, create_transport, require_policies
+from actors.cli.settings import PREFIX, Settings, SettingsError, describe_errors, load_settings
+from actors.worker.telemetry.endpoint import ListenError, listen, parse_address
+from actors.worker.telemetry.logs import StructlogHandler, create_logger
 
 DEFAULT_HOST = "127.0.0.1"
 DEFAULT_PORT = 8642
@@ -48,7 +48,7 @@ class ConsoleSettings(BaseSettings):
     @field_validator("console")
     @classmethod
     def _validate_address(cls, address: str) -> str:
-        endpoint(address)
+        parse_address(address)
         return address
 
     @field_validator("console_token")
@@ -75,7 +75,7 @@ class ConsoleSettings(BaseSettings):
 
         if self.console_token is not None and self.console_token_file is not None:
             raise ValueError(f"console_token: set either {TOKEN_VARIABLES}, not both")
-        host, _ = endpoint(self.console)
+        host, _ = parse_address(self.console)
         if self.token is None and not is_loopback(host):
             raise ValueError(
                 f"console: {self.console} is reachable from other hosts, so it needs a token:"
@@ -102,36 +102,36 @@ def console(
     require_console_packages()
     try:
         options = ConsoleSettings(console=address) if address else ConsoleSettings()
-        settings = effective(amqp_url=amqp_url)
+        settings = load_settings(amqp_url=amqp_url)
     except ValidationError as error:
-        stop(describe_errors(error))
+        exit_with_error(describe_errors(error))
     except SettingsError as error:
-        stop(str(error))
+        exit_with_error(str(error))
     try:
         asyncio.run(_serve(settings, options))
-    except HealthError as error:
-        stop(str(error), FAILED)
+    except ListenError as error:
+        exit_with_error(str(error), EXIT_FAILURE)
 
 
 def require_console_packages() -> None:
     """Exit with installation instructions if the console's dependencies are missing."""
     if not all(find_spec(name) for name in REQUIRED_PACKAGES):
-        stop("the console needs the http extra: pip install '.[http]'")
+        exit_with_error("the console needs the http extra: pip install '.[http]'")
 
 
 async def _serve(settings: Settings, options: ConsoleSettings) -> None:
     from actors.console.access import Access  # noqa: PLC0415 - needs the http extra
     from actors.console.app import serve_console  # noqa: PLC0415 - needs the http extra
 
-    log = make_log(settings.log_format, settings.log_level)
+    log = create_logger(settings.log_format, settings.log_level)
     for library in ("asyncio", "uvicorn"):
-        logging.getLogger(library).addHandler(Foreign(log))
+        logging.getLogger(library).addHandler(StructlogHandler(log))
     stopping = asyncio.Event()
     for number in (signal.SIGTERM, signal.SIGINT):
         asyncio.get_running_loop().add_signal_handler(number, stopping.set)
-    host, port = endpoint(options.console)
+    host, port = parse_address(options.console)
     access = Access(host, options.token, _parse_origins(options.console_origin))
-    transport, policies = transport_of(settings), policies_of(settings)
+    transport, policies = create_transport(settings), require_policies(settings)
     listener = listen(host, port, f"{PREFIX}CONSOLE")
     async with serve_console(listener, access, transport, policies, SystemClock(), log):
         await stopping.wait()

@@ -12,25 +12,25 @@ from typing import Annotated
 import typer
 
 from actors.admin.dead_letters import (
-    CannotHold,
-    Letter,
-    Plan,
-    Stopped,
-    Wanted,
-    details,
+    DeadLetter,
+    Filter,
+    QueueUnavailableError,
+    RedriveError,
+    RedrivePlan,
+    fetch_dead_letters,
     format_group,
     format_letter,
     format_line,
-    groups,
-    hold,
-    planned,
+    plan_redrive,
     redrive,
-    summary,
+    summarize_by_code,
+    to_details,
+    to_summary,
 )
 from actors.broker.clock import SystemClock
 from actors.broker.transport import Connection
-from actors.cli.common import FAILED, parse_time, stop
-from actors.cli.connection import AmqpOption, JsonOption, on_broker, settings_of
+from actors.cli.common import EXIT_FAILURE, exit_with_error, parse_time
+from actors.cli.connection import AmqpOption, JsonOption, require_settings, run_on_broker
 
 MAX_LISTED = 10
 
@@ -54,7 +54,9 @@ SinceOption = Annotated[
 UntilOption = Annotated[str | None, typer.Option(help="Refused before that.")]
 LimitOption = Annotated[
     bool,
-    typer.Option("--limit-lifted", help="A policy of the broker's lifts the delivery limit."),
+    typer.Option(
+        "--assume-no-delivery-limit", help="A policy of the broker's lifts the delivery limit."
+    ),
 ]
 
 
@@ -69,19 +71,19 @@ def list_(
     until: UntilOption = None,
     amqp_url: AmqpOption = None,
     *,
-    limit_lifted: LimitOption = False,
+    assume_no_delivery_limit: LimitOption = False,
     as_json: JsonOption = False,
 ) -> None:
     """Tell how many there are of each code, and what to do about them; changes nothing."""
     wanted = _filter(code, id_, source, table, type_, since, until)
-    found, beyond = _fetch(amqp_url, wanted, limit_lifted=limit_lifted)
-    by_code = groups(found)
+    found, beyond = _fetch(amqp_url, wanted, assume_no_delivery_limit=assume_no_delivery_limit)
+    by_code = summarize_by_code(found)
     if as_json:
         report = {"letters": len(found), "not_looked_at": beyond, "codes": by_code}
         typer.echo(json.dumps(report))
         return
     if not found:
-        typer.echo("no dead letters" if wanted.is_everything else "no dead letters of that kind")
+        typer.echo("no dead letters" if wanted.is_empty else "no dead letters of that kind")
         return
     typer.echo(f"{len(found)} dead letters")
     for group in by_code:
@@ -100,16 +102,16 @@ def show(
     amqp_url: AmqpOption = None,
     limit: Annotated[int, typer.Option(min=1, help="So many at the most, oldest first.")] = 20,
     *,
-    limit_lifted: LimitOption = False,
+    assume_no_delivery_limit: LimitOption = False,
     as_json: JsonOption = False,
 ) -> None:
     """Print letters in full: the event, when and why it was refused; changes nothing."""
     wanted = _filter(code, id_, source, table, type_, since, until)
-    found, _ = _fetch(amqp_url, wanted, limit_lifted=limit_lifted)
+    found, _ = _fetch(amqp_url, wanted, assume_no_delivery_limit=assume_no_delivery_limit)
     _check_found(found)
     for number, letter in enumerate(found[:limit]):
         if as_json:
-            typer.echo(json.dumps(details(letter)))
+            typer.echo(json.dumps(to_details(letter)))
             continue
         typer.echo("\n".join((*([""] if number else []), *format_letter(letter))))
     if len(found) > limit:
@@ -129,7 +131,7 @@ def redrive_(
     *,
     again: Annotated[bool, typer.Option(help="Those too that were redriven before.")] = False,
     dry_run: Annotated[bool, typer.Option(help="Only tell what would be done.")] = False,
-    limit_lifted: LimitOption = False,
+    assume_no_delivery_limit: LimitOption = False,
     as_json: JsonOption = False,
 ) -> None:
     """Publish letters again as the events that they were, oldest first.
@@ -139,23 +141,29 @@ def redrive_(
     """
     wanted = _filter(code, id_, source, table, type_, since, until)
 
-    async def act(connection: Connection) -> tuple[Plan, int]:
-        async with hold(connection, wanted, limit_lifted=limit_lifted) as held:
+    async def act(connection: Connection) -> tuple[RedrivePlan, int]:
+        async with fetch_dead_letters(
+            connection, wanted, assume_no_delivery_limit=assume_no_delivery_limit
+        ) as held:
             _check_found(held.letters)
-            _warn_unread(held.beyond)
-            plan = planned(held.letters, wanted, SystemClock().now(), again=again)
+            _warn_unread(held.unread)
+            plan = plan_redrive(held.letters, wanted, SystemClock().now(), include_redriven=again)
             if not as_json:
                 _print_by_reason(plan.skipped, "{count} skipped: {reason}")
-                _print_by_reason(plan.hopeless, "{count} will be refused again ({reason}):")
+                _print_by_reason(
+                    plan.expected_rejections, "{count} will be refused again ({reason}):"
+                )
             if dry_run:
                 return plan, 0
             return plan, await redrive(connection, held.consumer, plan.to_send)
 
-    plan, done = on_broker(settings_of(amqp_url), act, also=(CannotHold, Stopped))
+    plan, done = run_on_broker(
+        require_settings(amqp_url), act, expected_errors=(QueueUnavailableError, RedriveError)
+    )
     if as_json:
-        skipped = [{**summary(one), "why": why} for one, why in plan.skipped]
-        hopeless = [{"letter": one.name, "why": why} for one, why in plan.hopeless]
-        to_send = [one.name for one in plan.to_send]
+        skipped = [{**to_summary(one), "why": why} for one, why in plan.skipped]
+        hopeless = [{"letter": one.id, "why": why} for one, why in plan.expected_rejections]
+        to_send = [one.id for one in plan.to_send]
         typer.echo(
             json.dumps(
                 {"redriven": done, "letters": to_send, "hopeless": hopeless, "skipped": skipped}
@@ -178,29 +186,33 @@ def drop(
     *,
     all_: Annotated[bool, typer.Option("--all", help="Every one.")] = False,
     yes: Annotated[bool, typer.Option("--yes", help="Do not ask.")] = False,
-    limit_lifted: LimitOption = False,
+    assume_no_delivery_limit: LimitOption = False,
     as_json: JsonOption = False,
 ) -> None:
     """Remove letters for good; it asks first, unless --yes."""
     wanted = _filter(code, id_, source, table, type_, since, until)
-    if wanted.is_everything and not all_:
-        stop("say which letters, or --all")
+    if wanted.is_empty and not all_:
+        exit_with_error("say which letters, or --all")
     # Release the queue during the prompt, then drop only the messages that were confirmed.
-    found, _ = _fetch(amqp_url, wanted, limit_lifted=limit_lifted)
+    found, _ = _fetch(amqp_url, wanted, assume_no_delivery_limit=assume_no_delivery_limit)
     _check_found(found)
     if not yes:
         _print_letters(found, f"{len(found)} letters to drop:")
         typer.confirm("Drop them for good?", abort=True, err=True)
-    names = {letter.name for letter in found}
+    names = {letter.id for letter in found}
 
     async def act(connection: Connection) -> int:
-        async with hold(connection, wanted, limit_lifted=limit_lifted) as held:
-            selected = [letter for letter in held.letters if letter.name in names]
+        async with fetch_dead_letters(
+            connection, wanted, assume_no_delivery_limit=assume_no_delivery_limit
+        ) as held:
+            selected = [letter for letter in held.letters if letter.id in names]
             for letter in selected:
                 await held.consumer.acknowledge(letter.tag)
             return len(selected)
 
-    dropped = on_broker(settings_of(amqp_url), act, also=(CannotHold,))
+    dropped = run_on_broker(
+        require_settings(amqp_url), act, expected_errors=(QueueUnavailableError,)
+    )
     typer.echo(json.dumps({"dropped": dropped}) if as_json else f"{dropped} dropped")
 
 
@@ -212,26 +224,32 @@ def _filter(
     type_: str | None,
     since: str | None,
     until: str | None,
-) -> Wanted:
+) -> Filter:
     instants = [parse_time("--since", since), parse_time("--until", until)]
-    return Wanted(tuple(id_ or ()), tuple(code or ()), source, table, type_, *instants)
+    return Filter(tuple(id_ or ()), tuple(code or ()), source, table, type_, *instants)
 
 
-def _fetch(amqp_url: str | None, wanted: Wanted, *, limit_lifted: bool) -> tuple[list[Letter], int]:
+def _fetch(
+    amqp_url: str | None, wanted: Filter, *, assume_no_delivery_limit: bool
+) -> tuple[list[DeadLetter], int]:
     """Return the selected dead letters and the number of messages left unread."""
 
-    async def act(connection: Connection) -> tuple[list[Letter], int]:
-        async with hold(connection, wanted, limit_lifted=limit_lifted) as held:
-            return list(held.letters), held.beyond
+    async def act(connection: Connection) -> tuple[list[DeadLetter], int]:
+        async with fetch_dead_letters(
+            connection, wanted, assume_no_delivery_limit=assume_no_delivery_limit
+        ) as held:
+            return list(held.letters), held.unread
 
-    found, beyond = on_broker(settings_of(amqp_url), act, also=(CannotHold,))
+    found, beyond = run_on_broker(
+        require_settings(amqp_url), act, expected_errors=(QueueUnavailableError,)
+    )
     _warn_unread(beyond)
     return found, beyond
 
 
-def _check_found(found: Sequence[Letter]) -> None:
+def _check_found(found: Sequence[DeadLetter]) -> None:
     if not found:
-        stop("no dead letters of that kind", FAILED)
+        exit_with_error("no dead letters of that kind", EXIT_FAILURE)
 
 
 def _warn_unread(beyond: int) -> None:
@@ -242,13 +260,13 @@ def _warn_unread(beyond: int) -> None:
         )
 
 
-def _print_by_reason(letters: list[tuple[Letter, str]], heading: str) -> None:
+def _print_by_reason(letters: list[tuple[DeadLetter, str]], heading: str) -> None:
     for reason in dict.fromkeys(why for _, why in letters):
         group = [letter for letter, why in letters if why == reason]
         _print_letters(group, heading.format(count=len(group), reason=reason))
 
 
-def _print_letters(letters: list[Letter], head: str) -> None:
+def _print_letters(letters: list[DeadLetter], head: str) -> None:
     typer.echo(head, err=True)
     for letter in letters[:MAX_LISTED]:
         typer.echo(f"  {format_line(letter)}", err=True)

@@ -16,10 +16,10 @@ import typer
 from rich.console import Console
 
 from actors.broker.clock import Clock
-from actors.broker.transport import ConnectionLost, Transport, TransportError
-from actors.cli.common import FAILED, stop
+from actors.broker.transport import ConnectionLostError, Transport, TransportError
+from actors.cli.common import EXIT_FAILURE, exit_with_error
 from actors.cli.console import DEFAULT_HOST, DEFAULT_PORT, require_console_packages
-from actors.worker.telemetry.logs import make_log
+from actors.worker.telemetry.logs import create_logger
 from statecharts.policies.policy import Policies
 
 
@@ -61,14 +61,16 @@ def demo(
     `seatwarden simulate` decides it.
     """
     if find_spec("pokerkit") is None:
-        stop("the demo needs PokerKit: pip install '.[demo]'")
+        exit_with_error("the demo needs PokerKit: pip install '.[demo]'")
     if amqp and speed:
-        stop("--speed is not for --amqp: a broker's time is real")
+        exit_with_error("--speed is not for --amqp: a broker's time is real")
     if every_turn and tables:
-        stop("--tables is not for --every-turn: each turn has a table of its own")
+        exit_with_error("--tables is not for --every-turn: each turn has a table of its own")
     if console and (amqp or speed):
-        stop("--console plays in real time on the in-memory broker: leave out --amqp and --speed")
-    from actors.demo.records import RecordError  # noqa: PLC0415 - needs PokerKit
+        exit_with_error(
+            "--console plays in real time on the in-memory broker: leave out --amqp and --speed"
+        )
+    from actors.demo.records import HandHistoryError  # noqa: PLC0415 - needs PokerKit
     from actors.demo.runner import DemoOptions, run  # noqa: PLC0415 - needs PokerKit
 
     listener = _listen() if console else None
@@ -77,13 +79,15 @@ def demo(
     options = DemoOptions(seed, speed, tables, amqp, hands or (), every_turn, record, url)
     try:
         if not run(options, Console(highlight=False), observer):
-            raise typer.Exit(FAILED)
-    except RecordError as error:
-        stop(str(error))
-    except ConnectionLost as error:
-        stop(f"the broker is gone, and with it the queue of decisions: {error}", FAILED)
+            raise typer.Exit(EXIT_FAILURE)
+    except HandHistoryError as error:
+        exit_with_error(str(error))
+    except ConnectionLostError as error:
+        exit_with_error(
+            f"the broker is gone, and with it the queue of decisions: {error}", EXIT_FAILURE
+        )
     except TransportError as error:
-        stop(str(error), FAILED)
+        exit_with_error(str(error), EXIT_FAILURE)
 
 
 def _listen() -> socket.socket:
@@ -108,7 +112,7 @@ async def _web_console(
     from actors.console.app import serve_console  # noqa: PLC0415 - needs the http extra
 
     url = _url(listener)
-    access, log = Access(DEFAULT_HOST, token=None), make_log("auto", "error")
+    access, log = Access(DEFAULT_HOST, token=None), create_logger("auto", "error")
     async with serve_console(listener, access, transport, policies, clock, log):
         typer.echo(f"Web console: {url}")
         yield

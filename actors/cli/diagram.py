@@ -14,12 +14,12 @@ from typing import Annotated
 import typer
 
 import statecharts.diagrams
-from actors.cli.common import FAILED, stop
+from actors.cli.common import EXIT_FAILURE, exit_with_error
 from statecharts.base.states import State
 from statecharts.chart import TABLE
 from statecharts.diagrams import DRAWN, WITHOUT_PICTURE, Format, html, marks, render, stamp
 from statecharts.diagrams.sections import sections
-from statecharts.model.transitions import Line
+from statecharts.model.transitions import TableEntry
 
 FOLDER = Path(statecharts.diagrams.__file__).parent
 FILES = {
@@ -39,7 +39,7 @@ class DiagramError(Exception):
 
 
 def produce(
-    format_: Format, highlight: State | None = None, lines: Iterable[Line] = TABLE
+    format_: Format, highlight: State | None = None, lines: Iterable[TableEntry] = TABLE
 ) -> bytes:
     """Return a diagram as the bytes of a file.
 
@@ -62,7 +62,7 @@ def write(folder: Path = FOLDER) -> None:
         (folder / name).write_bytes(content)
 
 
-def check(folder: Path = FOLDER, lines: Iterable[Line] = TABLE) -> list[str]:
+def check(folder: Path = FOLDER, lines: Iterable[TableEntry] = TABLE) -> list[str]:
     """Return the names of committed files that are missing or differ from what the table gives."""
     lines = tuple(lines)
     return [
@@ -98,7 +98,7 @@ def diagram(
         if not (write_files or check_files):
             _give(_made(format_, highlight), output)
     except DiagramError as error:
-        stop(str(error), FAILED)
+        exit_with_error(str(error), EXIT_FAILURE)
 
 
 def _made(format_: Format, highlight: State | None) -> bytes:
@@ -114,7 +114,7 @@ def _give(content: bytes, output: Path | None) -> None:
     try:
         output.write_bytes(content)
     except OSError as error:
-        stop(f"{output}: cannot be written: {error.strerror}")
+        exit_with_error(f"{output}: cannot be written: {error.strerror}")
 
 
 def _report(differing: list[str]) -> None:
@@ -127,7 +127,7 @@ def _report(differing: list[str]) -> None:
     raise typer.Exit(1)
 
 
-def _agrees(format_: Format, content: bytes, lines: tuple[Line, ...]) -> bool:
+def _agrees(format_: Format, content: bytes, lines: tuple[TableEntry, ...]) -> bool:
     if format_ not in DRAWN:
         return content == produce(format_, lines=lines)
     page = content.decode(errors="replace")
@@ -136,7 +136,7 @@ def _agrees(format_: Format, content: bytes, lines: tuple[Line, ...]) -> bool:
     return page == whole and stamp.is_genuine(drawing, render(Format.DOT, lines=lines))
 
 
-def _page(drawing: str, lines: tuple[Line, ...]) -> str:
+def _page(drawing: str, lines: tuple[TableEntry, ...]) -> str:
     return html.render(drawing, sections(lines))
 
 

@@ -13,11 +13,11 @@ from rich.text import Text
 
 from actors.admin.connection import with_connection
 from actors.audit import formatting, stream
-from actors.audit.stream import Decision, Event, Span, TurnFilter
-from actors.broker.streams import StreamMissing
+from actors.audit.stream import Decision, Event, TimeRange, TurnFilter
+from actors.broker.streams import StreamMissingError
 from actors.broker.transport import Connection, TransportError
-from actors.cli.common import FAILED, parse_time, stop
-from actors.cli.connection import AmqpOption, settings_of, transport_of
+from actors.cli.common import EXIT_FAILURE, exit_with_error, parse_time
+from actors.cli.connection import AmqpOption, create_transport, require_settings
 from actors.cli.settings import Settings
 
 T = TypeVar("T")
@@ -62,12 +62,12 @@ def explain(
     With --since, --until or both, and neither --turn nor --table: all decisions whose deadlines lie
     in that time, one a line; with --json each as it was published, to be given to an engine.
     """
-    span = Span(parse_time("--since", since), parse_time("--until", until))
+    span = TimeRange(parse_time("--since", since), parse_time("--until", until))
     lists = turn is None and table is None
     fault = _usage_error(span, lists=lists, hand=hand, unplayed=unplayed, moved=moved)
     if fault is not None:
-        stop(fault)
-    settings = settings_of(amqp_url)
+        exit_with_error(fault)
+    settings = require_settings(amqp_url)
     if moved:
         changes = _read(settings, lambda connection: stream.moved_deadlines(connection, span))
         _print_moved(changes, as_json=as_json)
@@ -79,7 +79,7 @@ def explain(
     turns = TurnFilter(turn, table, hand, *span)
     found = _read(settings, lambda connection: stream.search(connection, turns))
     if not found:
-        stop(_not_found_message(turns), FAILED)
+        exit_with_error(_not_found_message(turns), EXIT_FAILURE)
     if as_json:
         for record in found:
             typer.echo(json.dumps(formatting.explained(record)))
@@ -88,10 +88,10 @@ def explain(
 
 
 def _print_decisions(found: list[Decision], *, unplayed: bool, as_json: bool) -> None:
-    selected = [one for one in found if not (unplayed and one.is_played)]
+    selected = [one for one in found if not (unplayed and one.is_acknowledged)]
     if not selected:
         of_them = f", and all {len(found)} were played" if found else ""
-        stop(f"no decisions of that time{of_them}; {_HINT}", FAILED)
+        exit_with_error(f"no decisions of that time{of_them}; {_HINT}", EXIT_FAILURE)
     for one in selected:
         typer.echo(json.dumps(one.event) if as_json else formatting.format_decision(one))
     typer.echo(formatting.summarize_decisions(selected), err=True)
@@ -99,7 +99,9 @@ def _print_decisions(found: list[Decision], *, unplayed: bool, as_json: bool) ->
 
 def _print_moved(found: list[Event], *, as_json: bool) -> None:
     if not found:
-        stop(f"no deadline was moved by an interruption in that time; {_HINT}", FAILED)
+        exit_with_error(
+            f"no deadline was moved by an interruption in that time; {_HINT}", EXIT_FAILURE
+        )
     for one in found:
         typer.echo(json.dumps(one) if as_json else formatting.format_moved_deadline(one))
     typer.echo(formatting.summarize_moved_deadlines(found), err=True)
@@ -110,16 +112,16 @@ def print_turns(found: Sequence[Event], console: Console) -> None:
     for number, record in enumerate(found):
         if number:
             console.print()
-        for line in formatting.told(record):
+        for line in formatting.format_turn(record):
             console.print(Text(line.text, style=line.style), soft_wrap=not console.is_terminal)
 
 
 def _usage_error(
-    span: Span, *, lists: bool, hand: str | None, unplayed: bool, moved: bool
+    span: TimeRange, *, lists: bool, hand: str | None, unplayed: bool, moved: bool
 ) -> str | None:
     if span.since is not None and span.until is not None and span.until <= span.since:
         return "--until: must be later than --since"
-    if lists and (hand is not None or span == Span()):
+    if lists and (hand is not None or span == TimeRange()):
         return (
             "say which turns: --turn ID, or --table T with or without --hand H; or list all"
             " decisions of a time: --since STAMP, --until STAMP"
@@ -135,18 +137,20 @@ def _usage_error(
 def _read(settings: Settings, query: Callable[[Connection], Awaitable[T]]) -> T:
     """Run a query, or exit if the audit stream cannot be read."""
     try:
-        return asyncio.run(with_connection(transport_of(settings, "explain"), query))
-    except StreamMissing as error:
-        stop(f"{error}: nothing has been written yet, or --amqp names another broker", FAILED)
+        return asyncio.run(with_connection(create_transport(settings, "explain"), query))
+    except StreamMissingError as error:
+        exit_with_error(
+            f"{error}: nothing has been written yet, or --amqp names another broker", EXIT_FAILURE
+        )
     except TransportError as error:
-        stop(f"the audit stream cannot be read: {error}")
+        exit_with_error(f"the audit stream cannot be read: {error}")
 
 
 def _not_found_message(turns: TurnFilter) -> str:
     asked = ", ".join(
         f"{name} {value}"
         for name, value in turns._asdict().items()
-        if value and name not in Span._fields
+        if value and name not in TimeRange._fields
     )
     return (
         f"no closed turn is known of {asked}. To check: the ids as the engine sent them; that the"

@@ -9,12 +9,12 @@ from collections.abc import Callable
 _noted: list[int] = []
 
 
-def note() -> None:
+def defer() -> None:
     """From now on SIGHUP ends nothing."""
     signal.signal(signal.SIGHUP, lambda number, _: _noted.append(number))
 
 
-def answer(act: Callable[[], None]) -> None:
+def set_handler(act: Callable[[], None]) -> None:
     """From now on do this on SIGHUP, and at once if one was noted."""
     asyncio.get_running_loop().add_signal_handler(signal.SIGHUP, act)
     if _noted:

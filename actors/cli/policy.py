@@ -13,11 +13,11 @@ import typer
 import yaml
 
 from actors import policy as policies
-from actors.cli.common import UNUSABLE, FolderOption, stop
-from actors.cli.simulate import play
+from actors.cli.common import EXIT_USAGE, PolicyDirectoryOption, exit_with_error
+from actors.cli.simulate import run_scenarios
 from actors.policy import PolicyError, comparison, report
-from actors.policy.descriptions import explained
-from actors.policy.diff import differences
+from actors.policy.descriptions import describe_policy
+from actors.policy.diff import diff_policies
 from actors.policy.registry import SUFFIXES, read_file, read_folder
 from actors.policy.replay import Format, RecordingError, read_recording
 from statecharts.base.time import from_seconds
@@ -32,13 +32,13 @@ _INSTEAD = " (instead of the bundled one)"
 Name = Annotated[str, typer.Argument(metavar="NAME|FILE", help="A policy, or a policy file.")]
 
 
-def list_(folder: FolderOption = None) -> None:
+def list_(folder: PolicyDirectoryOption = None) -> None:
     """List policies with their game formats and source."""
     try:
-        own = policies.own(folder)
+        own = policies.load_custom(folder)
     except PolicyError as error:
-        stop(str(error))
-    bundled = policies.bundled().by_name
+        exit_with_error(str(error))
+    bundled = policies.load_bundled().by_name
     width = max(map(len, {**bundled, **own}))
     for name in sorted({**bundled, **own}):
         policy = own[name].policy if name in own else bundled[name]
@@ -48,7 +48,7 @@ def list_(folder: FolderOption = None) -> None:
         typer.echo(f"{name:<{width}}  {', '.join(policy.covers_formats):<16}  {source}")
 
 
-def show(policy: Name, folder: FolderOption = None) -> None:
+def show(policy: Name, folder: PolicyDirectoryOption = None) -> None:
     """Print a policy as YAML, including default values."""
     loaded = _load(policy, folder)
     keys = loaded.model_dump(mode="json")
@@ -61,14 +61,14 @@ def show(policy: Name, folder: FolderOption = None) -> None:
         )
 
 
-def explain(policy: Name, folder: FolderOption = None) -> None:
+def explain(policy: Name, folder: PolicyDirectoryOption = None) -> None:
     """Describe a policy in sentences, separating the room's rules from assumptions."""
     loaded = _load(policy, folder)
     typer.echo(f"{loaded.name}{f'  ({loaded.source})' if loaded.source else ''}")
-    for heading, text in explained(loaded, assumed=False):
+    for heading, text in describe_policy(loaded, assumed=False):
         typer.echo(_wrap(heading, text))
     typer.echo(f"\n{_ROOM_ASSUMPTIONS if loaded.source else _FILE_ASSUMPTIONS}")
-    for heading, text in explained(loaded, assumed=True):
+    for heading, text in describe_policy(loaded, assumed=True):
         typer.echo(_wrap(heading, text))
 
 
@@ -79,7 +79,7 @@ def check(
 ) -> None:
     """Validate a policy file or folder. Exit status 2 means that there are errors."""
     if not path:
-        stop("give a policy file or a folder of such: . is this one")
+        exit_with_error("give a policy file or a folder of such: . is this one")
     is_folder = os.path.isdir(path)  # noqa: PTH112 - Path.is_dir raises PermissionError
     if is_folder:
         files, faults = read_folder(Path(path))
@@ -90,24 +90,24 @@ def check(
         typer.echo(str(fault))
     for file in files:
         name, digest = file.policy.name, file.policy.digest
-        instead = _INSTEAD if is_folder and name in policies.bundled().by_name else ""
+        instead = _INSTEAD if is_folder and name in policies.load_bundled().by_name else ""
         typer.echo(f"{file.path}: fine; policy {name}, digest {digest}{instead}")
     if not files and not faults:
         typer.echo(f"{path}: no policy files (*{', *'.join(SUFFIXES)})")
     if faults or not files:
-        raise typer.Exit(UNUSABLE)
+        raise typer.Exit(EXIT_USAGE)
 
 
-def diff(one: Name, other: Name, folder: FolderOption = None) -> None:
+def diff(one: Name, other: Name, folder: PolicyDirectoryOption = None) -> None:
     """Show how two policies differ and which rules are affected."""
     left, right = _load(one, folder), _load(other, folder)
-    different = [*differences(left, right)]
+    different = [*diff_policies(left, right)]
     if not different:
         typer.echo(f"{one} and {other} have the same rules: they decide alike.")
     for difference in different:
         typer.echo(f"{difference.heading} ({', '.join(difference.keys)})")
         names = (left.name, right.name) if left.name != right.name else (one, other)
-        for name, text in zip(names, (difference.one, difference.other), strict=True):
+        for name, text in zip(names, (difference.a, difference.b), strict=True):
             typer.echo(_wrap(f"  {name}", text))
         typer.echo(_wrap("  rules", ", ".join(difference.rules) or "none"))
 
@@ -124,7 +124,7 @@ def compare(
             "- is standard input.",
         ),
     ],
-    folder: FolderOption = None,
+    folder: PolicyDirectoryOption = None,
     format_: Annotated[
         Format | None, typer.Option("--format", help="Override the game format of every turn.")
     ] = None,
@@ -150,9 +150,9 @@ def compare(
         with sys.stdin.buffer if events == "-" else Path(events).open("rb") as lines:
             recording = read_recording(lines, events, format_)
     except OSError as error:
-        stop(f"{events}: cannot be read: {error.strerror}")
+        exit_with_error(f"{events}: cannot be read: {error.strerror}")
     except RecordingError as error:
-        stop(str(error))
+        exit_with_error(str(error))
     result = comparison.compare(recording, policy_a, policy_b, from_seconds(acts_after))
     if as_json:
         typer.echo(json.dumps(report.as_json(result), indent=2))
@@ -192,7 +192,7 @@ def _load(name_or_path: str, folder: Path | None) -> Policy:
     try:
         return policies.find(name_or_path, folder).default
     except PolicyError as error:
-        stop(str(error))
+        exit_with_error(str(error))
 
 
 policy = typer.Typer(help="Inspect, test and compare policies.", no_args_is_help=True)
@@ -203,4 +203,4 @@ policy.command()(check)
 policy.command()(diff)
 policy.command()(compare)
 policy.command()(schema)
-policy.command("test")(play)
+policy.command("test")(run_scenarios)

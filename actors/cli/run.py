@@ -18,33 +18,34 @@ import typer
 from structlog.typing import FilteringBoundLogger
 
 from actors import policy as policies
-from actors.broker.address import redacted
+from actors.broker.address import redact_url
 from actors.broker.clock import SystemClock
 from actors.broker.rabbitmq import RabbitTransport
 from actors.broker.transport import TransportError
 from actors.cli import hangups
-from actors.cli.common import FAILED, FolderOption, PolicyOption, stop
-from actors.cli.connection import AmqpOption, policies_of, settings_of
-from actors.cli.settings import Settings, unknown
+from actors.cli.common import EXIT_FAILURE, PolicyDirectoryOption, PolicyOption, exit_with_error
+from actors.cli.connection import AmqpOption, require_policies, require_settings
+from actors.cli.settings import Settings, describe_unknown_variables
 from actors.policy import PolicyError
 from actors.shard.spans import Exporter
 from actors.worker.layout import LayoutError
 from actors.worker.telemetry import TracingError, can_trace
-from actors.worker.telemetry.endpoint import HealthError, endpoint, is_installed, listen
-from actors.worker.telemetry.logs import Foreign, make_log
-from actors.worker.worker import GivenUp, Worker
+from actors.worker.telemetry.endpoint import ListenError, can_serve_http, listen, parse_address
+from actors.worker.telemetry.logs import StructlogHandler, create_logger
+from actors.worker.worker import Worker, WorkerAbortedError
 from statecharts.policies.policy import Policies
 
 
 def run(
     amqp_url: AmqpOption = None,
     policy: PolicyOption = None,
-    folder: FolderOption = None,
+    folder: PolicyDirectoryOption = None,
     prefetch: Annotated[int | None, typer.Option(help="Messages held unacknowledged.")] = None,
-    broker_stamps: Annotated[
+    trust_broker_timestamps: Annotated[
         bool | None,
         typer.Option(
-            "--broker-stamps/--no-broker-stamps", help="Believe the broker's timestamp_in_ms."
+            "--trust-broker-timestamps/--no-trust-broker-timestamps",
+            help="Believe the broker's timestamp_in_ms.",
         ),
     ] = None,
     all_changes: Annotated[
@@ -57,39 +58,39 @@ def run(
     """Run the service on RabbitMQ until SIGTERM.  Settings: SEATWARDEN_... and these flags."""
     settings = _settings(
         amqp_url=amqp_url, policy=policy, policies=folder, prefetch=prefetch,
-        broker_stamps=broker_stamps, all_changes=all_changes,
+        trust_broker_timestamps=trust_broker_timestamps, all_changes=all_changes,
         log_format=log_format, log_level=log_level,
     )  # fmt: skip
-    log = make_log(settings.log_format, settings.log_level)
-    active = policies_of(settings)
+    log = create_logger(settings.log_format, settings.log_level)
+    active = require_policies(settings)
     try:
         with asyncio.Runner(loop_factory=loop_factory(settings.loop)) as runner:
             runner.run(serve(settings, active, log))
     except TracingError as error:
-        stop(str(error))
-    except (GivenUp, HealthError, LayoutError, TransportError) as error:
-        stop(str(error), FAILED)
+        exit_with_error(str(error))
+    except (WorkerAbortedError, ListenError, LayoutError, TransportError) as error:
+        exit_with_error(str(error), EXIT_FAILURE)
 
 
 def config() -> None:
     """Print the effective settings, without secrets; they are checked as for `run`."""
     settings = _settings()
-    policies_of(settings)
+    require_policies(settings)
     for name, value in settings.without_secrets().items():
         typer.echo(f"SEATWARDEN_{name.upper()}={value}")
-    for stray in unknown(os.environ):
+    for stray in describe_unknown_variables(os.environ):
         typer.echo(f"seatwarden: {stray}", err=True)
 
 
 def _settings(amqp_url: str | None = None, **flags: object) -> Settings:
     """Return the settings, or exit if they need an optional dependency that is missing."""
-    settings = settings_of(amqp_url, **flags)
-    if settings.health and not is_installed():
-        stop("SEATWARDEN_HEALTH needs further packages: pip install '.[http]'")
+    settings = require_settings(amqp_url, **flags)
+    if settings.health and not can_serve_http():
+        exit_with_error("SEATWARDEN_HEALTH needs further packages: pip install '.[http]'")
     if settings.loop == "uvloop" and find_spec("uvloop") is None:
-        stop("SEATWARDEN_LOOP=uvloop needs a further package: pip install '.[uvloop]'")
+        exit_with_error("SEATWARDEN_LOOP=uvloop needs a further package: pip install '.[uvloop]'")
     if settings.traces and not can_trace():
-        stop("SEATWARDEN_TRACES needs further packages: pip install '.[traces]'")
+        exit_with_error("SEATWARDEN_TRACES needs further packages: pip install '.[traces]'")
     return settings
 
 
@@ -108,18 +109,18 @@ async def serve(settings: Settings, active: Policies, log: FilteringBoundLogger)
     for number in (signal.SIGTERM, signal.SIGINT):
         loop.add_signal_handler(number, stopping.set)
     for library in ("asyncio", "uvicorn"):
-        logging.getLogger(library).addHandler(Foreign(log))
-    listener = None if settings.health is None else listen(*endpoint(settings.health))
+        logging.getLogger(library).addHandler(StructlogHandler(log))
+    listener = None if settings.health is None else listen(*parse_address(settings.health))
     ready = ReadyFile(settings.ready_file)
     log.info(
         "starting",
-        broker=redacted(settings.amqp_url),
+        broker=redact_url(settings.amqp_url),
         policy=active.default.name,
         digest=active.default.digest,
         loop=type(loop).__module__.partition(".")[0],
-        own=_policy_changes(policies.bundled(), active)["added"],
+        own=_policy_changes(policies.load_bundled(), active)["added"],
     )
-    for stray in unknown(os.environ):
+    for stray in describe_unknown_variables(os.environ):
         log.warning("a stray setting", fault=stray)
     _warn_overridden(active, log)
     name = f"{socket.gethostname()}-{os.getpid()}"
@@ -130,9 +131,9 @@ async def serve(settings: Settings, active: Policies, log: FilteringBoundLogger)
             exporter = await stack.enter_async_context(_exporting(name, log))
         clock, options = SystemClock(), settings.options
         worker = Worker(transport, active, clock, options, log, name, ready, exporter)
-        read = partial(policies.for_service, settings.policy, settings.policies)
-        reloader = PolicyReloader(active, read, worker.use, log)
-        hangups.answer(reloader.request)
+        read = partial(policies.load_for_service, settings.policy, settings.policies)
+        reloader = PolicyReloader(active, read, worker.set_policies, log)
+        hangups.set_handler(reloader.request)
         reload_task = asyncio.create_task(reloader.run())
         stack.callback(reload_task.cancel)
         if listener is not None:
@@ -143,15 +144,15 @@ async def serve(settings: Settings, active: Policies, log: FilteringBoundLogger)
 def _answering(
     listener: socket.socket, worker: Worker, log: FilteringBoundLogger
 ) -> AbstractAsyncContextManager[None]:
-    from actors.worker.health import answering  # noqa: PLC0415 - needs the extra
+    from actors.worker.health import serve_health  # noqa: PLC0415 - needs the extra
 
-    return answering(listener, worker, log)
+    return serve_health(listener, worker, log)
 
 
 def _exporting(name: str, log: FilteringBoundLogger) -> AbstractAsyncContextManager[Exporter]:
-    from actors.worker.telemetry.tracing import exporting  # noqa: PLC0415 - needs the extra
+    from actors.worker.telemetry.tracing import export_traces  # noqa: PLC0415 - needs the extra
 
-    return exporting(name, log)
+    return export_traces(name, log)
 
 
 class ReadyFile(asyncio.Event):
@@ -203,7 +204,7 @@ class PolicyReloader:
             try:
                 found = await asyncio.to_thread(self._read)  # decisions do not wait for a disk
             except PolicyError as error:
-                for fault in error.faults:
+                for fault in error.problems:
                     fields = {key: value for key, value in fault._asdict().items() if value}
                     self._log.error("a fault of the policies", **fields)
                 self._log.error("policies not reloaded: all stay as they were")
@@ -236,7 +237,7 @@ def _policy_changes(before: Policies, after: Policies) -> dict[str, dict[str, st
 
 def _warn_overridden(active: Policies, log: FilteringBoundLogger) -> None:
     """Log a warning for each bundled policy that a file overrides with different rules."""
-    bundled, here = _digests(policies.bundled()), _digests(active)
+    bundled, here = _digests(policies.load_bundled()), _digests(active)
     for name in sorted(bundled):
         if here[name] != bundled[name]:
             log.warning(

@@ -8,7 +8,7 @@ from typing import Annotated
 
 import typer
 
-from actors.cli.common import FAILED, stop
+from actors.cli.common import EXIT_FAILURE, exit_with_error
 from actors.contract import files
 from actors.contract.messages import INPUTS, NAMES, OUTPUTS, full_type
 
@@ -32,23 +32,23 @@ def schema(
     """Print the JSON Schema (2020-12) of a message, or list the messages."""
     wanted = [type_ is not None, asyncapi, check, write]
     if sum(wanted) > 1:
-        stop("give one of: a message, --asyncapi, --check, --write")
+        exit_with_error("give one of: a message, --asyncapi, --check, --write")
     if write:
         files.write()
     elif check:
         _check()
     elif asyncapi:
-        _print(files.read(files.DOCUMENT))
+        _print(files.read(files.ASYNCAPI_FILE))
     elif type_ is None:
         _list()
     else:
-        _print(files.read(files.file_of(_name_of(type_))))
+        _print(files.read(files.file_name(_name_of(type_))))
 
 
 def _list() -> None:
     width = max(map(len, NAMES))
     for name in NAMES:
-        told = json.loads(files.read(files.file_of(name)))["description"].partition(". ")[0]
+        told = json.loads(files.read(files.file_name(name)))["description"].partition(". ")[0]
         way = "out" if name in OUTPUTS else "in" if name in INPUTS or name == "batch" else ""
         typer.echo(f"{name:<{width}}  {way:<3}  {told.removesuffix('.')}")
 
@@ -56,9 +56,9 @@ def _list() -> None:
 def _name_of(given: str) -> str:
     """Return the message that is meant, by its name or by its whole type."""
     for name in NAMES:
-        if given in (name, f"{name}.v1", full_type(name), files.file_of(name)):
+        if given in (name, f"{name}.v1", full_type(name), files.file_name(name)):
             return name
-    return stop(f"there is no message {given!r}; there are {', '.join(NAMES)}")
+    return exit_with_error(f"there is no message {given!r}; there are {', '.join(NAMES)}")
 
 
 def _check() -> None:
@@ -69,10 +69,10 @@ def _check() -> None:
     for name in differing:
         typer.echo(f"{name} differs from what the models give", err=True)
     typer.echo("run seatwarden schema --write", err=True)
-    raise typer.Exit(FAILED)
+    raise typer.Exit(EXIT_FAILURE)
 
 
 def _print(content: bytes) -> None:
     if sys.stdout is None:
-        stop("standard output is closed")
+        exit_with_error("standard output is closed")
     typer.echo(content, nl=False)

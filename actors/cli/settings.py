@@ -19,21 +19,21 @@ from pydantic import (
 from pydantic_settings import BaseSettings, SettingsConfigDict
 
 from actors.broker.address import (
-    fault_in,
-    redacted,
+    find_url_error,
+    redact_url,
     tls_files,
-    user_of,
+    url_user,
     with_options,
     with_password,
 )
 from actors.broker.slots import SLOTS
-from actors.broker.tls import SETTINGS, context
-from actors.broker.topology import FIVE_YEARS, Retention
+from actors.broker.tls import SETTINGS, create_context
+from actors.broker.topology import DEFAULT_RETENTION, Retention
 from actors.policy import DEFAULT
-from actors.worker.options import GATHER_SECONDS, STANDSTILL_SECONDS, Options
-from actors.worker.permissions import Publishers, publishers_in
-from actors.worker.telemetry.endpoint import endpoint
-from statecharts.messages.errors import faults
+from actors.worker.options import COMMIT_INTERVAL_SECONDS, STALL_THRESHOLD_SECONDS, Options
+from actors.worker.permissions import Publishers, parse_publishers
+from actors.worker.telemetry.endpoint import parse_address
+from statecharts.messages.errors import format_errors
 
 PREFIX = "SEATWARDEN_"
 CONSOLE_PREFIX = f"{PREFIX}CONSOLE"
@@ -70,30 +70,32 @@ class Settings(BaseSettings):
     """A folder of policy files, which are at hand beside the bundled ones."""
     prefetch: int = Field(1000, ge=2, le=65_535)
     """How many messages the broker gives unacknowledged; one of them an owner always holds."""
-    group: int = Field(256, ge=1, le=4096)
+    commit_batch_size: int = Field(256, ge=1, le=4096)
     """How many messages are taken, written and confirmed together at the most."""
-    gather_seconds: float = Field(GATHER_SECONDS, ge=0, le=0.5, allow_inf_nan=False)
+    commit_interval_seconds: float = Field(
+        COMMIT_INTERVAL_SECONDS, ge=0, le=0.5, allow_inf_nan=False
+    )
     """A shard that has just taken messages takes the next ones so much later, all together: one
     commit for many.  What comes to a shard at rest is taken at once."""
-    broker_stamps: bool = False
+    trust_broker_timestamps: bool = False
     """The broker stamps each message and overwrites what a publisher put there (RabbitMQ 3.12 and
     later, message_interceptors.incoming.set_header_timestamp.overwrite = true).  Believed only if
     set."""
     max_clock_lag: float = Field(2.0, ge=0, le=600, allow_inf_nan=False)
     """How far before its arrival a turn's start may count, at most."""
-    settle_seconds: float = Field(3.0, ge=0.5, le=60, allow_inf_nan=False)
+    outage_threshold_seconds: float = Field(3.0, ge=0.5, le=60, allow_inf_nan=False)
     """A silence longer than this is an interruption; deadlines in it move to this long after it."""
     lease_seconds: float = Field(5.0, ge=1, le=60, allow_inf_nan=False)
     """A shard is given up after so long without a committed record."""
     shards: int = Field(8, ge=1, le=SLOTS)
     """How many shards there are to be; `seatwarden reshard` changes it later."""
-    audit_days: int = Field(FIVE_YEARS.days, ge=1, le=36_500)
+    audit_days: int = Field(DEFAULT_RETENTION.days, ge=1, le=36_500)
     """For how long the audit stream keeps what was decided, and why; see `audit_gib`."""
-    audit_gib: int = Field(FIVE_YEARS.gib, ge=1, le=1_000_000)
+    audit_gib: int = Field(DEFAULT_RETENTION.gib, ge=1, le=1_000_000)
     """How much the audit stream keeps at the most, in GiB; a closed turn takes about 2 KB."""
     all_changes: bool = False
     """Publish the changes between idle and acting or discarding too."""
-    give_up_seconds: float = Field(300.0, ge=0, le=86_400, allow_inf_nan=False)
+    reconnect_timeout_seconds: float = Field(300.0, ge=0, le=86_400, allow_inf_nan=False)
     """Exit when the broker cannot be reached for so long."""
     ready_file: Path | None = None
     """A file that exists while the worker is ready."""
@@ -125,7 +127,7 @@ class Settings(BaseSettings):
     @field_validator("amqp_url")
     @classmethod
     def _is_amqp(cls, url: str, others: ValidationInfo) -> str:
-        if fault := fault_in(url):
+        if fault := find_url_error(url):
             raise ValueError(f"{fault}; like amqp://user:password@host:5672/virtual-host")
         file = others.data.get("amqp_password_file")
         if file is not None:
@@ -136,7 +138,7 @@ class Settings(BaseSettings):
                 raise ValueError(f"names a {option} although there is {setting}: leave one out")
             if named is not None:
                 url = with_options(url, **{option: str(named)})
-        if fault := fault_in(url):
+        if fault := find_url_error(url):
             raise ValueError(fault)
         return url
 
@@ -145,7 +147,7 @@ class Settings(BaseSettings):
     def _are_publishers(cls, text: str | None, others: ValidationInfo) -> str | None:
         if text is None or "amqp_url" not in others.data:
             return text
-        return str(publishers_in(text, user_of(others.data["amqp_url"])))
+        return str(parse_publishers(text, url_user(others.data["amqp_url"])))
 
     @field_validator("policies")
     @classmethod
@@ -166,13 +168,13 @@ class Settings(BaseSettings):
     def _is_endpoint(cls, text: str | None) -> str | None:
         if not text:
             return None
-        endpoint(text)
+        parse_address(text)
         return text
 
     @model_validator(mode="after")
     def _can_be_opened(self) -> Self:
         if urlsplit(self.amqp_url).scheme == "amqps":
-            context(self.amqp_url)
+            create_context(self.amqp_url)
         return self
 
     @property
@@ -185,26 +187,26 @@ class Settings(BaseSettings):
         """What of it is for the worker."""
         return Options(
             prefetch=self.prefetch,
-            group=self.group,
-            gather_seconds=self.gather_seconds,
-            broker_stamps=self.broker_stamps,
+            commit_batch_size=self.commit_batch_size,
+            commit_interval_seconds=self.commit_interval_seconds,
+            trust_broker_timestamps=self.trust_broker_timestamps,
             max_clock_lag=self.max_clock_lag,
             lease_seconds=self.lease_seconds,
             shards=self.shards,
             audit=self.audit,
-            settle_seconds=self.settle_seconds,
+            outage_threshold_seconds=self.outage_threshold_seconds,
             all_changes=self.all_changes,
-            give_up_seconds=self.give_up_seconds,
+            reconnect_timeout_seconds=self.reconnect_timeout_seconds,
             publishers=None if self.publishers is None else self._publishers(self.publishers),
-            standstill_seconds=STANDSTILL_SECONDS,
+            stall_threshold_seconds=STALL_THRESHOLD_SECONDS,
         )
 
     def _publishers(self, text: str) -> Publishers:
-        return publishers_in(text, user_of(self.amqp_url))
+        return parse_publishers(text, url_user(self.amqp_url))
 
     def without_secrets(self) -> dict[str, Any]:
         """Return the effective settings, fit to be shown."""
-        return {**self.model_dump(), "amqp_url": redacted(self.amqp_url)}
+        return {**self.model_dump(), "amqp_url": redact_url(self.amqp_url)}
 
 
 def _password_in(file: Path) -> str:
@@ -220,11 +222,11 @@ def _password_in(file: Path) -> str:
     return lines[0]
 
 
-def unknown(environment: Iterable[str]) -> list[str]:
+def describe_unknown_variables(environment: Iterable[str]) -> list[str]:
     """Return what is called like a setting and is none, with what may have been meant.
 
     >>> unknown(["SEATWARDEN_SETLE_SECONDS", "SEATWARDEN_SHARDS", "HOME"])
-    ['SEATWARDEN_SETLE_SECONDS is no setting; there is SEATWARDEN_SETTLE_SECONDS']
+    ['SEATWARDEN_SETLE_SECONDS is no setting; there is SEATWARDEN_OUTAGE_THRESHOLD_SECONDS']
     """
     known = {f"{PREFIX}{name.upper()}" for name in Settings.model_fields}
     told = []
@@ -235,7 +237,7 @@ def unknown(environment: Iterable[str]) -> list[str]:
     return told
 
 
-def effective(**flags: Any) -> Settings:  # noqa: ANN401 - the flags' types are those of the settings
+def load_settings(**flags: Any) -> Settings:  # noqa: ANN401 - the flags' types are those of the settings
     """Return the settings, flags first where they are not None; raises SettingsError."""
     try:
         return Settings(**{name: value for name, value in flags.items() if value is not None})
@@ -246,6 +248,6 @@ def effective(**flags: Any) -> Settings:  # noqa: ANN401 - the flags' types are 
 def describe_errors(error: ValidationError) -> str:
     """Return one line per invalid setting, starting with its environment variable."""
     # A model validator starts its message with the name of the setting at fault.
-    messages = [fault.removeprefix("settings: ") for fault in faults(error, "settings")]
+    messages = [fault.removeprefix("settings: ") for fault in format_errors(error, "settings")]
     parts = [message.partition(":") for message in messages]
     return "\n".join(f"{PREFIX}{name.upper()}:{reason}" for name, _, reason in parts)

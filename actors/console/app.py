@@ -27,7 +27,7 @@ from actors.console.api import Api
 from actors.console.errors import ApiError
 from actors.console.projections.monitor import Monitor
 from actors.console.security import HOME, PAGES, SIGN_IN, Authenticator, SecurityMiddleware
-from actors.worker.health import served
+from actors.worker.health import serve_app
 from statecharts.policies.policy import Policies
 
 WEB = Path(__file__).parent / "web"
@@ -59,7 +59,7 @@ async def serve_console(
     host, port = listener.getsockname()[:2]
     log.info("console_listening", host=host, port=port)
     logging.getLogger("uvicorn.error").addFilter(_is_not_cancellation)
-    async with served(listener, app, log, "console", (monitor.run(),)):
+    async with serve_app(listener, app, log, "console", (monitor.run(),)):
         try:
             yield
         finally:

@@ -12,25 +12,25 @@ from pydantic import BaseModel, ConfigDict, Field, ValidationError, model_valida
 from structlog.typing import FilteringBoundLogger
 
 from actors.admin.dead_letters import (
-    MAY_GET_BETTER,
-    CannotHold,
-    Letter,
-    Stopped,
-    Wanted,
-    groups,
-    hold,
-    planned,
+    RETRYABLE_CODES,
+    DeadLetter,
+    Filter,
+    QueueUnavailableError,
+    RedriveError,
+    fetch_dead_letters,
+    plan_redrive,
+    predict_rejection,
     redrive,
-    refused_again,
+    summarize_by_code,
 )
 from actors.broker.clock import Clock
 from actors.broker.topology import DEAD_LETTERS
 from actors.broker.transport import Connection, Transport, TransportError
 from actors.console.errors import ApiError, broker_unavailable
 from actors.console.views import Json
-from statecharts.messages.errors import faults
+from statecharts.messages.errors import format_errors
 
-MAX_LETTERS = 2_000
+MAX_DEAD_LETTERS = 2_000
 """Bounds the console's memory use. Larger queues need `seatwarden dead-letters`."""
 MAX_EXAMPLES = 20
 MAX_BODY_BYTES = 4_096
@@ -56,7 +56,7 @@ class _Selection(BaseModel):
     model_config = ConfigDict(extra="forbid", strict=True)
 
     code: Id | None = None
-    ids: Annotated[list[Id], Field(min_length=1, max_length=MAX_LETTERS)] | None = None
+    ids: Annotated[list[Id], Field(min_length=1, max_length=MAX_DEAD_LETTERS)] | None = None
 
     @model_validator(mode="after")
     def _require_one_field(self) -> Self:
@@ -102,7 +102,7 @@ class DeadLetters:
             selection = _Selection.model_validate_json(body)
         except ValidationError as error:
             advice = 'Send {"code": ...} or {"ids": [...]}.'
-            raise ApiError(422, "unusable", faults(error, "body")[0], advice) from None
+            raise ApiError(422, "unusable", format_errors(error, "body")[0], advice) from None
         async with self._lock:
             self._cache = None
             # Cancellation between publishing and acknowledging would duplicate a letter.
@@ -110,43 +110,45 @@ class DeadLetters:
 
     async def _summarize(self) -> Json:
         async with self._connect() as connection:
-            if (count := await _queue_length(connection)) > MAX_LETTERS:
+            if (count := await _queue_length(connection)) > MAX_DEAD_LETTERS:
                 reason = f"{_too_many(count)}. {USE_COMMAND}"
                 return {"total": count, "not_looked_at": count, "codes": [], "why": reason}
-            async with hold(connection, Wanted()) as held:
-                letters, unread = list(held.letters), held.beyond
+            async with fetch_dead_letters(connection, Filter()) as held:
+                letters, unread = list(held.letters), held.unread
         now = self._clock.now()
         return {
             "total": len(letters) + unread,
             "not_looked_at": unread,
-            "codes": [_describe_group(group, letters, now) for group in groups(letters)],
+            "codes": [_describe_group(group, letters, now) for group in summarize_by_code(letters)],
         }
 
     async def _redrive_and_log(self, selection: _Selection, address: str) -> Json:
         ids = tuple(selection.ids or ())
         log = self._log.bind(address=address, code=selection.code, ids=len(ids))
         try:
-            result = await self._redrive(Wanted(ids, (selection.code,) if selection.code else ()))
+            result = await self._redrive(Filter(ids, (selection.code,) if selection.code else ()))
         except ApiError as error:
             log.warning("console_redrive_failed", reason=str(error))
             raise
         log.info("console_redrive", redriven=result["redriven"], left=result["left"])
         return result
 
-    async def _redrive(self, criteria: Wanted) -> Json:
+    async def _redrive(self, criteria: Filter) -> Json:
         async with self._connect() as connection:
-            if (count := await _queue_length(connection)) > MAX_LETTERS:
+            if (count := await _queue_length(connection)) > MAX_DEAD_LETTERS:
                 raise ApiError(409, "too-many-letters", _too_many(count), USE_COMMAND)
-            async with hold(connection, criteria) as held:
-                plan = planned(held.letters, criteria, self._clock.now(), again=False)
+            async with fetch_dead_letters(connection, criteria) as held:
+                plan = plan_redrive(
+                    held.letters, criteria, self._clock.now(), include_redriven=False
+                )
                 redriven = await redrive(connection, held.consumer, plan.to_send)
                 notes = [
                     *_count_reasons("skipped", plan.skipped),
-                    *_count_reasons("will be refused again", plan.hopeless),
+                    *_count_reasons("will be refused again", plan.expected_rejections),
                 ]
                 return {
                     "redriven": redriven,
-                    "left": held.looked_at + held.beyond - redriven,
+                    "left": held.scanned + held.unread - redriven,
                     "told": notes if held.letters else ["There are no letters of that kind."],
                 }
 
@@ -158,27 +160,27 @@ class DeadLetters:
                 yield connection
             finally:
                 await connection.close()
-        except (CannotHold, Stopped) as error:
+        except (QueueUnavailableError, RedriveError) as error:
             raise ApiError(409, "not-now", str(error), "Try again in a moment.") from error
         except TransportError as error:
             raise broker_unavailable(error) from error
 
 
 async def _queue_length(connection: Connection) -> int:
-    stats = await connection.survey(DEAD_LETTERS)
+    stats = await connection.queue_stats(DEAD_LETTERS)
     return stats.messages if stats else 0
 
 
 def _too_many(count: int) -> str:
-    return f"there are {count} dead letters, and the console reads at most {MAX_LETTERS}"
+    return f"there are {count} dead letters, and the console reads at most {MAX_DEAD_LETTERS}"
 
 
-def _count_reasons(outcome: str, letters: Iterable[tuple[Letter, str]]) -> list[str]:
+def _count_reasons(outcome: str, letters: Iterable[tuple[DeadLetter, str]]) -> list[str]:
     reasons = Counter(reason for _, reason in letters)
     return [f"{count} {outcome}: {reason}" for reason, count in reasons.items()]
 
 
-def _describe_group(group: Mapping[str, Any], letters: Iterable[Letter], now: int) -> Json:
+def _describe_group(group: Mapping[str, Any], letters: Iterable[DeadLetter], now: int) -> Json:
     code = group["code"]
     members = [letter for letter in letters if letter.code == code]
     return {
@@ -187,18 +189,18 @@ def _describe_group(group: Mapping[str, Any], letters: Iterable[Letter], now: in
         "redriven": group["redriven"],
         "what": DESCRIPTIONS.get(code, "This version does not know the error code."),
         "do": group["to_do"],
-        "gets_better": code in MAY_GET_BETTER,
+        "gets_better": code in RETRYABLE_CODES,
         "refused_again": sum(
-            1 for letter in members if not letter.redriven and refused_again(letter, now)
+            1 for letter in members if not letter.redriven and predict_rejection(letter, now)
         ),
         "letters": [_describe_letter(letter, now) for letter in members[:MAX_EXAMPLES]],
     }
 
 
-def _describe_letter(letter: Letter, now: int) -> Json:
+def _describe_letter(letter: DeadLetter, now: int) -> Json:
     attributes = letter.attributes
     return {
-        "id": letter.name,
+        "id": letter.id,
         "received": letter.received or None,
         "source": attributes.get("source"),
         "type": attributes.get("type"),
@@ -207,7 +209,7 @@ def _describe_letter(letter: Letter, now: int) -> Json:
         "table_id": letter.table,
         "detail": letter.detail,
         "redriven": letter.redriven,
-        "first_refused": letter.first_refused or None,
-        "refused_again": refused_again(letter, now),
+        "first_refused": letter.first_rejected or None,
+        "refused_again": predict_rejection(letter, now),
         "body": letter.body[:MAX_BODY_BYTES].decode(errors="replace"),
     }

@@ -14,10 +14,10 @@ from actors.console.views import Json
 from actors.policy import PolicyError, scenarios
 from actors.policy.scenarios import Scenario, ScenarioError
 from actors.shard.shard import Shard
-from actors.shard.timeline import Timeline, fullness
+from actors.shard.timeline import Timeline, entry_count
 from statecharts.base.states import Trigger
 from statecharts.base.time import SECOND
-from statecharts.messages.errors import faults
+from statecharts.messages.errors import format_errors
 from statecharts.messages.outputs import DecisionMade, EventRefused, Output
 from statecharts.policies.policy import Policies, Policy
 
@@ -129,7 +129,7 @@ async def run_request(body: bytes, policies: Policies) -> Json:
     try:
         request = _Request.model_validate_json(body)
     except ValidationError as error:
-        raise _invalid(*faults(error, "body")) from None
+        raise _invalid(*format_errors(error, "body")) from None
     if request.form is not None and request.scenario is None:
         return _run_form(request.form, policies)
     if request.scenario is not None and request.form is None:
@@ -143,11 +143,14 @@ def _run_form(form: Form, policies: Policies) -> Json:
     try:
         scenario = Scenario.model_validate(definition)
     except ValidationError as error:
-        raise _invalid(*faults(error, "form")) from None
+        raise _invalid(*format_errors(error, "form")) from None
     run, outputs = _run_scenario(scenario, _with_default(policy, policies))
     if run["refused"]:
         raise _invalid(*(refusal["detail"] for refusal in run["refused"]))
-    document = {"policy": policy, "scenarios": [{**definition, **scenarios.expectations(outputs)}]}
+    document = {
+        "policy": policy,
+        "scenarios": [{**definition, **scenarios.to_expectations(outputs)}],
+    }
     return {"faults": [], "runs": [run], "scenario": _to_yaml(document)}
 
 
@@ -158,15 +161,15 @@ async def _run_file(text: str, policies: Policies) -> Json:
     for index, scenario in enumerate(cases):
         run, outputs = _run_scenario(scenario, policies)
         runs.append(run)
-        if not scenario.expects:
-            document["scenarios"][index] |= scenarios.expectations(outputs)
-    is_unchanged = all(scenario.expects for scenario in cases)
+        if not scenario.has_expectations:
+            document["scenarios"][index] |= scenarios.to_expectations(outputs)
+    is_unchanged = all(scenario.has_expectations for scenario in cases)
     return {"faults": [], "runs": runs, "scenario": text if is_unchanged else _to_yaml(document)}
 
 
 def _parse_file(text: str, policies: Policies) -> tuple[Policies, tuple[Scenario, ...], Json]:
     try:
-        document = scenarios.document_of(text, SOURCE_NAME)
+        document = scenarios.parse_document(text, SOURCE_NAME)
         selected, cases = scenarios.read(
             document, SOURCE_NAME, lambda policy: _with_default(policy, policies)
         )
@@ -192,16 +195,16 @@ def _with_default(policy: str | Policy, policies: Policies) -> Policies:
 
 
 def _run_scenario(scenario: Scenario, policies: Policies) -> tuple[Json, list[Output]]:
-    shard = Shard(policies, timelines=True)
-    outputs = [output for batch in scenarios.played(scenario, shard) for output in batch]
+    shard = Shard(policies, record_histories=True)
+    outputs = [output for batch in scenarios.run_events(scenario, shard) for output in batch]
     decision = next((output for output in outputs if isinstance(output, DecisionMade)), None)
-    record = _select_record(shard.take_timelines(), decision.turn_id if decision else None)
-    differences = scenarios.differences(scenario, outputs)
+    record = _select_record(shard.drain_timelines(), decision.turn_id if decision else None)
+    differences = scenarios.find_mismatches(scenario, outputs)
     run = {
         "name": scenario.name,
-        "passed": not differences if scenario.expects else None,
+        "passed": not differences if scenario.has_expectations else None,
         "expected_faults": [
-            f"{difference.what}: expected {difference.expected}, came {difference.came}"
+            f"{difference.kind}: expected {difference.expected}, came {difference.actual}"
             for difference in differences
         ],
         "decision": decision and {**decision.data(), "at_seconds": _elapsed(decision.at)},
@@ -217,9 +220,9 @@ def _run_scenario(scenario: Scenario, policies: Policies) -> tuple[Json, list[Ou
 
 def _select_record(timelines: list[Timeline], turn_id: str | None) -> Json | None:
     """Return the most complete record of a turn, by default of the one that closed last."""
-    turn_id = turn_id or (timelines[-1].story.turn_id if timelines else None)
-    records = [timeline.as_json() for timeline in timelines if timeline.story.turn_id == turn_id]
-    return max(records, key=fullness, default=None)
+    turn_id = turn_id or (timelines[-1].history.turn_id if timelines else None)
+    records = [timeline.as_json() for timeline in timelines if timeline.history.turn_id == turn_id]
+    return max(records, key=entry_count, default=None)
 
 
 def _elapsed(time: int) -> float:

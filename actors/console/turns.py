@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 
-from actors.audit.answer import answer
-from actors.broker.streams import StreamMissing
+from actors.audit.answer import explain_outcome
+from actors.broker.streams import StreamMissingError
 from actors.broker.transport import TransportError
 from actors.console.errors import ApiError, broker_unavailable
 from actors.console.projections.audit import Record, format_time, transitions_taken, turn_key
@@ -19,9 +19,9 @@ from actors.console.projections.search import (
     search,
 )
 from actors.console.views import Json, attribution, describe_seat, is_published
-from statecharts.base.digests import short
+from statecharts.base.digests import digest64
 from statecharts.base.time import to_rfc3339
-from statecharts.chart import OPEN
+from statecharts.chart import OPEN_STATES
 
 NO_RECORD: Json = {
     "record": None,
@@ -79,7 +79,7 @@ async def get_turn(monitor: Monitor, table_id: str, turn_id: str) -> Json:
         ApiError: If the turn is not found or the audit stream is unavailable.
     """
     await monitor.catch_up()
-    for shard, seat in monitor.seats(*OPEN):
+    for shard, seat in monitor.seats(*OPEN_STATES):
         if seat.table_id == table_id and seat.turn and seat.turn.turn_id == turn_id:
             return {**NO_RECORD, "open": describe_seat(shard, seat)}
     result = await _search(monitor, Query.for_turn(table_id, turn_id), 1, None)
@@ -118,7 +118,7 @@ def describe_record(data: Record) -> Json:
     try:
         policy = (data["policy"]["name"], data["policy"]["digest"])
         return description | {
-            "answer": answer(data),
+            "answer": explain_outcome(data),
             "whose": decision and attribution(*policy, decision["basis"], decision["point"]),
             "is_published": is_published(*policy),
             "sessions": _sessions(data),
@@ -134,12 +134,12 @@ async def _search(
         connection = await monitor.connection()
         end = None if monitor.audit.offset is None else monitor.audit.offset + 1
         return await search(connection, query, monitor.clock.now(), limit, end, before)
-    except (StreamMissing, TransportError) as error:
+    except (StreamMissingError, TransportError) as error:
         raise broker_unavailable(error) from error
 
 
 def _open_turns(monitor: Monitor) -> Iterator[Json]:
-    for _, seat in monitor.seats(*OPEN):
+    for _, seat in monitor.seats(*OPEN_STATES):
         if turn := seat.turn:
             yield {
                 "table_id": seat.table_id,
@@ -172,7 +172,7 @@ def _sessions(data: Record) -> list[Json]:
     The record stores digests. A session's id is known only if an event in the turn contains it.
     """
     ids = [entry.get("facts", {}).get("session_id") for entry in data["entries"]]
-    by_digest = {f"{short(session_id):016x}": session_id for session_id in ids if session_id}
+    by_digest = {f"{digest64(session_id):016x}": session_id for session_id in ids if session_id}
     return [
         {
             "name": by_digest.get(session["session"]),

@@ -12,16 +12,16 @@ from typing import Any
 from actors.console.projections.audit import HOUR, TurnKey, format_time
 from actors.console.projections.journal import JournalFollower, ShardState
 from actors.console.projections.monitor import Monitor
-from actors.policy import DEFAULT, bundled
-from statecharts.base.digests import short
+from actors.policy import DEFAULT, load_bundled
+from statecharts.base.digests import digest64
 from statecharts.base.states import State
 from statecharts.base.time import SECOND, to_rfc3339
-from statecharts.machine import outlook
+from statecharts.machine import forecast_decision
 from statecharts.messages.outputs import DecisionMade
-from statecharts.model.context import Interruption
+from statecharts.model.context import Outage
 from statecharts.model.presence import is_connected
 from statecharts.model.seat import Seat
-from statecharts.policies.rules import GROUNDS, Basis
+from statecharts.policies.rules import RATIONALES, Basis
 
 Json = dict[str, Any]
 
@@ -108,7 +108,7 @@ def describe_seat(shard: ShardState, seat: Seat) -> Json:
         ids = dict.fromkeys(("player_id", "hand_id", "turn_id"))
         details = dict.fromkeys(("policy", "since", "pot_big_blinds", "to_call", "next"))
         return {**common, **ids, **details, "paused": False, "held": False}
-    decision = outlook(seat, shard.context(seat.table_id))
+    decision = forecast_decision(seat, shard.context(seat.table_id))
     return {
         **common,
         "player_id": turn.player_id,
@@ -127,7 +127,7 @@ def describe_seat(shard: ShardState, seat: Seat) -> Json:
 
 def is_published(name: str, digest: str) -> bool:
     """Return whether a policy is the unmodified default, whose clauses the rules cite."""
-    return name == DEFAULT and digest == bundled().by_name[name].digest
+    return name == DEFAULT and digest == load_bundled().by_name[name].digest
 
 
 def attribution(name: str, digest: str, basis: str, clause: str | None = None) -> str:
@@ -144,7 +144,7 @@ def _describe_forecast(decision: DecisionMade) -> Json:
         "at": to_rfc3339(decision.at),
         "action": decision.action.value,
         "rule": decision.rule.value,
-        "sentence": GROUNDS[decision.rule].sentence,
+        "sentence": RATIONALES[decision.rule].sentence,
         "basis": decision.basis.value,
         "whose": attribution(decision.policy.name, decision.policy.digest, decision.basis),
     }
@@ -153,7 +153,7 @@ def _describe_forecast(decision: DecisionMade) -> Json:
 def _is_connected(seat: Seat) -> bool | None:
     if seat.turn is None:
         return None
-    return is_connected(seat.sessions, short(seat.turn.player_id), seat.turn.told_connected)
+    return is_connected(seat.sessions, digest64(seat.turn.player_id), seat.turn.engine_connected)
 
 
 def _urgency(entry: tuple[ShardState, Seat]) -> tuple[bool, bool, float, str, int]:
@@ -209,7 +209,7 @@ class _Outage:
 
 
 def describe_outages(
-    by_shard: Mapping[int, Sequence[Interruption]], postponed: Mapping[TurnKey, int], now: int
+    by_shard: Mapping[int, Sequence[Outage]], postponed: Mapping[TurnKey, int], now: int
 ) -> list[Json]:
     """Return the last hour's outages, newest first, merging those that overlap across shards.
 

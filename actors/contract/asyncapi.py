@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from actors.broker.slots import SLOTS, TO_ALL
+from actors.broker.slots import BROADCAST_KEY, SLOTS
 from actors.broker.topology import DEAD_LETTERS, DECISIONS, EVENTS
 from actors.contract import examples, schemas
 from actors.contract.messages import (
@@ -13,11 +13,11 @@ from actors.contract.messages import (
     INPUTS,
     OUTPUTS,
     Schema,
+    describe_model,
     full_type,
-    said_of,
 )
 from statecharts.messages import batches, events
-from statecharts.messages.outputs import OfATurn, Output
+from statecharts.messages.outputs import Output, TurnOutput
 
 BINDING = "0.3.0"
 """The version of AsyncAPI's binding for AMQP 0-9-1."""
@@ -97,7 +97,7 @@ def _channels() -> Schema:
             "bindings": _exchange(EVENTS),
         },
         "eventsForAll": {
-            "address": TO_ALL,
+            "address": BROADCAST_KEY,
             "title": "Events for all tables",
             "description": f"Publish to the exchange {EVENTS}, with this routing key.",
             "messages": _messages_of(*of_all, BATCH),
@@ -128,11 +128,11 @@ def _channels() -> Schema:
 
 def _decisions(output: type[Output]) -> Schema:
     """Return the channel of an output: bind a durable queue of your own to its exchange."""
-    is_of_a_seat = issubclass(output, OfATurn)
+    is_of_a_seat = issubclass(output, TurnOutput)
     known = "" if is_of_a_seat else " What is not known is `-`."
     return {
         "address": f"{output.name}.{{table}}.{{seat}}",
-        "title": said_of(output),
+        "title": describe_model(output),
         "description": f"Bind a durable queue of your own to the exchange {DECISIONS} before the "
         f"first event, with the key `{output.name}.#`.{known}",
         "parameters": _WHOM,
@@ -169,7 +169,7 @@ def _operations() -> Schema:
             _named(f"send.{name}"): {
                 "action": "send",
                 "channel": {"$ref": f"#/channels/{_named(name)}"},
-                "summary": said_of(output),
+                "summary": describe_model(output),
                 **sends,
             }
             for name, output in OUTPUTS.items()
@@ -234,5 +234,5 @@ def _schemas() -> Schema:
 
 def _refused_payload() -> Schema:
     """Return a message that was refused for what the example's headers say."""
-    (turn, *_) = examples.of_input("turn.started")
+    (turn, *_) = examples.input_examples("turn.started")
     return {**turn, "id": "9f2c-0", "data": {**turn["data"], "to_call": 0.5}}

@@ -12,18 +12,18 @@ from typing import Any
 from actors.contract.messages import full_type
 from statecharts.base.states import State, Trigger
 from statecharts.base.time import from_rfc3339
-from statecharts.messages.errors import Code
+from statecharts.messages.errors import RejectionCode
 from statecharts.messages.outputs import (
     ConnectionStorm,
     DecisionMade,
     EventRefused,
     Output,
-    PolicyName,
+    PolicyRef,
     SeatAdvice,
     SeatChanged,
     TurnUncovered,
 )
-from statecharts.messages.traces import Trace
+from statecharts.messages.traces import TraceContext
 from statecharts.policies.rules import Action, Basis, Rule
 
 ENGINE, GATEWAY = "/engines/ring-3", "/gateways/eu-1"
@@ -49,7 +49,7 @@ def _said(
     return event if data is None else {**event, "data": data}
 
 
-STORY: tuple[dict[str, Any], ...] = (
+EVENTS: tuple[dict[str, Any], ...] = (
     _said(
         "player.connected", "g1-880", GATEWAY, "20:14:50", "t1/4",
         {"player_id": "p9", "session_id": "s-31", "sole": True},
@@ -132,17 +132,17 @@ STORY: tuple[dict[str, Any], ...] = (
 """What engine and gateway have published, in order."""
 
 
-def of_input(name: str) -> list[dict[str, Any]]:
+def input_examples(name: str) -> list[dict[str, Any]]:
     """Return the examples of a message that is published to us."""
-    return [event for event in STORY if event["type"] == full_type(name)]
+    return [event for event in EVENTS if event["type"] == full_type(name)]
 
 
 BATCH: list[dict[str, Any]] = [
-    event for event in STORY if event["id"] in ("9f2c-2", "9f2c-3")
+    event for event in EVENTS if event["id"] in ("9f2c-2", "9f2c-3")
 ]  # the action, and the next turn with it
 
-_ADDA52 = PolicyName(name="adda52", digest="e907eb11ad61dd63")
-_HOUSE = PolicyName(name="house", digest="5d41402abc4b2a76")
+_ADDA52 = PolicyRef(name="adda52", digest="e907eb11ad61dd63")
+_HOUSE = PolicyRef(name="house", digest="5d41402abc4b2a76")
 _P9: dict[str, Any] = {
     "table_id": "t1", "seat": 4, "hand_id": "h77", "turn_id": "h77-12", "player_id": "p9",
 }  # fmt: skip
@@ -168,13 +168,13 @@ _FOLDED = DecisionMade(
 )  # fmt: skip
 _DISCARDED = DecisionMade(
     at=_at("20:17:15"), **_P5, seq=2, action=Action.DISCARD, card="7d", rule=Rule.CHOSEN_CARD,
-    basis=Basis.OURS, policy=_ADDA52, connected=True, to_call=None, time_bank_used_ms=0, late_ms=0,
+    basis=Basis.ASSUMPTION, policy=_ADDA52, connected=True, to_call=None, time_bank_used_ms=0, late_ms=0,
 )  # fmt: skip
 _ALL_IN = DecisionMade(
     at=_at("21:02:10"), **_p9_later("h91", "h91-7"), seq=31, action=Action.ALL_IN,
-    card=None, rule=Rule.ALL_IN_PROTECTED, basis=Basis.OURS, policy=_HOUSE, connected=False,
+    card=None, rule=Rule.ALL_IN_PROTECTED, basis=Basis.ASSUMPTION, policy=_HOUSE, connected=False,
     to_call="2.50", time_bank_used_ms=4_000, late_ms=2, budget_left_ms=61_500, protection_left=0,
-    trace=Trace(TRACE).through("f" * 16),
+    trace=TraceContext(TRACE).with_span("f" * 16),
 )  # fmt: skip
 _TO_BUFFER = SeatChanged(
     at=_at("20:15:20.250"), **_P9, seq=2, from_=State.ACTING, to=State.BUFFER,
@@ -211,17 +211,17 @@ _STORM_OF_ALL = ConnectionStorm(
 )  # fmt: skip
 _REFUSED = EventRefused(
     at=_at("20:15:00.262"), table_id="t1", seat=4, refused_source=ENGINE, refused_id="9f2c-0",
-    hand_id="h77", turn_id="h77-12", player_id="p9", code=Code.INVALID,
+    hand_id="h77", turn_id="h77-12", player_id="p9", code=RejectionCode.INVALID,
     detail='data.to_call: must be an integer in minor units or a decimal string such as "0.50"',
-    body="",
+    body_digest="",
 )  # fmt: skip
 _UNREADABLE = EventRefused(
     at=_at("20:15:00.262"), **_OF_NOBODY, refused_source=None, refused_id=None, hand_id=None,
-    turn_id=None, player_id=None, code=Code.MALFORMED,
-    detail="not a JSON object: a CloudEvent in structured mode is one", body="",
+    turn_id=None, player_id=None, code=RejectionCode.MALFORMED,
+    detail="not a JSON object: a CloudEvent in structured mode is one", body_digest="",
 )  # fmt: skip
 
-OF_OUTPUTS: Mapping[str, tuple[Output, ...]] = {
+OUTPUT_EXAMPLES: Mapping[str, tuple[Output, ...]] = {
     DecisionMade.name: (_FOLDED, _DISCARDED, _ALL_IN),
     SeatChanged.name: (_TO_BUFFER, _DECIDED, _CLOSED),
     SeatAdvice.name: (_SIT_OUT, _VACATE),
@@ -231,11 +231,11 @@ OF_OUTPUTS: Mapping[str, tuple[Output, ...]] = {
 }
 """Of each output so many that each field is there in one of them, and left out or null in one if it
 can be: so the schemas know which are."""
-OF_THE_STORY: tuple[Output, ...] = (_TO_BUFFER, _FOLDED, _DECIDED, _DISCARDED, _UNCOVERED)
+EXPECTED_OUTPUTS: tuple[Output, ...] = (_TO_BUFFER, _FOLDED, _DECIDED, _DISCARDED, _UNCOVERED)
 """Of the outputs those that the story leads to, under the default policy."""
 
 DEAD_LETTER: dict[str, Any] = {
-    "code": Code.INVALID.value,
+    "code": RejectionCode.INVALID.value,
     "detail": _REFUSED.detail,
     "received": f"{DAY}20:15:00.262000Z",
     "seatwarden-redriven": 1,

@@ -10,10 +10,10 @@ from actors.contract import asyncapi, schemas
 from actors.contract.messages import BATCH, DEAD_LETTER, INPUTS, OUTPUTS, Schema
 
 FOLDER = Path(__file__).parent / "files"
-DOCUMENT = "asyncapi.json"
+ASYNCAPI_FILE = "asyncapi.json"
 
 
-def file_of(name: str) -> str:
+def file_name(name: str) -> str:
     """Return the name of a message's file.
 
     >>> file_of("turn.started"), file_of("dead-letter")
@@ -27,14 +27,14 @@ def read(file: str) -> bytes:
     return (FOLDER / file).read_bytes()
 
 
-def made() -> dict[str, bytes]:
+def generate() -> dict[str, bytes]:
     """Return all files as the models give them."""
     return {name: _written(schema) for name, schema in _schemas()}
 
 
 def write(folder: Path = FOLDER) -> None:
     """Write all files, and remove those of messages that are no more."""
-    wanted = made()
+    wanted = generate()
     for file in folder.glob("*.json"):
         if file.name not in wanted:
             file.unlink()
@@ -44,7 +44,7 @@ def write(folder: Path = FOLDER) -> None:
 
 def check(folder: Path = FOLDER) -> list[str]:
     """Return the names of files that are missing, that differ, or that are of no message."""
-    wanted = made()
+    wanted = generate()
     there = {file.name: file.read_bytes() for file in folder.glob("*.json")}
     return sorted(
         name for name in wanted.keys() | there.keys() if wanted.get(name) != there.get(name)
@@ -53,12 +53,12 @@ def check(folder: Path = FOLDER) -> list[str]:
 
 def _schemas() -> Iterator[tuple[str, Schema]]:
     for name in INPUTS:
-        yield file_of(name), schemas.input_schema(name)
-    yield file_of(BATCH), schemas.batch_schema()
+        yield file_name(name), schemas.input_schema(name)
+    yield file_name(BATCH), schemas.batch_schema()
     for name in OUTPUTS:
-        yield file_of(name), schemas.output_schema(name)
-    yield file_of(DEAD_LETTER), schemas.dead_letter_schema()
-    yield DOCUMENT, asyncapi.document()
+        yield file_name(name), schemas.output_schema(name)
+    yield file_name(DEAD_LETTER), schemas.dead_letter_schema()
+    yield ASYNCAPI_FILE, asyncapi.document()
 
 
 def _written(schema: Schema) -> bytes:

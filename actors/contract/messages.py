@@ -16,7 +16,7 @@ from statecharts.messages.outputs import (
     SeatChanged,
     TurnUncovered,
 )
-from statecharts.messages.payloads import OF_A_TABLE, PAYLOADS, Data, TurnStarted
+from statecharts.messages.payloads import OF_A_TABLE, PAYLOADS, Payload, TurnStarted
 
 Schema = dict[str, Any]
 About = Literal["seat", "table", "all"]
@@ -26,12 +26,12 @@ class Input(NamedTuple):
     """A message that gateways and engines publish."""
 
     name: str
-    model: type[Data]
+    model: type[Payload]
     about: About
     """What its subject names."""
 
 
-_MODELS: Mapping[Trigger, type[Data]] = {Trigger.TURN_STARTED: TurnStarted, **PAYLOADS}
+_MODELS: Mapping[Trigger, type[Payload]] = {Trigger.TURN_STARTED: TurnStarted, **PAYLOADS}
 INPUTS: Mapping[str, Input] = {
     name.value: Input(
         name.value,
@@ -67,6 +67,6 @@ def full_type(name: str) -> str:
     return f"seatwarden.{name}.v1"
 
 
-def said_of(thing: type) -> str:
+def describe_model(thing: type) -> str:
     """Return a class's docstring as one line of text."""
     return " ".join(inspect.cleandoc(thing.__doc__ or "").split())

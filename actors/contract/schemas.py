@@ -20,23 +20,23 @@ from actors.contract.messages import (
     About,
     Input,
     Schema,
+    describe_model,
     full_type,
-    said_of,
 )
 from statecharts.base import time as instants
 from statecharts.base.states import Trigger
 from statecharts.messages.batches import MAX_EVENTS
-from statecharts.messages.errors import Code
-from statecharts.messages.events import MAX_BYTES, MAX_DEPTH, TABLE
-from statecharts.messages.outputs import SOURCE, ConnectionStorm, EventRefused, OfATurn, Output
-from statecharts.messages.payloads import MAX_STRING, TURNS
+from statecharts.messages.errors import RejectionCode
+from statecharts.messages.events import MAX_BYTES, MAX_DEPTH, TABLE_ID_PATTERN
+from statecharts.messages.outputs import SOURCE, ConnectionStorm, EventRefused, Output, TurnOutput
+from statecharts.messages.payloads import MAX_STRING_LENGTH, TURN_MODELS
 
 _DIALECT = "https://json-schema.org/draft/2020-12/schema"
 
 _SPECVERSION: Schema = {"const": "1.0", "description": "The version of CloudEvents."}
 EXTRA_CONSTRAINTS = (
     f"the bounds of a message ({MAX_BYTES // 1024} KiB, {MAX_DEPTH} levels)",
-    f"that names and unknown strings in it have at most {MAX_STRING} characters",
+    f"that names and unknown strings in it have at most {MAX_STRING_LENGTH} characters",
     "that a stamp is a time that there is, in the years 1970 to 8999, and no leap second",
     "that an integer is not written as 100.0 or 1e2",
     "that `contributed` is not above the sum of `pots`",
@@ -45,17 +45,21 @@ EXTRA_CONSTRAINTS = (
 )
 """Reasons for refusing an event that JSON Schema cannot express."""
 
-_INPUT_TIME: Schema = {"type": "string", "format": "date-time", "pattern": f"^{instants.FORM}$"}
+_INPUT_TIME: Schema = {
+    "type": "string",
+    "format": "date-time",
+    "pattern": f"^{instants.RFC3339_PATTERN}$",
+}
 
-_TEXT: Schema = {"type": "string", "minLength": 1, "maxLength": MAX_STRING}
+_TEXT: Schema = {"type": "string", "minLength": 1, "maxLength": MAX_STRING_LENGTH}
 
 _SUBJECTS: dict[About, Schema] = {
     "seat": {
         "type": "string",
-        "pattern": f"^{TABLE}/(10|[1-9])$",
+        "pattern": f"^{TABLE_ID_PATTERN}/(10|[1-9])$",
         "description": "`<table_id>/<seat>`, seats 1 to 10.",
     },
-    "table": {"type": "string", "pattern": f"^{TABLE}$", "description": "`<table_id>`."},
+    "table": {"type": "string", "pattern": f"^{TABLE_ID_PATTERN}$", "description": "`<table_id>`."},
 }
 
 _OUTPUT_TIME: Schema = {
@@ -120,7 +124,11 @@ def input_schema(name: str) -> Schema:
     required += [] if subject is None else ["subject"]
     required += ["data"] if needs_data else []
     return _object_schema(
-        full_type(name), said_of(message.model), properties, required, examples.of_input(name)
+        full_type(name),
+        describe_model(message.model),
+        properties,
+        required,
+        examples.input_examples(name),
     )
 
 
@@ -155,15 +163,15 @@ def output_schema(name: str) -> Schema:
         "datacontenttype": {"const": "application/json", "description": "Of `data`."},
         "data": _output_data(output),
     }
-    if issubclass(output, OfATurn):
+    if issubclass(output, TurnOutput):
         required.append("subject")
-    samples = [item.cloudevent() for item in examples.OF_OUTPUTS[name]]
-    return _object_schema(full_type(name), said_of(output), properties, required, samples)
+    samples = [item.cloudevent() for item in examples.OUTPUT_EXAMPLES[name]]
+    return _object_schema(full_type(name), describe_model(output), properties, required, samples)
 
 
 def dead_letter_schema() -> Schema:
     """Return the schema of a dead letter's headers."""
-    code = _simplify(TypeAdapter(Code).json_schema())
+    code = _simplify(TypeAdapter(RejectionCode).json_schema())
     return _object_schema(
         DEAD_LETTER,
         "The headers of a message that was refused; its body is the bytes that came.",
@@ -185,7 +193,7 @@ def dead_letter_schema() -> Schema:
 def _input_data(message: Input) -> tuple[Schema, bool]:
     """Return the payload schema and whether the payload is required."""
     if message.name == Trigger.TURN_STARTED:
-        kinds = [_simplify(model.model_json_schema()) for model in TURNS.values()]
+        kinds = [_simplify(model.model_json_schema()) for model in TURN_MODELS.values()]
         return {"description": "By its `kind`.", "oneOf": kinds}, True
     data = _simplify(message.model.model_json_schema())
     del data["description"]  # The envelope already has it.
@@ -200,14 +208,14 @@ def _output_subject(output: type[Output]) -> Schema:
     if issubclass(output, EventRefused):
         description = "`<table_id>/<seat>` of the refused message, as much of it as could be read."
         return {"subject": {"type": "string", "description": description}}
-    pattern = f"^{TABLE}/(10|[1-9])$"
+    pattern = f"^{TABLE_ID_PATTERN}/(10|[1-9])$"
     return {
         "subject": {"type": "string", "pattern": pattern, "description": "`<table_id>/<seat>`."}
     }
 
 
 def _output_data(output: type[Output]) -> Schema:
-    samples = [(item, item.data()) for item in examples.OF_OUTPUTS[output.name]]
+    samples = [(item, item.data()) for item in examples.OUTPUT_EXAMPLES[output.name]]
     longest = max((data for _, data in samples), key=len)
     names = dict.fromkeys([*longest, *(name for _, data in samples for name in data)])
     return {

@@ -16,9 +16,9 @@ from itertools import count
 from typing import Any
 
 from actors.demo import script
-from actors.demo.events import EventFactory, Player, Sent, facts, seat_players
+from actors.demo.events import EventFactory, InputEvent, Player, game_fields, seat_players
 from actors.demo.game import BettingTurn, Deal, Deals, DiscardTurn, Turn
-from actors.demo.script import MIDDLE, Action, Pace, Plan, Span, Step, Timeline
+from actors.demo.script import MIDDLE, Action, Phase, Plan, Step, Timeline, Timing
 from actors.shard.shard import Shard
 from statecharts.base.states import Trigger
 from statecharts.base.time import MILLISECOND, SECOND, from_rfc3339, from_seconds
@@ -33,7 +33,7 @@ _BACK_FOR_HAND = 0.8
 
 
 @dataclass(frozen=True, slots=True)
-class Awaited:
+class DecisionWait:
     """A wait for a turn's decision, which times out at `until`."""
 
     turn_id: str
@@ -42,7 +42,7 @@ class Awaited:
 
 Decision = Mapping[str, Any]
 """The data of a `decision.made`."""
-Play = Generator[Sent | Awaited, Decision | None, None]
+TableRun = Generator[InputEvent | DecisionWait, Decision | None, None]
 
 
 @dataclass(slots=True)
@@ -67,7 +67,7 @@ class Table:
         table_id: str,
         deals: Sequence[Deal],
         *,
-        pace: Pace,
+        pace: Timing,
         policy: Policy,
         rng: random.Random,
         start: int,
@@ -89,7 +89,7 @@ class Table:
         self._hand = ""
         self._turns = 0
 
-    def play(self) -> Play:
+    def play(self) -> TableRun:
         """Play all the hands."""
         for number, deal in enumerate(self._deals, 1):
             if self._last_start is not None and self._now > self._last_start:
@@ -97,10 +97,10 @@ class Table:
             self._hand = f"{self.id}-{number}"
             self._turns = 0
             self._deal = deal
-            self._events = EventFactory(self.id, self._players, deal.game(), self._ids)
+            self._events = EventFactory(self.id, self._players, deal.start_game(), self._ids)
             yield from self._connect_players(self._participants(), is_first=number == 1)
             moments = 0
-            while moments != deal.moments and (turns := self._events.game.next()):
+            while moments != deal.max_turns and (turns := self._events.game.next_turns()):
                 yield from self._play_turns(turns)
                 moments += 1
             self._pause()
@@ -112,10 +112,12 @@ class Table:
         game = self._events.game
         seats = game.record.seats
         if self._deal.is_partial:
-            seats = tuple(seats[turn.player] for turn in game.next())
+            seats = tuple(seats[turn.player] for turn in game.next_turns())
         return [self._players[seat] for seat in seats]
 
-    def _connect_players(self, players: Sequence[Player], *, is_first: bool) -> Iterator[Sent]:
+    def _connect_players(
+        self, players: Sequence[Player], *, is_first: bool
+    ) -> Iterator[InputEvent]:
         """Connect all players for the first hand, and most disconnected ones for later hands."""
         self._pause()
         for player in players:
@@ -125,7 +127,7 @@ class Table:
 
     # -- Turns
 
-    def _play_turns(self, turns: Sequence[Turn]) -> Play:
+    def _play_turns(self, turns: Sequence[Turn]) -> TableRun:
         """Play one betting turn, or all discards at once: first the steps, then the decisions."""
         self._pause()
         start = self._now + (_BEFORE_DISCARD if isinstance(turns[0], DiscardTurn) else 0)
@@ -157,13 +159,13 @@ class Table:
             if turn.to_call and turn.contributed:
                 conditions.add("grace")
                 size = Fraction(turn.pot) / Fraction(turn.big_blind)
-                grace = self._policy.grace_for(
+                grace = self._policy.grace_period(
                     size.numerator, size.denominator, from_seconds(seconds)
                 )
             if bank:
                 conditions.add("bank")
         conditions.add("betting" if isinstance(turn, BettingTurn) else "discard")
-        timeline = script.timeline(
+        timeline = script.build_timeline(
             start,
             before=_BEFORE_DISCARD,
             turn=from_seconds(seconds),
@@ -171,10 +173,12 @@ class Table:
             buffer=self._policy.buffer,
             grace=grace,
         )
-        plan = script.choose(frozenset(conditions), self._chance, is_eventful=self._deal.is_partial)
+        plan = script.choose_plan(
+            frozenset(conditions), self._chance, is_eventful=self._deal.is_partial
+        )
         return _OpenTurn(turn, f"{self._hand}-{self._turns}", player, seconds, bank, timeline, plan)
 
-    def _started(self, current: _OpenTurn) -> Sent:
+    def _started(self, current: _OpenTurn) -> InputEvent:
         data = {
             "hand_id": self._hand,
             "turn_id": current.turn_id,
@@ -185,26 +189,26 @@ class Table:
             "connected": bool(current.player.sessions),
             "turn_seconds": current.seconds,
             **({"time_bank_seconds": current.bank} if current.bank else {}),
-            **facts(current.turn),
+            **game_fields(current.turn),
         }
         return self._events.create(Trigger.TURN_STARTED, self._now, data, seat=current.player.seat)
 
-    def _awaited(self, current: _OpenTurn) -> Awaited:
-        _, last = current.timeline.spans[Span.GRACE]
-        return Awaited(current.turn_id, last + from_seconds(self._pace.decision_timeout))
+    def _awaited(self, current: _OpenTurn) -> DecisionWait:
+        _, last = current.timeline.spans[Phase.GRACE]
+        return DecisionWait(current.turn_id, last + from_seconds(self._pace.decision_timeout))
 
-    def _close(self, current: _OpenTurn, decision: Decision | None) -> Sent:
+    def _close(self, current: _OpenTurn, decision: Decision | None) -> InputEvent:
         """Apply the decision, or check or fold if none arrived."""
         if decision is None:
             self._now = max(self._now, self._awaited(current).until)
-            done = self._events.game.decide(current.turn, "check")
+            done = self._events.game.apply_decision(current.turn, "check")
             return self._acted(current, done, "engine")
         due = from_rfc3339(decision["deadline"]) + from_seconds(self._pace.reaction)
         self._now = max(self._now, due)
-        done = self._events.game.decide(current.turn, decision["action"])
+        done = self._events.game.apply_decision(current.turn, decision["action"])
         return self._acted(current, done, "decision")
 
-    def _acted(self, current: _OpenTurn, action: str, by: str) -> Sent:
+    def _acted(self, current: _OpenTurn, action: str, by: str) -> InputEvent:
         current.is_closed = True
         data = {"hand_id": self._hand, "turn_id": current.turn_id, "action": action, "by": by}
         return self._events.create(Trigger.TURN_ACTED, self._now, data, seat=current.player.seat)
@@ -213,18 +217,18 @@ class Table:
 
     def _arrival(self, step: Step, current: _OpenTurn) -> int:
         if step.reported_in:
-            return current.timeline.within(step.reported_in, MIDDLE, self._chance)
-        return current.timeline.within(step.span, step.window, self._chance)
+            return current.timeline.pick_time(step.reported_in, MIDDLE, self._chance)
+        return current.timeline.pick_time(step.span, step.window, self._chance)
 
-    def _perform(self, step: Step, current: _OpenTurn) -> Iterator[Sent]:
+    def _perform(self, step: Step, current: _OpenTurn) -> Iterator[InputEvent]:
         player, events, now = current.player, self._events, self._now
         match step.action:
             case Action.ACT:
-                yield self._acted(current, events.game.play_record(current.turn), "player")
+                yield self._acted(current, events.game.play_recorded_action(current.turn), "player")
             case Action.RECONNECT | Action.OPEN_TAB | Action.REPLACE:
                 yield events.connected(player, now, sole=step.action is Action.REPLACE)
             case Action.DISCONNECT:
-                stamp = current.timeline.within(step.span, step.window, self._chance)
+                stamp = current.timeline.pick_time(step.span, step.window, self._chance)
                 while player.sessions:
                     yield events.disconnected(player, now, stamp if step.reported_in else now)
             case Action.CLOSE:
@@ -237,10 +241,10 @@ class Table:
     def _choice(self, step: Step, current: _OpenTurn) -> dict[str, Any]:
         cards = current.turn.cards if isinstance(current.turn, DiscardTurn) else ()
         card = self._chance.choice(cards) if step.action is Action.CHOOSE else None
-        turn = {} if step.span is Span.BEFORE else {"turn_id": current.turn_id}
+        turn = {} if step.span is Phase.BEFORE else {"turn_id": current.turn_id}
         return {"hand_id": self._hand, "card": card, **turn}
 
-    def _reset(self, player: Player) -> Iterator[Sent]:
+    def _reset(self, player: Player) -> Iterator[InputEvent]:
         """Restart the player's gateway. Its other players reconnect immediately."""
         others = [
             other
@@ -268,7 +272,7 @@ class Engine:
         *,
         run: str,
         seed: int,
-        pace: Pace,
+        pace: Timing,
         policy: Policy,
         start: int,
         last_start: int | None = None,
@@ -300,13 +304,15 @@ class Engine:
         self.table_ids = frozenset(table.id for table in tables)
         self._plays = [table.play() for table in tables]
         # Tables start lazily, which keeps start-up fast when there are hundreds.
-        self._pending: list[Sent | Awaited | None] = [Awaited("", instant) for instant in starts]
+        self._pending: list[InputEvent | DecisionWait | None] = [
+            DecisionWait("", instant) for instant in starts
+        ]
         self._schedule = [(instant, index) for index, instant in enumerate(starts)]
         """A heap of (time, table index). Stale entries are dropped lazily."""
         self._awaited: dict[str, int] = {}
         self._decided: dict[str, Decision] = {}
 
-    def next(self) -> int | None:
+    def next_time(self) -> int | None:
         """Return the time of the next event, table start or timeout; None when finished."""
         while self._schedule:
             instant, index = self._schedule[0]
@@ -316,16 +322,16 @@ class Engine:
             heapq.heappop(self._schedule)
         return None
 
-    def move(self) -> Sent | None:
+    def advance(self) -> InputEvent | None:
         """Make the next move and return the event to send, if it is one."""
         _, index = heapq.heappop(self._schedule)
         pending = self._pending[index]
-        if isinstance(pending, Awaited):
+        if isinstance(pending, DecisionWait):
             self._awaited.pop(pending.turn_id, None)
         self._resume(index, None)
-        return pending if isinstance(pending, Sent) else None
+        return pending if isinstance(pending, InputEvent) else None
 
-    def decide(self, decision: Decision) -> None:
+    def receive_decision(self, decision: Decision) -> None:
         """Accept the data of a `decision.made` event. Duplicates are ignored."""
         turn_id = decision["turn_id"]
         self._decided.setdefault(turn_id, decision)
@@ -337,29 +343,29 @@ class Engine:
         """Run a table until its next event, or until it waits for a decision."""
         try:
             pending = self._plays[index].send(decision)
-            while isinstance(pending, Awaited) and pending.turn_id in self._decided:
+            while isinstance(pending, DecisionWait) and pending.turn_id in self._decided:
                 pending = self._plays[index].send(self._decided[pending.turn_id])
         except StopIteration:
             self._pending[index] = None
             return
         self._pending[index] = pending
-        if isinstance(pending, Awaited):
+        if isinstance(pending, DecisionWait):
             self._awaited[pending.turn_id] = index
         heapq.heappush(self._schedule, (_instant(pending), index))
 
 
-def _instant(pending: Sent | Awaited) -> int:
-    return pending.arrival if isinstance(pending, Sent) else pending.until
+def _instant(pending: InputEvent | DecisionWait) -> int:
+    return pending.arrival if isinstance(pending, InputEvent) else pending.until
 
 
-def rehearse(engine: Engine, shard: Shard) -> Iterator[Sent | Output]:
+def run_in_virtual_time(engine: Engine, shard: Shard) -> Iterator[InputEvent | Output]:
     """Run the engine against a shard in virtual time, yielding inputs and outputs in order."""
     while True:
-        due, at = shard.deadlines.next(), engine.next()
+        due, at = shard.deadlines.next(), engine.next_time()
         if due is not None and (at is None or due[0] < at):
             outputs = shard.fire(due[0] + 1)
         elif at is not None:
-            sent = engine.move()
+            sent = engine.advance()
             if sent is None:
                 continue
             yield sent
@@ -368,5 +374,5 @@ def rehearse(engine: Engine, shard: Shard) -> Iterator[Sent | Output]:
             return
         for output in outputs:
             if isinstance(output, DecisionMade):
-                engine.decide(output.data())
+                engine.receive_decision(output.data())
         yield from outputs

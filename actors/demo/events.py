@@ -9,7 +9,7 @@ from dataclasses import dataclass, field
 from decimal import Decimal
 from typing import Any
 
-from actors.broker.slots import TO_ALL, routing_key
+from actors.broker.slots import BROADCAST_KEY, routing_key
 from actors.broker.topology import EVENTS
 from actors.broker.transport import Message
 from actors.demo.game import BettingTurn, Game, Turn
@@ -61,7 +61,7 @@ def seat_players(table_id: str, rng: random.Random) -> dict[int, Player]:
 
 
 @dataclass(frozen=True, slots=True)
-class Scene:
+class TableSnapshot:
     """A snapshot of a table, for display."""
 
     table_id: str
@@ -76,28 +76,28 @@ class Scene:
 
 
 @dataclass(frozen=True, slots=True)
-class Sent:
+class InputEvent:
     """An input event, with its event time (`stamp`) and arrival time in microseconds."""
 
-    name: Trigger
+    trigger: Trigger
     table_id: str
-    stamp: int
+    timestamp: int
     arrival: int
-    event: Mapping[str, Any]
-    scene: Scene
+    cloud_event: Mapping[str, Any]
+    table: TableSnapshot
 
     @property
     def message(self) -> Message:
         """The message for the broker."""
-        to_all = self.name is Trigger.GATEWAY_RESET
-        key = TO_ALL if to_all else routing_key(self.table_id)
-        return Message(EVENTS, key, json.dumps(self.event).encode())
+        to_all = self.trigger is Trigger.GATEWAY_RESET
+        key = BROADCAST_KEY if to_all else routing_key(self.table_id)
+        return Message(EVENTS, key, json.dumps(self.cloud_event).encode())
 
     @property
     def line(self) -> bytes:
         """The event as a line of input for `seatwarden simulate`."""
-        event = dict(self.event)
-        if self.arrival != self.stamp:
+        event = dict(self.cloud_event)
+        if self.arrival != self.timestamp:
             event["arrival"] = to_rfc3339(self.arrival)
         return json.dumps(event).encode() + b"\n"
 
@@ -121,7 +121,7 @@ class EventFactory:
         source: str = ENGINE,
         seat: int | None = None,
         stamp: int | None = None,
-    ) -> Sent:
+    ) -> InputEvent:
         """Create an event that arrives at `at`; its event time is `stamp`, by default `at`."""
         time = at if stamp is None else stamp
         event = {
@@ -133,26 +133,26 @@ class EventFactory:
             **({} if name is Trigger.GATEWAY_RESET else {"subject": self._subject(seat)}),
             "data": dict(data),
         }
-        return Sent(name, self.table_id, time, at, event, self._scene())
+        return InputEvent(name, self.table_id, time, at, event, self._scene())
 
-    def connected(self, player: Player, at: int, *, sole: bool = False) -> Sent:
+    def connected(self, player: Player, at: int, *, sole: bool = False) -> InputEvent:
         """Open a session and return its `player.connected` event."""
         data = {"player_id": player.id, "session_id": player.connect()}
         return self._gateway_event(
             Trigger.PLAYER_CONNECTED, player, at, {**data, **({"sole": True} if sole else {})}
         )
 
-    def disconnected(self, player: Player, at: int, stamp: int) -> Sent:
+    def disconnected(self, player: Player, at: int, stamp: int) -> InputEvent:
         """Close the oldest session, last seen at `stamp`, and return the event."""
         reason = "ping-timeout" if stamp < at else "closed"
         data = {"player_id": player.id, "session_id": player.sessions.pop(0), "reason": reason}
         return self._gateway_event(Trigger.PLAYER_DISCONNECTED, player, at, data, stamp)
 
-    def chosen(self, player: Player, at: int, data: Mapping[str, Any]) -> Sent:
+    def chosen(self, player: Player, at: int, data: Mapping[str, Any]) -> InputEvent:
         """Return a `card.chosen` event."""
         return self._gateway_event(Trigger.CARD_CHOSEN, player, at, data)
 
-    def reset(self, gateway: str, at: int) -> Sent:
+    def reset(self, gateway: str, at: int) -> InputEvent:
         """Return a `gateway.reset` event."""
         return self.create(Trigger.GATEWAY_RESET, at, {"gateway": gateway}, source=gateway)
 
@@ -163,15 +163,15 @@ class EventFactory:
         at: int,
         data: Mapping[str, Any],
         stamp: int | None = None,
-    ) -> Sent:
+    ) -> InputEvent:
         return self.create(name, at, data, source=player.gateway, seat=player.seat, stamp=stamp)
 
     def _subject(self, seat: int | None) -> str:
         return self.table_id if seat is None else f"{self.table_id}/{seat}"
 
-    def _scene(self) -> Scene:
+    def _scene(self) -> TableSnapshot:
         game = self.game
-        return Scene(
+        return TableSnapshot(
             table_id=self.table_id,
             hand=game.record.name,
             variant=game.record.variant,
@@ -185,12 +185,12 @@ class EventFactory:
         )
 
     def _status(self, player: int, seat: int) -> str:
-        if not self.game.is_in(player):
+        if not self.game.is_in_hand(player):
             return "folded"
         return "here" if self.players[seat].sessions else "away"
 
 
-def facts(turn: Turn) -> dict[str, Any]:
+def game_fields(turn: Turn) -> dict[str, Any]:
     """Return the game fields of `turn.started`, with amounts as decimal strings."""
     if not isinstance(turn, BettingTurn):
         return {"kind": "discard", "street": turn.street, "cards": list(turn.cards)}

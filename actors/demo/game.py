@@ -19,7 +19,7 @@ from itertools import pairwise
 from operator import itemgetter
 from typing import cast
 
-from actors.demo.records import CRAZY_PINEAPPLE, Record, nominal_big_blind
+from actors.demo.records import CRAZY_PINEAPPLE, RecordedHand, nominal_big_blind
 
 FLOP, TURN = 1, 2
 _BOARD_STREETS = ("preflop", "flop", "turn", "river")
@@ -61,7 +61,7 @@ Turn = BettingTurn | DiscardTurn
 class Game:
     """A hand in progress."""
 
-    def __init__(self, record: Record) -> None:
+    def __init__(self, record: RecordedHand) -> None:
         """Post antes and blinds; the first turn is the first `next`."""
         history = record.history
         self.record = record
@@ -72,7 +72,7 @@ class Game:
         self._has_diverged = False
         self._has_discarded = record.variant != CRAZY_PINEAPPLE
 
-    def next(self) -> list[Turn]:
+    def next_turns(self) -> list[Turn]:
         """Advance to the next betting turn or simultaneous discards; empty once betting ends."""
         state = self._state
         while state.status and not self._is_at_the_records_end():
@@ -101,7 +101,7 @@ class Game:
         return BettingTurn(
             player=player,
             street=self.street,
-            to_call=self.price(player),
+            to_call=self.amount_to_call(player),
             contributed=self._contributed(player),
             pots=self.pots,
             big_blind=self.big_blind,
@@ -127,7 +127,7 @@ class Game:
             if other != player
         )
 
-    def price(self, player: int) -> Decimal:
+    def amount_to_call(self, player: int) -> Decimal:
         """Return the amount to call, capped at the player's stack."""
         state = self._state
         highest = Decimal(max(state.bets))
@@ -159,7 +159,7 @@ class Game:
         ]
         return (main + sum(antes, Decimal(0)), *sides)
 
-    def play_record(self, turn: Turn) -> str:
+    def play_recorded_action(self, turn: Turn) -> str:
         """Play the recorded action if it is legal, else check or fold; return the action."""
         if isinstance(turn, DiscardTurn):
             self._has_discarded = True
@@ -172,7 +172,7 @@ class Game:
             return self._call(turn)
         return self._check_or_fold(verb, folds=bool(turn.to_call))
 
-    def decide(self, turn: Turn, action: str) -> str:
+    def apply_decision(self, turn: Turn, action: str) -> str:
         """Apply an automatic action and return it. An illegal check becomes a fold."""
         if isinstance(turn, DiscardTurn):
             self._has_discarded = True  # the card does not affect later betting
@@ -220,7 +220,7 @@ class Game:
         """The community cards, with `??` for those missing from the record."""
         return "".join(repr(card) for cards in self._state.board_cards for card in cards)
 
-    def is_in(self, player: int) -> bool:
+    def is_in_hand(self, player: int) -> bool:
         """Return whether a player has not folded."""
         return bool(self._state.statuses[player])
 
@@ -239,22 +239,22 @@ def _amount(amount: Decimal) -> int:
 class Deal:
     """A hand to play. The first `skip` turns are applied without producing events."""
 
-    record: Record
+    record: RecordedHand
     skip: int = 0
-    moments: int | None = None
+    max_turns: int | None = None
     """Stop after so many turns; None plays the hand to its end."""
 
     @property
     def is_partial(self) -> bool:
         """Whether only part of the hand is played."""
-        return self.moments is not None
+        return self.max_turns is not None
 
-    def game(self) -> Game:
+    def start_game(self) -> Game:
         """Start the hand and apply the skipped turns."""
         game = Game(self.record)
         for _ in range(self.skip):
-            for turn in game.next():
-                game.play_record(turn)
+            for turn in game.next_turns():
+                game.play_recorded_action(turn)
         return game
 
 
@@ -262,7 +262,7 @@ Deals = list[list[Deal]]
 """The hands of each table, in order."""
 
 
-def shuffled(records: Sequence[Record], tables: int, rng: random.Random) -> Deals:
+def deal_shuffled(records: Sequence[RecordedHand], tables: int, rng: random.Random) -> Deals:
     """Assign hands to tables in random order, with Crazy Pineapple hands near the start."""
     pineapple = [record for record in records if record.variant == CRAZY_PINEAPPLE]
     others = [record for record in records if record.variant != CRAZY_PINEAPPLE]
@@ -273,16 +273,16 @@ def shuffled(records: Sequence[Record], tables: int, rng: random.Random) -> Deal
     return [[Deal(record) for record in share] for share in shares if share]
 
 
-def every_turn(records: Sequence[Record]) -> Deals:
+def deal_single_turns(records: Sequence[RecordedHand]) -> Deals:
     """Give every turn its own table, so that no earlier decision can affect it."""
     return [
-        [Deal(record, skip, moments=1)]
+        [Deal(record, skip, max_turns=1)]
         for record in records
         for skip in range(_count_turns(record))
     ]
 
 
-def all_of(records: Sequence[Record], tables: int) -> Deals:
+def deal_balanced(records: Sequence[RecordedHand], tables: int) -> Deals:
     """Assign all hands so that the tables finish at about the same time."""
     shares: Deals = [[] for _ in range(min(tables, len(records)))]
     turns = [0] * len(shares)
@@ -294,10 +294,10 @@ def all_of(records: Sequence[Record], tables: int) -> Deals:
     return shares
 
 
-def _count_turns(record: Record) -> int:
+def _count_turns(record: RecordedHand) -> int:
     game, length = Game(record), 0
-    while turns := game.next():
+    while turns := game.next_turns():
         for turn in turns:
-            game.play_record(turn)
+            game.play_recorded_action(turn)
         length += 1
     return length

@@ -18,21 +18,21 @@ from actors.broker.topology import DECISIONS, EVENTS, WORKERS
 from actors.broker.transport import (
     Binding,
     Connection,
-    ConnectionLost,
+    ConnectionLostError,
     Delivery,
     Exchange,
-    Published,
+    PublishResult,
     Queue,
     Topology,
     Transport,
     TransportError,
 )
 from actors.demo.engine import Engine
-from actors.demo.events import Sent, event_name
+from actors.demo.events import InputEvent, event_name
 from actors.policy import simulate
 from actors.shard.shard import Shard
 from actors.worker.options import Options
-from actors.worker.telemetry.logs import make_log
+from actors.worker.telemetry.logs import create_logger
 from actors.worker.worker import Worker
 from statecharts.base.states import Trigger
 from statecharts.base.time import MILLISECOND, SECOND, from_rfc3339
@@ -43,7 +43,9 @@ from statecharts.policies.rules import Rule
 PREFETCH = 1000
 RETRY_SECONDS = 0.2
 _MAX_STEP = SECOND // 10
-OPTIONS = Options(broker_stamps=True, all_changes=True, settle_seconds=3600, shards=1)
+OPTIONS = Options(
+    trust_broker_timestamps=True, all_changes=True, outage_threshold_seconds=3600, shards=1
+)
 """Options of the embedded worker. `PacedClock` pauses with the process, so there are no outages."""
 _IGNORED_FIELDS = ("late_ms", "seq", "deadline")
 """Decision fields that depend on latency, the seat's earlier history or clock skew."""
@@ -53,7 +55,7 @@ Observer = Callable[[Transport, Policies, Clock], AbstractAsyncContextManager[No
 """Another client of the in-memory broker. The worker runs until the observer's context exits."""
 
 
-class PacedClock:
+class ScaledClock:
     """A clock that runs `speed` times faster than real time and can be held at an instant.
 
     It advances by at most a tenth of a second between readings. A suspended process or a busy
@@ -90,12 +92,12 @@ class PacedClock:
 
 
 @asynccontextmanager
-async def embedded(
+async def run_embedded_worker(
     policies: Policies, clock: Clock, observer: Observer | None = None
 ) -> AsyncIterator[Connection]:
     """Run a worker and any observer on an in-memory broker, and yield a connection to it."""
-    transport = MemoryTransport(MemoryBroker(clock, stamps=True))
-    worker = Worker(transport, policies, clock, OPTIONS, make_log("auto", "error"))
+    transport = MemoryTransport(MemoryBroker(clock, timestamps=True))
+    worker = Worker(transport, policies, clock, OPTIONS, create_logger("auto", "error"))
     stop = asyncio.Event()
     async with asyncio.TaskGroup() as tasks:
         tasks.create_task(worker.run(stop))
@@ -113,17 +115,17 @@ class NoWorkerError(TransportError):
     """No worker or queue receives the demo's events."""
 
 
-class Watcher(Protocol):
+class Listener(Protocol):
     """An observer of a run."""
 
-    def sent(self, sent: Sent) -> None:
+    def sent(self, sent: InputEvent) -> None:
         """Handle an input event that the broker has confirmed."""
 
     def received(self, event: Mapping[str, Any]) -> None:
         """Handle a CloudEvent from the service."""
 
 
-class Live:
+class LiveRun:
     """Publishes an engine's events on schedule and passes it the service's decisions."""
 
     def __init__(
@@ -131,7 +133,7 @@ class Live:
         engine: Engine,
         connection: Connection,
         clock: Clock,
-        watchers: Sequence[Watcher],
+        watchers: Sequence[Listener],
         hold: Callable[[int | None], None] = lambda _: None,
     ) -> None:
         """Prepare a run. `hold` is called with the time of each upcoming move."""
@@ -157,17 +159,17 @@ class Live:
             bindings=(Binding(queue, DECISIONS),),
         )
         await self._connection.declare(topology)
-        workers = await self._connection.survey(WORKERS)
+        workers = await self._connection.queue_stats(WORKERS)
         if workers is not None and not workers.consumers:
             raise NoWorkerError("no worker is there: run `seatwarden run` on this broker first")
         consumer = await self._connection.consume(queue, self._put, prefetch=PREFETCH)
         self._connection.lost.add_done_callback(lambda _: self._woken.set())
-        while (at := self._engine.next()) is not None:
+        while (at := self._engine.next_time()) is not None:
             self._hold(at)
             await self._clock.wait(self._woken, at)
             self._woken.clear()
             if self._connection.lost.done():
-                raise ConnectionLost(self._connection.lost.result())
+                raise ConnectionLostError(self._connection.lost.result())
             if last := self._read():
                 await consumer.acknowledge(last.tag, multiple=True)
             await asyncio.gather(*map(self._publish, self._due()))
@@ -181,22 +183,24 @@ class Live:
             if event["data"].get("table_id") not in self._engine.table_ids:
                 continue  # not one of the demo's tables
             if event_name(event) == DecisionMade.name:
-                self._engine.decide(event["data"])
+                self._engine.receive_decision(event["data"])
             for watcher in self._watchers:
                 watcher.received(event)
         return last
 
-    def _due(self) -> list[Sent]:
+    def _due(self) -> list[InputEvent]:
         now, due = self._clock.now(), []
-        while (at := self._engine.next()) is not None and at <= now:
-            if sent := self._engine.move():
+        while (at := self._engine.next_time()) is not None and at <= now:
+            if sent := self._engine.advance():
                 due.append(sent)
         return due
 
-    async def _publish(self, sent: Sent) -> None:
+    async def _publish(self, sent: InputEvent) -> None:
         """Publish until confirmed."""
-        while (answer := await self._connection.publish(sent.message)) is not Published.CONFIRMED:
-            if answer is Published.RETURNED:
+        while (
+            answer := await self._connection.publish(sent.message)
+        ) is not PublishResult.CONFIRMED:
+            if answer is PublishResult.RETURNED:
                 raise NoWorkerError(
                     "no queue takes the events: run `seatwarden run` on this broker first"
                 )
@@ -219,32 +223,32 @@ class Comparison:
 
 
 @dataclass(slots=True)
-class Tally:
+class RunRecorder:
     """Records and counts the events and decisions of a run."""
 
-    events: list[Sent] = field(default_factory=list)
+    events: list[InputEvent] = field(default_factory=list)
     decisions: dict[str, Mapping[str, Any]] = field(default_factory=dict)
-    refused: list[Mapping[str, Any]] = field(default_factory=list)
+    rejections: list[Mapping[str, Any]] = field(default_factory=list)
     """The data of each `event.refused`: there should be none."""
     by_rule: Counter[Rule] = field(default_factory=Counter)
-    by_players: int = 0
+    player_actions: int = 0
     """The number of turns in which the player acted."""
     turns: int = 0
     hands: set[str] = field(default_factory=set)
 
-    def sent(self, sent: Sent) -> None:
+    def sent(self, sent: InputEvent) -> None:
         """Record an input event."""
         self.events.append(sent)
-        self.turns += sent.name is Trigger.TURN_STARTED
-        self.hands.add(sent.scene.hand)
-        acted = sent.name is Trigger.TURN_ACTED
-        self.by_players += acted and sent.event["data"]["by"] == "player"
+        self.turns += sent.trigger is Trigger.TURN_STARTED
+        self.hands.add(sent.table.hand)
+        acted = sent.trigger is Trigger.TURN_ACTED
+        self.player_actions += acted and sent.cloud_event["data"]["by"] == "player"
 
     def received(self, event: Mapping[str, Any]) -> None:
         """Record a refusal or a decision. Duplicate decisions are ignored."""
         name, data = event_name(event), event["data"]
         if name == EventRefused.name:
-            self.refused.append(data)
+            self.rejections.append(data)
         elif name == DecisionMade.name and data["turn_id"] not in self.decisions:
             self.decisions[data["turn_id"]] = data
             self.by_rule[Rule(data["rule"])] += 1
@@ -256,7 +260,7 @@ class Tally:
 
     def compare(self, policies: Policies) -> Comparison:
         """Compare with what `simulate` decides for the same events, turn by turn."""
-        outputs = simulate.outputs(self.lines, Shard(policies))
+        outputs = simulate.run_outputs(self.lines, Shard(policies))
         simulated = {
             output.turn_id: output.data() for output in outputs if isinstance(output, DecisionMade)
         }

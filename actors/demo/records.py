@@ -13,10 +13,10 @@ from pathlib import Path
 
 from pokerkit import HandHistory
 
-from statecharts.policies.fields import variant_name
+from statecharts.policies.fields import normalize_variant
 
 MAX_SEATS = 10
-CRAZY_PINEAPPLE = variant_name("Crazy Pineapple")
+CRAZY_PINEAPPLE = normalize_variant("Crazy Pineapple")
 
 VARIANTS = {
     "NT": "no_limit_holdem",
@@ -39,12 +39,12 @@ Sorted so because a decision of ours can change the order of the others' actions
 """
 
 
-class RecordError(Exception):
+class HandHistoryError(Exception):
     """A file of hands that cannot be played; the message names file and reason."""
 
 
 @dataclass(frozen=True, slots=True)
-class Record:
+class RecordedHand:
     """One hand as it was played."""
 
     name: str
@@ -62,33 +62,33 @@ class Record:
     """Crazy Pineapple: the card that each let go."""
 
 
-def bundled() -> list[Record]:
+def load_bundled_hands() -> list[RecordedHand]:
     """Return the hands that come with the product, those without blinds left out."""
     folder = resources.files("actors.demo") / "hands"
     files = sorted(file.name for file in folder.iterdir() if file.name.endswith(".phhs"))
     return [
         record
         for name in files
-        for record in parse((folder / name).read_text("utf-8"), Path(name).stem)
+        for record in parse_hands((folder / name).read_text("utf-8"), Path(name).stem)
     ]
 
 
-def read(path: Path) -> list[Record]:
+def read_hands(path: Path) -> list[RecordedHand]:
     """Read a PHH file, of one hand or of many; raises RecordError."""
     try:
-        found = parse(path.read_text("utf-8"), path.stem)
+        found = parse_hands(path.read_text("utf-8"), path.stem)
         for record in found:
             record.history.create_state()
     except OSError as error:
-        raise RecordError(f"{path}: cannot be read: {error.strerror}") from None
+        raise HandHistoryError(f"{path}: cannot be read: {error.strerror}") from None
     except UnicodeDecodeError as error:
-        raise RecordError(f"{path}: cannot be read: it is not UTF-8: {error.reason}") from None
+        raise HandHistoryError(f"{path}: cannot be read: it is not UTF-8: {error.reason}") from None
     except (ValueError, TypeError, LookupError, ArithmeticError, AttributeError) as error:
-        raise RecordError(f"{path}: no hands in the PHH format: {error}") from None
+        raise HandHistoryError(f"{path}: no hands in the PHH format: {error}") from None
     return found
 
 
-def parse(text: str, name: str) -> list[Record]:
+def parse_hands(text: str, name: str) -> list[RecordedHand]:
     """Read the hands of a text and leave out those without blinds."""
     with warnings.catch_warnings():
         warnings.simplefilter("ignore")  # PokerKit's, about fields that it does not know
@@ -101,14 +101,14 @@ def parse(text: str, name: str) -> list[Record]:
     ]
 
 
-def _playable(history: HandHistory, name: str) -> Iterator[Record]:
+def _playable(history: HandHistory, name: str) -> Iterator[RecordedHand]:
     if not any(history.blinds_or_straddles or ()) or history.variant not in VARIANTS:
         return
     fields = history.user_defined_fields
     game = fields.get("_game")
-    yield Record(
+    yield RecordedHand(
         name=name,
-        variant=variant_name(game) if game else VARIANTS[history.variant],
+        variant=normalize_variant(game) if game else VARIANTS[history.variant],
         history=_with_dead_posts_apart(history),
         seats=_seats(history),
         bets=_bets(history.actions),

@@ -18,13 +18,13 @@ from actors.broker.clock import Clock, SystemClock
 from actors.broker.rabbitmq import RabbitTransport
 from actors.broker.transport import Connection
 from actors.demo import game, records, script
-from actors.demo.engine import Engine, rehearse
-from actors.demo.events import Sent
+from actors.demo.engine import Engine, run_in_virtual_time
+from actors.demo.events import InputEvent
 from actors.demo.game import Deals
-from actors.demo.live import Live, Observer, PacedClock, Tally, embedded
-from actors.demo.records import RecordError
-from actors.demo.view import PlainView, View, print_summary
-from actors.policy import bundled
+from actors.demo.live import LiveRun, Observer, RunRecorder, ScaledClock, run_embedded_worker
+from actors.demo.records import HandHistoryError
+from actors.demo.view import LiveView, PlainView, print_summary
+from actors.policy import load_bundled
 from actors.shard.shard import Shard
 from statecharts.base.time import MILLISECOND, SECOND, from_rfc3339
 from statecharts.policies.policy import Policies
@@ -72,29 +72,29 @@ def run(options: DemoOptions, console: Console, observer: Observer | None = None
         RecordError: If a hand history file is unusable.
         TransportError: If the broker or the service is unavailable.
     """
-    policies, dealt = bundled(), _deal(options)
+    policies, dealt = load_bundled(), _deal(options)
     events, seconds = _measure(options, dealt, policies)
     speed = 1.0 if observer else options.speed or max(1.0, seconds / SECONDS)
     start = _soon() if options.amqp or observer else START
-    clock = SystemClock() if options.amqp else PacedClock(start, speed)
+    clock = SystemClock() if options.amqp else ScaledClock(start, speed)
     engine = _engine(options, dealt, policies, start)
-    tally = Tally()
+    tally = RunRecorder()
     is_pretty = console.is_terminal and not console.is_dumb_terminal
-    view = View(_title(options, dealt, clock), clock, events)
+    view = LiveView(_title(options, dealt, clock), clock, events)
     screen = Screen(view, console=console, auto_refresh=False) if is_pretty else None
     began = time.monotonic()
     watchers = (tally, view if is_pretty else PlainView(console))
 
     async def play() -> bool:
-        hold = clock.hold if isinstance(clock, PacedClock) else lambda _: None
-        hold(engine.next())
+        hold = clock.hold if isinstance(clock, ScaledClock) else lambda _: None
+        hold(engine.next_time())
         async with _connection(options.amqp, policies, clock, observer) as connection:
             async with _display(screen):
-                await Live(engine, connection, clock, watchers, hold).run()
+                await LiveRun(engine, connection, clock, watchers, hold).run()
             hold(None)
             comparison = tally.compare(policies)
             print_summary(console, tally, comparison, time.monotonic() - began, is_pretty=is_pretty)
-        return not comparison.differences and not tally.refused
+        return not comparison.differences and not tally.rejections
 
     succeeded = asyncio.run(play())
     if options.record:
@@ -102,9 +102,9 @@ def run(options: DemoOptions, console: Console, observer: Observer | None = None
     return succeeded
 
 
-def _title(options: DemoOptions, dealt: Deals, clock: SystemClock | PacedClock) -> str:
+def _title(options: DemoOptions, dealt: Deals, clock: SystemClock | ScaledClock) -> str:
     how = "real time"
-    if isinstance(clock, PacedClock) and clock.speed != 1:
+    if isinstance(clock, ScaledClock) and clock.speed != 1:
         how = f"{clock.speed:.0f} times as fast as life"
     return f"seed {options.seed}, {len(dealt)} tables, {options.console_url or how}"
 
@@ -115,16 +115,16 @@ def _soon() -> int:
 
 
 def _deal(options: DemoOptions) -> Deals:
-    hands = [record for path in options.hands for record in records.read(path)]
+    hands = [record for path in options.hands for record in records.read_hands(path)]
     if options.hands and not hands:
-        raise RecordError("no hand with blinds in " + ", ".join(map(str, options.hands)))
+        raise HandHistoryError("no hand with blinds in " + ", ".join(map(str, options.hands)))
     if options.every_turn:
-        return game.every_turn(hands or records.bundled())
+        return game.deal_single_turns(hands or records.load_bundled_hands())
     if hands or options.amqp:
-        hands = hands or records.bundled()
-        return game.all_of(hands, options.tables or (len(hands) if options.amqp else TABLES))
+        hands = hands or records.load_bundled_hands()
+        return game.deal_balanced(hands, options.tables or (len(hands) if options.amqp else TABLES))
     rng = random.Random(options.seed)  # noqa: S311 - not used for security
-    return game.shuffled(records.bundled(), options.tables or TABLES, rng)
+    return game.deal_shuffled(records.load_bundled_hands(), options.tables or TABLES, rng)
 
 
 def _engine(options: DemoOptions, dealt: Deals, policies: Policies, start: int) -> Engine:
@@ -132,7 +132,7 @@ def _engine(options: DemoOptions, dealt: Deals, policies: Policies, start: int) 
         dealt,
         run=f"{start // MILLISECOND:x}" if options.amqp else str(options.seed),
         seed=options.seed,
-        pace=script.REAL if options.amqp else script.ACCELERATED,
+        pace=script.REAL_TIME if options.amqp else script.ACCELERATED,
         policy=policies.default,
         start=start,
         last_start=None
@@ -143,8 +143,8 @@ def _engine(options: DemoOptions, dealt: Deals, policies: Policies, start: int) 
 
 def _measure(options: DemoOptions, dealt: Deals, policies: Policies) -> tuple[int, float]:
     """Return the run's number of events and duration in seconds, using virtual time."""
-    played = rehearse(_engine(options, dealt, policies, START), Shard(policies))
-    arrivals = [one.arrival for one in played if isinstance(one, Sent)]
+    played = run_in_virtual_time(_engine(options, dealt, policies, START), Shard(policies))
+    arrivals = [one.arrival for one in played if isinstance(one, InputEvent)]
     return len(arrivals), (max(arrivals) - START) / SECOND
 
 
@@ -154,7 +154,7 @@ async def _connection(
 ) -> AsyncIterator[Connection]:
     """Connect to a broker with a running service, or to one with a worker in this process."""
     if amqp is None:
-        async with embedded(policies, clock, observer) as connection:
+        async with run_embedded_worker(policies, clock, observer) as connection:
             yield connection
         return
     connection = await RabbitTransport(amqp, name="seatwarden demo").connect()

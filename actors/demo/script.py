@@ -31,7 +31,7 @@ class Action(StrEnum):
     WITHDRAW = auto()
 
 
-class Span(StrEnum):
+class Phase(StrEnum):
     """A part of a turn."""
 
     BEFORE = "before"
@@ -50,9 +50,9 @@ class Step:
     """An action, at a random time within a window given as fractions of a span."""
 
     action: Action
-    span: Span = Span.TURN
+    span: Phase = Phase.TURN
     window: Window = EARLY
-    reported_in: Span | None = None
+    reported_in: Phase | None = None
     """The span in which the event reaches the broker, if it is delayed."""
 
 
@@ -62,7 +62,7 @@ class Plan:
 
     name: str
     weight: int
-    needs: frozenset[str]
+    preconditions: frozenset[str]
     """Preconditions: `betting` or `discard`; `connected` or `away` at the start of the turn;
     `grace` (faces a bet with money in the pot); `bank` (has a time bank).
     """
@@ -80,10 +80,10 @@ def _discard(name: str, weight: int, *steps: Step) -> Plan:
 _DISCONNECT = Step(Action.DISCONNECT)
 _RECONNECT = Step(Action.RECONNECT, window=MIDDLE)
 _ACT = Step(Action.ACT, window=LATE)
-_IN_BUFFER = Step(Action.RECONNECT, Span.BUFFER, MIDDLE)
-_IN_GRACE = Step(Action.RECONNECT, Span.GRACE, EARLY)
-_ACT_IN_GRACE = Step(Action.ACT, Span.GRACE, MIDDLE)
-_CHOOSE_BEFORE = Step(Action.CHOOSE, Span.BEFORE, MIDDLE)
+_IN_BUFFER = Step(Action.RECONNECT, Phase.BUFFER, MIDDLE)
+_IN_GRACE = Step(Action.RECONNECT, Phase.GRACE, EARLY)
+_ACT_IN_GRACE = Step(Action.ACT, Phase.GRACE, MIDDLE)
+_CHOOSE_BEFORE = Step(Action.CHOOSE, Phase.BEFORE, MIDDLE)
 
 UNEVENTFUL = _betting("acts", 50, "connected", Step(Action.ACT))
 PLANS: tuple[Plan, ...] = (
@@ -100,9 +100,9 @@ PLANS: tuple[Plan, ...] = (
     _betting("leaves, is back in the grace, is silent", 2, "connected grace",
              _DISCONNECT, _IN_GRACE),
     _betting("leaves, is back in the grace, leaves again", 3, "connected grace",
-             _DISCONNECT, _IN_GRACE, Step(Action.DISCONNECT, Span.GRACE, MIDDLE)),
+             _DISCONNECT, _IN_GRACE, Step(Action.DISCONNECT, Phase.GRACE, MIDDLE)),
     _betting("leaves; the word of it comes in the buffer", 5, "connected grace",
-             Step(Action.DISCONNECT, window=LATE, reported_in=Span.BUFFER)),
+             Step(Action.DISCONNECT, window=LATE, reported_in=Phase.BUFFER)),
     _betting("has two tabs, closes one, acts", 2, "connected",
              Step(Action.OPEN_TAB), Step(Action.CLOSE, window=MIDDLE), _ACT),
     _betting("has two tabs, closes one, is silent", 1, "connected",
@@ -112,9 +112,9 @@ PLANS: tuple[Plan, ...] = (
     _betting("is cut off by a restart of his gateway", 3, "connected", Step(Action.RESET)),
     _betting("is cut off by a restart of his gateway, is back, acts", 2, "connected",
              Step(Action.RESET), _RECONNECT, _ACT),
-    _betting("acts in his time bank", 8, "connected bank", Step(Action.ACT, Span.BANK, MIDDLE)),
+    _betting("acts in his time bank", 8, "connected bank", Step(Action.ACT, Phase.BANK, MIDDLE)),
     _betting("leaves, acts in his time bank", 4, "connected bank",
-             _DISCONNECT, _RECONNECT, Step(Action.ACT, Span.BANK, MIDDLE)),
+             _DISCONNECT, _RECONNECT, Step(Action.ACT, Phase.BANK, MIDDLE)),
     _betting("is still away", 4, "away"),
     _betting("is back in time, acts", 5, "away", _RECONNECT, _ACT),
     _betting("is back in the buffer, acts", 3, "away grace", _IN_BUFFER, _ACT_IN_GRACE),
@@ -134,10 +134,10 @@ PLANS: tuple[Plan, ...] = (
 )  # fmt: skip
 
 
-def choose(facts: frozenset[str], rng: random.Random, *, is_eventful: bool) -> Plan:
+def choose_plan(facts: frozenset[str], rng: random.Random, *, is_eventful: bool) -> Plan:
     """Pick a random plan whose preconditions hold; `is_eventful` excludes the ordinary turn."""
     plans = [plan for plan in PLANS if not (is_eventful and plan is UNEVENTFUL)]
-    fitting = [plan for plan in plans if plan.needs <= facts]
+    fitting = [plan for plan in plans if plan.preconditions <= facts]
     return rng.choices(fitting, [plan.weight for plan in fitting])[0]
 
 
@@ -145,32 +145,34 @@ def choose(facts: frozenset[str], rng: random.Random, *, is_eventful: bool) -> P
 class Timeline:
     """When each span of a turn begins and ends, in microseconds since 1970."""
 
-    spans: Mapping[Span, tuple[int, int]]
+    spans: Mapping[Phase, tuple[int, int]]
 
-    def within(self, span: Span, window: Window, rng: random.Random) -> int:
+    def pick_time(self, span: Phase, window: Window, rng: random.Random) -> int:
         """Pick a random time, rounded to the millisecond resolution of broker timestamps."""
         start, end = self.spans[span]
         instant = start + (end - start) * rng.uniform(*window)
         return round(instant / MILLISECOND) * MILLISECOND
 
 
-def timeline(start: int, *, before: int, turn: int, bank: int, buffer: int, grace: int) -> Timeline:
+def build_timeline(
+    start: int, *, before: int, turn: int, bank: int, buffer: int, grace: int
+) -> Timeline:
     """Lay the spans of a turn end to end; all durations in microseconds."""
     turn_end = start + turn
     end = turn_end + bank
     return Timeline(
         {
-            Span.BEFORE: (start - before, start),
-            Span.TURN: (start, turn_end),
-            Span.BANK: (turn_end, end),
-            Span.BUFFER: (end, end + buffer),
-            Span.GRACE: (end + buffer, end + buffer + grace),
+            Phase.BEFORE: (start - before, start),
+            Phase.TURN: (start, turn_end),
+            Phase.BANK: (turn_end, end),
+            Phase.BUFFER: (end, end + buffer),
+            Phase.GRACE: (end + buffer, end + buffer + grace),
         }
     )
 
 
 @dataclass(frozen=True, slots=True)
-class Pace:
+class Timing:
     """Timing of a run, in seconds. Turn and time bank lengths are picked from the tuples."""
 
     turn: tuple[float, ...]
@@ -186,11 +188,11 @@ class Pace:
     """How long after the last possible deadline the engine acts itself."""
 
 
-ACCELERATED = Pace(
+ACCELERATED = Timing(
     turn=(10, 12), discard=8, bank=(0, 0, 0, 6), pause=(0.6, 1.8), reaction=1,
     stagger=0.5, decision_timeout=60,
 )  # fmt: skip
-REAL = Pace(
+REAL_TIME = Timing(
     turn=(2, 2.5, 3), discard=3, bank=(0, 0, 0, 1.5), pause=(0.2, 0.4), reaction=0.5,
     stagger=0.06, decision_timeout=10,
 )  # fmt: skip

@@ -14,12 +14,12 @@ from rich.table import Table
 from rich.text import Text
 
 from actors.broker.clock import Clock
-from actors.demo.events import Scene, Sent, event_name
-from actors.demo.live import Comparison, Tally
+from actors.demo.events import InputEvent, TableSnapshot, event_name
+from actors.demo.live import Comparison, RunRecorder
 from statecharts.base.states import State, Trigger
 from statecharts.base.time import SECOND, from_rfc3339, from_seconds, to_rfc3339
 from statecharts.messages.outputs import DecisionMade, SeatChanged
-from statecharts.policies.rules import GROUNDS, Rule
+from statecharts.policies.rules import RATIONALES, Rule
 
 MAX_PROBLEMS_SHOWN = 20
 
@@ -74,7 +74,7 @@ class _Seat:
 
 
 @dataclass(slots=True)
-class View:
+class LiveView:
     """A rich renderable that shows tables, countdowns, recent decisions and progress."""
 
     title: str
@@ -83,22 +83,24 @@ class View:
     """The expected number of input events."""
     _count: int = 0
     _rows: int = 0
-    _scenes: dict[str, Scene] = field(default_factory=dict)
+    _scenes: dict[str, TableSnapshot] = field(default_factory=dict)
     _seats: dict[tuple[str, int], _Seat] = field(default_factory=dict)
     _decisions: deque[tuple[str, ...]] = field(default_factory=lambda: deque(maxlen=100))
 
-    def sent(self, sent: Sent) -> None:
+    def sent(self, sent: InputEvent) -> None:
         """Update the tables from an input event."""
         self._count += 1
-        self._scenes[sent.table_id] = sent.scene
-        match sent.name:
+        self._scenes[sent.table_id] = sent.table
+        match sent.trigger:
             case Trigger.TURN_STARTED:
-                data = sent.event["data"]
+                data = sent.cloud_event["data"]
                 state = State.DISCARDING if data["kind"] == "discard" else State.ACTING
-                until = sent.stamp + from_seconds(data["turn_seconds"])
-                self._seats[_key(sent.event)] = _Seat(data["turn_id"], state, sent.stamp, until)
+                until = sent.timestamp + from_seconds(data["turn_seconds"])
+                self._seats[_key(sent.cloud_event)] = _Seat(
+                    data["turn_id"], state, sent.timestamp, until
+                )
             case Trigger.TURN_ACTED:
-                self._seats.pop(_key(sent.event), None)
+                self._seats.pop(_key(sent.cloud_event), None)
             case Trigger.TABLE_CLOSED:
                 del self._scenes[sent.table_id]
             case _:
@@ -115,7 +117,7 @@ class View:
             rule, done = Rule(data["rule"]), _format_action(data)
             name, _ = self._scenes[data["table_id"]].seats[data["seat"]]
             where = f"{_short(data['table_id'])}/{data['seat']}"
-            why = (GROUNDS[rule].source, RULE_SUMMARIES[rule])
+            why = (RATIONALES[rule].source, RULE_SUMMARIES[rule])
             self._decisions.append((_time_of_day(event["time"]), where, name, done, rule, *why))
             if seat := self._turn(event):
                 seat.decided = f"{done}: {rule}"
@@ -157,7 +159,7 @@ class View:
             table.add_row()
         return table
 
-    def _in_seats(self, scene: Scene) -> Text:
+    def _in_seats(self, scene: TableSnapshot) -> Text:
         """Render each seat's status, with open turns in reverse video."""
         text = Text()
         for number, (_, status) in sorted(scene.seats.items()):
@@ -166,7 +168,7 @@ class View:
             text.append(glyph, f"reverse {colour}" if is_on_turn else colour)
         return text
 
-    def _on_turn(self, scene: Scene, now: int) -> Text:
+    def _on_turn(self, scene: TableSnapshot, now: int) -> Text:
         """Render the state and countdown of the turn that ends first."""
         turns = [
             (seat.until or 0, number, seat)
@@ -233,11 +235,11 @@ class PlainView:
     def __init__(self, console: Console) -> None:
         """Print to a console."""
         self._console = console
-        self._scenes: dict[str, Scene] = {}
+        self._scenes: dict[str, TableSnapshot] = {}
 
-    def sent(self, sent: Sent) -> None:
+    def sent(self, sent: InputEvent) -> None:
         """Remember the table."""
-        self._scenes[sent.table_id] = sent.scene
+        self._scenes[sent.table_id] = sent.table
 
     def received(self, event: Mapping[str, Any]) -> None:
         """Print a decision."""
@@ -249,12 +251,12 @@ class PlainView:
         rule = Rule(data["rule"])
         self._console.out(
             f"{_time_of_day(event['time'])}  {table}/{seat:<2}  {name:<6}{_format_action(data):<11}"
-            f"{rule:<17}{RULE_SUMMARIES[rule]} ({GROUNDS[rule].source})"
+            f"{rule:<17}{RULE_SUMMARIES[rule]} ({RATIONALES[rule].source})"
         )
 
 
 def print_summary(
-    console: Console, tally: Tally, comparison: Comparison, seconds: float, *, is_pretty: bool
+    console: Console, tally: RunRecorder, comparison: Comparison, seconds: float, *, is_pretty: bool
 ) -> None:
     """Print the summary: a table on a terminal, plain lines elsewhere."""
     if is_pretty:
@@ -263,32 +265,32 @@ def print_summary(
         console.out(_summary_lines(tally))
     console.out(
         f"{tally.turns} turns of {len(tally.hands)} hands in {seconds:.0f} s: "
-        f"{tally.by_players} ended by the player, {len(tally.decisions)} by a decision\n"
+        f"{tally.player_actions} ended by the player, {len(tally.decisions)} by a decision\n"
         f"{len(comparison.differences)} differ from what `seatwarden simulate` decides for "
         f"the same events; deadlines agree to {comparison.gap_ms} ms"
     )
     for difference in comparison.differences[:MAX_PROBLEMS_SHOWN]:
         console.out(f"  {difference}")
-    for refused in tally.refused[:MAX_PROBLEMS_SHOWN]:
+    for refused in tally.rejections[:MAX_PROBLEMS_SHOWN]:
         console.out(f"  refused: {refused}")
 
 
-def _summary_table(tally: Tally) -> Table:
+def _summary_table(tally: RunRecorder) -> Table:
     table = Table(box=SIMPLE_HEAD, pad_edge=False)
     table.add_column("rule", no_wrap=True)
     table.add_column("decided", justify="right")
     table.add_column("policy", no_wrap=True)
     table.add_column("what the player is told")
-    for rule, ground in GROUNDS.items():
+    for rule, ground in RATIONALES.items():
         if tally.by_rule[rule]:
             table.add_row(rule, str(tally.by_rule[rule]), ground.source, ground.sentence)
     return table
 
 
-def _summary_lines(tally: Tally) -> str:
+def _summary_lines(tally: RunRecorder) -> str:
     return "\n".join(
         f"{rule:<17}{tally.by_rule[rule]:>5}  {ground.sentence} ({ground.source})"
-        for rule, ground in GROUNDS.items()
+        for rule, ground in RATIONALES.items()
         if tally.by_rule[rule]
     )
 

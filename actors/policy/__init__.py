@@ -3,16 +3,23 @@
 from actors.policy.registry import (
     DEFAULT,
     PolicyError,
-    bundled,
     find,
-    for_service,
-    own,
+    load_bundled,
+    load_custom,
+    load_for_service,
     parse,
+    parse_embedded,
     with_default,
-    written_in,
 )
 
 __all__ = [
-    "DEFAULT", "PolicyError", "bundled", "find", "for_service", "own", "parse", "with_default",
-    "written_in",
+    "DEFAULT",
+    "PolicyError",
+    "find",
+    "load_bundled",
+    "load_custom",
+    "load_for_service",
+    "parse",
+    "parse_embedded",
+    "with_default",
 ]  # fmt: skip

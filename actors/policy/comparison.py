@@ -6,7 +6,7 @@ from collections import Counter, defaultdict
 from collections.abc import Sequence
 from dataclasses import dataclass
 
-from actors.policy.diff import differences
+from actors.policy.diff import diff_policies
 from actors.policy.replay import Ending, Outcome, OutcomeKind, RecordedEvent, Turn, TurnKey, replay
 from statecharts.base.time import from_seconds
 from statecharts.policies.policy import Policy
@@ -131,7 +131,7 @@ def _assign_causes(
 
     def ending_as_under_b(base: Policy, donor: Policy) -> dict[str, set[TurnKey]]:
         turns = {}
-        for difference in differences(a, b):
+        for difference in diff_policies(a, b):
             endings = replay(relevant, _hybrid(base, donor, difference.keys), acts_after).endings
             turns[difference.heading] = {
                 key for key, ending in endings.items() if ending.outcome == expected.get(key)

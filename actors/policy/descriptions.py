@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator, Mapping
 from typing import NamedTuple
 
-from statecharts.policies.fields import Advice, GraceStep
+from statecharts.policies.fields import Advice, GraceTier
 from statecharts.policies.policy import Policy, is_assumed
 
 _BUILT_IN = "built-in"
@@ -41,7 +41,7 @@ class Sentence(NamedTuple):
 Sentences = Iterator[Sentence]
 
 
-def explained(policy: Policy, *, assumed: bool) -> Iterator[tuple[str, str]]:
+def describe_policy(policy: Policy, *, assumed: bool) -> Iterator[tuple[str, str]]:
     """Yield each heading with either its assumed or its published sentences, if it has any."""
     for heading, describe in HEADINGS.items():
         sentences = [
@@ -51,7 +51,7 @@ def explained(policy: Policy, *, assumed: bool) -> Iterator[tuple[str, str]]:
             yield heading, " ".join(sentences)
 
 
-def under(heading: str, policy: Policy) -> str:
+def describe_section(heading: str, policy: Policy) -> str:
     """Return all sentences of a heading with assumptions marked, or `-` if there are none."""
     sentences = [
         f"{sentence.text.removesuffix('.')} (assumed)."
@@ -83,18 +83,18 @@ def _describe_grace(policy: Policy) -> Sentences:
     text += f"{', ' if steps else ''}{_tier_duration(last)} {beyond}."
     yield Sentence(text[0].upper() + text[1:], ("grace",))
     start = "It begins when his time to act is over."
-    if policy.grace_counts_from == "loss":
+    if policy.grace_starts_at == "loss":
         start = "It counts from the moment of the loss, be it before the turn."
     elif policy.buffer_seconds:
         start = "It begins when the buffer is over."
-    yield Sentence(start, ("grace_counts_from",))
-    if steps and policy.pot_that_counts == "main":
-        yield Sentence("Only the main pot counts, not the side pots.", ("pot_that_counts",))
+    yield Sentence(start, ("grace_starts_at",))
+    if steps and policy.grace_pot_basis == "main":
+        yield Sentence("Only the main pot counts, not the side pots.", ("grace_pot_basis",))
     elif steps:
-        yield Sentence("Main and side pots count together.", ("pot_that_counts",))
+        yield Sentence("Main and side pots count together.", ("grace_pot_basis",))
 
 
-def _tier_duration(step: GraceStep) -> str:
+def _tier_duration(step: GraceTier) -> str:
     factor = step.turn_time_factor
     if factor is None:
         return _seconds(step.seconds or 0)
@@ -103,12 +103,12 @@ def _tier_duration(step: GraceStep) -> str:
     return f"{often} the turn time ({short}, {middle} or {long} seconds for turns of 10, 20 or 30)"
 
 
-def _tier_pots(step: GraceStep) -> str:
+def _tier_pots(step: GraceTier) -> str:
     limit, is_within = step.bound or (0.0, False)
     return f"in a pot {'of up to' if is_within else 'below'} {_number(limit)} big blinds"
 
 
-def _larger_pots(step: GraceStep) -> str:
+def _larger_pots(step: GraceTier) -> str:
     limit, is_within = step.bound or (0.0, False)
     return "in a larger one" if is_within else f"in one of {_number(limit)} big blinds or more"
 
@@ -128,11 +128,11 @@ def _describe_budget(policy: Policy) -> Sentences:
         "table": "It is for one table, also if he leaves it and comes back.",
     }[rule.per]
     yield Sentence(per, ("budget.per",))
-    counts = "his loss" if policy.grace_counts_from == "loss" else "where the extra time begins"
+    counts = "his loss" if policy.grace_starts_at == "loss" else "where the extra time begins"
     taken = (
         f"A turn takes of it the time from {counts} until the turn is over, at most the extra time."
     )
-    yield Sentence(taken, ("grace_counts_from",))
+    yield Sentence(taken, ("grace_starts_at",))
     yield Sentence("Who is back before his time to act is over uses nothing.", (_BUILT_IN,))
     every = rule.refill_every_hands
     if every is None:
@@ -178,36 +178,38 @@ def _describe_buffer(policy: Policy) -> Sentences:
 def _describe_grace_eligibility(policy: Policy) -> Sentences:
     if not policy.grace:
         return
-    if policy.grace_needs == "nothing":
-        yield Sentence("Not needed for the extra time.", ("grace_needs",))
+    if policy.grace_eligibility == "nothing":
+        yield Sentence("Not needed for the extra time.", ("grace_eligibility",))
         return
     needed = "a chip of his, blinds and antes included"
-    if policy.grace_needs == "voluntary_chip":
+    if policy.grace_eligibility == "voluntary_chip":
         needed = (
             "a chip that he put in of his own will; blinds, antes and other forced bets do not "
             "count (where the game server does not tell which were forced, any chip does)"
         )
     # Rooms often require money in the pot without defining which bets count.
-    is_explicit = "grace_needs" in policy.model_fields_set
-    yield Sentence("Needed for the extra time.", ("grace",) if is_explicit else ("grace_needs",))
-    yield Sentence(f"What counts is {needed}.", ("grace_needs",))
+    is_explicit = "grace_eligibility" in policy.model_fields_set
+    yield Sentence(
+        "Needed for the extra time.", ("grace",) if is_explicit else ("grace_eligibility",)
+    )
+    yield Sentence(f"What counts is {needed}.", ("grace_eligibility",))
     at_once = "a fold" if policy.free_check == "never" else "a check if it is free, else a fold"
     without = f"Without it: {at_once}, when his time to act is over."
-    yield Sentence(without, ("grace_needs", "free_check"))
+    yield Sentence(without, ("grace_eligibility", "free_check"))
 
 
 def _describe_time_bank(policy: Policy) -> Sentences:
     text = {
         "always": "Part of his time to act, whether he is away or not.",
         "never": "Only the connected have theirs; for one who is away it does not run.",
-        "in_grace_branch": (
+        "if_grace_eligible": (
             "Part of his time to act; if he is away, only where the extra time would follow."
         ),
         "with_money_in_pot": (
             "Part of his time to act; if he is away, only with money of his in the pot."
         ),
-    }[policy.time_bank_while_away]
-    yield Sentence(text, ("time_bank_while_away",))
+    }[policy.time_bank_while_disconnected]
+    yield Sentence(text, ("time_bank_while_disconnected",))
 
 
 def _describe_reconnect(policy: Policy) -> Sentences:
@@ -284,21 +286,23 @@ def _describe_all_in_protection(policy: Policy) -> Sentences:
 
 
 def _describe_disconnect_before_turn(policy: Policy) -> Sentences:
-    if policy.away_before_turn == "no_grace":
+    if policy.disconnected_before_turn == "no_grace":
         text = "Who was away before his turn began and stays away gets no extra time."
-        yield Sentence(text, ("away_before_turn",))
+        yield Sentence(text, ("disconnected_before_turn",))
     elif policy.grace:
-        yield Sentence("The same as for one who leaves during his turn.", ("away_before_turn",))
+        yield Sentence(
+            "The same as for one who leaves during his turn.", ("disconnected_before_turn",)
+        )
 
 
 def _describe_connected_timeout(policy: Policy) -> Sentences:
     text = "A check if it is free, else a fold."
-    if policy.connected_but_silent == "engine":
+    if policy.on_connected_timeout == "engine":
         text = (
             "Nothing is decided for one who was connected when his time was over: the game server "
             "is told, and does what it does."
         )
-    yield Sentence(text, ("connected_but_silent",))
+    yield Sentence(text, ("on_connected_timeout",))
 
 
 def _describe_away_status(policy: Policy) -> Sentences:

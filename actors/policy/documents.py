@@ -11,7 +11,7 @@ from typing import Any, NamedTuple
 
 import yaml
 
-Place = tuple[str | int, ...]
+KeyPath = tuple[str | int, ...]
 """The path to a value: mapping keys and list indexes."""
 
 
@@ -49,7 +49,7 @@ class DocumentError(Exception):
 class Scalar(NamedTuple):
     """A scalar as it was written and as YAML interprets it."""
 
-    place: Place
+    path: KeyPath
     line: int
     written: str
     value: object
@@ -61,7 +61,7 @@ class Document(NamedTuple):
     value: Any
     root: yaml.Node | None
 
-    def line_of(self, place: Place) -> int:
+    def line_of(self, place: KeyPath) -> int:
         """Return the line of a key or, if it is missing, of its nearest ancestor."""
         node, line = self.root, 0
         if node is not None:
@@ -89,7 +89,7 @@ class Document(NamedTuple):
                     yield Problem(line, name, f"stands in line {lines[name]} already")
                 lines.setdefault(name, line)
 
-    def non_decimal_numbers(self, within: Place = ()) -> Iterator[Scalar]:
+    def non_decimal_numbers(self, within: KeyPath = ()) -> Iterator[Scalar]:
         """Yield numbers that are not plain decimals: YAML reads 1:30 as 90 and 010 as 8."""
         for place, node in _scalars(self.root, ()):
             if place[: len(within)] != within or node.tag not in _NUMBERS:
@@ -98,7 +98,7 @@ class Document(NamedTuple):
                 value = yaml.SafeLoader("").construct_document(node)
                 yield Scalar(place[len(within) :], node.start_mark.line + 1, node.value, value)
 
-    def non_string_keys(self, within: Place = ()) -> Iterator[Scalar]:
+    def non_string_keys(self, within: KeyPath = ()) -> Iterator[Scalar]:
         """Yield keys that YAML does not read as strings, such as `5` or `on`."""
         for place, node in _mappings(self.root, ()):
             for key, _ in node.value:
@@ -197,7 +197,7 @@ def load(text: str) -> Document:
             loader.dispose()
 
 
-def _nodes(node: yaml.Node | None, place: Place) -> Iterator[tuple[Place, yaml.Node]]:
+def _nodes(node: yaml.Node | None, place: KeyPath) -> Iterator[tuple[KeyPath, yaml.Node]]:
     """Yield a node and its descendants, each with its path."""
     if node is None:
         return
@@ -214,9 +214,9 @@ def _key(node: yaml.Node) -> str:
     return node.value if isinstance(node, yaml.ScalarNode) else "?"
 
 
-def _scalars(node: yaml.Node | None, place: Place) -> Iterator[tuple[Place, yaml.ScalarNode]]:
+def _scalars(node: yaml.Node | None, place: KeyPath) -> Iterator[tuple[KeyPath, yaml.ScalarNode]]:
     return ((at, child) for at, child in _nodes(node, place) if isinstance(child, yaml.ScalarNode))
 
 
-def _mappings(node: yaml.Node | None, place: Place) -> Iterator[tuple[Place, yaml.MappingNode]]:
+def _mappings(node: yaml.Node | None, place: KeyPath) -> Iterator[tuple[KeyPath, yaml.MappingNode]]:
     return ((at, child) for at, child in _nodes(node, place) if isinstance(child, yaml.MappingNode))

@@ -9,7 +9,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 from actors.policy import documents, validation
-from actors.policy.documents import Document, Place
+from actors.policy.documents import Document, KeyPath
 from statecharts.policies.policy import Policies, Policy
 
 DEFAULT = "adda52"
@@ -48,7 +48,7 @@ class Folder(NamedTuple):
     """The valid policy files in a folder, and the errors in the others."""
 
     files: tuple[PolicyFile, ...]
-    faults: tuple[FileProblem, ...]
+    problems: tuple[FileProblem, ...]
 
 
 class PolicyError(Exception):
@@ -56,11 +56,11 @@ class PolicyError(Exception):
 
     def __init__(self, problems: Sequence[FileProblem]) -> None:
         super().__init__("\n".join(map(str, problems)))
-        self.faults = tuple(problems)
+        self.problems = tuple(problems)
 
 
 @cache  # An upgrade may replace the files while the process is running.
-def bundled() -> Policies:
+def load_bundled() -> Policies:
     """Return the policies that come with the product."""
     folder = resources.files("statecharts") / "policies"
     policies = [
@@ -71,7 +71,7 @@ def bundled() -> Policies:
     return Policies({policy.name: policy for policy in policies}, DEFAULT)
 
 
-def own(folder: Path | None) -> Mapping[str, PolicyFile]:
+def load_custom(folder: Path | None) -> Mapping[str, PolicyFile]:
     """Return the policy files in an operator's folder by policy name.
 
     Raises:
@@ -79,12 +79,14 @@ def own(folder: Path | None) -> Mapping[str, PolicyFile]:
 
     """
     contents = Folder((), ()) if folder is None else read_folder(folder)
-    if contents.faults:
-        raise PolicyError(contents.faults)
+    if contents.problems:
+        raise PolicyError(contents.problems)
     return {file.policy.name: file for file in contents.files}
 
 
-def find(name_or_path: str, folder: Path | None = None, *, beside: Path | None = None) -> Policies:
+def find(
+    name_or_path: str, folder: Path | None = None, *, relative_to: Path | None = None
+) -> Policies:
     """Return the available policies, with the given one as the default.
 
     Args:
@@ -96,12 +98,12 @@ def find(name_or_path: str, folder: Path | None = None, *, beside: Path | None =
         PolicyError: If the policy does not exist or any file is invalid.
 
     """
-    return _resolve(name_or_path, own(folder), beside)[0]
+    return _resolve(name_or_path, load_custom(folder), relative_to)[0]
 
 
-def for_service(name_or_path: str, folder: Path | None = None) -> Policies:
+def load_for_service(name_or_path: str, folder: Path | None = None) -> Policies:
     """Like `find`, but reject a file whose policy name is already used in `folder`."""
-    custom = own(folder)
+    custom = load_custom(folder)
     policies, file = _resolve(name_or_path, custom, None)
     other = custom.get(policies.default.name)
     if file and other and file.path.resolve() != other.path.resolve():
@@ -111,7 +113,7 @@ def for_service(name_or_path: str, folder: Path | None = None) -> Policies:
 
 def with_default(policy: Policy, folder: Path | None = None) -> Policies:
     """Like `find`, but with a policy object as the default."""
-    return _add_default(policy, _available(own(folder)))
+    return _add_default(policy, _available(load_custom(folder)))
 
 
 def parse(text: str, file: str) -> Policy:
@@ -121,15 +123,15 @@ def parse(text: str, file: str) -> Policy:
         PolicyError: If the policy is invalid.
 
     """
-    policy, problems = validation.read(text)
+    policy, problems = validation.validate_text(text)
     if policy is None:
         raise PolicyError([FileProblem(file, *problem) for problem in problems])
     return policy
 
 
-def written_in(document: Document, within: Place, file: str) -> Policy:
+def parse_embedded(document: Document, within: KeyPath, file: str) -> Policy:
     """Like `parse`, but for a policy embedded in a document at the path `within`."""
-    policy, problems = validation.of_document(document, within)
+    policy, problems = validation.validate_document(document, within)
     if policy is None:
         raise PolicyError([FileProblem(file, *problem) for problem in problems])
     return policy
@@ -141,7 +143,7 @@ def read_file(path: Path) -> tuple[PolicyFile | None, tuple[FileProblem, ...]]:
         text = documents.read_text(path)
     except documents.UnreadableFileError as error:
         return None, (FileProblem(str(path), 0, "", str(error)),)
-    policy, problems = validation.read(text)
+    policy, problems = validation.validate_text(text)
     faults = tuple(FileProblem(str(path), *problem) for problem in problems)
     if policy is None:
         return None, faults
@@ -189,7 +191,7 @@ def _add_default(policy: Policy, available: Mapping[str, Policy]) -> Policies:
 
 
 def _available(custom: Mapping[str, PolicyFile]) -> Mapping[str, Policy]:
-    return {**bundled().by_name, **{name: file.policy for name, file in custom.items()}}
+    return {**load_bundled().by_name, **{name: file.policy for name, file in custom.items()}}
 
 
 def _is_policy_file(path: Path) -> bool:

@@ -16,10 +16,10 @@ from typing import Literal, NamedTuple
 
 from actors.policy.simulate import END_OF_TIME
 from actors.shard.shard import Shard, Verdict
-from actors.shard.snapshots import Picture, SeatKey
-from statecharts.base.digests import short
+from actors.shard.snapshots import SeatKey, ShardSnapshot
+from statecharts.base.digests import digest64
 from statecharts.base.states import State, Trigger
-from statecharts.messages.errors import Refusal
+from statecharts.messages.errors import EventRejectedError
 from statecharts.messages.events import Event, decode
 from statecharts.messages.outputs import DecisionMade, Output, SeatChanged
 from statecharts.messages.payloads import TurnActed
@@ -106,10 +106,12 @@ class Turn:
 
     def update_presence(self, shard: Shard, now: int) -> bool:
         """Record whether the player is connected, and return whether that has changed."""
-        entry = shard.entries([self.seat]).seats[self.seat]
+        entry = shard.partial_snapshot([self.seat]).seats[self.seat]
         if entry is None or (turn := entry.value.turn) is None:
             return False
-        connected = is_connected(entry.value.sessions, short(turn.player_id), turn.told_connected)
+        connected = is_connected(
+            entry.value.sessions, digest64(turn.player_id), turn.engine_connected
+        )
         if self.presence and self.presence[-1][1] == connected:
             return False
         self.presence.append((now, connected))
@@ -147,9 +149,9 @@ def read_recording(
             continue
         try:
             event = decode(line.strip())
-        except Refusal as refusal:
+        except EventRejectedError as refusal:
             raise RecordingError(f"{file}:{number}: {refusal}") from None
-        now = max(now, event.stamp if event.arrival is None else event.arrival)
+        now = max(now, event.timestamp if event.arrival is None else event.arrival)
         if event.name is Trigger.TURN_STARTED:
             event = replace(event, data=event.data.model_copy(update=overrides))
         recording.append(RecordedEvent(event, now, number))
@@ -189,12 +191,12 @@ class _Replayer:
         self._collect(self._shard.fire(self._now))
         self._apply_to_detached(item)
         affected = {seat: self._open[seat] for seat in _affected_seats(event, self._open)}
-        before = self._shard.entries([*affected, event.table_id])
+        before = self._shard.partial_snapshot([*affected, event.table_id])
         applied = self._shard.apply(event, self._now)
-        if self._shard.faults:
-            raise self._shard.faults[0]
-        if applied.refusal is not None:
-            self._result.refused.append((item.line, str(applied.refusal)))
+        if self._shard.internal_errors:
+            raise self._shard.internal_errors[0]
+        if applied.rejection is not None:
+            self._result.refused.append((item.line, str(applied.rejection)))
         if event.name is Trigger.TURN_STARTED and applied.verdict is Verdict.APPLIED:
             self._start(event)
         self._collect(applied.outputs, event)
@@ -206,7 +208,7 @@ class _Replayer:
 
     def finish(self) -> Replay:
         """Run the turns that are still open to their ends."""
-        snapshot = self._shard.entries([*self._open, *{table for table, _ in self._open}])
+        snapshot = self._shard.partial_snapshot([*self._open, *{table for table, _ in self._open}])
         for turn in self._open.values():
             self._detach(turn, snapshot)
         for detached in chain.from_iterable(self._detached.values()):
@@ -214,11 +216,11 @@ class _Replayer:
         return self._result
 
     def _start(self, event: Event) -> None:
-        turn, data = Turn(event, min(event.stamp, self._now)), event.data
+        turn, data = Turn(event, min(event.timestamp, self._now)), event.data
         if turn.key in self._result.turns:
             return  # The turn id was reused; only its first turn is compared.
         self._result.turns[turn.key] = turn
-        if reason := self._policies.default.uncovered(data.format, data.kind, data.variant):
+        if reason := self._policies.default.uncovered_reason(data.format, data.kind, data.variant):
             outcome = Outcome(OutcomeKind.UNCOVERED, detail=reason)
             self._result.endings[turn.key] = Ending(outcome, self._now)
         else:
@@ -241,7 +243,7 @@ class _Replayer:
         if self._open.get(turn.seat) is turn:
             del self._open[turn.seat]
 
-    def _detach(self, turn: Turn, snapshot: Picture) -> None:
+    def _detach(self, turn: Turn, snapshot: ShardSnapshot) -> None:
         table_id = turn.event.table_id
         seats = {turn.seat: snapshot.seats[turn.seat]}
         tables = {table_id: snapshot.tables[table_id]}
@@ -277,13 +279,13 @@ class _DetachedTurn:
             start = self.turn.event
             data = TurnActed(hand_id=start.data.hand_id, turn_id=start.data.turn_id)
             acted = replace(
-                start, id=f"{start.id}/acted", name=Trigger.TURN_ACTED, stamp=at, data=data
+                start, id=f"{start.id}/acted", name=Trigger.TURN_ACTED, timestamp=at, data=data
             )
             yield from self._shard.fire(at)
             yield from self._shard.apply(acted, at).outputs
         yield from self._shard.fire(now)
-        if self._shard.faults:
-            raise self._shard.faults[0]
+        if self._shard.internal_errors:
+            raise self._shard.internal_errors[0]
 
     def apply(self, item: RecordedEvent) -> Iterator[Output]:
         """Apply an event for this seat, unless it may result from the original decision."""

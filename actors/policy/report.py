@@ -9,9 +9,9 @@ from statistics import mean, median
 from typing import Any
 
 from actors.policy.comparison import ComparedTurn, Comparison
-from actors.policy.diff import differences
+from actors.policy.diff import diff_policies
 from actors.policy.replay import Outcome, OutcomeKind
-from statecharts.base.formatting import shown
+from statecharts.base.formatting import escape_unprintable
 from statecharts.base.money import in_big_blinds
 from statecharts.base.time import SECOND, to_rfc3339
 from statecharts.messages.payloads import BettingTurn
@@ -36,8 +36,8 @@ def as_json(comparison: Comparison) -> dict[str, Any]:
         "retimed": _statistics(comparison.retimed()),
         "changes": [_change_json(group) for group in comparison.changes()],
         "differences": [
-            {"heading": item.heading, "keys": list(item.keys), "a": item.one, "b": item.other}
-            for item in differences(a, b)
+            {"heading": item.heading, "keys": list(item.keys), "a": item.a, "b": item.b}
+            for item in diff_policies(a, b)
         ],
         "waiting_seconds_per_hand": {name: _statistics(waits) for name, waits in waiting.items()},
     }
@@ -61,11 +61,11 @@ def as_text(comparison: Comparison, examples: int) -> Iterator[str]:
             yield _wrap(f"  Example: {_describe_turn(item)}")
 
     causes = _count_causes(comparison.turns)
-    for difference in differences(comparison.a, comparison.b):
+    for difference in diff_policies(comparison.a, comparison.b):
         if difference.heading in causes:
             yield f"\n{difference.heading} ({', '.join(difference.keys)})"
-            yield _wrap(f"  A: {difference.one}")
-            yield _wrap(f"  B: {difference.other}")
+            yield _wrap(f"  A: {difference.a}")
+            yield _wrap(f"  B: {difference.b}")
 
     yield f"\n{'Seconds per hand beyond turn timers':<36}{'A':>10}{'B':>10}{'added':>10}"
     columns = [_statistics(waits) for waits in comparison.waiting_per_hand().values()]
@@ -126,7 +126,7 @@ def _describe_turn(item: ComparedTurn) -> str:
     data, started = item.turn.event.data, item.turn.started
     parts = [f"turn {data.turn_id}, {data.turn_seconds:g} s to act"]
     if isinstance(data, BettingTurn):
-        amounts = data.in_one_unit()
+        amounts = data.scaled_amounts()
         pot = float(in_big_blinds(amounts.pot, amounts.big_blind))
         parts.append(f"{data.to_call} to call, {data.contributed} contributed, pot {pot:.1f} BB")
         if data.time_bank_seconds:
@@ -163,4 +163,6 @@ def _seconds(microseconds: float) -> float:
 
 
 def _wrap(text: str) -> str:
-    return textwrap.fill(shown(text), 100, subsequent_indent="    ", break_on_hyphens=False)
+    return textwrap.fill(
+        escape_unprintable(text), 100, subsequent_indent="    ", break_on_hyphens=False
+    )

@@ -19,10 +19,10 @@ from pydantic import BaseModel, ConfigDict, Field, TypeAdapter, ValidationError,
 from actors.policy import documents, registry
 from actors.policy.documents import Document
 from actors.policy.simulate import END_OF_TIME
-from actors.shard.shard import Shard, refused
+from actors.shard.shard import Shard, build_rejection_notice
 from statecharts.base.states import Trigger
 from statecharts.base.time import SECOND, from_rfc3339, from_seconds, to_rfc3339
-from statecharts.messages.errors import Refusal, placed
+from statecharts.messages.errors import EventRejectedError, format_errors_with_paths
 from statecharts.messages.events import decode
 from statecharts.messages.outputs import (
     ConnectionStorm,
@@ -47,7 +47,7 @@ Seconds = Annotated[float, Field(allow_inf_nan=False, ge=-31_536_000, le=31_536_
 
 
 _INSTANT = TypeAdapter(Seconds)
-Given = tuple[Seconds, str, dict[str, Any]]
+EventEntry = tuple[Seconds, str, dict[str, Any]]
 
 
 class Scenario(BaseModel):
@@ -56,7 +56,7 @@ class Scenario(BaseModel):
     model_config = ConfigDict(extra="forbid")
 
     name: str
-    events: tuple[Given, ...]
+    events: tuple[EventEntry, ...]
     decisions: tuple[tuple[Any, ...], ...] | None = None
     states: tuple[tuple[Any, ...], ...] | None = None
     uncovered: tuple[tuple[Seconds, str], ...] | None = None
@@ -66,7 +66,7 @@ class Scenario(BaseModel):
     storms: tuple[tuple[Any, ...], ...] | None = None
 
     @property
-    def expects(self) -> bool:
+    def has_expectations(self) -> bool:
         """Whether anything is expected."""
         return any(getattr(self, kind) is not None for kind in _KINDS)
 
@@ -84,7 +84,7 @@ class Scenario(BaseModel):
 
     @field_validator("events")
     @classmethod
-    def _arrive(cls, events: tuple[Given, ...]) -> tuple[Given, ...]:
+    def _arrive(cls, events: tuple[EventEntry, ...]) -> tuple[EventEntry, ...]:
         for number, (_, _, data) in enumerate(events):
             try:
                 _INSTANT.validate_python(data.get("arrives", 0), strict=True)
@@ -115,12 +115,12 @@ class _File(BaseModel):
 
 
 @dataclass(frozen=True, slots=True)
-class Difference:
+class Mismatch:
     """What a scenario expected of one kind of output, and what came."""
 
-    what: str
+    kind: str
     expected: list[Any]
-    came: list[Any]
+    actual: list[Any]
 
 
 def load(path: Path, folder: Path | None = None) -> tuple[Policies, tuple[Scenario, ...]]:
@@ -128,22 +128,22 @@ def load(path: Path, folder: Path | None = None) -> tuple[Policies, tuple[Scenar
 
     def choose(policy: str | Policy) -> Policies:
         if isinstance(policy, str):
-            return registry.find(policy, folder, beside=path.parent)
+            return registry.find(policy, folder, relative_to=path.parent)
         return registry.with_default(policy, folder)
 
     try:
         text = documents.read_text(path)
     except documents.UnreadableFileError as error:
         raise ScenarioError(f"{path}: {error}") from None
-    known, found = read(document_of(text, str(path)), str(path), choose)
+    known, found = read(parse_document(text, str(path)), str(path), choose)
     for scenario in found:
-        if not scenario.expects:
+        if not scenario.has_expectations:
             kinds = ", ".join(_KINDS)
             raise ScenarioError(f"{path}: {scenario.name!r} expects nothing: give one of {kinds}")
     return known, found
 
 
-def document_of(text: str, name: str) -> Document:
+def parse_document(text: str, name: str) -> Document:
     """Read the text of a file (see `documents.load`); raises ScenarioError."""
     try:
         document = documents.load(text)
@@ -165,21 +165,22 @@ def read(
         file = _File.model_validate(document.value)
     except ValidationError as error:
         told = [
-            f"{name}:{document.line_of(place)}: {what}" for place, what in placed(error, "file")
+            f"{name}:{document.line_of(place)}: {what}"
+            for place, what in format_errors_with_paths(error, "file")
         ]
         raise ScenarioError("\n".join(told)) from None
     if isinstance(file.policy, str):
         return choose(file.policy), file.scenarios
-    return choose(registry.written_in(document, ("policy",), name)), file.scenarios
+    return choose(registry.parse_embedded(document, ("policy",), name)), file.scenarios
 
 
-def play(scenario: Scenario, known: Policies) -> list[Difference]:
+def run_scenario(scenario: Scenario, known: Policies) -> list[Mismatch]:
     """Play one scenario; an empty list means that all came as expected."""
-    outputs = [output for outputs in played(scenario, Shard(known)) for output in outputs]
-    return differences(scenario, outputs)
+    outputs = [output for outputs in run_events(scenario, Shard(known)) for output in outputs]
+    return find_mismatches(scenario, outputs)
 
 
-def differences(scenario: Scenario, outputs: list[Output]) -> list[Difference]:
+def find_mismatches(scenario: Scenario, outputs: list[Output]) -> list[Mismatch]:
     """Say what came otherwise than was expected.
 
     What was refused is told with any other difference: it is often the reason for it.
@@ -191,15 +192,15 @@ def differences(scenario: Scenario, outputs: list[Output]) -> list[Difference]:
             continue
         came = collect(outputs)
         if len(expected) != len(came) or not all(map(_agrees, expected, came)):
-            found.append(Difference(kind, [list(one) for one in expected], came))
+            found.append(Mismatch(kind, [list(one) for one in expected], came))
     refusals = [one for one in outputs if isinstance(one, EventRefused)]
     if found and refusals:
         told = [[_seconds(one.at), one.code.value, one.detail] for one in refusals]
-        found.append(Difference("refusals", [], told))
+        found.append(Mismatch("refusals", [], told))
     return found
 
 
-def expectations(outputs: list[Output]) -> dict[str, list[Any]]:
+def to_expectations(outputs: list[Output]) -> dict[str, list[Any]]:
     """Return what came as a file expects it, without what goes without saying."""
     came = {kind: collect(outputs) for kind, collect in _KINDS.items()}
     if not any(used for _, used, _ in came["time_bank_used"]):
@@ -208,7 +209,7 @@ def expectations(outputs: list[Output]) -> dict[str, list[Any]]:
     return told or {"decisions": []}
 
 
-def played(scenario: Scenario, shard: Shard) -> Iterator[list[Output]]:
+def run_events(scenario: Scenario, shard: Shard) -> Iterator[list[Output]]:
     """Play the events in order of arrival, then all the deadlines that are left.
 
     Yields what each event, and at last the end, has brought.
@@ -216,21 +217,23 @@ def played(scenario: Scenario, shard: Shard) -> Iterator[list[Output]]:
     arrivals = []
     for number, (seconds, name, data) in enumerate(scenario.events):
         arrival = START + from_seconds(data.get("arrives", seconds))
-        arrivals.append((arrival, _message(str(number), START + from_seconds(seconds), name, data)))
+        arrivals.append(
+            (arrival, encode_event(str(number), START + from_seconds(seconds), name, data))
+        )
     for arrival, message in sorted(arrivals, key=lambda pair: pair[0]):
         fired = shard.fire(arrival)
         try:
             event = decode(message)
-        except Refusal as refusal:
-            yield [*fired, refused(refusal, arrival)]
+        except EventRejectedError as refusal:
+            yield [*fired, build_rejection_notice(refusal, arrival)]
         else:
             yield [*fired, *shard.apply(event, arrival).outputs]
     yield shard.fire(END_OF_TIME)
-    if shard.faults:
-        raise shard.faults[0]
+    if shard.internal_errors:
+        raise shard.internal_errors[0]
 
 
-def _message(id_: str, stamp: int, name: str, given: Mapping[str, Any]) -> bytes:
+def encode_event(id_: str, stamp: int, name: str, given: Mapping[str, Any]) -> bytes:
     """Write an event as the CloudEvent that a publisher would send, what was left out filled in."""
     data = {key: value for key, value in given.items() if key not in ("arrives", "source")}
     table, seat = data.pop("table", "t1"), data.pop("seat", 1)

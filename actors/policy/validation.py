@@ -9,10 +9,10 @@ from typing import Any
 from pydantic import ValidationError
 
 from actors.policy import documents
-from actors.policy.documents import Document, DocumentError, Place, Problem
+from actors.policy.documents import Document, DocumentError, KeyPath, Problem
 from statecharts.policies import fields
-from statecharts.policies.fields import GraceStep, PlacedFaults
-from statecharts.policies.policy import Contradictions, Policy, contradictions, in_effect, stands_in
+from statecharts.policies.fields import GraceTier, NestedValueError
+from statecharts.policies.policy import ConflictError, Policy, assumed_keys, find_conflicts, is_set
 
 _MOST = 100
 """Faults that are told of one file."""
@@ -21,17 +21,17 @@ _ANY_LADDER = ({"pot_below_big_blinds": 1, "seconds": 1}, {"seconds": 2})
 """In the place of a `grace` that cannot be read."""
 
 
-def read(text: str) -> tuple[Policy | None, tuple[Problem, ...]]:
+def validate_text(text: str) -> tuple[Policy | None, tuple[Problem, ...]]:
     """Read a policy file's text: the policy, or all that is wrong with it, in order of lines."""
     try:
         document = documents.load(text)
     except DocumentError as error:
         return None, (Problem(error.line, "policy", error.reason),)
-    return of_document(document)
+    return validate_document(document)
 
 
-def of_document(
-    document: Document, within: Place = ()
+def validate_document(
+    document: Document, within: KeyPath = ()
 ) -> tuple[Policy | None, tuple[Problem, ...]]:
     """Make the policy of a document, or of what stands `within` it, or tell what is wrong."""
     keys = document.value
@@ -53,11 +53,11 @@ def line_of(key: str, text: str) -> int:
 class _Reading:
     """One reading of a policy's keys."""
 
-    def __init__(self, document: Document, within: Place, keys: dict[str, Any]) -> None:
+    def __init__(self, document: Document, within: KeyPath, keys: dict[str, Any]) -> None:
         self._document = document
         self._within = within
         self._keys = keys
-        self._wrong: set[Place] = set()
+        self._wrong: set[KeyPath] = set()
 
     def result(self) -> tuple[Policy | None, list[Problem]]:
         """Return the policy, or all that is wrong."""
@@ -73,7 +73,7 @@ class _Reading:
         found += self._of_the_assumed()
         if found or policy is None:
             return None, found
-        assumed = in_effect(policy, self._keys)
+        assumed = assumed_keys(policy, self._keys)
         return policy.model_copy(update={"assumed": assumed}), []
 
     def _odd(self) -> Iterator[Problem]:
@@ -86,7 +86,7 @@ class _Reading:
             told = f"is written {written}, which YAML reads as {read}: write a plain decimal number"
             yield Problem(line, _named(place), told)
 
-    def _fault(self, place: Place, reason: str) -> Problem:
+    def _fault(self, place: KeyPath, reason: str) -> Problem:
         return Problem(self._document.line_of((*self._within, *place)), _named(place), reason)
 
     def _faults(self, error: ValidationError) -> Iterator[Problem]:
@@ -94,9 +94,9 @@ class _Reading:
         told = 0
         odd = frozenset(self._wrong)
         for one in error.errors(include_url=False):
-            place: Place = tuple(one["loc"])
+            place: KeyPath = tuple(one["loc"])
             cause = one.get("ctx", {}).get("error")
-            if isinstance(cause, Contradictions):
+            if isinstance(cause, ConflictError):
                 for each in cause.found:
                     yield self._fault((each.key, *each.within), each.reason)
                 continue
@@ -108,7 +108,7 @@ class _Reading:
                 yield self._fault(place, f"and {error.error_count() - told} more faults")
             if told >= _MOST:
                 continue
-            if isinstance(cause, PlacedFaults):
+            if isinstance(cause, NestedValueError):
                 yield from (self._fault((*place, *inner), why) for inner, why in cause.found)
             else:
                 yield self._fault(place, _reason(one, place))
@@ -120,7 +120,9 @@ class _Reading:
         if not isinstance(steps, list) or not inside or ("grace",) in inside:
             return
         known = [_step(step) for step in steps]
-        yield from (self._fault(("grace", *inner), why) for inner, why in fields.faults(known))
+        yield from (
+            self._fault(("grace", *inner), why) for inner, why in fields.find_tier_problems(known)
+        )
 
     def _contradictions(self) -> Iterator[Problem]:
         """Yield what contradicts itself among the keys that are right.
@@ -133,10 +135,10 @@ class _Reading:
         rest = {key: value for key, value in self._keys.items() if key not in wrong}
         knows_ladder = "grace" in rest
         try:
-            policy = Policy.kept({"grace": _ANY_LADDER, **rest, "name": "x"})
+            policy = Policy.from_journal({"grace": _ANY_LADDER, **rest, "name": "x"})
         except ValidationError:  # an error of the whole: it has been told
             return
-        for one in contradictions(policy, knows_ladder=knows_ladder):
+        for one in find_conflicts(policy, has_valid_tiers=knows_ladder):
             if one.other in wrong:  # whose value is not known
                 continue
             yield self._fault((one.key, *one.within), one.reason)
@@ -148,14 +150,14 @@ class _Reading:
             place = ("assumed", number)
             if not isinstance(name, str) or place in self._wrong:
                 continue
-            if not stands_in(name, self._keys):
+            if not is_set(name, self._keys):
                 told = f"{name} does not stand in the file, and so is assumed anyway: leave it out"
                 yield self._fault(place, told)
 
 
-def _step(keys: object) -> GraceStep | None:
+def _step(keys: object) -> GraceTier | None:
     try:
-        return GraceStep.model_validate(keys)
+        return GraceTier.model_validate(keys)
     except ValidationError:
         return None
 
@@ -169,7 +171,7 @@ def _with_words_as_keys(value: Any) -> Any:  # noqa: ANN401 - whatever a file ho
     return value
 
 
-def _reason(error: Mapping[str, Any], place: Place) -> str:
+def _reason(error: Mapping[str, Any], place: KeyPath) -> str:
     key = place[-1] if place else ""
     match error["type"]:
         case "extra_forbidden":
@@ -185,7 +187,7 @@ def _reason(error: Mapping[str, Any], place: Place) -> str:
     return f"must be {allowed(place) or error['msg']}{_in_seconds(error['input'], place)}"
 
 
-def _in_seconds(given: object, place: Place) -> str:
+def _in_seconds(given: object, place: KeyPath) -> str:
     """Return a hint for who has written milliseconds."""
     most = _schema(place).get("maximum")
     if "seconds" not in str(place[-1]) or not most or not isinstance(given, int | float):
@@ -198,7 +200,7 @@ def _in_seconds(given: object, place: Place) -> str:
 # -- What is allowed, from the schema that editors use too
 
 
-def allowed(place: Place) -> str:
+def allowed(place: KeyPath) -> str:
     """Return in words what may stand at a place.
 
     >>> allowed(("buffer_seconds",))
@@ -207,7 +209,7 @@ def allowed(place: Place) -> str:
     return _in_words(_schema(place))
 
 
-def _schema(place: Place) -> Mapping[str, Any]:
+def _schema(place: KeyPath) -> Mapping[str, Any]:
     schema: Mapping[str, Any] = _SCHEMA
     for part in place:
         schema = _resolved(schema)
@@ -258,7 +260,7 @@ _SCHEMA = Policy.model_json_schema()
 _NAME = "text of small letters, digits, - and _, 64 at the most, beginning with a letter or digit"
 
 
-def _named(place: Place) -> str:
+def _named(place: KeyPath) -> str:
     """Write a place for people, who count from one."""
     parts = (f"number {part + 1}" if isinstance(part, int) else str(part) for part in place)
     return ", ".join(parts) or "policy"

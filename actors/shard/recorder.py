@@ -7,31 +7,31 @@ from contextlib import contextmanager
 from typing import Any, NamedTuple
 
 from actors.shard.history import (
-    Advised,
-    Change,
-    Decision,
+    AdviceEntry,
+    DecisionEntry,
     Entry,
-    Facts,
-    Input,
-    KnownSession,
-    Moved,
-    Story,
-    Uncovered,
+    EventEntry,
+    InitialSession,
+    OutageEntry,
+    Payload,
+    TransitionEntry,
+    TurnHistory,
+    UncoveredEntry,
 )
 from actors.shard.seat_actor import SeatActor
 from actors.shard.timeline import Timeline
-from statecharts.base.digests import short
+from statecharts.base.digests import digest64
 from statecharts.base.states import State, Trigger
-from statecharts.chart import PRESENCE
+from statecharts.chart import PRESENCE_TRIGGERS
 from statecharts.machine import Outcome
-from statecharts.messages.errors import Code, Refusal
+from statecharts.messages.errors import EventRejectedError, RejectionCode
 from statecharts.messages.events import Event
 from statecharts.messages.outputs import DecisionMade, SeatAdvice, SeatChanged, TurnUncovered
-from statecharts.model.context import Interruption
+from statecharts.model.context import Outage
 from statecharts.model.presence import is_connected
 from statecharts.model.seat import Seat, Turn
-from statecharts.model.step import Interrupted, WakeUp
-from statecharts.model.transitions import Ignored, Line, Row
+from statecharts.model.step import OutageDetected, TimerFired
+from statecharts.model.transitions import Ignored, TableEntry, Transition
 from statecharts.policies.policy import Policy
 
 OPENING = ("open_turn", "tell_uncovered")
@@ -66,119 +66,128 @@ _OTHER_TURN_FIELDS = ("hand_id", "turn_id")
 """The fields recorded for a `turn.started` other than the one that opened the turn."""
 
 
-class Heard(NamedTuple):
+class ReceivedEvent(NamedTuple):
     """An event with its arrival, processing and reference times (see `history.Input`)."""
 
     event: Event
     arrival: int
-    received: int | None
-    reference: int
+    processed_at: int | None
+    effective_time: int
 
 
-class Teller:
+class HistoryRecorder:
     """Records turn histories. The caller must drain `timelines` and `faults`."""
 
     def __init__(self) -> None:
         """Create a recorder with empty buffers."""
         self.timelines: list[Timeline] = []
-        self.faults: list[Exception] = []
+        self.internal_errors: list[Exception] = []
         """Internal errors raised while recording."""
 
-    def tell(
+    def record_step(
         self,
         actor: SeatActor,
-        cause: Heard | WakeUp | Interrupted,
+        cause: ReceivedEvent | TimerFired | OutageDetected,
         outcome: Outcome,
         policy: Policy,
-        interruptions: tuple[Interruption, ...],
+        interruptions: tuple[Outage, ...],
     ) -> None:
         """Record a step. `policy` is that of the turn it opened, if any."""
-        line = outcome.lines[-1]
-        opens = isinstance(line, Row) and line.effect in OPENING
-        if actor.story is None and not opens:
+        line = outcome.entries[-1]
+        opens = isinstance(line, Transition) and line.effect in OPENING
+        if actor.history is None and not opens:
             return
         with self._isolate_errors(actor):
             entries = [*_output_entries(cause, outcome, interruptions)] if outcome.outputs else []
-            if actor.story is not None:
-                first = _event_entry(cause, actor.story, outcome.lines[0], outcome.seat)
-                self._append(actor, actor.story, first, entries)
+            if actor.history is not None:
+                first = _event_entry(cause, actor.history, outcome.entries[0], outcome.seat)
+                self._append(actor, actor.history, first, entries)
             if opens:
-                assert isinstance(cause, Heard)  # noqa: S101 - only events open a turn
+                assert isinstance(cause, ReceivedEvent)  # noqa: S101 - only events open a turn
                 history = _new_history(cause.event, policy, outcome.seat)
                 self._append(
                     actor, history, _event_entry(cause, history, line, outcome.seat), entries
                 )
-                if outcome.seat.turn is None and actor.story is not None:
+                if outcome.seat.turn is None and actor.history is not None:
                     # Only the first uncovered turn of a hand has an output that closes it.
                     self._close(actor, cause.arrival)
 
-    def note(
-        self, actor: SeatActor, heard: Heard, *, reason: str, refusal: Refusal | None = None
+    def record_unapplied(
+        self,
+        actor: SeatActor,
+        heard: ReceivedEvent,
+        *,
+        reason: str,
+        refusal: EventRejectedError | None = None,
     ) -> None:
         """Record a rejected or duplicate event."""
-        history = actor.story
+        history = actor.history
         if history is None:
             return
         with self._isolate_errors(actor):
-            actor.story = history.add(_unapplied_entry(heard, history, reason, refusal))
+            actor.history = history.add(_unapplied_entry(heard, history, reason, refusal))
 
-    def note_refused(self, actor: SeatActor, refusal: Refusal, received: int) -> None:
+    def record_undecoded(
+        self, actor: SeatActor, refusal: EventRejectedError, received: int
+    ) -> None:
         """Record a message for this seat that could not be decoded."""
-        history = actor.story
+        history = actor.history
         if history is None:
             return
         with self._isolate_errors(actor):
-            actor.story = history.add(_undecoded_entry(refusal, received))
+            actor.history = history.add(_undecoded_entry(refusal, received))
 
-    def abandoned(self, actor: SeatActor, cause: object, outcome: Outcome) -> None:
+    def record_abandoned(self, actor: SeatActor, cause: object, outcome: Outcome) -> None:
         """Close the history of a turn that was abandoned after an internal error."""
-        history = actor.story
+        history = actor.history
         if history is None:
             return
         with self._isolate_errors(actor):
-            row = outcome.lines[-1]
+            row = outcome.entries[-1]
             (notice,) = outcome.outputs
-            assert isinstance(row, Row)  # noqa: S101 - so `machine.abandon` made it
+            assert isinstance(row, Transition)  # noqa: S101 - so `machine.abandon` made it
             assert isinstance(notice, TurnUncovered)  # noqa: S101 - the same
-            changes = [entry for entry in history.entries if isinstance(entry, Change)]
+            changes = [entry for entry in history.entries if isinstance(entry, TransitionEntry)]
             source = changes[-1].target if changes else State.ACTING
-            if isinstance(cause, Heard):
-                failed = Refusal(Code.FAILED, row.why)
-                history = history.add(_unapplied_entry(cause, history, row.why, failed))
-            trigger = cause.event.name if isinstance(cause, Heard) else row.trigger
+            if isinstance(cause, ReceivedEvent):
+                failed = EventRejectedError(RejectionCode.FAILED, row.description)
+                history = history.add(_unapplied_entry(cause, history, row.description, failed))
+            trigger = cause.event.name if isinstance(cause, ReceivedEvent) else row.trigger
             connected = changes[-1].connected if changes else True
-            actor.story = history.add(
-                Uncovered(notice.at, notice.reason),
-                Change(notice.at, source, State.IDLE, trigger, None, row.id, connected, None),
+            actor.history = history.add(
+                UncoveredEntry(notice.at, notice.reason),
+                TransitionEntry(
+                    notice.at, source, State.IDLE, trigger, None, row.id, connected, None
+                ),
             )
             self._close(actor, notice.at)
 
     def _append(
         self,
         actor: SeatActor,
-        history: Story,
-        first: Input | None,
+        history: TurnHistory,
+        first: EventEntry | None,
         entries: list[tuple[str, Entry]],
     ) -> None:
         own = [entry for turn_id, entry in entries if turn_id == history.turn_id]
-        actor.story = history.add(*own) if first is None else history.add(first, *own)
+        actor.history = history.add(*own) if first is None else history.add(first, *own)
         for entry in own:
-            if isinstance(entry, Uncovered):
+            if isinstance(entry, UncoveredEntry):
                 self._close(actor, entry.at)
-            elif isinstance(entry, Change):
+            elif isinstance(entry, TransitionEntry):
                 if entry.target == State.IDLE:
                     self._close(actor, entry.at)
                 elif entry.target == State.AUTO_ACTION:
                     self._record(actor, entry.at)
 
     def _record(self, actor: SeatActor, at: int) -> None:
-        if actor.story is not None:
+        if actor.history is not None:
             seat = actor.seat
-            self.timelines.append(Timeline(seat.table_id, seat.number, at, actor.story))
+            self.timelines.append(Timeline(seat.table_id, seat.number, at, actor.history))
 
     def _close(self, actor: SeatActor, at: int) -> None:
         self._record(actor, at)
-        actor.story = None
+        actor.history = None
 
     @contextmanager
     def _isolate_errors(self, actor: SeatActor) -> Iterator[None]:
@@ -186,63 +195,68 @@ class Teller:
         try:
             yield
         except Exception as error:  # noqa: BLE001 - recording must never prevent a decision
-            actor.story = None
-            self.faults.append(error)
+            actor.history = None
+            self.internal_errors.append(error)
 
 
-def _new_history(event: Event, policy: Policy, seat: Seat) -> Story:
+def _new_history(event: Event, policy: Policy, seat: Seat) -> TurnHistory:
     """Return an empty history for a new turn, with the player's known sessions."""
     data = event.data
-    player = short(data.player_id)
+    player = digest64(data.player_id)
     sessions = tuple(
-        KnownSession(item.id, item.stamp, item.since, int(item.status))
+        InitialSession(item.id, item.timestamp, item.since, int(item.status))
         for item in seat.sessions
         if item.player == player
     )
     name = (policy.name, policy.digest)
-    return Story(data.turn_id, data.hand_id, data.player_id, name, sessions)
+    return TurnHistory(data.turn_id, data.hand_id, data.player_id, name, sessions)
 
 
 def _event_entry(
-    cause: Heard | WakeUp | Interrupted, history: Story, line: Line, seat: Seat
-) -> Input | None:
+    cause: ReceivedEvent | TimerFired | OutageDetected,
+    history: TurnHistory,
+    line: TableEntry,
+    seat: Seat,
+) -> EventEntry | None:
     """Return the entry for an event that the statechart handled, or None for other inputs."""
-    if not isinstance(cause, Heard):
+    if not isinstance(cause, ReceivedEvent):
         return None
     event, arrival, received, reference = cause
     connected = None
-    if event.name in PRESENCE and seat.turn is not None:
-        told_connected = seat.turn.told_connected
-        connected = is_connected(seat.sessions, short(history.player_id), told_connected)
-    return Input(
-        event.name.value, event.id, event.source, event.stamp, arrival, received, reference,
+    if event.name in PRESENCE_TRIGGERS and seat.turn is not None:
+        told_connected = seat.turn.engine_connected
+        connected = is_connected(seat.sessions, digest64(history.player_id), told_connected)
+    return EventEntry(
+        event.name.value, event.id, event.source, event.timestamp, arrival, received, reference,
         "ignored" if isinstance(line, Ignored) else "applied", line.id, None, None, connected,
         _facts(event, history, seat.turn),
     )  # fmt: skip
 
 
-def _unapplied_entry(heard: Heard, history: Story, reason: str, refusal: Refusal | None) -> Input:
+def _unapplied_entry(
+    heard: ReceivedEvent, history: TurnHistory, reason: str, refusal: EventRejectedError | None
+) -> EventEntry:
     """Return the entry for a rejected or duplicate event."""
     event, arrival, received, reference = heard
-    return Input(
-        event.name.value, event.id, event.source, event.stamp, arrival, received, reference,
+    return EventEntry(
+        event.name.value, event.id, event.source, event.timestamp, arrival, received, reference,
         "ignored" if refusal is None else "refused", None, reason,
         None if refusal is None else refusal.code.value, None, _facts(event, history, None),
     )  # fmt: skip
 
 
-def _undecoded_entry(refusal: Refusal, received: int) -> Input:
+def _undecoded_entry(refusal: EventRejectedError, received: int) -> EventEntry:
     """Return the entry for a message that could not be decoded."""
     identity = refusal.identity
     ids = {name: getattr(identity, name) for name in _ID_FIELDS}
-    return Input(
+    return EventEntry(
         None, identity.id or "?", identity.source or "?", None, received, received, received,
         "refused", None, refusal.detail, refusal.code.value, None,
         {name: value for name, value in ids.items() if value is not None},
     )  # fmt: skip
 
 
-def _facts(event: Event, history: Story, turn: Turn | None) -> Facts:
+def _facts(event: Event, history: TurnHistory, turn: Turn | None) -> Payload:
     """Return the payload fields to record, including a chosen card only if the player holds it."""
     data, name = event.data, event.name
     names, fields = _FACTS[name], vars(data)
@@ -263,24 +277,28 @@ def _facts(event: Event, history: Story, turn: Turn | None) -> Facts:
 
 
 def _output_entries(
-    cause: Heard | WakeUp | Interrupted,
+    cause: ReceivedEvent | TimerFired | OutageDetected,
     outcome: Outcome,
-    interruptions: tuple[Interruption, ...],
+    interruptions: tuple[Outage, ...],
 ) -> Iterator[tuple[str, Entry]]:
     """Yield the turn id and history entry for each output of a step."""
     rows = iter(
-        [item for item in outcome.lines if isinstance(item, Row) and item.target is not None]
+        [
+            item
+            for item in outcome.entries
+            if isinstance(item, Transition) and item.target is not None
+        ]
     )
-    noticed = cause.made if isinstance(cause, WakeUp) else None
+    noticed = cause.fired_at if isinstance(cause, TimerFired) else None
     for output in outcome.outputs:
         if isinstance(output, SeatChanged):
-            if output.trigger is Trigger.INTERRUPTION:
+            if output.trigger is Trigger.OUTAGE:
                 yield output.turn_id, _moved(output, interruptions)
             else:
-                row = outcome.line if output.from_ is output.to else next(rows)
+                row = outcome.entry if output.from_ is output.to else next(rows)
                 yield (
                     output.turn_id,
-                    Change(
+                    TransitionEntry(
                         output.at, output.from_.value, output.to.value, output.trigger.value,
                         output.until, row.id, output.connected, noticed, output.budget_left_ms,
                     ),
@@ -288,7 +306,7 @@ def _output_entries(
         elif isinstance(output, DecisionMade):
             yield (
                 output.turn_id,
-                Decision(
+                DecisionEntry(
                     output.at, output.at if noticed is None else noticed, output.action,
                     output.card, output.rule, output.basis, output.connected,
                     output.budget_left_ms, output.protection_left,
@@ -297,12 +315,12 @@ def _output_entries(
         elif isinstance(output, SeatAdvice):
             yield (
                 output.turn_id,
-                Advised(output.at, output.advice, output.when, output.decisions, output.hands),
+                AdviceEntry(output.at, output.advice, output.when, output.decisions, output.hands),
             )
         elif isinstance(output, TurnUncovered):
-            yield output.turn_id, Uncovered(output.at, output.reason)
+            yield output.turn_id, UncoveredEntry(output.at, output.reason)
 
 
-def _moved(change: SeatChanged, interruptions: tuple[Interruption, ...]) -> Moved:
+def _moved(change: SeatChanged, interruptions: tuple[Outage, ...]) -> OutageEntry:
     start, end = next((item for item in interruptions if item.end == change.until), (None, None))
-    return Moved(change.at, start, end, change.until)
+    return OutageEntry(change.at, start, end, change.until)

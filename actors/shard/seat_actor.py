@@ -4,14 +4,14 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from actors.shard.history import Story
+from actors.shard.history import TurnHistory
 from actors.shard.storms import Player
 from statecharts import machine
 from statecharts.machine import Outcome
 from statecharts.messages.events import Event
-from statecharts.model.context import Surroundings
+from statecharts.model.context import ShardContext
 from statecharts.model.seat import Seat
-from statecharts.model.step import Interrupted, WakeUp
+from statecharts.model.step import OutageDetected, TimerFired
 from statecharts.policies.policy import Policy
 
 
@@ -20,9 +20,9 @@ class SeatActor:
     """Holds a seat and processes one input at a time. A failed step leaves the seat unchanged."""
 
     seat: Seat
-    touched: int
+    last_arrival: int
     """Arrival time of the last event, in microseconds since the Unix epoch."""
-    story: Story | None = None
+    history: TurnHistory | None = None
     """History of the current turn, if the shard records histories."""
     player: Player | None = None
     """The player as last counted by the storm detector."""
@@ -33,11 +33,11 @@ class SeatActor:
 
     def handle(
         self,
-        event: Event | WakeUp | Interrupted,
+        event: Event | TimerFired | OutageDetected,
         at: int,
         reference: int,
         policy: Policy,
-        around: Surroundings,
+        around: ShardContext,
     ) -> Outcome:
         """Run `machine.step` and keep the resulting seat.
 
@@ -45,7 +45,7 @@ class SeatActor:
             Refusal: If the transition table rejects the event.
         """
         if isinstance(event, Event):
-            self.touched = at
+            self.last_arrival = at
         outcome = machine.step(self.seat, event, at, reference, policy, around)
         self.seat = outcome.seat
         return outcome

@@ -10,19 +10,19 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from functools import partial
 from typing import NamedTuple, Protocol
 
-from actors.shard.recorder import Heard
-from statecharts.base.digests import short
+from actors.shard.recorder import ReceivedEvent
+from statecharts.base.digests import digest64
 from statecharts.base.time import MILLISECOND
 from statecharts.machine import Outcome
-from statecharts.messages.errors import Refusal
+from statecharts.messages.errors import EventRejectedError
 from statecharts.messages.outputs import DecisionMade, EventRefused, Output, SeatChanged
-from statecharts.messages.traces import Trace
-from statecharts.model.presence import latest_loss
+from statecharts.messages.traces import TraceContext
+from statecharts.model.presence import last_disconnected_session
 from statecharts.model.seat import Seat, Turn
-from statecharts.model.step import Interrupted, WakeUp
+from statecharts.model.step import OutageDetected, TimerFired
 from statecharts.model.transitions import Ignored
 
-Cause = Heard | WakeUp | Interrupted
+Cause = ReceivedEvent | TimerFired | OutageDetected
 Attributes = Mapping[str, str | int | None]
 
 
@@ -30,7 +30,7 @@ class Span(NamedTuple):
     """One span; instants are microseconds since 1970."""
 
     name: str
-    parent: Trace
+    parent: TraceContext
     id: str | None
     """16 digits of hex that messages have named already; None: any."""
     start: int
@@ -54,59 +54,61 @@ class Commit(NamedTuple):
     """In bytes."""
 
 
-Made = Callable[[], Span]
+SpanFactory = Callable[[], Span]
 """Makes a span, later: no decision waits for that, and none is lost if it fails."""
 
 
 class Exporter(Protocol):
     """Takes spans away; never waits, and never fails."""
 
-    def committed(self, spans: Sequence[Made], commit: Commit) -> None:
+    def committed(self, spans: Sequence[SpanFactory], commit: Commit) -> None:
         """Take the spans of a group that is committed."""
 
 
-class Spans:
+class SpanCollector:
     """Collects the spans of one shard."""
 
     def __init__(self) -> None:
         """Begin with none."""
-        self._spans: list[Made] = []
+        self._spans: list[SpanFactory] = []
 
-    def take(self) -> list[Made]:
+    def drain(self) -> list[SpanFactory]:
         """Return those collected since this was last asked."""
         taken, self._spans = self._spans, []
         return taken
 
-    def stepped(self, seat: Seat, cause: Cause, outcome: Outcome) -> None:
+    def record_step(self, seat: Seat, cause: Cause, outcome: Outcome) -> None:
         """Tell of a step; `seat` is as it was before."""
         if (trace := _sampled(outcome.trace)) is not None:
             self._spans.append(partial(_of_step, trace, seat, cause, outcome))
 
-    def heard(self, heard: Heard, verdict: str) -> None:
+    def record_event(self, heard: ReceivedEvent, verdict: str) -> None:
         """Tell of an event that no seat was asked about: its table has none, or knows it."""
         if (trace := _sampled(heard.event.trace)) is not None:
             self._spans.append(partial(_of_event, trace, heard, verdict))
 
-    def refused(self, notice: EventRefused, refusal: Refusal, arrival: int, taken: int) -> None:
+    def record_rejection(
+        self, notice: EventRefused, refusal: EventRejectedError, arrival: int, taken: int
+    ) -> None:
         """Tell of a message that was refused; `notice` says so to its sender."""
         if (trace := _sampled(refusal.identity.trace)) is not None:
             self._spans.append(partial(_of_refusal, trace, notice, refusal, arrival, taken))
 
-    def told(self, heard: Heard, output: Output) -> None:
+    def record_output(self, heard: ReceivedEvent, output: Output) -> None:
         """Tell of what was published beside the steps of an event."""
         if (trace := _sampled(heard.event.trace)) is not None:
             self._spans.append(partial(_of_output, trace, output))
 
 
-def _sampled(trace: Trace | None) -> Trace | None:
+def _sampled(trace: TraceContext | None) -> TraceContext | None:
     return trace if trace is not None and trace.is_sampled else None
 
 
-def _of_step(trace: Trace, seat: Seat, cause: Cause, outcome: Outcome) -> Span:
-    outputs, turn, line = outcome.outputs, seat.turn or outcome.seat.turn, outcome.line
+def _of_step(trace: TraceContext, seat: Seat, cause: Cause, outcome: Outcome) -> Span:
+    outputs, turn, line = outcome.outputs, seat.turn or outcome.seat.turn, outcome.entry
     start, end = _times(cause, outputs)
     decision = next((one for one in outputs if isinstance(one, DecisionMade)), None)
-    heard = cause if isinstance(cause, Heard) else None
+    heard = cause if isinstance(cause, ReceivedEvent) else None
     trigger = heard.event.name if heard else cause.name  # type: ignore[union-attr]
     waited = (end - start) // MILLISECOND
     return Span(
@@ -135,7 +137,7 @@ def _of_step(trace: Trace, seat: Seat, cause: Cause, outcome: Outcome) -> Span:
     )
 
 
-def _of_event(trace: Trace, heard: Heard, verdict: str) -> Span:
+def _of_event(trace: TraceContext, heard: ReceivedEvent, verdict: str) -> Span:
     event, arrival, received, _ = heard
     attributes = {
         "table": event.table_id or None,
@@ -150,7 +152,7 @@ def _of_event(trace: Trace, heard: Heard, verdict: str) -> Span:
 
 
 def _of_refusal(
-    trace: Trace, notice: EventRefused, refusal: Refusal, arrival: int, taken: int
+    trace: TraceContext, notice: EventRefused, refusal: EventRejectedError, arrival: int, taken: int
 ) -> Span:
     identity = refusal.identity
     attributes = {
@@ -165,7 +167,7 @@ def _of_refusal(
     return Span("step refused", trace, notice.span_id, arrival, end, attributes)
 
 
-def _of_output(trace: Trace, output: Output) -> Span:
+def _of_output(trace: TraceContext, output: Output) -> Span:
     return Span(
         f"tell {output.name}", trace, output.span_id, output.at, output.at, {}, is_consumer=False
     )
@@ -173,11 +175,11 @@ def _of_output(trace: Trace, output: Output) -> Span:
 
 def _times(cause: Cause, outputs: Sequence[Output]) -> tuple[int, int]:
     """Return from when until when: of an event from its arrival, of a deadline since it was due."""
-    if isinstance(cause, Heard):
-        return cause.arrival, max(cause.arrival, cause.received or 0)
-    if isinstance(cause, WakeUp):
-        return cause.due, max(cause.due, cause.made)
-    at = outputs[0].at if outputs else cause.interruption.end
+    if isinstance(cause, ReceivedEvent):
+        return cause.arrival, max(cause.arrival, cause.processed_at or 0)
+    if isinstance(cause, TimerFired):
+        return cause.due, max(cause.due, cause.fired_at)
+    at = outputs[0].at if outputs else cause.outage.end
     return at, at
 
 
@@ -189,14 +191,14 @@ def _links(seat: Seat, turn: Turn | None, cause: Cause, outputs: Sequence[Output
     """
     if turn is None:
         return
-    if isinstance(cause, Heard):
+    if isinstance(cause, ReceivedEvent):
         told, begun = cause.event.trace, seat.turn.trace if seat.turn else None
         if told and begun and begun.trace_id != told.trace_id:
             yield begun.parent
-    elif isinstance(cause, WakeUp) and any(
+    elif isinstance(cause, TimerFired) and any(
         isinstance(one, DecisionMade | SeatChanged) and not one.connected for one in outputs
     ):
         known = (one for one in seat.sessions if one.since <= cause.due)
-        loss = latest_loss(known, short(turn.player_id))
+        loss = last_disconnected_session(known, digest64(turn.player_id))
         if loss is not None and loss.trace is not None:
             yield loss.trace

@@ -9,47 +9,47 @@ from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass
 
 from actors.shard.seat_actor import SeatActor
-from actors.shard.snapshots import Known, Picture, SeatKey
-from statecharts.base.digests import short
+from actors.shard.snapshots import SeatKey, ShardSnapshot, SnapshotEntry
+from statecharts.base.digests import digest64
 from statecharts.base.states import State, Trigger
 from statecharts.base.time import SECOND
-from statecharts.chart import OPEN
+from statecharts.chart import OPEN_STATES
 from statecharts.messages.events import Event
 from statecharts.model.seat import Seat
 from statecharts.model.table import Table
 
-SWEEP_EVERY = 60 * SECOND
-FORGET_AFTER = 3600 * SECOND
+SWEEP_INTERVAL = 60 * SECOND
+EVICT_AFTER = 3600 * SECOND
 """Idle seats are evicted after this long without events. Must be at least 10 minutes."""
 
 
 _SLACK = 64
 """Extra stale entries allowed, so that a small heap is not rebuilt constantly."""
 
-Seats = dict[SeatKey, Known[Seat] | None]
-Tables = dict[str, Known[Table] | None]
+Seats = dict[SeatKey, SnapshotEntry[Seat] | None]
+Tables = dict[str, SnapshotEntry[Table] | None]
 
 
 @dataclass(slots=True)
-class TableEntry:
+class StoredTable:
     """A table's state, its seats and the arrival time of its last event."""
 
-    facts: Table
+    state: Table
     seats: dict[int, SeatActor]
-    touched: int
+    last_arrival: int
 
 
-class Holdings:
+class SeatStore:
     """Seats by table."""
 
     def __init__(self) -> None:
         """Create an empty store."""
-        self.tables: dict[str, TableEntry] = {}
-        self.states: Counter[State] = Counter(dict.fromkeys(State, 0))
+        self.tables: dict[str, StoredTable] = {}
+        self.state_counts: Counter[State] = Counter(dict.fromkeys(State, 0))
         """How many seats are in which state."""
         self.seq_floor = 0
         """Initial sequence number of new seats, so that an evicted seat's never goes back."""
-        self.swept = 0
+        self.last_sweep = 0
         # Ordered sets, so that the same steps produce the same journal record.
         self._changed_seats: dict[SeatKey, None] = {}
         self._changed_tables: dict[str, None] = {}
@@ -67,10 +67,10 @@ class Holdings:
         actor = self.actor(key)
         return actor.seat.deadline if actor else None
 
-    def concerned(self, event: Event) -> list[SeatActor]:
+    def affected_actors(self, event: Event) -> list[SeatActor]:
         """Return the existing actors that an event affects, ordered by table and seat."""
         if event.name is Trigger.GATEWAY_RESET:
-            gateway = short(event.data.gateway)
+            gateway = digest64(event.data.gateway)
             return [
                 actor
                 for _, entry in sorted(self.tables.items())
@@ -85,110 +85,114 @@ class Holdings:
         actor = entry.seats.get(event.seat)
         return [actor] if actor else []
 
-    def touched(self, event: Event, arrival: int) -> list[SeatActor]:
+    def register_arrival(self, event: Event, arrival: int) -> list[SeatActor]:
         """Record an arrival and return the affected actors, creating a new seat or table."""
         if event.name is Trigger.GATEWAY_RESET:
-            actors = self.concerned(event)
+            actors = self.affected_actors(event)
             for table_id in dict.fromkeys(one.seat.table_id for one in actors):
-                self.tables[table_id].touched = arrival
+                self.tables[table_id].last_arrival = arrival
                 self._changed_tables[table_id] = None
             return actors
         table_id = event.table_id
         entry = self.tables.get(table_id)
         if entry is None:
-            entry = self.tables[table_id] = TableEntry(Table(), {}, arrival)
-        entry.touched = arrival
+            entry = self.tables[table_id] = StoredTable(Table(), {}, arrival)
+        entry.last_arrival = arrival
         self._changed_tables[table_id] = None
         if event.seat is not None and event.seat not in entry.seats:
             seat = Seat(table_id, event.seat, seq=self.seq_floor)
             entry.seats[event.seat] = SeatActor(seat, arrival)
-            self.states[seat.state] += 1
-        return self.concerned(event)
+            self.state_counts[seat.state] += 1
+        return self.affected_actors(event)
 
     @property
-    def changed(self) -> int:
+    def changed_seat_count(self) -> int:
         """The number of seats changed since the last `take_changed`."""
         return len(self._changed_seats)
 
-    def has_changed(self, key: SeatKey) -> None:
+    def mark_changed(self, key: SeatKey) -> None:
         """Mark a seat as changed."""
         self._changed_seats[key] = None
 
-    def is_now(self, before: State, after: State) -> None:
+    def count_transition(self, before: State, after: State) -> None:
         """Update the state counts after a transition."""
         if before is not after:
-            self.states[before] -= 1
-            self.states[after] += 1
+            self.state_counts[before] -= 1
+            self.state_counts[after] += 1
 
-    def learn(self, table_id: str, facts: Table) -> None:
+    def update_table(self, table_id: str, facts: Table) -> None:
         """Replace a table's state."""
-        self.tables[table_id].facts = facts
+        self.tables[table_id].state = facts
         self._changed_tables[table_id] = None
 
-    def take_changed(self) -> tuple[Seats, Tables]:
+    def drain_changes(self) -> tuple[Seats, Tables]:
         """Return the changed seats and tables, and reset change tracking."""
-        seats, tables = self.some(self._changed_seats, self._changed_tables)
+        seats, tables = self.select(self._changed_seats, self._changed_tables)
         self._changed_seats, self._changed_tables = {}, {}
         return seats, tables
 
     def sweep(self, arrival: int) -> Iterator[SeatActor]:
         """Evict idle seats and tables, using arrival time as the clock, and yield the seats."""
-        if arrival < self.swept + SWEEP_EVERY:
+        if arrival < self.last_sweep + SWEEP_INTERVAL:
             return
-        self.swept = arrival
-        before = arrival - FORGET_AFTER
+        self.last_sweep = arrival
+        before = arrival - EVICT_AFTER
         for table_id, entry in list(self.tables.items()):
             for number, actor in list(entry.seats.items()):
-                if actor.touched < before and _is_idle_since(actor.seat, before):
+                if actor.last_arrival < before and _is_idle_since(actor.seat, before):
                     self.seq_floor = max(self.seq_floor, actor.seat.seq)
                     del entry.seats[number]
-                    self.states[actor.seat.state] -= 1
+                    self.state_counts[actor.seat.state] -= 1
                     self._changed_seats[table_id, number] = None
                     yield actor
-            if not entry.seats and entry.touched < before:
+            if not entry.seats and entry.last_arrival < before:
                 del self.tables[table_id]
                 self._changed_tables[table_id] = None
 
-    def all(self) -> tuple[Seats, Tables]:
+    def select_all(self) -> tuple[Seats, Tables]:
         """Return all seats and tables."""
         keys = ((table_id, n) for table_id, entry in self.tables.items() for n in entry.seats)
-        return self.some(keys, self.tables)
+        return self.select(keys, self.tables)
 
-    def some(self, seats: Iterable[SeatKey], tables: Iterable[str]) -> tuple[Seats, Tables]:
+    def select(self, seats: Iterable[SeatKey], tables: Iterable[str]) -> tuple[Seats, Tables]:
         """Return the given seats and tables, with None for those that do not exist."""
         return {key: self._seat(key) for key in seats}, {one: self._table(one) for one in tables}
 
-    def restore(self, picture: Picture, *, stories: bool) -> Iterator[tuple[SeatKey, SeatActor]]:
+    def restore(
+        self, picture: ShardSnapshot, *, keep_histories: bool
+    ) -> Iterator[tuple[SeatKey, SeatActor]]:
         """Load a snapshot and yield each actor. Histories are kept only if `stories` is set."""
         self.tables = {
-            table_id: TableEntry(known.value, {}, known.touched)
+            table_id: StoredTable(known.value, {}, known.last_arrival)
             for table_id, known in picture.tables.items()
             if known is not None
         }
-        self.states = Counter(dict.fromkeys(State, 0))
-        self.seq_floor, self.swept = picture.seq_floor, picture.swept
+        self.state_counts = Counter(dict.fromkeys(State, 0))
+        self.seq_floor, self.last_sweep = picture.seq_floor, picture.last_sweep
         for (table_id, number), seat in picture.seats.items():
             if seat is not None:
-                self.states[seat.value.state] += 1
-                actor = SeatActor(seat.value, seat.touched, seat.story if stories else None)
+                self.state_counts[seat.value.state] += 1
+                actor = SeatActor(
+                    seat.value, seat.last_arrival, seat.history if keep_histories else None
+                )
                 self.tables[table_id].seats[number] = actor
                 yield (table_id, number), actor
 
-    def _seat(self, key: SeatKey) -> Known[Seat] | None:
+    def _seat(self, key: SeatKey) -> SnapshotEntry[Seat] | None:
         actor = self.actor(key)
-        return Known(actor.seat, actor.touched, actor.story) if actor else None
+        return SnapshotEntry(actor.seat, actor.last_arrival, actor.history) if actor else None
 
-    def _table(self, table_id: str) -> Known[Table] | None:
+    def _table(self, table_id: str) -> SnapshotEntry[Table] | None:
         entry = self.tables.get(table_id)
-        return Known(entry.facts, entry.touched) if entry else None
+        return SnapshotEntry(entry.state, entry.last_arrival) if entry else None
 
 
 def _is_idle_since(seat: Seat, before: int) -> bool:
     """Return whether a seat has no open turn and no turn start dated at or after `before`."""
-    return seat.state not in OPEN and all(stamp < before for _, stamp in seat.latest_starts)
+    return seat.state not in OPEN_STATES and all(stamp < before for _, stamp in seat.latest_starts)
 
 
-class Deadlines:
+class DeadlineQueue:
     """A priority queue with one deadline per seat, ordered by time, table id and seat.
 
     Superseded entries are deleted lazily. The heap is rebuilt once they outnumber the live ones.

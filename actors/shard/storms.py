@@ -13,18 +13,18 @@ from heapq import heappop, heappush
 from typing import NamedTuple
 
 from actors.shard.snapshots import SeatKey
-from statecharts.base.digests import short
+from statecharts.base.digests import digest64
 from statecharts.base.states import Trigger
 from statecharts.base.time import from_seconds
 from statecharts.messages.events import Event
-from statecharts.messages.outputs import ConnectionStorm, PolicyName
+from statecharts.messages.outputs import ConnectionStorm, PolicyRef
 from statecharts.model.context import ANY_GATEWAY, Storm
-from statecharts.model.presence import is_connected, latest_heard, latest_loss
+from statecharts.model.presence import is_connected, last_disconnected_session, latest_session
 from statecharts.model.seat import Seat
 from statecharts.policies.policy import Policy
 
 MAX_STORMS = 64
-LOSSES = (Trigger.PLAYER_DISCONNECTED, Trigger.GATEWAY_RESET)
+DISCONNECT_TRIGGERS = (Trigger.PLAYER_DISCONNECTED, Trigger.GATEWAY_RESET)
 """Events after which there may be a storm."""
 
 
@@ -36,7 +36,7 @@ class Player(NamedTuple):
 
     policy: str
     gateway: int
-    lost_at: int | None
+    disconnected_at: int | None
 
 
 @dataclass(slots=True)
@@ -57,15 +57,15 @@ class _Weather:
         return lost >= rule.at_least_players and lost > rule.share * self.open_turns[whose]
 
 
-class Storms:
+class StormDetector:
     """The players of a shard, and the storms that have come over them."""
 
     def __init__(self) -> None:
         """Nobody plays yet."""
-        self.latest: tuple[Storm, ...] = ()
+        self.recent: tuple[Storm, ...] = ()
         self._weather: dict[str, _Weather] = {}
 
-    def see(self, key: SeatKey, before: Player | None, seat: Seat | None) -> Player | None:
+    def update(self, key: SeatKey, before: Player | None, seat: Seat | None) -> Player | None:
         """Take a seat as it is now; returns who plays there, `before` is who it was last."""
         now = _player(seat)
         if now == before:
@@ -79,7 +79,7 @@ class Storms:
             self._count(key, now, 1)
         return now
 
-    def may_come(self, at: int) -> bool:
+    def is_storm_possible(self, at: int) -> bool:
         """Say whether enough were lost, of any gateway, for a storm to begin at an instant."""
         for weather in self._weather.values():
             self._forget(weather, at - from_seconds(weather.policy.storm.within_seconds))
@@ -88,23 +88,23 @@ class Storms:
             for weather in self._weather.values()
         )
 
-    def after(self, event: Event, at: int) -> Iterator[ConnectionStorm]:
+    def detect(self, event: Event, at: int) -> Iterator[ConnectionStorm]:
         """Yield the storms that begin with a loss that arrived at an instant; see `may_come`."""
         gateway = event.source if event.name is Trigger.PLAYER_DISCONNECTED else event.data.gateway
         for digest, weather in self._weather.items():
             policy = weather.policy
-            for whose in (ANY_GATEWAY, short(gateway)):
+            for whose in (ANY_GATEWAY, digest64(gateway)):
                 if not weather.is_storm(whose):
                     continue
-                if any(one.is_now(digest, whose, at) for one in self.latest):
+                if any(one.is_active(digest, whose, at) for one in self.recent):
                     continue
-                storm = Storm.of(policy, whose, at)
-                self.latest = (*self.latest, storm)[-MAX_STORMS:]
+                storm = Storm.begin(policy, whose, at)
+                self.recent = (*self.recent, storm)[-MAX_STORMS:]
                 yield ConnectionStorm(
                     at=at,
                     table_id=None,
                     seat=None,
-                    policy=PolicyName(name=policy.name, digest=digest),
+                    policy=PolicyRef(name=policy.name, digest=digest),
                     gateway=gateway if whose else None,
                     lost=weather.lost[whose],
                     open_turns=weather.open_turns[whose],
@@ -119,8 +119,8 @@ class Storms:
             weather.open_turns[whose] += by
         if by < 0:
             self._forgive(weather, key, player)
-        elif player.lost_at is not None:
-            heappush(weather.losses, (player.lost_at, key))
+        elif player.disconnected_at is not None:
+            heappush(weather.losses, (player.disconnected_at, key))
             weather.counted[key] = player
             weather.lost.update({ANY_GATEWAY, player.gateway})
         if not weather.open_turns[ANY_GATEWAY]:
@@ -131,7 +131,7 @@ class Storms:
         while weather.losses and weather.losses[0][0] <= before:
             lost_at, key = heappop(weather.losses)
             player = weather.counted.get(key)
-            if player is not None and player.lost_at == lost_at:
+            if player is not None and player.disconnected_at == lost_at:
                 self._forgive(weather, key, player)
 
     @staticmethod
@@ -144,9 +144,9 @@ class Storms:
 def _player(seat: Seat | None) -> Player | None:
     if seat is None or seat.turn is None:
         return None
-    turn, his = seat.turn, short(seat.turn.player_id)
-    is_lost = not is_connected(seat.sessions, his, turn.told_connected)
-    last = (latest_loss if is_lost else latest_heard)(seat.sessions, his)
+    turn, his = seat.turn, digest64(seat.turn.player_id)
+    is_lost = not is_connected(seat.sessions, his, turn.engine_connected)
+    last = (last_disconnected_session if is_lost else latest_session)(seat.sessions, his)
     if last is None:
         return Player(turn.policy.digest, ANY_GATEWAY, None)
     return Player(turn.policy.digest, last.source, last.since if is_lost else None)

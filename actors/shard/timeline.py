@@ -14,23 +14,23 @@ import pydantic_core
 from actors.broker.topology import AUDIT
 from actors.broker.transport import Delivery, Message
 from actors.shard.history import (
-    Advised,
-    Change,
-    Decision,
+    AdviceEntry,
+    DecisionEntry,
     Entry,
-    Input,
-    KnownSession,
-    Moved,
-    Story,
-    Uncovered,
+    EventEntry,
+    InitialSession,
+    OutageEntry,
+    TransitionEntry,
+    TurnHistory,
+    UncoveredEntry,
 )
-from statecharts.base.digests import long
+from statecharts.base.digests import digest128
 from statecharts.base.time import MILLISECOND, to_rfc3339
 from statecharts.chart import TABLE
 from statecharts.machine import ABANDONED
 from statecharts.messages.outputs import SOURCE
-from statecharts.model.presence import Status
-from statecharts.policies.rules import GROUNDS, Action, Rule, sentence
+from statecharts.model.presence import SessionStatus
+from statecharts.policies.rules import RATIONALES, Action, Rule, explain_to_player
 
 NAME = "turn.timeline"
 TYPE = f"seatwarden.{NAME}.v1"
@@ -42,7 +42,7 @@ MAX_BYTES = 4 * 1024 * 1024
 FIELDS = {"table_id", "seat", "hand_id", "turn_id", "player_id", "policy", "facts", "entries",
           "left_out"}  # fmt: skip
 
-_WHY = {line.id: line.why for line in (*TABLE, ABANDONED)}
+_WHY = {line.id: line.description for line in (*TABLE, ABANDONED)}
 
 
 class Timeline(NamedTuple):
@@ -51,17 +51,17 @@ class Timeline(NamedTuple):
     table_id: str
     seat: int
     at: int
-    story: Story
+    history: TurnHistory
 
     @property
     def id(self) -> str:
         """A deterministic id, derived from the turn and its number of entries."""
-        length = len(self.story.entries) + self.story.left_out
-        return long(NAME, self.table_id, self.seat, self.story.turn_id, length)
+        length = len(self.history.entries) + self.history.omitted
+        return digest128(NAME, self.table_id, self.seat, self.history.turn_id, length)
 
     def as_json(self) -> dict[str, Any]:
         """Return the CloudEvent, as JSON types."""
-        story = self.story
+        story = self.history
         name, digest = story.policy
         return {
             "specversion": "1.0",
@@ -80,7 +80,7 @@ class Timeline(NamedTuple):
                 "policy": {"name": name, "digest": digest},
                 "facts": {"sessions": [_session(item) for item in story.sessions]},
                 "entries": [_WRITERS[type(entry)](entry) for entry in story.entries],
-                "left_out": story.left_out,
+                "left_out": story.omitted,
             },
         }
 
@@ -102,7 +102,7 @@ def audit_messages(timelines: Iterable[Timeline]) -> list[Message]:
     return [*messages, _message(ids, bodies)] if bodies else messages
 
 
-def records(delivery: Delivery) -> list[dict[str, Any]]:
+def parse_records(delivery: Delivery) -> list[dict[str, Any]]:
     """Return the valid timelines in an audit stream message, if any."""
     if delivery.kind != KIND:
         return []
@@ -120,7 +120,7 @@ def records(delivery: Delivery) -> list[dict[str, Any]]:
     ]
 
 
-def fullness(record: Mapping[str, Any]) -> int:
+def entry_count(record: Mapping[str, Any]) -> int:
     """Return the number of entries in a record, including omitted ones."""
     data = record["data"]
     return len(data["entries"]) + int(data["left_out"])
@@ -131,40 +131,41 @@ def session_digest(id_: int) -> str:
     return f"{id_:016x}"
 
 
-def _session(item: KnownSession) -> dict[str, Any]:
+def _session(item: InitialSession) -> dict[str, Any]:
     return {
         "session": session_digest(item.id),
-        "status": Status(item.status).name.lower(),
-        "time": to_rfc3339(item.stamp),
+        "status": SessionStatus(item.status).name.lower(),
+        "time": to_rfc3339(item.timestamp),
         "since": to_rfc3339(item.since),
     }
 
 
-def _input(entry: Input) -> dict[str, Any]:
+def _input(entry: EventEntry) -> dict[str, Any]:
     record: dict[str, Any] = {
         "what": "input",
         "type": entry.name,
         "id": entry.id,
         "source": entry.source,
-        "time": _stamp(entry.stamp),
+        "time": _stamp(entry.timestamp),
         "arrival": to_rfc3339(entry.arrival),
-        "received": _stamp(entry.received),
-        "reference": to_rfc3339(entry.reference),
+        "received": _stamp(entry.processed_at),
+        "reference": to_rfc3339(entry.effective_time),
         "verdict": entry.verdict,
-        "line": entry.line,
-        "why": entry.reason or _WHY.get(entry.line or ""),
+        "line": entry.transition,
+        "why": entry.reason or _WHY.get(entry.transition or ""),
     }
     if entry.code is not None:
         record["code"] = entry.code
     if entry.connected is not None:
         record["connected"] = entry.connected
     facts = {
-        name: [*value] if isinstance(value, tuple) else value for name, value in entry.facts.items()
+        name: [*value] if isinstance(value, tuple) else value
+        for name, value in entry.payload.items()
     }
     return {**record, "facts": facts}
 
 
-def _change(entry: Change) -> dict[str, Any]:
+def _change(entry: TransitionEntry) -> dict[str, Any]:
     record: dict[str, Any] = {
         "what": "change",
         "at": to_rfc3339(entry.at),
@@ -172,22 +173,22 @@ def _change(entry: Change) -> dict[str, Any]:
         "to": str(entry.target),
         "trigger": str(entry.trigger),
         "until": _stamp(entry.until),
-        "line": entry.row,
-        "why": _WHY.get(entry.row),
+        "line": entry.transition,
+        "why": _WHY.get(entry.transition),
         "connected": entry.connected,
     }
     if entry.budget_left_ms is not None:
         record["budget_left_ms"] = entry.budget_left_ms
-    if entry.noticed is None:
+    if entry.processed_at is None:
         return record
     return {
         **record,
-        "noticed": to_rfc3339(entry.noticed),
-        "late_ms": _late(entry.at, entry.noticed),
+        "noticed": to_rfc3339(entry.processed_at),
+        "late_ms": _late(entry.at, entry.processed_at),
     }
 
 
-def _moved(entry: Moved) -> dict[str, Any]:
+def _moved(entry: OutageEntry) -> dict[str, Any]:
     return {
         "what": "interruption",
         "at": to_rfc3339(entry.at),
@@ -197,9 +198,9 @@ def _moved(entry: Moved) -> dict[str, Any]:
     }
 
 
-def _decision(entry: Decision) -> dict[str, Any]:
+def _decision(entry: DecisionEntry) -> dict[str, Any]:
     rule = Rule(entry.rule)
-    ground = GROUNDS[rule]
+    ground = RATIONALES[rule]
     return {
         "what": "decision",
         "action": str(entry.action),
@@ -207,31 +208,31 @@ def _decision(entry: Decision) -> dict[str, Any]:
         "rule": str(entry.rule),
         "basis": str(entry.basis),
         "point": ground.source,
-        "sentence": sentence(rule, Action(entry.action)),
+        "sentence": explain_to_player(rule, Action(entry.action)),
         "deadline": to_rfc3339(entry.at),
-        "noticed": to_rfc3339(entry.noticed),
-        "late_ms": _late(entry.at, entry.noticed),
+        "noticed": to_rfc3339(entry.processed_at),
+        "late_ms": _late(entry.at, entry.processed_at),
         "connected": entry.connected,
         **({} if entry.budget_left_ms is None else {"budget_left_ms": entry.budget_left_ms}),
         **({} if entry.protection_left is None else {"protection_left": entry.protection_left}),
     }
 
 
-def _advised(entry: Advised) -> dict[str, Any]:
+def _advised(entry: AdviceEntry) -> dict[str, Any]:
     return {"what": "advice", **entry._asdict(), "at": to_rfc3339(entry.at)}
 
 
-def _uncovered(entry: Uncovered) -> dict[str, Any]:
+def _uncovered(entry: UncoveredEntry) -> dict[str, Any]:
     return {"what": "uncovered", "at": to_rfc3339(entry.at), "reason": entry.reason}
 
 
 _WRITERS: Mapping[type[Entry], Callable[[Any], dict[str, Any]]] = {
-    Input: _input,
-    Change: _change,
-    Moved: _moved,
-    Decision: _decision,
-    Advised: _advised,
-    Uncovered: _uncovered,
+    EventEntry: _input,
+    TransitionEntry: _change,
+    OutageEntry: _moved,
+    DecisionEntry: _decision,
+    AdviceEntry: _advised,
+    UncoveredEntry: _uncovered,
 }
 
 
@@ -246,5 +247,5 @@ def _stamp(instant: int | None) -> str | None:
 def _message(ids: list[str], bodies: list[bytes]) -> Message:
     return Message(
         "", AUDIT, b"[" + b",".join(bodies) + b"]",
-        content_type=CONTENT_TYPE, kind=KIND, id=long(KIND, *ids),
+        content_type=CONTENT_TYPE, kind=KIND, id=digest128(KIND, *ids),
     )  # fmt: skip

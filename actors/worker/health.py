@@ -23,12 +23,12 @@ from starlette.types import ASGIApp
 from structlog.typing import FilteringBoundLogger
 
 from actors.broker.transport import TransportError
-from actors.worker.supervisor import Standing
+from actors.worker.supervisor import OwnershipState
 from actors.worker.worker import Worker
 from statecharts.base.states import State
 from statecharts.base.time import to_rfc3339
 
-LETS_FINISH = 1
+SHUTDOWN_SECONDS = 1
 """Seconds that requests in progress may take to finish at shutdown."""
 KEEP_ALIVE_SECONDS = 5
 MAX_CONNECTIONS = 1000
@@ -48,7 +48,7 @@ class _EmbeddedServer(uvicorn.Server):
 
 
 @asynccontextmanager
-async def served(
+async def serve_app(
     listener: socket.socket,
     app: ASGIApp,
     log: FilteringBoundLogger,
@@ -80,7 +80,7 @@ async def served(
             proxy_headers=False,  # Clients can forge X-Forwarded-For.
             limit_concurrency=max_connections,
             timeout_keep_alive=KEEP_ALIVE_SECONDS,
-            timeout_graceful_shutdown=LETS_FINISH,
+            timeout_graceful_shutdown=SHUTDOWN_SECONDS,
         )
     )
 
@@ -98,24 +98,26 @@ async def served(
         for task in tasks:
             task.cancel()
         server.should_exit = True
-        await asyncio.wait([server_task], timeout=2 * LETS_FINISH)
+        await asyncio.wait([server_task], timeout=2 * SHUTDOWN_SECONDS)
         server_task.cancel()
         await asyncio.wait([server_task, *tasks])
         listener.close()
 
 
 @asynccontextmanager
-async def answering(
+async def serve_health(
     listener: socket.socket, worker: Worker, log: FilteringBoundLogger
 ) -> AsyncIterator[None]:
     """Serve a worker's health endpoints for the duration of the context, then close `listener`."""
     host, port = listener.getsockname()[:2]
     log.info("answers /live, /ready and /metrics", host=host, port=port)
-    worker.figures.build.info({"version": version("seatwarden")})
-    monitors = (_poll_backlog(worker), _measure_loop_lag(worker.figures.loop_lag))
+    worker.metrics.build.info({"version": version("seatwarden")})
+    monitors = (_poll_backlog(worker), _measure_loop_lag(worker.metrics.loop_lag))
     # Idle connections count towards uvicorn's limit. With a limit, a client could make /live fail
     # and have a healthy worker restarted.
-    async with served(listener, _health_app(worker), log, "health", monitors, max_connections=None):
+    async with serve_app(
+        listener, _health_app(worker), log, "health", monitors, max_connections=None
+    ):
         yield
 
 
@@ -134,18 +136,18 @@ def _health_app(worker: Worker) -> Starlette:
             "shards": [
                 {
                     "shard": problem.shard,
-                    "standing": problem.standing.value,
+                    "standing": problem.state.value,
                     "since": to_rfc3339(problem.since),
-                    "fault": problem.fault,
+                    "fault": problem.error,
                 }
-                for problem in readiness.troubles
+                for problem in readiness.unready_shards
             ],
         }
         return JSONResponse(body, 200 if readiness.is_ready else 503, headers=_NO_CACHE)
 
     async def metrics(_: Request) -> Response:
         _update_gauges(worker)
-        body = generate_latest(worker.figures.registry)
+        body = generate_latest(worker.metrics.registry)
         return Response(body, media_type=CONTENT_TYPE_PLAIN_0_0_4, headers=_NO_CACHE)
 
     return Starlette(
@@ -154,12 +156,12 @@ def _health_app(worker: Worker) -> Starlette:
 
 
 def _update_gauges(worker: Worker) -> None:
-    metrics, shards = worker.figures, worker.stations
+    metrics, shards = worker.metrics, worker.supervisors
     for state in State:
         metrics.seats.labels(state.value).set(sum(shard.seats.get(state, 0) for shard in shards))
-    for ownership in Standing:
-        metrics.shards.labels(ownership).set(sum(shard.standing is ownership for shard in shards))
-    metrics.unconfirmed.set(sum(shard.unsent for shard in shards))
+    for ownership in OwnershipState:
+        metrics.shards.labels(ownership).set(sum(shard.state is ownership for shard in shards))
+    metrics.unconfirmed.set(sum(shard.unconfirmed for shard in shards))
     metrics.ready.set(worker.readiness.is_ready)
     metrics.connected.set(worker.is_connected)
     metrics.blocked.set(worker.is_blocked)
@@ -167,7 +169,7 @@ def _update_gauges(worker: Worker) -> None:
 
 async def _poll_backlog(worker: Worker) -> None:
     """Keep the backlog gauge current. It has no samples while the broker does not respond."""
-    loop, gauge = asyncio.get_running_loop(), worker.figures.backlog
+    loop, gauge = asyncio.get_running_loop(), worker.metrics.backlog
     while True:
         expiry = loop.call_later(BACKLOG_EXPIRY_SECONDS - BACKLOG_POLL_SECONDS, gauge.clear)
         try:

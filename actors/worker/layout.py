@@ -9,21 +9,21 @@ import json
 from dataclasses import replace
 
 from actors.broker import streams
-from actors.broker.topology import LAYOUT, Layout, Retention, common
-from actors.broker.transport import Connection, Message, Published, Topology
-from actors.shard.snapshots import Picture
-from actors.worker.journal import Record, begin
+from actors.broker.topology import LAYOUT, Layout, Retention, shared_topology
+from actors.broker.transport import Connection, Message, PublishResult, Topology
+from actors.shard.snapshots import ShardSnapshot
+from actors.worker.journal import Record, initialize_journal
 
 KIND = "seatwarden.layout"
-IN_FORCE = "in force"
+ACTIVE = "in force"
 PREPARED = "prepared"
-WITHOUT_LAYOUT = (
+ORPHANED_QUEUE = (
     f"there is a queue {{queue}}, but no layout in the stream {LAYOUT}: that was deleted, or the"
-    " queue is of an earlier version; `seatwarden topology apply --begin-anew` makes new queues and"
+    " queue is of an earlier version; `seatwarden topology apply --recreate-journals` makes new queues and"
     " forgets the turns that were open"
 )
-NOTHING_YET = "there is no layout on this broker: `seatwarden topology apply` first"
-LOOKED_AHEAD = 8
+NO_LAYOUT = "there is no layout on this broker: `seatwarden topology apply` first"
+MAX_GENERATION_GAP = 8
 """So many generations may be missing before it is taken that none follows."""
 
 
@@ -33,26 +33,26 @@ class LayoutError(Exception):
 
 async def find(connection: Connection) -> Layout | None:
     """Return the layout in force; None if there has been none on this broker."""
-    told = await history(connection)
-    return next((layout for layout, state in reversed(told) if state == IN_FORCE), None)
+    told = await read_history(connection)
+    return next((layout for layout, state in reversed(told) if state == ACTIVE), None)
 
 
-async def in_force(connection: Connection) -> Layout:
+async def require(connection: Connection) -> Layout:
     """Return the layout in force; raises LayoutError, with what to do, where there is none."""
     layout = await find(connection)
     if layout is None:
-        left = await left_over(connection)
-        raise LayoutError(WITHOUT_LAYOUT.format(queue=left[-1]) if left else NOTHING_YET)
+        left = await find_existing_queues(connection)
+        raise LayoutError(ORPHANED_QUEUE.format(queue=left[-1]) if left else NO_LAYOUT)
     return layout
 
 
-async def history(connection: Connection) -> list[tuple[Layout, str]]:
+async def read_history(connection: Connection) -> list[tuple[Layout, str]]:
     """Return all layouts that there have been, in order, each with what was said of it."""
-    if await connection.survey(LAYOUT) is None:
+    if await connection.queue_stats(LAYOUT) is None:
         return []
-    until = await streams.end_of(connection, LAYOUT)
+    until = await streams.find_end_offset(connection, LAYOUT)
     told = []
-    async with streams.messages(connection, LAYOUT, "first", until) as read:
+    async with streams.read_range(connection, LAYOUT, "first", until) as read:
         async for delivery in read:
             if delivery.kind == KIND:
                 body = json.loads(delivery.body)
@@ -60,25 +60,25 @@ async def history(connection: Connection) -> list[tuple[Layout, str]]:
     return told
 
 
-async def tell(connection: Connection, layout: Layout, state: str) -> None:
+async def publish(connection: Connection, layout: Layout, state: str) -> None:
     """Write down what is in force, or prepared; raises LayoutError."""
     body = json.dumps({**layout._asdict(), "state": state}).encode()
     message = Message("", LAYOUT, body, "application/json", KIND)
-    if await connection.publish(message) is not Published.CONFIRMED:
+    if await connection.publish(message) is not PublishResult.CONFIRMED:
         raise LayoutError(f"the broker does not take what goes to the stream {LAYOUT}")
 
 
-async def ensure(connection: Connection, wanted: Topology) -> list[str]:
+async def declare_missing(connection: Connection, wanted: Topology) -> list[str]:
     """Make what is missing of a topology, and bind it; returns the names of the queues made.
 
     What exists is left as it is, whatever its properties: `topology check` tells of those.
     """
-    missing = [queue for queue in wanted.queues if await connection.survey(queue.name) is None]
+    missing = [queue for queue in wanted.queues if await connection.queue_stats(queue.name) is None]
     await connection.declare(replace(wanted, queues=tuple(missing)))
     return [queue.name for queue in missing]
 
 
-async def find_or_begin(connection: Connection, shards: int, audit: Retention, now: int) -> Layout:
+async def find_or_create(connection: Connection, shards: int, audit: Retention, now: int) -> Layout:
     """Return the layout in force; on a broker that has never seen the service, begin one.
 
     Raises LayoutError where shard queues exist without a layout: something was deleted.
@@ -86,9 +86,9 @@ async def find_or_begin(connection: Connection, shards: int, audit: Retention, n
     layout = await find(connection)
     if layout is None:
         layout = await prepare(connection, Layout(1, shards))
-        await establish(connection, layout, audit, now)
-    await ensure(connection, common(audit))
-    await ensure(connection, layout.queues())
+        await create(connection, layout, audit, now)
+    await declare_missing(connection, shared_topology(audit))
+    await declare_missing(connection, layout.queues())
     await connection.declare(layout.bindings())
     return layout
 
@@ -99,18 +99,18 @@ async def prepare(connection: Connection, wanted: Layout) -> Layout:
     What is announced already may have been begun by somebody who died since.  Raises LayoutError.
     """
     # In this order: a queue is made when its layout has been announced.
-    left = await left_over(connection)
-    told = await history(connection)
+    left = await find_existing_queues(connection)
+    told = await read_history(connection)
     if not told and left:
-        raise LayoutError(WITHOUT_LAYOUT.format(queue=left[-1]))
+        raise LayoutError(ORPHANED_QUEUE.format(queue=left[-1]))
     if not told:
-        await ensure(connection, common().only(LAYOUT))
-        await tell(connection, wanted, PREPARED)
-        told = await history(connection)
+        await declare_missing(connection, shared_topology().only(LAYOUT))
+        await publish(connection, wanted, PREPARED)
+        told = await read_history(connection)
     return told[0][0]
 
 
-async def left_over(connection: Connection) -> list[str]:
+async def find_existing_queues(connection: Connection) -> list[str]:
     """Return the first queue or journal of each generation that is there, oldest first.
 
     Without a layout they tell that there has been one.  Journals stay when there is a new
@@ -118,24 +118,24 @@ async def left_over(connection: Connection) -> list[str]:
     """
     found: list[str] = []
     generation = last = 0
-    while generation < last + LOOKED_AHEAD:
+    while generation < last + MAX_GENERATION_GAP:
         generation += 1
         one = Layout(generation, 1)
         for queue in (one.queue(0), one.journal(0)):
-            if await connection.survey(queue) is not None:
+            if await connection.queue_stats(queue) is not None:
                 found.append(queue)
                 last = generation
                 break
     return found
 
 
-async def establish(connection: Connection, layout: Layout, audit: Retention, now: int) -> None:
+async def create(connection: Connection, layout: Layout, audit: Retention, now: int) -> None:
     """Make a layout's queues and journals, with an empty first record each, and put it in force."""
-    await ensure(connection, common(audit))
-    await ensure(connection, layout.journals())
+    await declare_missing(connection, shared_topology(audit))
+    await declare_missing(connection, layout.journals())
     for shard in range(layout.shards):
-        first = Record(Picture({}, {}), sign_of_life=now)
-        await begin(connection, layout.journal(shard), first)
-    await ensure(connection, layout.queues())
+        first = Record(ShardSnapshot({}, {}), last_heartbeat=now)
+        await initialize_journal(connection, layout.journal(shard), first)
+    await declare_missing(connection, layout.queues())
     await connection.declare(layout.bindings())
-    await tell(connection, layout, IN_FORCE)
+    await publish(connection, layout, ACTIVE)

@@ -19,7 +19,7 @@ SMOOTHING = 0.25
 """The weight of the latest batch in the moving average of the time per step."""
 
 
-class Pulse:
+class StallDetector:
     """Detects that the process was frozen or starved of CPU.
 
     Messages that waited during a stall would otherwise appear to have just arrived.
@@ -58,7 +58,7 @@ class Received(NamedTuple):
     """
 
     at: int
-    awake_since: int
+    stall_ended: int
     """When the worker's last stall ended, or 0. The delivery may have waited during the stall."""
     delivery: Delivery
 
@@ -66,7 +66,7 @@ class Received(NamedTuple):
 class Mailbox:
     """Unprocessed deliveries in queue order."""
 
-    def __init__(self, clock: Clock, pulse: Pulse) -> None:
+    def __init__(self, clock: Clock, pulse: StallDetector) -> None:
         self.woken = asyncio.Event()
         """Set on every delivery and cleared by the consumer."""
         self.has_tick = asyncio.Event()
@@ -90,7 +90,7 @@ class Mailbox:
         """The oldest delivery. The mailbox must not be empty."""
         return self._received[0].delivery
 
-    def take(self) -> Received:
+    def pop(self) -> Received:
         """Remove and return the oldest delivery."""
         return self._received.popleft()
 
@@ -99,7 +99,7 @@ class Mailbox:
         self._received.extendleft(reversed([*received]))
 
 
-class Pace:
+class AdaptiveBatcher:
     """Chooses the size and timing of commit batches.
 
     Ticks are only sent and received between batches. Large batches on a slow machine would delay
@@ -114,20 +114,20 @@ class Pace:
     """
 
     def __init__(self, max_events: int, interval: int = 0) -> None:
-        self.events = max_events
+        self.size = max_events
         """The current limit on events per batch."""
-        self.at = 0
+        self.next_start = 0
         """The earliest start of the next batch."""
         self._interval = interval
         self._max_events = max_events
         self._average: float | None = None
 
-    def takes(self, now: int) -> None:
+    def start_batch(self, now: int) -> None:
         """Record the start of a batch."""
         if self._interval:
-            self.at = (now // self._interval + 1) * self._interval
+            self.next_start = (now // self._interval + 1) * self._interval
 
-    def took(self, seconds: float, steps: int) -> None:
+    def record_duration(self, seconds: float, steps: int) -> None:
         """Adjust the batch size after processing `steps` events and deadlines in `seconds`.
 
         `seconds` must exclude the commit, because slow commits call for larger batches.
@@ -138,4 +138,4 @@ class Pace:
         before = per_step if self._average is None else self._average
         self._average = before + SMOOTHING * (per_step - before)
         fitting = int(BATCH_BUDGET_SECONDS / self._average) if self._average else self._max_events
-        self.events = min(self._max_events, max(MIN_BATCH_SIZE, fitting))
+        self.size = min(self._max_events, max(MIN_BATCH_SIZE, fitting))

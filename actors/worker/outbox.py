@@ -15,29 +15,29 @@ from itertools import islice, takewhile
 from structlog.typing import FilteringBoundLogger
 
 from actors.broker.clock import Clock
-from actors.broker.topology import AUDIT, DECISIONS, OUTPUTS
-from actors.broker.transport import Connection, Message, Published
-from actors.worker.journal import Outgoing
-from actors.worker.telemetry.metrics import Figures
+from actors.broker.topology import AUDIT, DECISIONS, OUTPUTS_TYPE
+from actors.broker.transport import Connection, Message, PublishResult
+from actors.worker.journal import OutboxEntry
+from actors.worker.telemetry.metrics import Metrics
 from statecharts.base.time import SECOND, from_rfc3339
 from statecharts.messages.outputs import DecisionMade
 
-FIRST_RETRY = 0.2
-MAX_RETRY = 5.0
-MAX_TRIES = 20
+MIN_RETRY_SECONDS = 0.2
+MAX_RETRY_SECONDS = 5.0
+MAX_ATTEMPTS = 20
 """What is not taken, as by a full queue, is given up after so many tries, in some 90 seconds."""
-MAX_UNSENT = 10_000
+MAX_UNCONFIRMED = 10_000
 """So many unsent messages at the most; then the shard waits for room before it goes on."""
-MAX_REFUSED = 10_000
+MAX_RETRYING = 10_000
 """So many may wait to be sent again; what else is refused then is given up at once."""
-AT_ONCE = 500
-BATCH = "application/cloudevents-batch+json"
+PUBLISH_BATCH_SIZE = 500
+BATCH_CONTENT_TYPE = "application/cloudevents-batch+json"
 
 
 class Outbox:
     """The unconfirmed messages of one shard, in order of their numbers."""
 
-    def __init__(self, log: FilteringBoundLogger, figures: Figures, clock: Clock) -> None:
+    def __init__(self, log: FilteringBoundLogger, figures: Metrics, clock: Clock) -> None:
         """Begin empty."""
         self._log = log
         self._figures = figures
@@ -57,39 +57,39 @@ class Outbox:
         """The number of messages that are not confirmed yet."""
         return len(self._unsent)
 
-    def restore(self, entries: Iterable[Outgoing], sent_through: int) -> None:
+    def restore(self, entries: Iterable[OutboxEntry], sent_through: int) -> None:
         """Take over what an earlier owner of the shard had not got confirmed."""
         self._unsent = dict(entries)
         self._last = max((sent_through, *self._unsent))
-        self.committed()
+        self.mark_committed()
 
     @property
     def sent_through(self) -> int:
         """All up to this number is confirmed, or given up."""
         return next(iter(self._unsent)) - 1 if self._unsent else self._last
 
-    def add(self, messages: Iterable[Message]) -> tuple[Outgoing, ...]:
+    def add(self, messages: Iterable[Message]) -> tuple[OutboxEntry, ...]:
         """Take messages to be sent once committed; returns them with their numbers."""
         entries = tuple(
-            Outgoing(number, message) for number, message in enumerate(messages, self._last + 1)
+            OutboxEntry(number, message) for number, message in enumerate(messages, self._last + 1)
         )
         self._unsent.update(entries)
         self._last += len(entries)
         return entries
 
-    def committed(self) -> None:
+    def mark_committed(self) -> None:
         """All that was added is in the journal: it may be sent."""
         self._committed = self._last
         self._to_send.set()
 
-    async def room(self) -> None:
+    async def wait_for_capacity(self) -> None:
         """Wait until there is room for more."""
         async with self._answered:
             await self._answered.wait_for(
-                lambda: len(self._unsent) - len(self._refused) < MAX_UNSENT
+                lambda: len(self._unsent) - len(self._refused) < MAX_UNCONFIRMED
             )
 
-    async def empty(self) -> None:
+    async def flush(self) -> None:
         """Wait until all that was committed has been answered for."""
         async with self._answered:
             await self._answered.wait_for(lambda: not any(self._sendable()))
@@ -108,21 +108,21 @@ class Outbox:
         while True:
             await self._to_send.wait()
             self._to_send.clear()
-            while numbers := [*islice(self._sendable(), AT_ONCE)]:
+            while numbers := [*islice(self._sendable(), PUBLISH_BATCH_SIZE)]:
                 check()
                 await self._publish(connection, numbers)
 
     async def _resend(self, connection: Connection, check: Callable[[], None]) -> None:
         """Send again what was not taken, with back-off."""
-        delay = FIRST_RETRY
+        delay = MIN_RETRY_SECONDS
         while True:
             await self._is_refused.wait()
             await asyncio.sleep(delay)
             refused = list(self._refused)
-            for start in range(0, len(refused), AT_ONCE):
+            for start in range(0, len(refused), PUBLISH_BATCH_SIZE):
                 check()
-                await self._publish(connection, refused[start : start + AT_ONCE])
-            delay = min(2 * delay, MAX_RETRY) if self._refused else FIRST_RETRY
+                await self._publish(connection, refused[start : start + PUBLISH_BATCH_SIZE])
+            delay = min(2 * delay, MAX_RETRY_SECONDS) if self._refused else MIN_RETRY_SECONDS
 
     async def _publish(self, connection: Connection, numbers: list[int]) -> None:
         """Publish messages, and the outputs among them for the audit; returns when all is answered.
@@ -143,7 +143,7 @@ class Outbox:
             for number, message, answer in zip(direct, messages, answers, strict=False)
             if self._is_taken(message, answer)
         )
-        is_copied = answers[len(direct) :] == [Published.CONFIRMED] * len(copies)
+        is_copied = answers[len(direct) :] == [PublishResult.CONFIRMED] * len(copies)
         for number in numbers:
             if number in self._taken and (is_copied or number not in outputs):
                 self._forget(number)
@@ -154,30 +154,30 @@ class Outbox:
         async with self._answered:
             self._answered.notify_all()
 
-    async def _published(self, connection: Connection, message: Message) -> Published:
+    async def _published(self, connection: Connection, message: Message) -> PublishResult:
         """Publish one message, and see how long that takes."""
         loop = asyncio.get_running_loop()
         began = loop.time()
         answer = await connection.publish(message)
-        if answer is Published.CONFIRMED:
+        if answer is PublishResult.CONFIRMED:
             self._figures.confirms.observe(loop.time() - began)
             if message.exchange == DECISIONS and message.routing_key.startswith(_A_DECISION):
                 # The message itself says when it was due, whoever has made it.
                 due = from_rfc3339(json.loads(message.body)["time"])
-                self._figures.confirmed.observe((self._clock.now() - due) / SECOND)
+                self._figures.lateness_until_confirmed.observe((self._clock.now() - due) / SECOND)
         return answer
 
     def _sendable(self) -> Iterator[int]:
         committed = takewhile(lambda number: number <= self._committed, self._unsent)
         return (number for number in committed if number not in self._refused)
 
-    def _is_taken(self, message: Message, answer: Published) -> bool:
+    def _is_taken(self, message: Message, answer: PublishResult) -> bool:
         """Say whether that is the end of it.
 
         An output that no queue wants is the backend's affair; a stream that does not answer, as
         while a broker starts, is asked again.
         """
-        if answer is Published.RETURNED and message.exchange:
+        if answer is PublishResult.RETURNED and message.exchange:
             if message.routing_key.startswith(_A_DECISION):
                 self._figures.unrouted.inc()
                 self._log.error(
@@ -186,7 +186,7 @@ class Outbox:
                     key=message.routing_key,
                 )
             return True
-        return answer is Published.CONFIRMED
+        return answer is PublishResult.CONFIRMED
 
     def _try_again(self, number: int) -> None:
         key = self._unsent[number].routing_key
@@ -195,7 +195,7 @@ class Outbox:
         self._is_refused.set()
         if tries == 1:
             self._log.warning("a message of ours is not taken", key=key, by=where)
-        if tries >= MAX_TRIES or len(self._refused) > MAX_REFUSED:
+        if tries >= MAX_ATTEMPTS or len(self._refused) > MAX_RETRYING:
             self._log.error("a message given up: it is not taken", key=key, by=where)
             self._figures.dropped.inc()
             self._forget(number)
@@ -216,10 +216,10 @@ def _copies(messages: Iterable[Message]) -> list[Message]:
     """
     outputs = [message.body for message in messages if message.exchange == DECISIONS]
     body = b"[" + b",".join(outputs) + b"]"
-    return [Message("", AUDIT, body, BATCH, OUTPUTS)] if outputs else []
+    return [Message("", AUDIT, body, BATCH_CONTENT_TYPE, OUTPUTS_TYPE)] if outputs else []
 
 
-def _answer(told: Published | BaseException) -> Published:
+def _answer(told: PublishResult | BaseException) -> PublishResult:
     if isinstance(told, BaseException):
         raise told
     return told

@@ -14,15 +14,15 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from enum import StrEnum
 
-from actors.broker.transport import PASSED_ON_FOR, Delivery
+from actors.broker.transport import ORIGINAL_PUBLISHER_HEADER, Delivery
 from statecharts.base.states import Trigger
-from statecharts.messages.errors import Code, Refusal
+from statecharts.messages.errors import EventRejectedError, RejectionCode
 from statecharts.messages.events import Event
 
 LIKE = "like engine:turns,gateway:sessions,operator:relays"
 
 
-class Say(StrEnum):
+class Permission(StrEnum):
     """What a user may be allowed."""
 
     TURNS = "turns"
@@ -44,21 +44,23 @@ _SESSIONS = frozenset(
 class Publishers:
     """The list: each user with what he may say."""
 
-    allowed: Mapping[str, frozenset[Say]]
-    own: str
+    allowed: Mapping[str, frozenset[Permission]]
+    service_user: str
     """The user of this worker's own connection, which passes on too."""
 
-    def speaker(self, delivery: Delivery) -> str | None:
+    def principal(self, delivery: Delivery) -> str | None:
         """Return who has said it first, by the broker's word; None if nobody vouches for it."""
         user = delivery.user
-        if user is None or not (user == self.own or Say.RELAYS in self.allowed.get(user, ())):
+        if user is None or not (
+            user == self.service_user or Permission.RELAYS in self.allowed.get(user, ())
+        ):
             return user
-        said = delivery.headers.get(PASSED_ON_FOR)
+        said = delivery.headers.get(ORIGINAL_PUBLISHER_HEADER)
         return user if said is None else str(said)
 
     def check(self, event: Event, delivery: Delivery) -> None:
         """Raise Refusal for an event that its publisher may not say."""
-        speaker = self.speaker(delivery)
+        speaker = self.principal(delivery)
         needed = _needed(event.name)
         if speaker is not None and needed & self.allowed.get(speaker, frozenset()):
             return
@@ -69,20 +71,22 @@ class Publishers:
             told = f"user {speaker!r} is for {' and '.join(sorted(self.allowed[speaker]))} alone"
         else:
             told = f"user {speaker!r} is not among them"
-        raise Refusal(Code.FORBIDDEN_PUBLISHER, f"{told}; {what}", event.identity)
+        raise EventRejectedError(
+            RejectionCode.FORBIDDEN_PUBLISHER, f"{told}; {what}", event.identity
+        )
 
     def __str__(self) -> str:
         """Return the list as it is written in the setting."""
         return ",".join(f"{user}:{'+'.join(sorted(may))}" for user, may in self.allowed.items())
 
 
-def publishers_in(text: str, own: str) -> Publishers:
+def parse_publishers(text: str, service_user: str) -> Publishers:
     """Read the setting; `own` is the user of the broker's address.  Raises ValueError.
 
     >>> str(publishers_in("engine:turns, gateway:sessions, backend:turns+sessions", "seatwarden"))
     'engine:turns,gateway:sessions,backend:sessions+turns'
     """
-    allowed: dict[str, frozenset[Say]] = {}
+    allowed: dict[str, frozenset[Permission]] = {}
     for entry in text.split(","):
         user, colon, words = entry.strip().rpartition(":")
         user = user.rstrip()
@@ -91,28 +95,28 @@ def publishers_in(text: str, own: str) -> Publishers:
         if user in allowed:
             raise ValueError(f"user {user!r} stands there twice: write {user}:turns+sessions")
         allowed[user] = frozenset(_say(user, word) for word in words.split("+"))
-    if said := allowed.get(own, frozenset()) - {Say.RELAYS}:
+    if said := allowed.get(service_user, frozenset()) - {Permission.RELAYS}:
         raise ValueError(
-            f"user {own!r} is the service's own (it stands in SEATWARDEN_AMQP_URL), and passes on"
+            f"user {service_user!r} is the service's own (it stands in SEATWARDEN_AMQP_URL), and passes on"
             f" what others have said: it cannot be for {' and '.join(sorted(said))} too. Give"
             " engines and gateways users of their own"
         )
-    for say in (Say.TURNS, Say.SESSIONS):
+    for say in (Permission.TURNS, Permission.SESSIONS):
         if not any(say in may for may in allowed.values()):
             raise ValueError(f"nobody may say anything of {say}: all of that would be refused")
-    return Publishers(allowed, own)
+    return Publishers(allowed, service_user)
 
 
-def _say(user: str, word: str) -> Say:
+def _say(user: str, word: str) -> Permission:
     try:
-        return Say(word.strip())
+        return Permission(word.strip())
     except ValueError:
-        known = ", ".join(Say)
+        known = ", ".join(Permission)
         raise ValueError(f"user {user!r} is for {word.strip()!r}; there are: {known}") from None
 
 
-def _needed(name: Trigger) -> frozenset[Say]:
+def _needed(name: Trigger) -> frozenset[Permission]:
     """Return what a publisher must be for, one of these, to say something."""
     if name in _PLAYERS_WORDS:
-        return frozenset({Say.TURNS, Say.SESSIONS})
-    return frozenset({Say.SESSIONS if name in _SESSIONS else Say.TURNS})
+        return frozenset({Permission.TURNS, Permission.SESSIONS})
+    return frozenset({Permission.SESSIONS if name in _SESSIONS else Permission.TURNS})

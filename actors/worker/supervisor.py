@@ -17,58 +17,58 @@ from uuid import uuid4
 from actors.broker.topology import WORKERS
 from actors.broker.transport import (
     Connection,
-    ConnectionLost,
+    ConnectionLostError,
     Consumer,
-    Published,
+    PublishResult,
     TransportError,
-    close,
+    close_consumer,
 )
-from actors.worker.journal import Journal, JournalError, LeaseLost, is_readable
-from actors.worker.lease import Lease, Work
+from actors.worker.journal import Journal, JournalError, LeaseLostError, is_readable
+from actors.worker.lease import Lease, WorkerContext
 from actors.worker.mailbox import Mailbox
-from actors.worker.tasks import pause_for
+from actors.worker.tasks import sleep_unless_stopped
 from actors.worker.telemetry.metrics import Reason
-from actors.worker.ticks import probe
+from actors.worker.ticks import probe_message
 from statecharts.base.states import State
 
-PROBE_EVERY = 10.0
+PROBE_INTERVAL_SECONDS = 10.0
 """The maximum seconds between a standby's probes, which recover from a missed activation."""
-SERVED_WITHIN = 0.3
+FIRST_PROBE_SECONDS = 0.3
 """Seconds to wait for the first probe before assuming that another worker is active."""
 LOSS_RETRY_SECONDS = 0.5
 ERROR_RETRY_SECONDS = 5.0
 """How long to leave a shard to other workers after an error."""
 REBALANCE_SECONDS = 1.0
-ROUNDS = 2
+REBALANCE_CHECKS = 2
 """Consecutive checks above the fair share before releasing, so a new worker can subscribe first."""
 
 
-class Standing(StrEnum):
+class OwnershipState(StrEnum):
     """A worker's ownership state for one shard."""
 
-    AWAY = "away"
-    STANDING_BY = "standing by"
-    TAKING_OVER = "taking over"
+    INACTIVE = "away"
+    STANDBY = "standing by"
+    ACQUIRING = "taking over"
     LIVE = "live"
     FAILING = "failing"
 
 
-READY_STATES = frozenset({Standing.STANDING_BY, Standing.LIVE})
+READY_STATES = frozenset({OwnershipState.STANDBY, OwnershipState.LIVE})
 """A worker is ready when all its shards are in one of these states."""
 
 
 @dataclass(frozen=True, slots=True)
-class Trouble:
+class UnreadyShard:
     """A shard that prevents the worker from being ready."""
 
     shard: int
-    standing: Standing
+    state: OwnershipState
     since: int
-    fault: str
+    error: str
     """The error, or an empty string if the shard is only in transition."""
 
 
-class Station:
+class ShardSupervisor:
     """Supervises one shard for the lifetime of a connection.
 
     Args:
@@ -80,37 +80,37 @@ class Station:
     """
 
     def __init__(
-        self, work: Work, shard: int, queue: str, journal: str, changed: Callable[[], None]
+        self, work: WorkerContext, shard: int, queue: str, journal: str, changed: Callable[[], None]
     ) -> None:
         self.shard = shard
-        self.standing = Standing.AWAY
+        self.state = OwnershipState.INACTIVE
         self.since = work.clock.now()
         """When `standing` last changed, in microseconds since the epoch."""
-        self.fault = ""
+        self.error = ""
         """The last error, cleared when the shard becomes live."""
         self._log = work.log.bind(shard=shard)
-        self._work = replace(work, log=self._log)
+        self._context = replace(work, log=self._log)
         self._queue = queue
         self._journal = journal
         self._changed = changed
         self._release = asyncio.Event()
-        self._lacked_commits = False
+        self._lost_last_lease = False
         self._journal_unreadable = False
-        self._mailbox = Mailbox(work.clock, work.pulse)
+        self._mailbox = Mailbox(work.clock, work.stall_detector)
         self._lease: Lease | None = None
 
     @property
     def is_owner(self) -> bool:
         """Whether this worker owns the shard or is taking it over."""
-        return self.standing in {Standing.TAKING_OVER, Standing.LIVE}
+        return self.state in {OwnershipState.ACQUIRING, OwnershipState.LIVE}
 
     @property
-    def trouble(self) -> Trouble | None:
+    def problem(self) -> UnreadyShard | None:
         """Why this shard prevents readiness, if it does."""
-        if self.standing in READY_STATES:
+        if self.state in READY_STATES:
             return None
-        fault = self.fault if self.standing is Standing.FAILING else ""
-        return Trouble(self.shard, self.standing, self.since, fault)
+        fault = self.error if self.state is OwnershipState.FAILING else ""
+        return UnreadyShard(self.shard, self.state, self.since, fault)
 
     @property
     def seats(self) -> Mapping[State, int]:
@@ -118,9 +118,9 @@ class Station:
         return self._lease.seats if self._lease else {}
 
     @property
-    def unsent(self) -> int:
+    def unconfirmed(self) -> int:
         """The number of unconfirmed outbox messages."""
-        return self._lease.unsent if self._lease else 0
+        return self._lease.unconfirmed if self._lease else 0
 
     async def backlog(self) -> int:
         """Return the number of messages waiting in the queue and the mailbox.
@@ -128,7 +128,7 @@ class Station:
         Raises:
             TransportError: If the broker cannot be queried.
         """
-        survey = await self._work.connection.survey(self._queue)
+        survey = await self._context.connection.queue_stats(self._queue)
         return (survey.messages if survey else 0) + len(self._mailbox)
 
     def release(self) -> None:
@@ -149,55 +149,62 @@ class Station:
             finally:
                 waiting.cancel()
             if pause:
-                await pause_for(pause, stop)
+                await sleep_unless_stopped(pause, stop)
 
     async def _subscribe(self) -> float:
         """Subscribe and hold at most one lease. Return the seconds to wait before resubscribing."""
-        mailbox = self._mailbox = Mailbox(self._work.clock, self._work.pulse)
+        mailbox = self._mailbox = Mailbox(self._context.clock, self._context.stall_detector)
         woken = mailbox.woken
-        consumer = await self._work.connection.consume(
-            self._queue, mailbox.put, prefetch=self._work.options.prefetch
+        consumer = await self._context.connection.consume(
+            self._queue, mailbox.put, prefetch=self._context.options.prefetch
         )
         try:
-            wait = SERVED_WITHIN
+            wait = FIRST_PROBE_SECONDS
             while not woken.is_set() and not self._release.is_set():
                 # Not awaited: the probe may be delivered before it is confirmed.
-                publish = asyncio.ensure_future(self._work.connection.publish(probe(self._queue)))
+                publish = asyncio.ensure_future(
+                    self._context.connection.publish(probe_message(self._queue))
+                )
                 publish.add_done_callback(_discard_result)
                 await _wait_for_either(woken, self._release, wait)
                 if not woken.is_set():
                     if self._journal_unreadable and await is_readable(
-                        self._work.connection, self._journal
+                        self._context.connection, self._journal
                     ):
                         self._journal_unreadable = False  # It was recreated.
-                    self._set_state(Standing.STANDING_BY)
-                wait = PROBE_EVERY * random.uniform(0.5, 1)  # noqa: S311 - jitter
+                    self._set_state(OwnershipState.STANDBY)
+                wait = PROBE_INTERVAL_SECONDS * random.uniform(0.5, 1)  # noqa: S311 - jitter
             if not self._release.is_set():
                 return await self._hold_lease(consumer, mailbox)
         finally:
-            await close(consumer)
-            if self.standing is not Standing.FAILING:
-                self._set_state(Standing.AWAY)
+            await close_consumer(consumer)
+            if self.state is not OwnershipState.FAILING:
+                self._set_state(OwnershipState.INACTIVE)
         return 0
 
     async def _hold_lease(self, consumer: Consumer, mailbox: Mailbox) -> float:
-        self._set_state(Standing.TAKING_OVER)
-        work = self._work
+        self._set_state(OwnershipState.ACQUIRING)
+        work = self._context
         journal = Journal(work.connection, self._journal, uuid4().hex, work.options.lease_seconds)
-        losses = work.figures.losses
+        losses = work.metrics.leases_lost
         self._lease = Lease(work, self._queue, journal, consumer, mailbox)
         try:
-            await self._lease.hold(self._release, self._on_live, test=self._lacked_commits)
-        except LeaseLost as lost:
-            self._lacked_commits = True
-            losses.labels(lost.loss).inc()
+            await self._lease.hold(
+                self._release, self._on_live, check_writable=self._lost_last_lease
+            )
+        except LeaseLostError as lost:
+            self._lost_last_lease = True
+            losses.labels(lost.reason).inc()
             self._log.warning("lease lost", reason=str(lost))
             return LOSS_RETRY_SECONDS * random.uniform(0.5, 1)  # noqa: S311 - jitter
         except JournalError as error:
             self._journal_unreadable = True
             losses.labels(Reason.JOURNAL).inc()
             return self._fail(str(error))
-        except (ConnectionLost, asyncio.CancelledError):  # A disconnect also cancels this task.
+        except (
+            ConnectionLostError,
+            asyncio.CancelledError,
+        ):  # A disconnect also cancels this task.
             losses.labels(Reason.CONNECTION).inc()
             raise
         except TransportError as error:
@@ -214,28 +221,31 @@ class Station:
         return 0
 
     def _on_live(self) -> None:
-        if self.standing is not Standing.LIVE:
-            self._lacked_commits = self._journal_unreadable = False
-            self.fault = ""
+        if self.state is not OwnershipState.LIVE:
+            self._lost_last_lease = self._journal_unreadable = False
+            self.error = ""
             self._log.info("owns the shard")
-            self._set_state(Standing.LIVE)
+            self._set_state(OwnershipState.LIVE)
 
     def _fail(self, fault: str) -> float:
-        self.fault = fault
+        self.error = fault
         self._log.error("cannot serve the shard", reason=fault)
-        self._set_state(Standing.FAILING)
+        self._set_state(OwnershipState.FAILING)
         return ERROR_RETRY_SECONDS
 
-    def _set_state(self, standing: Standing) -> None:
+    def _set_state(self, standing: OwnershipState) -> None:
         """Update the state. An unreadable journal keeps the shard failing, even on standby."""
-        if not self._journal_unreadable or standing in {Standing.LIVE, Standing.FAILING}:
-            if standing is not self.standing:
-                self.since = self._work.clock.now()
-            self.standing = standing
+        if not self._journal_unreadable or standing in {
+            OwnershipState.LIVE,
+            OwnershipState.FAILING,
+        }:
+            if standing is not self.state:
+                self.since = self._context.clock.now()
+            self.state = standing
             self._changed()
 
 
-async def rebalance(connection: Connection, supervisors: Sequence[Station]) -> None:
+async def rebalance(connection: Connection, supervisors: Sequence[ShardSupervisor]) -> None:
     """Release the shards that exceed this worker's fair share, until cancelled.
 
     No coordinator is needed: every worker consumes from one empty queue, whose consumer count is
@@ -248,18 +258,18 @@ async def rebalance(connection: Connection, supervisors: Sequence[Station]) -> N
     exceeded = 0
     while True:
         await asyncio.sleep(REBALANCE_SECONDS)
-        stats = await connection.survey(WORKERS)
+        stats = await connection.queue_stats(WORKERS)
         workers = max(1, stats.consumers if stats else 1)
         share = math.ceil(len(supervisors) / workers)
         owned = [supervisor for supervisor in supervisors if supervisor.is_owner]
         exceeded = exceeded + 1 if len(owned) > share else 0
-        if exceeded >= ROUNDS:
+        if exceeded >= REBALANCE_CHECKS:
             exceeded = 0
             for supervisor in owned[share:]:
                 supervisor.release()
 
 
-def _discard_result(publish: asyncio.Future[Published]) -> None:
+def _discard_result(publish: asyncio.Future[PublishResult]) -> None:
     """Retrieve a probe's exception. The worker detects and logs a lost connection itself."""
     if not publish.cancelled():
         publish.exception()

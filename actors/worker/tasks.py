@@ -9,7 +9,7 @@ from typing import Any, TypeVar
 T = TypeVar("T")
 
 
-def only(
+def unwrap_group(
     several: BaseExceptionGroup[BaseException], expected: tuple[type[Exception], ...]
 ) -> BaseException:
     """Return the one that ended it all; the whole group if that is anything unexpected."""
@@ -20,7 +20,7 @@ def only(
     return several if others else one
 
 
-async def pause_for(seconds: float, stop: asyncio.Event) -> None:
+async def sleep_unless_stopped(seconds: float, stop: asyncio.Event) -> None:
     """Wait, unless told to stop meanwhile."""
     try:
         async with asyncio.timeout(seconds):
@@ -29,7 +29,7 @@ async def pause_for(seconds: float, stop: asyncio.Event) -> None:
         return
 
 
-async def unless_stopped(work: Coroutine[Any, Any, T], stop: asyncio.Event) -> T | None:
+async def run_unless_stopped(work: Coroutine[Any, Any, T], stop: asyncio.Event) -> T | None:
     """Return what comes of some work; None if told to stop first, and then it has been cancelled.
 
     Raises what it raises.

@@ -19,17 +19,17 @@ from dataclasses import dataclass
 from actors.broker.transport import Delivery, Message
 from statecharts.base.time import MILLISECOND, SECOND
 
-KIND = "seatwarden.tick"
-PROBE = "seatwarden.probe"
-PROBE_SECONDS = 1.0
+TICK_TYPE = "seatwarden.tick"
+PROBE_TYPE = "seatwarden.probe"
+PROBE_TTL_SECONDS = 1.0
 """The TTL of a probe."""
-EVERY = SECOND
+TICK_INTERVAL = SECOND
 AFTER_DEADLINE = MILLISECOND
 MAX_IN_FLIGHT = 1000
 OFFSET_SAMPLES = 8
 """The number of recent ticks used to estimate the offset from the broker's clock."""
 MAX_BYTES = 256
-AHEAD = 2 * SECOND
+MAX_CLOCK_SKEW = 2 * SECOND
 """A timestamp further ahead of the worker's clock than this is not trusted."""
 STEP_BACK_TICKS = 3
 """This many consecutive ticks far behind the watermark mean that a clock stepped back."""
@@ -47,25 +47,25 @@ class Tick:
     def message(self, queue: str) -> Message:
         """Return the tick as a message addressed directly to `queue`."""
         body = json.dumps({"nonce": self.nonce, "sent": self.sent}).encode()
-        return Message("", queue, body, content_type="application/json", kind=KIND)
+        return Message("", queue, body, content_type="application/json", kind=TICK_TYPE)
 
 
 def is_tick(delivery: Delivery) -> bool:
     """Return whether a delivery is a tick. Unlike events, ticks use the default exchange."""
-    return delivery.exchange == "" and delivery.kind == KIND
+    return delivery.exchange == "" and delivery.kind == TICK_TYPE
 
 
 def is_probe(delivery: Delivery) -> bool:
     """Return whether a delivery is a probe. Probes have no effect, so any sender is accepted."""
-    return delivery.kind == PROBE and not delivery.body
+    return delivery.kind == PROBE_TYPE and not delivery.body
 
 
-def probe(queue: str) -> Message:
+def probe_message(queue: str) -> Message:
     """Return a probe for a queue."""
-    return Message("", queue, b"", "application/json", PROBE, expires=PROBE_SECONDS)
+    return Message("", queue, b"", "application/json", PROBE_TYPE, expires=PROBE_TTL_SECONDS)
 
 
-def read(delivery: Delivery) -> Tick | None:
+def decode_tick(delivery: Delivery) -> Tick | None:
     """Decode a tick, or return None if it is malformed."""
     if len(delivery.body) > MAX_BYTES:
         return None
@@ -94,7 +94,7 @@ class Ticker:
         """Send time minus arrival time for recent ticks."""
 
     @property
-    def is_awaited(self) -> bool:
+    def has_in_flight(self) -> bool:
         """Whether a tick is in flight."""
         return bool(self._in_flight)
 
@@ -104,18 +104,18 @@ class Ticker:
         return self._in_flight[0].sent if self._in_flight else None
 
     @property
-    def regular(self) -> int:
+    def next_periodic(self) -> int:
         """When the next periodic tick is due."""
-        return self._last_sent + EVERY
+        return self._last_sent + TICK_INTERVAL
 
     def due(self, deadline: int | None) -> int:
         """Return when to send the next tick, given the shard's earliest deadline."""
         if self._in_flight or deadline is None:
-            return self.regular
+            return self.next_periodic
         ahead = max(self._offsets, default=0)
-        return min(self.regular, deadline + AFTER_DEADLINE + ahead)
+        return min(self.next_periodic, deadline + AFTER_DEADLINE + ahead)
 
-    def arrived(self, tick: Tick, arrival: int) -> None:
+    def record_arrival(self, tick: Tick, arrival: int) -> None:
         """Update the clock offset from the arrival time of one of this lease's ticks.
 
         Without this correction, a worker whose clock is ahead of the broker's would send the tick
@@ -131,7 +131,7 @@ class Ticker:
         self._in_flight.append(tick)
         return tick
 
-    def is_back(self, tick: Tick) -> bool:
+    def mark_received(self, tick: Tick) -> bool:
         """Mark a tick and all older ones as received. Return False if it was not in flight."""
         if tick not in self._in_flight:
             return False
@@ -141,7 +141,7 @@ class Ticker:
         return True
 
 
-class Arrivals:
+class ArrivalTracker:
     """Determines when each message of a shard's queue reached the broker.
 
     A trusted broker timestamp is the arrival time. Without one, it is normally the time of
@@ -152,19 +152,19 @@ class Arrivals:
     Args:
         mark: The previous owner's watermark.
         now: The current time.
-        broker_stamps: Whether the broker overwrites `timestamp_in_ms`, so that it can be trusted.
+        trust_broker_timestamps: Whether the broker overwrites `timestamp_in_ms`, so that it can be trusted.
     """
 
-    def __init__(self, mark: int, now: int, *, broker_stamps: bool) -> None:
-        self._broker_stamps = broker_stamps
-        self.mark = mark
+    def __init__(self, mark: int, now: int, *, trust_broker_timestamps: bool) -> None:
+        self._broker_stamps = trust_broker_timestamps
+        self.watermark = mark
         """The watermark: the lower bound for subsequent arrival times."""
-        self.has_stepped_back = mark > now + AHEAD
+        self.has_stepped_back = mark > now + MAX_CLOCK_SKEW
         """Set when a clock error resets the watermark. The caller clears it."""
         if self.has_stepped_back:
-            self.mark = now
+            self.watermark = now
         self._behind = 0
-        self.disbelieved = 0
+        self.rejected_timestamps = 0
         """The number of broker timestamps rejected as too far in the future."""
         self._tick_sent: int | None = None
         self._reads_backlog = True
@@ -177,8 +177,14 @@ class Arrivals:
         if self._tick_sent is None:
             self._tick_sent = sent
 
-    def of_tick(
-        self, sent: int, stamp_in_ms: object, now: int, *, ours: bool, awaited: int | None = None
+    def tick_arrival(
+        self,
+        sent: int,
+        stamp_in_ms: object,
+        now: int,
+        *,
+        own: bool,
+        oldest_in_flight: int | None = None,
     ) -> int:
         """Return the arrival time of a tick.
 
@@ -189,21 +195,21 @@ class Arrivals:
             ours: Whether this lease sent it.
             awaited: The send time of the oldest tick still in flight.
         """
-        if ours:
-            self._tick_sent = awaited
+        if own:
+            self._tick_sent = oldest_in_flight
             self._reads_backlog = now - sent > LATE_TICK
             if not self._reads_backlog:
                 self._prompt = sent
         timestamp = self._trusted_timestamp(stamp_in_ms, now)
         time = now if timestamp is None else timestamp
-        if ours:
-            self._behind = self._behind + 1 if time < self.mark - AHEAD else 0
+        if own:
+            self._behind = self._behind + 1 if time < self.watermark - MAX_CLOCK_SKEW else 0
         if self._behind >= STEP_BACK_TICKS:
-            self.mark, self._behind, self.has_stepped_back = time, 0, True
+            self.watermark, self._behind, self.has_stepped_back = time, 0, True
         return self._advance(min(sent, now) if timestamp is None else timestamp)
 
-    def of_event(
-        self, stamp: int, stamp_in_ms: object, now: int, *, last: int = 0, awake_since: int = 0
+    def event_arrival(
+        self, stamp: int, stamp_in_ms: object, now: int, *, last: int = 0, stall_ended: int = 0
     ) -> int:
         """Return the arrival time of an event.
 
@@ -218,11 +224,11 @@ class Arrivals:
         if timestamp is not None:
             return self._advance(timestamp)
         late = self._tick_sent is not None and now > self._tick_sent + LATE_TICK
-        if self._reads_backlog or late or awake_since > self._prompt:
-            return max(self.mark, min(max(stamp, last), now))
+        if self._reads_backlog or late or stall_ended > self._prompt:
+            return max(self.watermark, min(max(stamp, last), now))
         return self._advance(now)
 
-    def pass_over(self, stamp_in_ms: object, now: int) -> None:
+    def skip(self, stamp_in_ms: object, now: int) -> None:
         """Advance the watermark for a message that is not applied.
 
         Later arrival times must not depend on whether an owner skipped a duplicate or applied it.
@@ -232,11 +238,11 @@ class Arrivals:
     def _trusted_timestamp(self, stamp_in_ms: object, now: int) -> int | None:
         if not self._broker_stamps or not isinstance(stamp_in_ms, int):
             return None
-        if stamp_in_ms * MILLISECOND > now + AHEAD:
-            self.disbelieved += 1
+        if stamp_in_ms * MILLISECOND > now + MAX_CLOCK_SKEW:
+            self.rejected_timestamps += 1
             return now
         return stamp_in_ms * MILLISECOND
 
     def _advance(self, arrival: int) -> int:
-        self.mark = max(self.mark, arrival)
-        return self.mark
+        self.watermark = max(self.watermark, arrival)
+        return self.watermark

@@ -10,29 +10,29 @@ from dataclasses import dataclass
 from structlog.typing import FilteringBoundLogger
 
 from actors.broker.clock import Clock
-from actors.broker.streams import StreamMissing
+from actors.broker.streams import StreamMissingError
 from actors.broker.transport import (
     Connection,
-    ConnectionLost,
-    TopologyConflict,
+    ConnectionLostError,
+    TopologyConflictError,
     Transport,
     TransportError,
 )
 from actors.shard.spans import Exporter
 from actors.worker import layout
 from actors.worker.layout import LayoutError
-from actors.worker.lease import InForce, Work
-from actors.worker.mailbox import Pulse
+from actors.worker.lease import ActivePolicies, WorkerContext
+from actors.worker.mailbox import StallDetector
 from actors.worker.options import Options
 from actors.worker.supervisor import (
     READY_STATES,
-    Standing,
-    Station,
-    Trouble,
+    OwnershipState,
+    ShardSupervisor,
+    UnreadyShard,
     rebalance,
 )
-from actors.worker.tasks import only, pause_for, unless_stopped
-from actors.worker.telemetry.metrics import Figures
+from actors.worker.tasks import run_unless_stopped, sleep_unless_stopped, unwrap_group
+from actors.worker.telemetry.metrics import Metrics
 from statecharts.policies.policy import Policies
 
 FIRST_DELAY = 0.1
@@ -41,8 +41,8 @@ STOP_SECONDS = 10.0
 """The timeout for a graceful shutdown. A blocked broker may never respond."""
 
 
-class GivenUp(Exception):
-    """The worker was not ready for `give_up_seconds`, or could not shut down gracefully."""
+class WorkerAbortedError(Exception):
+    """The worker was not ready for `reconnect_timeout_seconds`, or could not shut down gracefully."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -52,7 +52,7 @@ class Readiness:
     since: int
     """When readiness last changed, in microseconds since the epoch."""
     reason: str
-    troubles: tuple[Trouble, ...] = ()
+    unready_shards: tuple[UnreadyShard, ...] = ()
 
     @property
     def is_ready(self) -> bool:
@@ -87,10 +87,10 @@ class Worker:
     ) -> None:
         self.ready = ready or asyncio.Event()
         """Set while every shard is live or on standby and the connection is not blocked."""
-        self.figures = Figures()
-        self.stations: list[Station] = []
+        self.metrics = Metrics()
+        self.supervisors: list[ShardSupervisor] = []
         self._transport = transport
-        self._in_force = InForce(policies)
+        self._active = ActivePolicies(policies)
         self._clock = clock
         self._options = options
         self._log = log
@@ -98,11 +98,11 @@ class Worker:
         self._exporter = exporter
         self._since = clock.now()
         """When readiness last changed."""
-        self._idle_since: float | None = None
+        self._unready_since: float | None = None
         """The event loop time at which the worker stopped being ready."""
         self._connection: Connection | None = None
         self._is_blocked = False
-        self._fault = "it has not begun to work yet"
+        self._unready_reason = "it has not begun to work yet"
         """The last known reason for not being ready."""
         self._delay = 0.0
         """The current reconnect backoff in seconds."""
@@ -115,7 +115,7 @@ class Worker:
             LayoutError: If the shard layout cannot be read or created.
             TopologyConflict: If a queue or exchange exists with different properties.
         """
-        self._idle_since = asyncio.get_running_loop().time()
+        self._unready_since = asyncio.get_running_loop().time()
         try:
             async with asyncio.TaskGroup() as tasks:
                 background = [
@@ -126,7 +126,9 @@ class Worker:
                 for task in background:
                     task.cancel()
         except BaseExceptionGroup as errors:
-            raise only(errors, (GivenUp, LayoutError, TopologyConflict)) from None
+            raise unwrap_group(
+                errors, (WorkerAbortedError, LayoutError, TopologyConflictError)
+            ) from None
         self._log.info("stopped", **self.counts)
 
     async def _serve(self, stop: asyncio.Event) -> None:
@@ -135,29 +137,29 @@ class Worker:
             try:
                 connection = self._connection = await self._transport.connect()
                 self._log.info("connected", broker=connection.broker_version)
-                await self._work(connection, stop)
-            except TopologyConflict:
+                await self._supervise_shards(connection, stop)
+            except TopologyConflictError:
                 raise
-            except (TransportError, StreamMissing) as error:
-                self._fault = str(error)
+            except (TransportError, StreamMissingError) as error:
+                self._unready_reason = str(error)
                 if stop.is_set() and connection is not None:
-                    raise GivenUp(f"told to stop, but not done: {error}") from None
+                    raise WorkerAbortedError(f"told to stop, but not done: {error}") from None
                 pause = self._delay * random.uniform(0.5, 1.0)  # noqa: S311 - jitter
                 self._delay = min(max(FIRST_DELAY, 2 * self._delay), MAX_DELAY)
                 event = "cannot reach the broker" if connection is None else "connection lost"
                 self._log.warning(event, reason=str(error), again_in=round(pause, 2))
             finally:
-                self.stations, self._connection = [], None
+                self.supervisors, self._connection = [], None
                 self._update_readiness()
                 if connection is not None:
                     await connection.close()
             if not stop.is_set():
-                await pause_for(pause, stop)
+                await sleep_unless_stopped(pause, stop)
 
-    async def _work(self, connection: Connection, stop: asyncio.Event) -> None:
+    async def _supervise_shards(self, connection: Connection, stop: asyncio.Event) -> None:
         options = self._options
-        begin = layout.find_or_begin(connection, options.shards, options.audit, self._clock.now())
-        found = await unless_stopped(begin, stop)
+        begin = layout.find_or_create(connection, options.shards, options.audit, self._clock.now())
+        found = await run_unless_stopped(begin, stop)
         if found is None:
             return  # No shard is owned yet, and the next worker completes the layout.
         if found.shards != options.shards:
@@ -165,54 +167,58 @@ class Worker:
                 "the broker's layout counts, not the setting; `seatwarden reshard` changes it",
                 shards=found.shards, setting=options.shards,
             )  # fmt: skip
-        pulse = Pulse(self._clock, options.standstill_seconds)
-        work = Work(
-            connection, self._in_force, self._clock, options, self._log, self.figures, self._name,
+        pulse = StallDetector(self._clock, options.stall_threshold_seconds)
+        work = WorkerContext(
+            connection, self._active, self._clock, options, self._log, self.metrics, self._name,
             pulse, exporter=self._exporter,
         )  # fmt: skip
-        self.stations = [
-            Station(work, shard, found.queue(shard), found.journal(shard), self._update_readiness)
+        self.supervisors = [
+            ShardSupervisor(
+                work, shard, found.queue(shard), found.journal(shard), self._update_readiness
+            )
             for shard in range(found.shards)
         ]
         try:
             async with asyncio.TaskGroup() as tasks:
                 background = [
                     tasks.create_task(self._fail_when_lost(connection)),
-                    tasks.create_task(rebalance(connection, self.stations)),
+                    tasks.create_task(rebalance(connection, self.supervisors)),
                     tasks.create_task(pulse.run()),
                 ]
-                await asyncio.gather(*(tasks.create_task(one.run(stop)) for one in self.stations))
+                await asyncio.gather(
+                    *(tasks.create_task(one.run(stop)) for one in self.supervisors)
+                )
                 for task in background:
                     task.cancel()
         except BaseExceptionGroup as errors:
-            raise only(errors, (TransportError,)) from None
+            raise unwrap_group(errors, (TransportError,)) from None
 
-    def use(self, policies: Policies) -> None:
+    def set_policies(self, policies: Policies) -> None:
         """Apply these policies to new turns. Open turns keep their policy."""
-        self._in_force.policies = policies
+        self._active.policies = policies
 
     @property
     def policies(self) -> Policies:
         """The active policies."""
-        return self._in_force.policies
+        return self._active.policies
 
     def owns(self, shards: int) -> bool:
         """Return whether exactly this many shards are live on this worker."""
-        return sum(one.standing is Standing.LIVE for one in self.stations) == shards
+        return sum(one.state is OwnershipState.LIVE for one in self.supervisors) == shards
 
     @property
     def counts(self) -> Counter[str]:
         """Counter totals by metric name, and events by verdict."""
-        return self.figures.summary()
+        return self.metrics.summary()
 
     @property
     def readiness(self) -> Readiness:
         """Whether the worker is ready, and why not."""
         if self.ready.is_set():
             return Readiness(self._since, "")
-        found = (station.trouble for station in self.stations)
+        found = (station.problem for station in self.supervisors)
         troubles = tuple(trouble for trouble in found if trouble is not None)
-        reason = self._fault if self._is_blocked or not troubles else _describe(troubles)
+        reason = self._unready_reason if self._is_blocked or not troubles else _describe(troubles)
         return Readiness(self._since, reason, troubles)
 
     @property
@@ -231,32 +237,32 @@ class Worker:
         Raises:
             TransportError: If the broker cannot be queried.
         """
-        return {one.shard: await one.backlog() for one in self.stations if one.is_owner}
+        return {one.shard: await one.backlog() for one in self.supervisors if one.is_owner}
 
     def _update_readiness(self) -> None:
-        standings = {station.standing for station in self.stations}
+        standings = {station.state for station in self.supervisors}
         is_well = standings <= READY_STATES and not self._is_blocked
         if standings and is_well:
             if not self.ready.is_set():
                 self._log.info("ready")
                 self._since = self._clock.now()
             self.ready.set()
-            self._idle_since, self._delay = None, 0.0
-        elif self._idle_since is None:
+            self._unready_since, self._delay = None, 0.0
+        elif self._unready_since is None:
             self._log.info("not ready")
             self.ready.clear()
             self._since = self._clock.now()
-            self._idle_since = asyncio.get_running_loop().time()
+            self._unready_since = asyncio.get_running_loop().time()
 
     async def _monitor_readiness(self) -> None:
-        loop, timeout = asyncio.get_running_loop(), self._options.give_up_seconds
+        loop, timeout = asyncio.get_running_loop(), self._options.reconnect_timeout_seconds
         while True:
             await asyncio.sleep(1)
             self._update_blocked()
-            since = loop.time() if self._idle_since is None else self._idle_since
+            since = loop.time() if self._unready_since is None else self._unready_since
             if loop.time() - since > timeout:
-                faults = [station.fault for station in self.stations if station.fault]
-                raise GivenUp("; ".join(faults) or self._fault)
+                faults = [station.error for station in self.supervisors if station.error]
+                raise WorkerAbortedError("; ".join(faults) or self._unready_reason)
 
     def _update_blocked(self) -> None:
         is_blocked = self._connection is not None and self._connection.is_blocked
@@ -264,8 +270,8 @@ class Worker:
             return
         self._is_blocked = is_blocked
         if is_blocked:
-            self._fault = "the broker takes no messages: it is short of memory or disk"
-            self._log.warning(self._fault)
+            self._unready_reason = "the broker takes no messages: it is short of memory or disk"
+            self._log.warning(self._unready_reason)
         else:
             self._log.info("the broker takes messages again")
         self._update_readiness()
@@ -274,20 +280,22 @@ class Worker:
         """Abort a shutdown that takes too long. The next owner recovers from the journals."""
         await stop.wait()
         await asyncio.sleep(STOP_SECONDS)
-        raise GivenUp(f"told to stop, but not done within {STOP_SECONDS:g} s: {self._fault}")
+        raise WorkerAbortedError(
+            f"told to stop, but not done within {STOP_SECONDS:g} s: {self._unready_reason}"
+        )
 
     async def _fail_when_lost(self, connection: Connection) -> None:
-        raise ConnectionLost(await asyncio.shield(connection.lost))
+        raise ConnectionLostError(await asyncio.shield(connection.lost))
 
 
-def _describe(problems: tuple[Trouble, ...]) -> str:
+def _describe(problems: tuple[UnreadyShard, ...]) -> str:
     """Summarize the shards that are not ready.
 
     >>> _describe((Trouble(3, Standing.AWAY, 0, ""), Trouble(5, Standing.FAILING, 0, "timeout")))
     'not at work: shard 3 (away), 5 (failing: timeout)'
     """
     shards = (
-        f"{problem.shard} ({problem.standing}{f': {problem.fault}' if problem.fault else ''})"
+        f"{problem.shard} ({problem.state}{f': {problem.error}' if problem.error else ''})"
         for problem in problems
     )
     return f"not at work: shard {', '.join(shards)}"

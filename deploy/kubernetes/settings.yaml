@@ -11,7 +11,7 @@ data:
   SEATWARDEN_AMQP_URL: amqp://seatwarden@rabbitmq.rabbitmq.svc.cluster.local:5672/seatwarden
   SEATWARDEN_AMQP_PASSWORD_FILE: /etc/seatwarden/secrets/amqp-password
   # Only with `message_interceptors...` in the broker's configuration; see rabbitmq/rabbitmq.conf.
-  SEATWARDEN_BROKER_STAMPS: "true"
+  SEATWARDEN_TRUST_BROKER_TIMESTAMPS: "true"
   SEATWARDEN_POLICY: adda52
   SEATWARDEN_HEALTH: 0.0.0.0:8641
   SEATWARDEN_LOG_FORMAT: json

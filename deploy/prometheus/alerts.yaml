@@ -61,14 +61,14 @@ groups:
           runbook: deploy/README.md#backlog
 
       - alert: FaultOfOurs
-        expr: increase(seatwarden_faults_total[10m]) > 0
+        expr: increase(seatwarden_internal_errors_total[10m]) > 0
         labels: {severity: page}
         annotations:
           summary: "{{ $labels.instance }} has stumbled over an error of its own."
           runbook: deploy/README.md#faultofours
 
       - alert: MessagesGivenUp
-        expr: increase(seatwarden_given_up_messages_total[10m]) > 0
+        expr: increase(seatwarden_dropped_messages_total[10m]) > 0
         labels: {severity: page}
         annotations:
           summary: "{{ $labels.instance }} has given messages up, a full queue does not take them."
@@ -82,14 +82,14 @@ groups:
           runbook: deploy/README.md#shardschangehands
 
       - alert: Interrupted
-        expr: sum(increase(seatwarden_interruptions_total[10m])) > 0
+        expr: sum(increase(seatwarden_outages_total[10m])) > 0
         labels: {severity: ticket}
         annotations:
           summary: An interruption has moved deadlines; players have got more time.
           runbook: deploy/README.md#interrupted
 
       - alert: EventsRefused
-        expr: sum by (code) (rate(seatwarden_refusals_total[10m])) > 0.1
+        expr: sum by (code) (rate(seatwarden_rejected_events_total[10m])) > 0.1
         for: 10m
         labels: {severity: ticket}
         annotations:
@@ -105,8 +105,8 @@ groups:
 
       - alert: ClocksApart
         expr: >-
-          increase(seatwarden_disbelieved_stamps_total[10m]) > 0
-          or increase(seatwarden_ahead_events_total[10m]) > 0
+          increase(seatwarden_rejected_broker_timestamps_total[10m]) > 0
+          or increase(seatwarden_future_dated_events_total[10m]) > 0
         labels: {severity: ticket}
         annotations:
           summary: "A clock is ahead: the broker's of that of {{ $labels.instance }}, or a sender's."
@@ -115,7 +115,7 @@ groups:
       - alert: LoopLate
         expr: >-
           histogram_quantile(0.99, sum by (instance, le)
-          (rate(seatwarden_loop_delay_seconds_bucket[5m]))) > 0.2
+          (rate(seatwarden_event_loop_lag_seconds_bucket[5m]))) > 0.2
         for: 5m
         labels: {severity: ticket}
         annotations:

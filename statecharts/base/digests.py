@@ -7,12 +7,12 @@ from hashlib import blake2b
 
 
 @lru_cache(maxsize=4096)  # sources and players recur in every message
-def short(text: str) -> int:
+def digest64(text: str) -> int:
     """Return 64 bits of an id: enough to know it again among the few that a seat remembers."""
     return int.from_bytes(blake2b(text.encode(), digest_size=8).digest())
 
 
-def long(*parts: object) -> str:
+def digest128(*parts: object) -> str:
     """Return 128 bits in hex: an id that the same parts always give.
 
     >>> long("a", 1) == long("a", 1) != long("a1")

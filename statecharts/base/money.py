@@ -14,30 +14,30 @@ from typing import Any
 MAX_DIGITS = 18
 MAX_LENGTH = 256
 
-_FORM = r"[0-9]+(\.[0-9]+)?"
-_DECIMAL = re.compile(_FORM, re.ASCII)
+_DECIMAL_PATTERN = r"[0-9]+(\.[0-9]+)?"
+_DECIMAL = re.compile(_DECIMAL_PATTERN, re.ASCII)
 
 SCHEMA: Mapping[str, Any] = {
     "type": ["integer", "string"],
     "minimum": 0,
     "maximum": 10**MAX_DIGITS - 1,
     "maxLength": MAX_LENGTH,
-    "pattern": f"^{_FORM}$",
+    "pattern": f"^{_DECIMAL_PATTERN}$",
     "allOf": [{"pattern": rf"^[0.]*([0-9]\.?){{0,{MAX_DIGITS}}}$"}],
 }
 """An amount as JSON Schema has it; the second pattern counts the digits.
 
 No pattern looks ahead: not every engine for them can.
 """
-SCHEMA_OR_NULL: Mapping[str, Any] = {"anyOf": [SCHEMA, {"type": "null"}]}
-SCHEMA_ABOVE_0: Mapping[str, Any] = {
+NULLABLE_SCHEMA: Mapping[str, Any] = {"anyOf": [SCHEMA, {"type": "null"}]}
+POSITIVE_SCHEMA: Mapping[str, Any] = {
     **SCHEMA,
     "minimum": 1,
     "allOf": [*SCHEMA["allOf"], {"pattern": "[1-9]"}],
 }
 
 
-def check(amount: object) -> int | str:
+def validate_amount(amount: object) -> int | str:
     """Return an amount as given, or raise ValueError with what is wrong with it."""
     if isinstance(amount, bool) or not isinstance(amount, int | str):
         msg = 'must be an integer in minor units or a decimal string such as "0.50"'
@@ -63,7 +63,7 @@ def is_zero(amount: int | str) -> bool:
     return not str(amount).strip("0.")
 
 
-def check_one_unit(amounts: Iterable[int | str]) -> None:
+def validate_same_unit(amounts: Iterable[int | str]) -> None:
     """Raise ValueError if integers and decimal strings are mixed (0 goes with both)."""
     kinds = {type(amount) for amount in amounts if amount != 0}
     if len(kinds) > 1:
@@ -71,7 +71,7 @@ def check_one_unit(amounts: Iterable[int | str]) -> None:
         raise ValueError(msg)
 
 
-def of_one_unit(schema: dict[str, Any]) -> None:
+def add_same_unit_constraint(schema: dict[str, Any]) -> None:
     """Say in a JSON Schema of an object what `check_one_unit` says of its amounts.
 
     >>> schema = {"properties": {"pot": dict(SCHEMA), "seat": {"type": "integer"}}}
@@ -103,12 +103,12 @@ def _has_amount(schema: Mapping[str, Any]) -> bool:
     return schema.get("type") == SCHEMA["type"] or any(map(_has_amount, filter(None, inner)))
 
 
-def scale_of(amounts: Iterable[int | str]) -> int:
+def common_scale(amounts: Iterable[int | str]) -> int:
     """Return the number of decimals of the finest amount."""
     return max((_decimals(amount) for amount in amounts if isinstance(amount, str)), default=0)
 
 
-def scaled(amount: int | str, scale: int) -> int:
+def to_integer(amount: int | str, scale: int) -> int:
     """Return an amount as an integer count of its message's finest unit.
 
     >>> scaled("0.5", 2), scaled(0, 2), scaled(150, 0)

@@ -39,5 +39,5 @@ class Trigger(StrEnum):
     PROTECTION_RESET = "protection.reset"
     TABLE_CLOSED = "table.closed"
     DEADLINE = "deadline"
-    ANSWER = "answer"
-    INTERRUPTION = "interruption"
+    AWAY_TIMER = "answer"
+    OUTAGE = "interruption"

@@ -15,12 +15,12 @@ _EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
 # What `datetime` could not add a turn to without running over its end is no stamp of a poker hand.
 _LATEST = datetime(9000, 1, 1, tzinfo=UTC)
 _MICROSECOND = timedelta(microseconds=1)
-FORM = (
+RFC3339_PATTERN = (
     r"[0-9]{4}-[0-9]{2}-[0-9]{2}[Tt][0-9]{2}:[0-9]{2}:[0-9]{2}(\.[0-9]+)?"
     r"([Zz]|[+-][0-9]{2}:[0-9]{2})"
 )
 """A stamp with an offset, as a regular expression."""
-_RFC3339 = re.compile(FORM)
+_RFC3339 = re.compile(RFC3339_PATTERN)
 
 
 def from_rfc3339(text: str) -> int:

@@ -13,7 +13,7 @@ from statecharts.chart import TABLE
 from statecharts.diagrams import dot, mermaid, scxml, table
 from statecharts.diagrams.picture import picture
 from statecharts.diagrams.sections import sections
-from statecharts.model.transitions import Line
+from statecharts.model.transitions import TableEntry
 
 
 class Format(StrEnum):
@@ -33,7 +33,9 @@ WITHOUT_PICTURE = (Format.SCXML, Format.TABLE)
 """Formats in which no state can be highlighted."""
 
 
-def render(format_: Format, highlight: State | None = None, lines: Iterable[Line] = TABLE) -> str:
+def render(
+    format_: Format, highlight: State | None = None, lines: Iterable[TableEntry] = TABLE
+) -> str:
     """Return the text of a format that needs no drawing; a ValueError names one that does."""
     lines = tuple(lines)
     match format_:

@@ -9,7 +9,7 @@ from collections.abc import Iterable
 from dataclasses import dataclass, replace
 
 from statecharts.base.states import State, Trigger
-from statecharts.model.transitions import Line
+from statecharts.model.transitions import TableEntry
 
 
 @dataclass(frozen=True, slots=True)
@@ -19,10 +19,10 @@ class Entry:
     name: str
     states: tuple[State, ...]
     triggers: tuple[Trigger, ...]
-    line: Line
+    line: TableEntry
 
 
-def gather(table: Iterable[Line]) -> tuple[Entry, ...]:
+def gather(table: Iterable[TableEntry]) -> tuple[Entry, ...]:
     """Return the entries in the table's order; together they have exactly its cells."""
     by_state: list[Entry] = []
     for line in table:

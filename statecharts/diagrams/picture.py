@@ -15,9 +15,9 @@ from dataclasses import dataclass, field, replace
 from enum import StrEnum
 
 from statecharts.base.states import State, Trigger
-from statecharts.chart import CONNECTION, CONNECTION_STATES, OPEN, STATES, TABLE
+from statecharts.chart import CONNECTION, CONNECTION_STATES, OPEN_STATES, STATE_DESCRIPTIONS, TABLE
 from statecharts.diagrams.words import happening, told
-from statecharts.model.transitions import Line, Row, When
+from statecharts.model.transitions import TableEntry, Transition, When
 
 OPEN_TURN = "open_turn"
 """The box around the states in which nothing is decided yet."""
@@ -83,9 +83,9 @@ class Picture:
     open_states: tuple[str, ...]
 
 
-def picture(table: Iterable[Line] = TABLE) -> Picture:
+def picture(table: Iterable[TableEntry] = TABLE) -> Picture:
     """Return what there is to draw."""
-    rows = tuple(line for line in table if isinstance(line, Row))
+    rows = tuple(line for line in table if isinstance(line, Transition))
     junctions = _junctions(rows)
     edges = (*_direct(rows, junctions), *_turn_ends(rows, junctions))
     links = (
@@ -95,11 +95,11 @@ def picture(table: Iterable[Line] = TABLE) -> Picture:
         connection=Region("The player's connection", CONNECTION_STATES, tuple(links)),
         turn=Region(
             "The player's turn",
-            {state.value: caption for state, caption in STATES.items()},
+            {state.value: caption for state, caption in STATE_DESCRIPTIONS.items()},
             _merged(_boxed(edges)),
             tuple(junctions.values()),
         ),
-        open_states=tuple(state.value for state in OPEN),
+        open_states=tuple(state.value for state in OPEN_STATES),
     )
 
 
@@ -111,7 +111,7 @@ Asked = tuple[tuple[Answers, State | None, str], ...]
 """What is asked at a turn end, apart from what all its lines have in common."""
 
 
-def _junctions(rows: tuple[Row, ...]) -> Mapping[Asked, str]:
+def _junctions(rows: tuple[Transition, ...]) -> Mapping[Asked, str]:
     """Return a diamond for each different set of lines that ask at a deadline for the grace."""
     found: dict[Asked, str] = {}
     for state in State:
@@ -121,16 +121,16 @@ def _junctions(rows: tuple[Row, ...]) -> Mapping[Asked, str]:
     return found
 
 
-def _at_turn_end(rows: Iterable[Row], state: State) -> tuple[Row, ...]:
+def _at_turn_end(rows: Iterable[Transition], state: State) -> tuple[Transition, ...]:
     return tuple(row for row in rows if row.source is state and _is_turn_end(row))
 
 
-def _is_turn_end(row: Row) -> bool:
+def _is_turn_end(row: Transition) -> bool:
     asks = row.when.keys() & {"grace", "own_end", "kind"}
     return row.trigger is Trigger.DEADLINE and bool(asks) and row.target is not None
 
 
-def _common(rows: tuple[Row, ...]) -> When:
+def _common(rows: tuple[Transition, ...]) -> When:
     first = rows[0].when
     return {
         asked: wanted
@@ -139,18 +139,18 @@ def _common(rows: tuple[Row, ...]) -> When:
     }
 
 
-def _own(row: Row, common: When) -> When:
+def _own(row: Transition, common: When) -> When:
     return {asked: wanted for asked, wanted in row.when.items() if asked not in common}
 
 
-def _asked(rows: tuple[Row, ...]) -> Asked:
+def _asked(rows: tuple[Transition, ...]) -> Asked:
     if not rows:
         return ()
     common = _common(rows)
     return tuple((tuple(_own(row, common).items()), row.target, _decides(row)) for row in rows)
 
 
-def _turn_ends(rows: tuple[Row, ...], junctions: Mapping[Asked, str]) -> Iterator[Edge]:
+def _turn_ends(rows: tuple[Transition, ...], junctions: Mapping[Asked, str]) -> Iterator[Edge]:
     """Yield the edges that leave the diamonds, for each state that leads to one."""
     for state in State:
         here = _at_turn_end(rows, state)
@@ -166,7 +166,7 @@ def _turn_ends(rows: tuple[Row, ...], junctions: Mapping[Asked, str]) -> Iterato
 # -- All other edges
 
 
-def _direct(rows: tuple[Row, ...], junctions: Mapping[Asked, str]) -> Iterator[Edge]:
+def _direct(rows: tuple[Transition, ...], junctions: Mapping[Asked, str]) -> Iterator[Edge]:
     """Yield an edge for each row that changes the state; at a turn end it leads to the diamond."""
     for row in rows:
         happens = happening(row.source, row.trigger)
@@ -174,7 +174,7 @@ def _direct(rows: tuple[Row, ...], junctions: Mapping[Asked, str]) -> Iterator[E
             here = _at_turn_end(rows, row.source)
             case = Case(happens, told(row.source, _common(here)))
             yield Edge(row.source, junctions[_asked(here)], Kind.TURN, (case,), (row.id,))
-        elif row.trigger is Trigger.ANSWER and row.target is not None:
+        elif row.trigger is Trigger.AWAY_TIMER and row.target is not None:
             # Due in every open state alike; what is answered hangs on the turn.
             case = Case(happens, told(row.source, row.when), _decides(row))
             yield Edge(OPEN_TURN, row.target, _kind(row), (case,), (row.id,))
@@ -183,14 +183,16 @@ def _direct(rows: tuple[Row, ...], junctions: Mapping[Asked, str]) -> Iterator[E
             yield Edge(row.source, row.target, _kind(row), (case,), (row.id,))
 
 
-def _decides(row: Row) -> str:
+def _decides(row: Transition) -> str:
     return " · ".join(row.decision) if row.decision else ""
 
 
-def _kind(row: Row) -> Kind:
+def _kind(row: Transition) -> Kind:
     if row.decision:
         return Kind.DECISION
-    if row.target is State.RETURNED or (row.trigger is Trigger.TURN_ACTED and row.source in OPEN):
+    if row.target is State.RETURNED or (
+        row.trigger is Trigger.TURN_ACTED and row.source in OPEN_STATES
+    ):
         return Kind.BACK
     if row.target is State.IDLE and row.trigger is not Trigger.TURN_ACTED:
         return Kind.OFF
@@ -221,5 +223,5 @@ def _boxed(edges: tuple[Edge, ...]) -> Iterator[Edge]:
         sources.setdefault(replace(edge, source=OPEN_TURN), set()).add(edge.source)
     for edge in edges:
         boxed = replace(edge, source=OPEN_TURN)
-        leaves_box = edge.source in OPEN and edge.target not in OPEN
-        yield boxed if leaves_box and sources[boxed].issuperset(OPEN) else edge
+        leaves_box = edge.source in OPEN_STATES and edge.target not in OPEN_STATES
+        yield boxed if leaves_box and sources[boxed].issuperset(OPEN_STATES) else edge

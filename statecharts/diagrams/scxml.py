@@ -11,11 +11,11 @@ from collections.abc import Iterable, Iterator
 from xml.etree import ElementTree as ET
 
 from statecharts.base.states import State, Trigger
-from statecharts.chart import CONNECTION, CONNECTION_STATES, OPEN, TABLE
+from statecharts.chart import CONNECTION, CONNECTION_STATES, OPEN_STATES, TABLE
 from statecharts.diagrams.gather import Entry, gather
 from statecharts.diagrams.picture import OPEN_TURN
 from statecharts.guards import QUESTIONS
-from statecharts.model.transitions import Ignored, Line, Refused, When
+from statecharts.model.transitions import Ignored, Rejected, TableEntry, When
 
 NAMESPACE = "http://www.w3.org/2005/07/scxml"
 COMMENT = """
@@ -25,7 +25,7 @@ who runs it sets them before each event, and lets the connection's region hear a
 """
 
 
-def render(table: Iterable[Line] = TABLE) -> str:
+def render(table: Iterable[TableEntry] = TABLE) -> str:
     """Return the SCXML text."""
     entries = gather(table)
     root = ET.Element(
@@ -55,10 +55,10 @@ def _turn(seat: ET.Element, entries: tuple[Entry, ...]) -> None:
     """Put each entry into the largest of the states that hold all of its own."""
     region = ET.SubElement(seat, "state", id="turn", initial=State.IDLE)
     places: dict[frozenset[State], ET.Element] = {frozenset(State): region}
-    around = ET.Element("state", id=OPEN_TURN, initial=OPEN[0])
-    places[frozenset(OPEN)] = around
+    around = ET.Element("state", id=OPEN_TURN, initial=OPEN_STATES[0])
+    places[frozenset(OPEN_STATES)] = around
     for state in State:
-        is_open = state in OPEN
+        is_open = state in OPEN_STATES
         if is_open and not len(around):
             region.append(around)
         places[frozenset({state})] = ET.SubElement(around if is_open else region, "state", id=state)
@@ -72,20 +72,20 @@ def _turn(seat: ET.Element, entries: tuple[Entry, ...]) -> None:
 
 def _line(place: ET.Element, entry: Entry) -> None:
     line = entry.line
-    target = None if isinstance(line, (Ignored, Refused)) else line.target
+    target = None if isinstance(line, (Ignored, Rejected)) else line.target
     transition = _transition(place, entry.triggers, _condition(line.when), target)
     for label, text in _logs(entry):
         ET.SubElement(transition, "log", label=label, expr=repr(text))
-    if not isinstance(line, (Ignored, Refused)) and line.again:
+    if not isinstance(line, (Ignored, Rejected)) and line.redispatch:
         ET.SubElement(transition, "raise", event=line.trigger)
 
 
 def _logs(entry: Entry) -> Iterator[tuple[str, str]]:
     line = entry.line
-    yield entry.name, line.why
+    yield entry.name, line.description
     if isinstance(line, Ignored):
         yield "ignored", ""
-    elif isinstance(line, Refused):
+    elif isinstance(line, Rejected):
         yield "refused", line.code
     elif line.decision:
         yield "decision", ", ".join(line.decision)

@@ -10,17 +10,17 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 
 from statecharts.base.states import State, Trigger
-from statecharts.chart import CONNECTION, OPEN, STATES, TABLE
+from statecharts.chart import CONNECTION, OPEN_STATES, STATE_DESCRIPTIONS, TABLE
 from statecharts.diagrams.gather import Entry, gather
 from statecharts.diagrams.words import conditions
-from statecharts.model.transitions import Ignored, Line, Refused
-from statecharts.policies.rules import GROUNDS
+from statecharts.model.transitions import Ignored, Rejected, TableEntry
+from statecharts.policies.rules import RATIONALES
 
 TITLE = "What happens to a seat: every case"
 INTRODUCTION = (
     "Made from the transition table in statecharts/chart.py by seatwarden diagram --write.",
     "For each state and each thing that can happen, exactly one line applies. "
-    "An open turn is one in which nothing is decided yet: " + ", ".join(OPEN) + ".",
+    "An open turn is one in which nothing is decided yet: " + ", ".join(OPEN_STATES) + ".",
 )
 
 HAPPENS: Mapping[Trigger, str] = {
@@ -41,8 +41,8 @@ HAPPENS: Mapping[Trigger, str] = {
     Trigger.TABLE_RESUMED: "the table goes on",
     Trigger.PROTECTION_RESET: "a player's all-in protection is whole again",
     Trigger.DEADLINE: "the time of the present state is over",
-    Trigger.ANSWER: "the answer for one who has said that he is away is due",
-    Trigger.INTERRUPTION: "the service or the broker was interrupted",
+    Trigger.AWAY_TIMER: "the answer for one who has said that he is away is due",
+    Trigger.OUTAGE: "the service or the broker was interrupted",
 }
 
 
@@ -55,10 +55,12 @@ class Section:
     rows: tuple[tuple[str, ...], ...]
 
 
-def sections(table: Iterable[Line] = TABLE) -> tuple[Section, ...]:
+def sections(table: Iterable[TableEntry] = TABLE) -> tuple[Section, ...]:
     """Return the sections in the order of reading."""
     return (
-        Section("States", ("state", "meaning"), tuple((str(s), STATES[s]) for s in State)),
+        Section(
+            "States", ("state", "meaning"), tuple((str(s), STATE_DESCRIPTIONS[s]) for s in State)
+        ),
         *_cells(gather(table)),
         Section(
             "The player's connection, a region of its own",
@@ -70,7 +72,7 @@ def sections(table: Iterable[Line] = TABLE) -> tuple[Section, ...]:
             ("rule", "source", "basis", "what the player is told"),
             tuple(
                 (rule, ground.source, _BASIS[ground.basis], ground.sentence)
-                for rule, ground in GROUNDS.items()
+                for rule, ground in RATIONALES.items()
             ),
         ),
     )
@@ -103,7 +105,7 @@ def _row(entry: Entry) -> tuple[str, ...]:
         _states(entry.states),
         ", ".join(conditions(line.when)) or "always",
         _outcome(line),
-        line.why,
+        line.description,
         entry.name,
     )
 
@@ -111,19 +113,21 @@ def _row(entry: Entry) -> tuple[str, ...]:
 def _states(states: tuple[State, ...]) -> str:
     if states == tuple(State):
         return "every state"
-    if set(states).issuperset(OPEN):
-        return ", ".join(("every open turn", *(state for state in states if state not in OPEN)))
+    if set(states).issuperset(OPEN_STATES):
+        return ", ".join(
+            ("every open turn", *(state for state in states if state not in OPEN_STATES))
+        )
     return ", ".join(states)
 
 
-def _outcome(line: Line) -> str:
+def _outcome(line: TableEntry) -> str:
     if isinstance(line, Ignored):
         return "ignored"
-    if isinstance(line, Refused):
+    if isinstance(line, Rejected):
         return f"refused: {line.code}"
     if line.target is None:
         return "noted, the state stays"
     if line.decision:
         action, rule = line.decision
         return f"decision: {action}, by {rule}; to {line.target}"
-    return f"to {line.target}, and there once more" if line.again else f"to {line.target}"
+    return f"to {line.target}, and there once more" if line.redispatch else f"to {line.target}"

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import re
 
-from statecharts.base.digests import long
+from statecharts.base.digests import digest128
 
 _STAMP = re.compile(r"<!-- dot ([0-9a-f]{32}), drawn ([0-9a-f]{32}) -->\n")
 _DRAWING = re.compile(r"<!-- dot [^\n]*\n<svg.*?</svg>\n", re.DOTALL)
@@ -18,7 +18,7 @@ _COMMENT = re.compile(r"<!--.*?-->\n?", re.DOTALL)
 def stamped(drawn: str, dot: str) -> str:
     """Return what Graphviz has drawn from `dot`, without its version, under a stamp."""
     body = _COMMENT.sub("", drawn[drawn.index("<svg") :])
-    return f"<!-- dot {long(dot)}, drawn {long(body)} -->\n{body}"
+    return f"<!-- dot {digest128(dot)}, drawn {digest128(body)} -->\n{body}"
 
 
 def is_genuine(drawing: str, dot: str) -> bool:
@@ -28,7 +28,10 @@ def is_genuine(drawing: str, dot: str) -> bool:
     True
     """
     stamp = _STAMP.match(drawing)
-    return stamp is not None and stamp.groups() == (long(dot), long(drawing[stamp.end() :]))
+    return stamp is not None and stamp.groups() == (
+        digest128(dot),
+        digest128(drawing[stamp.end() :]),
+    )
 
 
 def find(page: str) -> str:

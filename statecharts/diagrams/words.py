@@ -26,8 +26,8 @@ HAPPENINGS: Mapping[Trigger, str] = {
     Trigger.TABLE_RESUMED: "table goes on",
     Trigger.PROTECTION_RESET: "all-in protection reset",
     Trigger.DEADLINE: "time over",
-    Trigger.ANSWER: "has said that he is away",
-    Trigger.INTERRUPTION: "interruption",
+    Trigger.AWAY_TIMER: "has said that he is away",
+    Trigger.OUTAGE: "interruption",
 }
 
 IN_STATE: Mapping[tuple[State, Trigger], str] = {

@@ -9,9 +9,9 @@ from collections.abc import Callable, Mapping
 
 from statecharts.effects import timeouts, timers, turns
 from statecharts.model.step import Step
-from statecharts.model.transitions import Row
+from statecharts.model.transitions import Transition
 
-EFFECTS: Mapping[str, Callable[[Step, Row], None]] = {
+EFFECTS: Mapping[str, Callable[[Step, Transition], None]] = {
     effect.__name__: effect
     for effect in (
         timeouts.back_to_buffer,

@@ -5,135 +5,147 @@ They also charge the grace time and protection used to the player's account.
 
 from __future__ import annotations
 
-from statecharts.base.digests import short
+from statecharts.base.digests import digest64
 from statecharts.base.states import Trigger
 from statecharts.base.time import MILLISECOND
-from statecharts.effects.timers import attendance, bank_used, ending, running, settle
-from statecharts.messages.outputs import DecisionMade, PolicyName, SeatAdvice
+from statecharts.effects.timers import (
+    bank_used,
+    cap_at_pause,
+    schedule,
+    snapshot_presence,
+    with_end_snapshots,
+)
+from statecharts.messages.outputs import DecisionMade, PolicyRef, SeatAdvice
 from statecharts.model import grace
-from statecharts.model.accounts import MAX_PROTECTED
+from statecharts.model.accounts import MAX_PROTECTION_USES
 from statecharts.model.seat import Turn
-from statecharts.model.step import Step, WakeUp
-from statecharts.model.transitions import Row
-from statecharts.policies.rules import GROUNDS, Action, Basis, Rule
+from statecharts.model.step import Step, TimerFired
+from statecharts.model.transitions import Transition
+from statecharts.policies.rules import RATIONALES, Action, Basis, Rule
 
 
-def start_bank(step: Step, _row: Row) -> None:
+def start_bank(step: Step, _row: Transition) -> None:
     """Start the time bank."""
     bank_end = step.at + step.turn.bank
-    deadline = settle(step, bank_end)
-    turn = step.turn._replace(bank_from=step.at, bank_credit=deadline - bank_end, deadline=deadline)
-    if turn.policy.time_bank_while_away != "never":  # else the turn may have ended without a bank
-        began = turn.at_end[0].at if turn.at_end else None
+    deadline = schedule(step, bank_end)
+    turn = step.turn._replace(
+        bank_started=step.at, bank_credit=deadline - bank_end, deadline=deadline
+    )
+    if (
+        turn.policy.time_bank_while_disconnected != "never"
+    ):  # else the turn may have ended without a bank
+        began = turn.end_snapshots[0].at if turn.end_snapshots else None
         turn = turn._replace(
-            at_end=tuple(snapshot for snapshot in turn.at_end if snapshot.at != began)
+            end_snapshots=tuple(snapshot for snapshot in turn.end_snapshots if snapshot.at != began)
         )
-    step.seat.turn = ending(step, turn, bank_end) if deadline != bank_end else turn
+    step.seat.turn = with_end_snapshots(step, turn, bank_end) if deadline != bank_end else turn
 
 
-def enter_buffer(step: Step, row: Row) -> None:
+def enter_buffer(step: Step, row: Transition) -> None:
     """Snapshot presence at the turn end, and compute the ends of the buffer and grace period.
 
     Grace time is charged from the end of the buffer. Time added by an outage is free.
     """
     turn = step.turn
-    original_end = step.at + turn.policy.buffer + grace.length(turn, step.account)
-    if turn.at_end:  # the player may have reconnected briefly before the postponed end
-        original_end = max(original_end, step.at + turn.policy.after_return)
-    buffer_end = settle(step, step.at + turn.policy.buffer)
-    grace_end = settle(step, original_end)
+    original_end = step.at + turn.policy.buffer + grace.duration(turn, step.account)
+    if turn.end_snapshots:  # the player may have reconnected briefly before the postponed end
+        original_end = max(original_end, step.at + turn.policy.min_after_reconnect)
+    buffer_end = schedule(step, step.at + turn.policy.buffer)
+    grace_end = schedule(step, original_end)
     step.seat.turn = turn._replace(
         bank_used=bank_used(step, row, turn),
-        at_end=(*turn.at_end, *attendance(step, turn, step.at)),
+        end_snapshots=(*turn.end_snapshots, *snapshot_presence(step, turn, step.at)),
         buffer_end=buffer_end,
         grace_end=grace_end,
-        charged_from=None if turn.at_end else buffer_end + grace_end - original_end,
+        charged_from=None if turn.end_snapshots else buffer_end + grace_end - original_end,
         deadline=buffer_end,
     )
 
 
-def enter_grace(step: Step, _row: Row) -> None:
+def enter_grace(step: Step, _row: Transition) -> None:
     """Start the grace period. Presence at the turn end is now final."""
     turn = _begin_grace(step)
-    step.seat.turn = turn._replace(at_end=(), deadline=turn.grace_end, grace_uses=1)
+    step.seat.turn = turn._replace(end_snapshots=(), deadline=turn.grace_end, grace_uses=1)
 
 
-def enter_grace_at_once(step: Step, row: Row) -> None:
+def enter_grace_at_once(step: Step, row: Transition) -> None:
     """Start the grace period under a policy with no buffer."""
     enter_buffer(step, row)
     enter_grace(step, row)
 
 
-def hold(step: Step, _row: Row) -> None:
+def hold(step: Step, _row: Transition) -> None:
     """Postpone the decision during a storm. The extra time is not charged."""
-    turn, until = step.turn, step.held_until()
+    turn, until = step.turn, step.storm_hold_end()
     assert until is not None  # noqa: S101 - checked by the guard
     charge(step)
-    until = settle(step, until)
+    until = schedule(step, until)
     step.seat.turn = turn._replace(is_held=True, charged_from=None, grace_end=until, deadline=until)
-    step.moved_by = Trigger.DEADLINE
+    step.rescheduled_by = Trigger.DEADLINE
 
 
-def hold_at_end(step: Step, row: Row) -> None:
+def hold_at_end(step: Step, row: Transition) -> None:
     """Postpone the decision during a storm for a player who gets no grace period."""
     if step.answers["grace"] == "used_up":
         _charge_used_up(step)
-    turn, until = step.turn, step.held_until()
+    turn, until = step.turn, step.storm_hold_end()
     assert until is not None  # noqa: S101 - checked by the guard
-    until = settle(step, until)
+    until = schedule(step, until)
     step.seat.turn = turn._replace(
         bank_used=bank_used(step, row, turn),
-        at_end=(),
+        end_snapshots=(),
         buffer_end=step.at,
         grace_end=until,
         deadline=until,
         is_held=True,
-        has_grace=True,
+        grace_started=True,
     )
 
 
-def enter_returned(step: Step, row: Row) -> None:
+def enter_returned(step: Step, row: Transition) -> None:
     """Handle a player who reconnected between the original and the postponed turn end."""
     enter_buffer(step, row)
     come_back(step, row)
 
 
-def keep(step: Step, row: Row) -> None:
+def keep(step: Step, row: Transition) -> None:
     """Accept a presence event, which was recorded before the guards ran."""
 
 
-def come_back(step: Step, _row: Row) -> None:
+def come_back(step: Step, _row: Transition) -> None:
     """Let a reconnected player act until grace ends, adjusted on the first reconnect."""
     turn = _begin_grace(step)
     until = turn.grace_end
     if not turn.has_returned and until is not None:
-        until = settle(step, turn.policy.until_after_return(running(turn, step.at), until))
+        until = schedule(
+            step, turn.policy.deadline_after_reconnect(cap_at_pause(turn, step.at), until)
+        )
     step.seat.turn = turn._replace(has_returned=True, grace_end=until, deadline=until)
 
 
-def leave_again(step: Step, _row: Row) -> None:
+def leave_again(step: Step, _row: Transition) -> None:
     """Resume the same grace period after another disconnect."""
     turn = step.turn
     step.seat.turn = turn._replace(deadline=turn.grace_end, grace_uses=turn.grace_uses + 1)
 
 
-def leave_for_good(step: Step, _row: Row) -> None:
+def leave_for_good(step: Step, _row: Transition) -> None:
     """End the grace period now, after more disconnects than the policy allows."""
-    now = running(step.turn, step.at)
+    now = cap_at_pause(step.turn, step.at)
     step.seat.turn = step.turn._replace(grace_end=now, deadline=now)
 
 
-def back_to_buffer(step: Step, _row: Row) -> None:
+def back_to_buffer(step: Step, _row: Transition) -> None:
     """Return to the buffer: a late report shows that the player was connected at turn end."""
     assert step.turn.buffer_end is not None  # noqa: S101 - set at the turn end
-    buffer_end = settle(step, step.turn.buffer_end)
+    buffer_end = schedule(step, step.turn.buffer_end)
     step.seat.turn = step.turn._replace(buffer_end=buffer_end, deadline=buffer_end)
 
 
-def decide(step: Step, row: Row) -> None:
+def decide(step: Step, row: Transition) -> None:
     """Publish the automatic action for this turn, and any advice that follows from it."""
     assert row.decision is not None  # noqa: S101 - a test of the table proves it
-    assert isinstance(step.event, WakeUp)  # noqa: S101 - only a deadline decides
+    assert isinstance(step.event, TimerFired)  # noqa: S101 - only a deadline decides
     action, rule = row.decision
     charge(step)
     if step.answers.get("grace") == "used_up":
@@ -142,11 +154,11 @@ def decide(step: Step, row: Row) -> None:
         _use_protection(step)
     turn, seat = step.turn, step.seat
     used = bank_used(step, row, turn)
-    connected = step.connected()
+    connected = step.is_connected()
     left = grace.budget_left(step.table.accounts, turn)
     step.seat.remember_closed(turn.turn_id)
     seat.turn = turn._replace(
-        deadline=None, at_end=(), bank_used=used, charged_from=None, answer_at=None
+        deadline=None, end_snapshots=(), bank_used=used, charged_from=None, away_action_at=None
     )
     step.outputs.append(
         DecisionMade(
@@ -161,11 +173,11 @@ def decide(step: Step, row: Row) -> None:
             card=_card_to_discard(turn) if action is Action.DISCARD else None,
             rule=rule,
             basis=_basis(rule, turn, connected=connected),
-            policy=PolicyName(name=turn.policy.name, digest=turn.policy.digest),
+            policy=PolicyRef(name=turn.policy.name, digest=turn.policy.digest),
             connected=connected,
             to_call=turn.to_call,
             time_bank_used_ms=used // MILLISECOND,
-            late_ms=max(0, step.event.made - step.at) // MILLISECOND,
+            late_ms=max(0, step.event.fired_at - step.at) // MILLISECOND,
             budget_left_ms=None if left is None else left // MILLISECOND,
             protection_left=grace.protection_left(step.account, turn),
         )
@@ -178,9 +190,9 @@ def charge(step: Step) -> None:
     """Deduct the grace time used in this turn from the player's budget."""
     turn = step.turn
     budget = turn.policy.budget
-    if budget is None or not turn.has_grace or turn.charged_from is None:
+    if budget is None or not turn.grace_started or turn.charged_from is None:
         return
-    now = running(turn, step.at)  # charge by arrival time, not by the sender's clock
+    now = cap_at_pause(turn, step.at)  # charge by arrival time, not by the sender's clock
     start, end = turn.charged_from, min(now, turn.grace_end or now)
     _deduct(step, start, end)
 
@@ -191,17 +203,19 @@ def _charge_used_up(step: Step) -> None:
     Nothing is charged if an outage postponed the turn end.
     """
     turn, account = step.turn, step.account
-    if turn.policy.budget is None or turn.policy.grace_counts_from != "loss" or turn.at_end:
+    if turn.policy.budget is None or turn.policy.grace_starts_at != "loss" or turn.end_snapshots:
         return
-    loss = grace.lost_at(turn, step.sessions())
-    start = grace.counted_from(turn, max(loss, account.spent_to))
-    _deduct(step, start, min(step.at, grace.end_from(loss, turn, account)))
+    loss = grace.disconnected_at(turn, step.sessions())
+    start = grace.shift_by_pauses(turn, max(loss, account.charged_until))
+    _deduct(step, start, min(step.at, grace.end_after_disconnect(loss, turn, account)))
 
 
 def _use_protection(step: Step) -> None:
     """Count one use of all-in protection."""
     account, turn = step.account, step.turn
-    step.account = account._replace(protected=(*account.protected, step.at)[-MAX_PROTECTED:])
+    step.account = account._replace(
+        protection_uses=(*account.protection_uses, step.at)[-MAX_PROTECTION_USES:]
+    )
     if turn.protection_left is not None:
         step.seat.turn = turn._replace(protection_left=turn.protection_left - 1)
 
@@ -212,11 +226,11 @@ def _advise(step: Step) -> None:
     policy = turn.policy
     if not policy.advice:
         return
-    hand = short(turn.hand_id)
+    hand = digest64(turn.hand_id)
     account = account._replace(
         decisions=account.decisions + 1,
-        decided_hands=account.decided_hands + (account.decided_hand != hand),
-        decided_hand=hand,
+        decided_hands=account.decided_hands + (account.last_decided_hand != hand),
+        last_decided_hand=hand,
     )
     for number, advice in enumerate(policy.advice):
         if number in account.advised:
@@ -233,7 +247,7 @@ def _advise(step: Step) -> None:
                 turn_id=turn.turn_id,
                 player_id=turn.player_id,
                 seq=seat.next_seq(),
-                policy=PolicyName(name=policy.name, digest=policy.digest),
+                policy=PolicyRef(name=policy.name, digest=policy.digest),
                 advice=advice.advise,
                 when=advice.when,
                 decisions=account.decisions,
@@ -247,8 +261,8 @@ def _advise(step: Step) -> None:
 def _deduct(step: Step, start: int, end: int) -> None:
     budget, turn = step.turn.policy.budget, step.turn
     assert budget is not None  # noqa: S101 - checked by the callers
-    began = min(turn.stamp, turn.started)  # `started` is later if the clock lag limit applied
-    step.account = step.account.charged(budget, short(turn.hand_id), began, start, end)
+    began = min(turn.timestamp, turn.started)  # `started` is later if the clock lag limit applied
+    step.account = step.account.charge(budget, digest64(turn.hand_id), began, start, end)
 
 
 def _card_to_discard(turn: Turn) -> str:
@@ -262,10 +276,10 @@ def _basis(rule: Rule, turn: Turn, *, connected: bool) -> Basis:
     The published discard rules cover only disconnected players and cards chosen in advance.
     """
     if rule in (Rule.CHOSEN_CARD, Rule.RIGHTMOST_CARD) and connected:
-        return Basis.OURS
-    if rule is Rule.CHOSEN_CARD and turn.choice and turn.choice.reference > turn.started:
-        return Basis.OURS
-    return GROUNDS[rule].basis
+        return Basis.ASSUMPTION
+    if rule is Rule.CHOSEN_CARD and turn.choice and turn.choice.effective_time > turn.started:
+        return Basis.ASSUMPTION
+    return RATIONALES[rule].basis
 
 
 def _begin_grace(step: Step) -> Turn:
@@ -276,17 +290,17 @@ def _begin_grace(step: Step) -> Turn:
     """
     turn = step.turn
     assert turn.grace_end is not None  # noqa: S101 - set at the turn end
-    if turn.has_grace:
+    if turn.grace_started:
         return turn
-    turn, account = turn._replace(has_grace=True), step.account
+    turn, account = turn._replace(grace_started=True), step.account
     is_free = turn.charged_from is None
     if turn.policy.grace_uses_per_hand is not None and not is_free:
-        account = account.in_hand(short(turn.hand_id))
+        account = account.for_hand(digest64(turn.hand_id))
         step.account = account._replace(hand_uses=account.hand_uses + 1)
-    if turn.policy.grace_counts_from == "loss":
-        loss = grace.lost_at(turn, turn.at_end[-1].sessions)
-        original_end = max(grace.end_from(loss, turn, account), step.at)
-        end = settle(step, original_end)
-        since = grace.counted_from(turn, max(loss, account.spent_to)) + end - original_end
+    if turn.policy.grace_starts_at == "loss":
+        loss = grace.disconnected_at(turn, turn.end_snapshots[-1].sessions)
+        original_end = max(grace.end_after_disconnect(loss, turn, account), step.at)
+        end = schedule(step, original_end)
+        since = grace.shift_by_pauses(turn, max(loss, account.charged_until)) + end - original_end
         turn = turn._replace(grace_end=end, charged_from=None if is_free else since)
     return turn

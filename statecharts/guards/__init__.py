@@ -11,7 +11,7 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 
 from statecharts.base.states import State, Trigger
-from statecharts.chart import ACTING, DISCARDING, GRACE, OPEN, RETURNED, TIME_BANK, WITH_TURN
+from statecharts.chart import ACTING, DISCARDING, GRACE, OPEN_STATES, RETURNED, TIME_BANK, WITH_TURN
 from statecharts.guards import events, timeouts
 from statecharts.model.step import Step
 from statecharts.model.transitions import When
@@ -42,7 +42,7 @@ def _with_turn(state: State, _: Trigger) -> bool:
 
 def _undecided(state: State, _: Trigger) -> bool:
     """Nothing is decided yet."""
-    return state in OPEN
+    return state in OPEN_STATES
 
 
 def _may_bet(state: State, _: Trigger) -> bool:

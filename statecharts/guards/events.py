@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 from statecharts.base import money
-from statecharts.base.digests import short
+from statecharts.base.digests import digest64
 from statecharts.base.states import Trigger
-from statecharts.chart import DISCARDING, OPEN
+from statecharts.chart import DISCARDING, OPEN_STATES
 from statecharts.messages.errors import STALE_AFTER
 from statecharts.messages.payloads import DiscardTurn
 from statecharts.model import accounts
@@ -16,7 +16,7 @@ from statecharts.model.step import Step
 def start(step: Step) -> str:  # noqa: PLR0911 - one return for each answer, in the order asked
     """Classify a `turn.started` event."""
     data = step.data
-    if step.stamp < step.at - STALE_AFTER:
+    if step.timestamp < step.at - STALE_AFTER:
         return "stale"
     if data.kind == "betting" and data.stack is not None and money.is_zero(data.stack):
         return "no_chips"
@@ -24,13 +24,13 @@ def start(step: Step) -> str:  # noqa: PLR0911 - one return for each answer, in 
         return "unknown_card"
     if _classify_turn(step, data.turn_id) != "unknown":
         return "repeated"
-    if short(data.hand_id) in step.around.table.ended_hands:
+    if digest64(data.hand_id) in step.context.table.ended_hands:
         return "hand_over"
     if _is_overtaken(step):
         return "overtaken"
     if _has_departed(step):
         return "departed"
-    if step.policy.uncovered(data.format, data.kind, data.variant):
+    if step.policy.uncovered_reason(data.format, data.kind, data.variant):
         return "uncovered"
     return "discard" if data.kind == "discard" else "turn"
 
@@ -43,17 +43,17 @@ def _is_overtaken(step: Step) -> bool:
     """
     starts = step.seat.latest_starts
     latest = dict(starts).get(step.source)
-    if latest is None or step.stamp > latest:
+    if latest is None or step.timestamp > latest:
         return False
-    return step.stamp < latest or starts[-1][0] != step.source
+    return step.timestamp < latest or starts[-1][0] != step.source
 
 
 def _has_departed(step: Step) -> bool:
     """Return whether the same source has reported a later departure or table closing."""
-    player = short(step.data.player_id)
-    closed = dict(step.around.table.closings).get(step.source, step.stamp)
-    return closed > step.stamp or any(
-        item.player == player and item.source == step.source and item.stamp > step.stamp
+    player = digest64(step.data.player_id)
+    closed = dict(step.context.table.closings).get(step.source, step.timestamp)
+    return closed > step.timestamp or any(
+        item.player == player and item.source == step.source and item.timestamp > step.timestamp
         for item in step.seat.departures
     )
 
@@ -68,7 +68,7 @@ def _classify_turn(step: Step, turn_id: str) -> str:
     seat = step.seat
     if seat.turn and seat.turn.turn_id == turn_id:
         return "this"
-    return "closed" if short(turn_id) in seat.closed_turns else "unknown"
+    return "closed" if digest64(turn_id) in seat.closed_turns else "unknown"
 
 
 def extension(step: Step) -> str:
@@ -90,39 +90,45 @@ def departure(step: Step) -> str:
     seat, current = step.seat, step.seat.turn
     player_id = getattr(step.data, "player_id", None)
     if player_id is not None and any(
-        known.player == short(player_id)
+        known.player == digest64(player_id)
         and known.source == step.source
-        and known.stamp >= step.stamp
+        and known.timestamp >= step.timestamp
         for known in seat.departures
     ):
         return "repeated"
     if current is None or player_id not in (None, current.player_id):
         return "another"
-    return "earlier" if current.source == step.source and current.stamp > step.stamp else "his"
+    return (
+        "earlier" if current.source == step.source and current.timestamp > step.timestamp else "his"
+    )
 
 
 def status(step: Step) -> str:
     """Return whether an away status is new, and whether it affects the open turn."""
     away = step.event.name is Trigger.PLAYER_AWAY
-    update = step.status(short(step.data.player_id), away=away)
+    update = step.status(digest64(step.data.player_id), away=away)
     seat, current = step.seat, step.seat.turn
     if not is_newer_status(seat.statuses, update):
         return "old"
-    if current is None or seat.state not in OPEN or short(current.player_id) != update.player:
+    if (
+        current is None
+        or seat.state not in OPEN_STATES
+        or digest64(current.player_id) != update.player
+    ):
         return "new"
     if current.policy.away_status == "not_offered":
         return "new"
     is_away = is_marked_away(with_status(seat.statuses, update), update.player)
-    return "his" if is_away != (current.answer_at is not None) else "new"
+    return "his" if is_away != (current.away_action_at is not None) else "new"
 
 
 def action(step: Step) -> str:
     """Return whether an action outside an open turn shows that an absent player is back."""
     seat = step.seat
-    player = seat.whose
+    player = seat.last_player
     if step.data.by != "player" or not player:
         return "nothing"
-    is_counted = accounts.of(step.table.accounts, player).decisions > 0
+    is_counted = accounts.find(step.table.accounts, player).decisions > 0
     if not is_counted and not is_marked_away(seat.statuses, player):
         return "nothing"
     back = step.status(player, away=False)
@@ -132,9 +138,9 @@ def action(step: Step) -> str:
 def choice(step: Step) -> str:  # noqa: PLR0911 - one return for each answer, in the order asked
     """Classify a `card.chosen` event."""
     data, seat = step.data, step.seat
-    if short(data.hand_id) in step.around.table.ended_hands:
+    if digest64(data.hand_id) in step.context.table.ended_hands:
         return "closed"
-    if data.turn_id is not None and short(data.turn_id) in seat.closed_turns:
+    if data.turn_id is not None and digest64(data.turn_id) in seat.closed_turns:
         return "closed"
     received = step.choice(data.card)
     current = seat.turn
@@ -157,9 +163,9 @@ def _is_older(step: Step, current: Turn) -> bool:
     """Return whether the same source has sent a later valid choice for the open discard."""
     return any(
         item.source == step.source
-        and item.stamp > step.stamp
-        and item.hand == short(current.hand_id)
-        and item.turn in (None, short(current.turn_id))
+        and item.timestamp > step.timestamp
+        and item.hand == digest64(current.hand_id)
+        and item.turn in (None, digest64(current.turn_id))
         and item.card in (None, *current.cards)
         for item in (*step.seat.choices, *([current.choice] if current.choice else ()))
     )
@@ -167,4 +173,4 @@ def _is_older(step: Step, current: Turn) -> bool:
 
 def presence(step: Step) -> str:
     """Return whether a presence event changed any session."""
-    return "new" if step.word_is_new else "old"
+    return "new" if step.presence_changed else "old"

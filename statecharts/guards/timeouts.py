@@ -4,18 +4,23 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
-from statecharts.base.digests import short
+from statecharts.base.digests import digest64
 from statecharts.chart import BUFFER
-from statecharts.model.grace import grace_follows, is_used_up, protection_left
-from statecharts.model.presence import Attendance, Status, is_connected, latest_loss
+from statecharts.model.grace import is_used_up, protection_left, qualifies_for_grace
+from statecharts.model.presence import (
+    PresenceSnapshot,
+    SessionStatus,
+    is_connected,
+    last_disconnected_session,
+)
 from statecharts.model.seat import Turn
-from statecharts.model.step import Interrupted, Step, WakeUp
+from statecharts.model.step import OutageDetected, Step, TimerFired
 
 
 def deadline(step: Step) -> str:
     """Return whether the timer that fired is still the current one."""
-    assert isinstance(step.event, WakeUp)  # noqa: S101 - asked in cells of that trigger alone
-    return "due" if step.turn.runs_until == step.event.due else "moved"
+    assert isinstance(step.event, TimerFired)  # noqa: S101 - asked in cells of that trigger alone
+    return "due" if step.turn.next_deadline == step.event.due else "moved"
 
 
 def clock(step: Step) -> str:
@@ -25,15 +30,15 @@ def clock(step: Step) -> str:
 
 def interrupted(step: Step) -> str:
     """Return whether the current deadline falls within the outage."""
-    assert isinstance(step.event, Interrupted)  # noqa: S101 - asked in cells of that trigger alone
-    start, end = step.event.interruption
-    running = step.turn.runs_until
+    assert isinstance(step.event, OutageDetected)  # noqa: S101 - asked in cells of that trigger alone
+    start, end = step.event.outage
+    running = step.turn.next_deadline
     return "deadline" if running is not None and start <= running < end else "none"
 
 
 def player(step: Step) -> str:
     """Return whether the acting player is connected now."""
-    return "connected" if step.connected() else "away"
+    return "connected" if step.is_connected() else "away"
 
 
 def turn_end(step: Step) -> str:
@@ -42,23 +47,23 @@ def turn_end(step: Step) -> str:
     If an outage postponed the end, they must have been connected at both the original and the
     new end. The result is final once the buffer has expired.
     """
-    connected = _connected_in(step.turn, step.turn.at_end)
+    connected = _connected_in(step.turn, step.turn.end_snapshots)
     return "connected" if connected and all(connected) else "away"
 
 
 def own_end(step: Step) -> str:
     """Return whether the player qualified for grace before an outage postponed the turn end."""
     turn = step.turn
-    if grace_follows(turn) and not all(_connected_in(turn, turn.at_end)):
+    if qualifies_for_grace(turn) and not all(_connected_in(turn, turn.end_snapshots)):
         return "away"
     return "there"
 
 
 def silence(step: Step) -> str:
     """Return whether a timeout is decided here or, for a connected player, by the engine."""
-    if step.turn.policy.connected_but_silent != "engine":
+    if step.turn.policy.on_connected_timeout != "engine":
         return "decided"
-    connected = turn_end(step) == "connected" if step.state is BUFFER else step.connected()
+    connected = turn_end(step) == "connected" if step.state is BUFFER else step.is_connected()
     return "left" if connected else "decided"
 
 
@@ -85,37 +90,37 @@ def bank(step: Step) -> str:
     turn = step.turn
     if not turn.bank:
         return "none"
-    while_away = turn.policy.time_bank_while_away
-    if step.connected() or while_away == "always":
+    while_away = turn.policy.time_bank_while_disconnected
+    if step.is_connected() or while_away == "always":
         return "runs"
-    began = [snapshot for snapshot in turn.at_end if snapshot.at == turn.at_end[0].at]
+    began = [snapshot for snapshot in turn.end_snapshots if snapshot.at == turn.end_snapshots[0].at]
     if any(_connected_in(turn, began)):
         return "runs"
     has_money = while_away == "with_money_in_pot" and bool(turn.contributed)
-    follows = while_away == "in_grace_branch" and grace_follows(turn)
+    follows = while_away == "if_grace_eligible" and qualifies_for_grace(turn)
     return "runs" if has_money or follows else "none"
 
 
 def buffer(step: Step) -> str:
     """Return whether the buffer applies (T7), even to a connected player (reading 1)."""
     turn = step.turn
-    if not turn.policy.buffer or not grace_follows(turn):
+    if not turn.policy.buffer or not qualifies_for_grace(turn):
         return "skips"
-    everyone = turn.policy.buffer_for == "everyone" or turn.at_end
-    return "passes" if everyone or not step.connected() else "skips"
+    everyone = turn.policy.buffer_for == "everyone" or turn.end_snapshots
+    return "passes" if everyone or not step.is_connected() else "skips"
 
 
 def grace(step: Step) -> str:
     """Return whether a disconnected player gets a grace period, or why not."""
     turn = step.turn
-    if grace_follows(turn) and not _was_away_before(step):
+    if qualifies_for_grace(turn) and not _was_away_before(step):
         used_up = is_used_up(turn, step.account, step.at, step.sessions())
         return "used_up" if used_up else "his"
     if not turn.bet:
         return "no_check" if turn.policy.free_check == "never" else "check"
     if not turn.policy.grace:
         return "none"
-    return "away_before" if grace_follows(turn) else "nothing"
+    return "away_before" if qualifies_for_grace(turn) else "nothing"
 
 
 def uses(step: Step) -> str:
@@ -130,7 +135,7 @@ def protection(step: Step) -> str:
     rule = turn.policy.all_in_protection
     if rule is None or not turn.bet or not turn.contributed:
         return "none"
-    loss = latest_loss(step.sessions(), short(turn.player_id))
+    loss = last_disconnected_session(step.sessions(), digest64(turn.player_id))
     if loss is not None and loss.reason in rule.not_for_reasons:
         return "none"
     return "left" if protection_left(step.account, turn) else "none"
@@ -138,7 +143,7 @@ def protection(step: Step) -> str:
 
 def storm(step: Step) -> str:
     """Return whether a storm postpones the decision, which happens at most once per turn."""
-    return "none" if step.turn.is_held or step.held_until() is None else "holds"
+    return "none" if step.turn.is_held or step.storm_hold_end() is None else "holds"
 
 
 def away_answer(step: Step) -> str:
@@ -155,26 +160,26 @@ def card(step: Step) -> str:
     return "chosen" if choice and choice.card is not None else "none"
 
 
-def _connected_in(turn: Turn, at_end: Iterable[Attendance]) -> list[bool]:
+def _connected_in(turn: Turn, at_end: Iterable[PresenceSnapshot]) -> list[bool]:
     """Return whether the player was connected in each snapshot."""
-    player_digest = short(turn.player_id)
+    player_digest = digest64(turn.player_id)
     return [
-        is_connected(snapshot.sessions, player_digest, turn.told_connected) for snapshot in at_end
+        is_connected(snapshot.sessions, player_digest, turn.engine_connected) for snapshot in at_end
     ]
 
 
 def _was_away_before(step: Step) -> bool:
     """Return whether disconnecting before the turn forfeits the grace period (reading 8)."""
     turn = step.turn
-    if turn.policy.away_before_turn == "same":
+    if turn.policy.disconnected_before_turn == "same":
         return False
-    player_digest, sessions = short(turn.player_id), step.seat.sessions
-    loss = latest_loss(sessions, player_digest)
+    player_digest, sessions = digest64(turn.player_id), step.seat.sessions
+    loss = last_disconnected_session(sessions, player_digest)
     if loss is not None and loss.since > turn.started:
         return False
     return not any(
         session.player == player_digest
-        and session.status is Status.LIVE
+        and session.status is SessionStatus.LIVE
         and session.since > turn.started
         for session in sessions
     )

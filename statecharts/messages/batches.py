@@ -13,14 +13,14 @@ from typing import Any
 import pydantic_core
 
 from statecharts.messages import events
-from statecharts.messages.errors import Code, Refusal
+from statecharts.messages.errors import EventRejectedError, RejectionCode
 from statecharts.messages.events import Event
 
 CONTENT_TYPE = "application/cloudevents-batch+json"
 MAX_BYTES = 1024 * 1024
 MAX_EVENTS = 256
 """As many as a group has, unless it is set otherwise: nothing else is done while they are taken."""
-MAX_MARKS = 50_000
+MAX_SCANNED_TOKENS = 50_000
 """Of what is no JSON, no more commas, brackets and texts are looked at: some 50 ms."""
 
 _ARRAY = re.compile(rb"[ \t\n\r]*\[")
@@ -67,7 +67,7 @@ class Batch:
         try:
             self._values = pydantic_core.from_json(body, allow_inf_nan=False)
         except ValueError:
-            self._elements = _split(body, MAX_MARKS)  # then each is read alone
+            self._elements = _split(body, MAX_SCANNED_TOKENS)  # then each is read alone
         self._length = len(self._values) or len(self._elements or ())
         _check_length(self._length)
 
@@ -82,8 +82,8 @@ class Batch:
                 return events.decode(self.element(place))
             if len(self._body) > events.MAX_BYTES:  # else none of them can be too large
                 events.check_size(self.element(place))
-            return events.read(self._values[place])
-        except Refusal as refusal:
+            return events.from_json_value(self._values[place])
+        except EventRejectedError as refusal:
             if refusal.identity.id is None:
                 refusal.detail = f"element {place} of the batch (from 0): {refusal.detail}"
             raise
@@ -110,14 +110,18 @@ def split(body: bytes) -> list[bytes]:
 def _check_size(body: bytes) -> None:
     if len(body) > MAX_BYTES:
         told = f"a batch of {len(body)} bytes, at most {MAX_BYTES} are taken"
-        raise Refusal(Code.TOO_LARGE, told)
+        raise EventRejectedError(RejectionCode.TOO_LARGE, told)
 
 
 def _check_length(length: int) -> None:
     if not length:
-        raise Refusal(Code.MALFORMED, "a batch without events: a JSON array of one or more is one")
+        raise EventRejectedError(
+            RejectionCode.MALFORMED, "a batch without events: a JSON array of one or more is one"
+        )
     if length > MAX_EVENTS:
-        raise Refusal(Code.TOO_LARGE, f"a batch of more than {MAX_EVENTS} events")
+        raise EventRejectedError(
+            RejectionCode.TOO_LARGE, f"a batch of more than {MAX_EVENTS} events"
+        )
 
 
 def _split(body: bytes, most: int = MAX_BYTES) -> list[bytes]:
@@ -160,6 +164,6 @@ def _ended(body: bytes, elements: list[bytes], begin: int, last: re.Match[bytes]
     return elements
 
 
-def _cut_off() -> Refusal:
+def _cut_off() -> EventRejectedError:
     told = "not a JSON array of events: it cannot be told where one ends and the next begins"
-    return Refusal(Code.MALFORMED, told)
+    return EventRejectedError(RejectionCode.MALFORMED, told)

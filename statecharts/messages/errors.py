@@ -10,7 +10,7 @@ from typing import Any
 from pydantic import ValidationError
 
 from statecharts.base.time import SECOND
-from statecharts.messages.traces import Trace
+from statecharts.messages.traces import TraceContext
 
 STALE_AFTER = 600 * SECOND
 """A `turn.started` older than this on arrival is rejected, in microseconds."""
@@ -30,7 +30,7 @@ _MESSAGES = {
 """Replacements for pydantic messages that name Python types."""
 
 
-class Code(StrEnum):
+class RejectionCode(StrEnum):
     """The refusal codes; `deploy/clients/README.md` says what to do about each."""
 
     MALFORMED = "malformed"
@@ -45,7 +45,7 @@ class Code(StrEnum):
 
 
 @dataclass(frozen=True, slots=True)
-class Identity:
+class EventIdentity:
     """As much of a message's identity as could be read."""
 
     source: str | None = None
@@ -55,32 +55,34 @@ class Identity:
     hand_id: str | None = None
     turn_id: str | None = None
     player_id: str | None = None
-    trace: Trace | None = None
+    trace: TraceContext | None = None
 
 
 @dataclass(slots=True)
-class Refusal(Exception):
+class EventRejectedError(Exception):
     """A message was rejected and had no effect."""
 
-    code: Code
+    code: RejectionCode
     detail: str
-    identity: Identity = field(default_factory=Identity)
+    identity: EventIdentity = field(default_factory=EventIdentity)
 
     def __str__(self) -> str:
         return f"{self.code}: {self.detail}"
 
 
-def faults(error: ValidationError, root: str) -> list[str]:
+def format_errors(error: ValidationError, root: str) -> list[str]:
     """Format each validation error as `path: message`, omitting the input, which may be secret.
 
     Args:
         error: The error raised by pydantic.
         root: The path to show for an error in the value as a whole.
     """
-    return [message for _, message in placed(error, root)]
+    return [message for _, message in format_errors_with_paths(error, root)]
 
 
-def placed(error: ValidationError, root: str) -> list[tuple[tuple[str | int, ...], str]]:
+def format_errors_with_paths(
+    error: ValidationError, root: str
+) -> list[tuple[tuple[str | int, ...], str]]:
     """Return the messages of `faults`, each paired with its path."""
     details = error.errors(include_url=False, include_input=False)
     paths = [detail["loc"] for detail in details]

@@ -18,15 +18,26 @@ from pydantic import ValidationError
 from statecharts.base.states import Trigger
 from statecharts.base.time import from_rfc3339
 from statecharts.messages import traces
-from statecharts.messages.errors import Code, Identity, Refusal, faults
-from statecharts.messages.payloads import MAX_STRING, OF_A_TABLE, PAYLOADS, TURNS, Data
-from statecharts.messages.traces import Trace
+from statecharts.messages.errors import (
+    EventIdentity,
+    EventRejectedError,
+    RejectionCode,
+    format_errors,
+)
+from statecharts.messages.payloads import (
+    MAX_STRING_LENGTH,
+    OF_A_TABLE,
+    PAYLOADS,
+    TURN_MODELS,
+    Payload,
+)
+from statecharts.messages.traces import TraceContext
 
 MAX_BYTES = 64 * 1024
 MAX_DEPTH = 16
 MAX_DIGITS = 4300
 """Of a number; the parser's own limit, and Python's."""
-MAX_ERRORS_TOLD = 3
+MAX_REPORTED_ERRORS = 3
 _COMPRESSED = (
     (b"\x1f\x8b", "gzip"),
     (b"\x28\xb5\x2f\xfd", "zstd"),
@@ -42,10 +53,10 @@ _COMPRESSED = (
 """How what people compress with begins; JSON begins with none of these."""
 CONTENT_TYPE = "application/cloudevents+json"
 
-TABLE = r"[A-Za-z0-9_.:-]{1,64}"
+TABLE_ID_PATTERN = r"[A-Za-z0-9_.:-]{1,64}"
 """What a table_id may be."""
-_SUBJECT_SEAT = re.compile(rf"({TABLE})/(10|[1-9])", re.ASCII)
-_SUBJECT_TABLE = re.compile(rf"({TABLE})", re.ASCII)
+_SUBJECT_SEAT = re.compile(rf"({TABLE_ID_PATTERN})/(10|[1-9])", re.ASCII)
+_SUBJECT_TABLE = re.compile(rf"({TABLE_ID_PATTERN})", re.ASCII)
 
 
 @dataclass(frozen=True, slots=True)
@@ -55,7 +66,7 @@ class Event:
     id: str
     source: str
     name: Trigger
-    stamp: int
+    timestamp: int
     """`time`, in microseconds since 1970, by the source's clock."""
     table_id: str
     """Empty for `gateway.reset`."""
@@ -64,15 +75,15 @@ class Event:
     data: Any
     arrival: int | None = None
     """The extension attribute `arrival`, which only the simulator believes."""
-    trace: Trace | None = None
+    trace: TraceContext | None = None
     """The extension attributes `traceparent` and `tracestate`."""
 
     @property
-    def identity(self) -> Identity:
+    def identity(self) -> EventIdentity:
         """Whom the event concerns."""
         names = ("hand_id", "turn_id", "player_id")
         ids = {name: getattr(self.data, name, None) for name in names}
-        return Identity(
+        return EventIdentity(
             self.source, self.id, self.table_id or None, self.seat, **ids, trace=self.trace
         )
 
@@ -84,49 +95,59 @@ def decode(body: bytes) -> Event:
         raw = pydantic_core.from_json(body, allow_inf_nan=False)
     except ValueError as error:
         raise _not_json(body, str(error)) from None
-    return read(raw)
+    return from_json_value(raw)
 
 
 def check_size(body: bytes) -> None:
     """Raise Refusal for an event of too many bytes."""
     if len(body) > MAX_BYTES:
-        raise Refusal(Code.TOO_LARGE, f"{len(body)} bytes, at most {MAX_BYTES} are taken")
+        raise EventRejectedError(
+            RejectionCode.TOO_LARGE, f"{len(body)} bytes, at most {MAX_BYTES} are taken"
+        )
 
 
-def read(raw: object) -> Event:
+def from_json_value(raw: object) -> Event:
     """Read the JSON of one event, which is used up by that; raises Refusal."""
     if not isinstance(raw, dict):
-        raise Refusal(Code.MALFORMED, "not a JSON object: a CloudEvent in structured mode is one")
+        raise EventRejectedError(
+            RejectionCode.MALFORMED, "not a JSON object: a CloudEvent in structured mode is one"
+        )
     trace = _trace(raw)
     try:
         _check_limits(raw, 1)
         return _event(raw, trace)
-    except Refusal as refusal:
+    except EventRejectedError as refusal:
         refusal.identity = _identity(raw, trace)
         raise
 
 
-def _trace(raw: dict[str, Any]) -> Trace | None:
+def _trace(raw: dict[str, Any]) -> TraceContext | None:
     """Take out what the tracing extension says: no limit of ours is for it."""
     traceparent, tracestate = raw.pop("traceparent", None), raw.pop("tracestate", None)
-    return None if traceparent is None else traces.read(traceparent, tracestate)
+    return None if traceparent is None else traces.parse_trace_context(traceparent, tracestate)
 
 
-def _event(raw: dict[str, Any], trace: Trace | None) -> Event:
+def _event(raw: dict[str, Any], trace: TraceContext | None) -> Event:
     if raw.get("specversion") != "1.0":
-        raise Refusal(Code.MALFORMED, 'specversion: must be "1.0" (CloudEvents)')
+        raise EventRejectedError(
+            RejectionCode.MALFORMED, 'specversion: must be "1.0" (CloudEvents)'
+        )
     for attribute in ("id", "source", "type"):
         if not isinstance(raw.get(attribute), str) or not raw[attribute]:
-            raise Refusal(Code.MALFORMED, f"{attribute}: must be a string, not empty")
+            raise EventRejectedError(
+                RejectionCode.MALFORMED, f"{attribute}: must be a string, not empty"
+            )
     name = _NAMES.get(raw["type"])
     if name is None:
-        raise Refusal(Code.UNKNOWN_TYPE, f"type {raw['type']!r}: known are {', '.join(_NAMES)}")
+        raise EventRejectedError(
+            RejectionCode.UNKNOWN_TYPE, f"type {raw['type']!r}: known are {', '.join(_NAMES)}"
+        )
     table_id, seat = _subject(raw, name)
     return Event(
         id=raw["id"],
         source=raw["source"],
         name=name,
-        stamp=_stamp(raw, "time"),
+        timestamp=_stamp(raw, "time"),
         table_id=table_id,
         seat=seat,
         data=_payload(raw, name),
@@ -149,7 +170,7 @@ def _subject(raw: dict[str, Any], name: Trigger) -> tuple[str, int | None]:
             return match[1], int(match[2])
         wanted = "<table_id>/<seat>, seats 1 to 10"
     detail = f"subject: {name} wants {wanted}; a table_id has 1 to 64 of letters, digits, _ . : -"
-    raise Refusal(Code.INVALID, detail)
+    raise EventRejectedError(RejectionCode.INVALID, detail)
 
 
 def _stamp(raw: dict[str, Any], attribute: str) -> int:
@@ -157,41 +178,43 @@ def _stamp(raw: dict[str, Any], attribute: str) -> int:
     try:
         return from_rfc3339(text if isinstance(text, str) else "")
     except ValueError as error:
-        raise Refusal(Code.INVALID, f"{attribute}: {error}") from None
+        raise EventRejectedError(RejectionCode.INVALID, f"{attribute}: {error}") from None
 
 
-def _payload(raw: dict[str, Any], name: Trigger) -> Data:
+def _payload(raw: dict[str, Any], name: Trigger) -> Payload:
     data = raw.get("data")
     if data is None:  # optional in CloudEvents; what is required is told field by field
         data = {}
     if not isinstance(data, dict):
-        raise Refusal(Code.INVALID, "data: must be a JSON object")
+        raise EventRejectedError(RejectionCode.INVALID, "data: must be a JSON object")
     kind = data.get("kind", "betting")
-    if name is Trigger.TURN_STARTED and (not isinstance(kind, str) or kind not in TURNS):
-        raise Refusal(Code.INVALID, f"data.kind: must be one of {', '.join(TURNS)}")
-    model: type[Data] = TURNS[kind] if name is Trigger.TURN_STARTED else PAYLOADS[name]
+    if name is Trigger.TURN_STARTED and (not isinstance(kind, str) or kind not in TURN_MODELS):
+        raise EventRejectedError(
+            RejectionCode.INVALID, f"data.kind: must be one of {', '.join(TURN_MODELS)}"
+        )
+    model: type[Payload] = TURN_MODELS[kind] if name is Trigger.TURN_STARTED else PAYLOADS[name]
     try:
         return model.model_validate(data)
     except ValidationError as error:
-        raise Refusal(Code.INVALID, _told(error)) from None
+        raise EventRejectedError(RejectionCode.INVALID, _told(error)) from None
 
 
 def _told(error: ValidationError) -> str:
     """Say which fields are wrong and how: the first few."""
-    found = faults(error, "amounts")
-    told = "; ".join(f"data.{fault}" for fault in found[:MAX_ERRORS_TOLD])
-    more = len(found) - MAX_ERRORS_TOLD
+    found = format_errors(error, "amounts")
+    told = "; ".join(f"data.{fault}" for fault in found[:MAX_REPORTED_ERRORS])
+    more = len(found) - MAX_REPORTED_ERRORS
     return f"{told}; and {more} more" if more > 0 else told
 
 
-def _identity(raw: Mapping[str, Any], trace: Trace | None) -> Identity:
+def _identity(raw: Mapping[str, Any], trace: TraceContext | None) -> EventIdentity:
     """Read what can be read of a message that may be refused."""
     data = raw.get("data")
     fields: Mapping[str, Any] = data if isinstance(data, dict) else {}
     subject = raw.get("subject")
     match = _SUBJECT_SEAT.fullmatch(subject) if isinstance(subject, str) else None
     table = _SUBJECT_TABLE.fullmatch(subject) if isinstance(subject, str) else None
-    return Identity(
+    return EventIdentity(
         source=_text(raw.get("source")),
         id=_text(raw.get("id")),
         table_id=match[1] if match else table[1] if table else None,
@@ -204,7 +227,7 @@ def _identity(raw: Mapping[str, Any], trace: Trace | None) -> Identity:
 
 
 def _text(value: object) -> str | None:
-    return value if isinstance(value, str) and 0 < len(value) <= MAX_STRING else None
+    return value if isinstance(value, str) and 0 < len(value) <= MAX_STRING_LENGTH else None
 
 
 def _check_limits(value: dict[str, Any] | list[Any], depth: int) -> None:
@@ -213,28 +236,32 @@ def _check_limits(value: dict[str, Any] | list[Any], depth: int) -> None:
         raise _too_deep()
     for item in (*value, *value.values()) if isinstance(value, dict) else value:
         if isinstance(item, str):
-            if len(item) > MAX_STRING:
-                detail = f"a string of {len(item)} characters, at most {MAX_STRING} are taken"
-                raise Refusal(Code.TOO_LARGE, detail)
+            if len(item) > MAX_STRING_LENGTH:
+                detail = (
+                    f"a string of {len(item)} characters, at most {MAX_STRING_LENGTH} are taken"
+                )
+                raise EventRejectedError(RejectionCode.TOO_LARGE, detail)
         elif isinstance(item, dict | list):
             _check_limits(item, depth + 1)
 
 
-def _not_json(body: bytes, told: str) -> Refusal:
+def _not_json(body: bytes, told: str) -> EventRejectedError:
     """Return the refusal of what the parser has not taken; its own limits bound what that costs."""
     if "recursion limit" in told:
         return _too_deep()
     if "number out of range" in told:
-        return Refusal(Code.TOO_LARGE, f"a number of more than {MAX_DIGITS} digits")
+        return EventRejectedError(
+            RejectionCode.TOO_LARGE, f"a number of more than {MAX_DIGITS} digits"
+        )
     for beginning, name in _COMPRESSED:
         if body.startswith(beginning):
             detail = f"compressed ({name}): nothing is decompressed here, send plain JSON in UTF-8"
-            return Refusal(Code.MALFORMED, detail)
-    return Refusal(Code.MALFORMED, f"not JSON in UTF-8: {told}")
+            return EventRejectedError(RejectionCode.MALFORMED, detail)
+    return EventRejectedError(RejectionCode.MALFORMED, f"not JSON in UTF-8: {told}")
 
 
-def _too_deep() -> Refusal:
-    return Refusal(Code.TOO_LARGE, f"nested deeper than {MAX_DEPTH} levels")
+def _too_deep() -> EventRejectedError:
+    return EventRejectedError(RejectionCode.TOO_LARGE, f"nested deeper than {MAX_DEPTH} levels")
 
 
 _NAMES = {f"seatwarden.{name}.v1": name for name in (Trigger.TURN_STARTED, *PAYLOADS)}

@@ -14,20 +14,20 @@ import pydantic_core
 from pydantic import BaseModel, ConfigDict, WithJsonSchema
 
 from statecharts.base import money
-from statecharts.base.digests import long
+from statecharts.base.digests import digest128
 from statecharts.base.states import State, Trigger
 from statecharts.base.time import to_rfc3339
-from statecharts.messages.errors import Code
-from statecharts.messages.traces import Trace
+from statecharts.messages.errors import RejectionCode
+from statecharts.messages.traces import TraceContext
 from statecharts.policies.rules import Action, Basis, Rule
 
 SOURCE = "/seatwarden"
 
 Count = Annotated[int, WithJsonSchema({"type": "integer", "minimum": 0})]
-Seat = Annotated[int, WithJsonSchema({"type": "integer", "minimum": 1, "maximum": 10})]
+SeatNumber = Annotated[int, WithJsonSchema({"type": "integer", "minimum": 1, "maximum": 10})]
 
 
-class PolicyName(BaseModel):
+class PolicyRef(BaseModel):
     """The policy that was applied, and the fingerprint of its rules."""
 
     model_config = ConfigDict(frozen=True, use_attribute_docstrings=True)
@@ -51,10 +51,10 @@ class Output(BaseModel):
     table_id: str | None
     """The table."""
 
-    seat: Seat | None
+    seat: SeatNumber | None
     """The seat, from 1."""
 
-    trace: Trace | None = None
+    trace: TraceContext | None = None
     """In which trace it is published, and by which span of it."""
 
     @property
@@ -75,11 +75,11 @@ class Output(BaseModel):
         """Of the span that publishes it, and all that comes of the same step after it."""
         return self.id()[:16]
 
-    def within(self, trace: Trace | None) -> Self:
+    def with_trace(self, trace: TraceContext | None) -> Self:
         """Return it as published in a trace by a span of its own."""
         if trace is None:
             return self
-        return self.model_copy(update={"trace": trace.through(self.span_id)})
+        return self.model_copy(update={"trace": trace.with_span(self.span_id)})
 
     def id(self) -> str:
         """The same for the same output, for ever; different for any other."""
@@ -104,18 +104,18 @@ class Output(BaseModel):
             envelope |= self.trace.attributes()
         return {**envelope, "datacontenttype": "application/json", "data": self.data()}
 
-    def encoded(self) -> bytes:
+    def encode(self) -> bytes:
         """The bytes of the message: one line of JSON in UTF-8."""
         return pydantic_core.to_json(self.cloudevent())
 
 
-class OfATurn(Output):
+class TurnOutput(Output):
     """What concerns one turn of one seat."""
 
     table_id: str
     """The table."""
 
-    seat: Seat
+    seat: SeatNumber
     """The seat, from 1."""
 
     hand_id: str
@@ -131,7 +131,7 @@ class OfATurn(Output):
     """Counts up with each message about the seat: by it they can be put in order."""
 
     def id(self) -> str:
-        return long(self.name, self.table_id, self.seat, self.turn_id, self.seq)
+        return digest128(self.name, self.table_id, self.seat, self.turn_id, self.seq)
 
     def data(self) -> dict[str, Any]:
         return {
@@ -149,7 +149,7 @@ def _told(**optional: float | None) -> dict[str, float]:
     return {name: value for name, value in optional.items() if value is not None}
 
 
-class DecisionMade(OfATurn):
+class DecisionMade(TurnOutput):
     """A decision for the player, at most one per turn; its `time` is the deadline."""
 
     name = "decision.made"
@@ -166,13 +166,13 @@ class DecisionMade(OfATurn):
     basis: Basis
     """Whether the room's published text says so, or our reading of what it leaves open."""
 
-    policy: PolicyName
+    policy: PolicyRef
     """By which policy it was decided."""
 
     connected: bool
     """Whether he was connected."""
 
-    to_call: Annotated[int | str | None, WithJsonSchema(money.SCHEMA_OR_NULL)]
+    to_call: Annotated[int | str | None, WithJsonSchema(money.NULLABLE_SCHEMA)]
     """The amount that it was based on, in the unit of the turn's start; null where there is none,
     as for a discard."""
 
@@ -190,7 +190,7 @@ class DecisionMade(OfATurn):
 
     def id(self) -> str:
         """One decision per turn: the id of a turn's decision needs no more than the turn."""
-        return long(self.name, self.table_id, self.turn_id)
+        return digest128(self.name, self.table_id, self.turn_id)
 
     def data(self) -> dict[str, Any]:
         return {
@@ -209,7 +209,7 @@ class DecisionMade(OfATurn):
         }
 
 
-class SeatChanged(OfATurn):
+class SeatChanged(TurnOutput):
     """A change of state; `until` is the new state's end, if it has one."""
 
     name = "seat.changed"
@@ -237,7 +237,7 @@ class SeatChanged(OfATurn):
     """What is left of his disconnection time, in milliseconds; on the same change, under a policy
     that has a budget."""
 
-    is_later: bool = False
+    starts_late: bool = False
     """Of a turn that begins: it ends later than its start says, which came late.  Not written, but
     it makes a change that is worth telling of one that most turns have."""
 
@@ -253,12 +253,12 @@ class SeatChanged(OfATurn):
         }
 
 
-class TurnUncovered(OfATurn):
+class TurnUncovered(TurnOutput):
     """The policy does not cover a turn: nothing will be decided; once per hand and seat."""
 
     name = "turn.uncovered"
 
-    policy: PolicyName
+    policy: PolicyRef
     """The policy that the turn would be under."""
 
     reason: Literal["format", "kind", "variant", "failed"]
@@ -268,7 +268,7 @@ class TurnUncovered(OfATurn):
         return {**super().data(), "policy": self.policy.model_dump(), "reason": self.reason}
 
 
-class SeatAdvice(OfATurn):
+class SeatAdvice(TurnOutput):
     """What the policy would have the backend do with a seat whose player does not come back.
 
     `decisions` and `hands` count what was decided while he was away, since he last acted himself.
@@ -276,7 +276,7 @@ class SeatAdvice(OfATurn):
 
     name = "seat.advice"
 
-    policy: PolicyName
+    policy: PolicyRef
     """The policy that says so."""
 
     advice: Literal["sit_out", "vacate"]
@@ -316,7 +316,7 @@ class ConnectionStorm(Output):
 
     name = "connection.storm"
 
-    policy: PolicyName
+    policy: PolicyRef
     """The policy of their turns."""
 
     gateway: str | None
@@ -338,7 +338,9 @@ class ConnectionStorm(Output):
     """The table and seat of one who was lost: no two shards have the same."""
 
     def id(self) -> str:
-        return long(self.name, self.policy.digest, self.gateway or "", self.one_of_them, self.at)
+        return digest128(
+            self.name, self.policy.digest, self.gateway or "", self.one_of_them, self.at
+        )
 
     def data(self) -> dict[str, Any]:
         return {
@@ -372,18 +374,20 @@ class EventRefused(Output):
     player_id: str | None
     """The player, where he could be read."""
 
-    code: Code
+    code: RejectionCode
     """Why, for programs."""
 
     detail: str
     """What is wrong, in words: which attribute or field, and what it must be."""
 
-    body: str
+    body_digest: str
     """Digest of the refused bytes: what makes the id of an unreadable message its own."""
 
     def id(self) -> str:
         # A message that comes twice is refused twice, and each refusal has a time of its own.
-        return long(self.name, self.refused_source, self.refused_id, self.code, self.body, self.at)
+        return digest128(
+            self.name, self.refused_source, self.refused_id, self.code, self.body_digest, self.at
+        )
 
     def data(self) -> dict[str, Any]:
         optional = {

@@ -25,19 +25,19 @@ from pydantic import (
 from statecharts.base import money
 from statecharts.base.states import Trigger
 
-MAX_STRING = 256
+MAX_STRING_LENGTH = 256
 
 MAX_TURN_SECONDS = 600
 
-Id = Annotated[str, Field(min_length=1, max_length=MAX_STRING)]
-Amount = Annotated[int | str, PlainValidator(money.check), WithJsonSchema(money.SCHEMA)]
-Blind = Annotated[Amount, WithJsonSchema(money.SCHEMA_ABOVE_0)]
+Id = Annotated[str, Field(min_length=1, max_length=MAX_STRING_LENGTH)]
+Amount = Annotated[int | str, PlainValidator(money.validate_amount), WithJsonSchema(money.SCHEMA)]
+Blind = Annotated[Amount, WithJsonSchema(money.POSITIVE_SCHEMA)]
 Card = Annotated[str, Field(min_length=1, max_length=8)]
 Seconds = Annotated[float, Field(gt=0, le=MAX_TURN_SECONDS, allow_inf_nan=False)]
 Bank = Annotated[float, Field(ge=0, le=10**9, allow_inf_nan=False)]
 
 
-class Data(BaseModel):
+class Payload(BaseModel):
     """A payload.  `hand_id`, `turn_id` and `player_id` identify it in answers and logs."""
 
     model_config = ConfigDict(
@@ -45,7 +45,7 @@ class Data(BaseModel):
     )
 
 
-class TurnStarted(Data):
+class TurnStarted(Payload):
     """A seat has to act: `turn_seconds` (seconds) from the event's reference time."""
 
     hand_id: Id
@@ -90,7 +90,7 @@ class Amounts(NamedTuple):
     pot: int
     main_pot: int
     big_blind: int
-    voluntarily: int | None
+    contributed_voluntarily: int | None
     """Of `contributed`, without forced bets; None where the engine does not tell it."""
 
 
@@ -100,7 +100,7 @@ class BettingTurn(TurnStarted):
     Amounts are of one unit: all integers in minor units, or all decimal strings.
     """
 
-    model_config = ConfigDict(json_schema_extra=money.of_one_unit)
+    model_config = ConfigDict(json_schema_extra=money.add_same_unit_constraint)
 
     kind: Literal["betting"] = "betting"
     """What he has to do: check or fold, call or raise."""
@@ -132,31 +132,33 @@ class BettingTurn(TurnStarted):
         optional = (self.stack, self.contributed_voluntarily)
         amounts = [self.to_call, self.contributed, *self.pots, self.big_blind]
         amounts += [amount for amount in optional if amount is not None]
-        money.check_one_unit(amounts)
-        scale = money.scale_of(amounts)
-        if money.scaled(self.big_blind, scale) == 0:
+        money.validate_same_unit(amounts)
+        scale = money.common_scale(amounts)
+        if money.to_integer(self.big_blind, scale) == 0:
             msg = "big_blind must be above 0"
             raise ValueError(msg)
-        if money.scaled(self.contributed, scale) > sum(
-            money.scaled(pot, scale) for pot in self.pots
+        if money.to_integer(self.contributed, scale) > sum(
+            money.to_integer(pot, scale) for pot in self.pots
         ):
             msg = "contributed is above the sum of pots, which holds everything that was put in"
             raise ValueError(msg)
         return self
 
-    def in_one_unit(self) -> Amounts:
+    def scaled_amounts(self) -> Amounts:
         """Return the money as integers of the finest unit given."""
         of_his_own = self.contributed_voluntarily
         told = [self.to_call, self.contributed, *self.pots, self.big_blind]
-        scale = money.scale_of(told if of_his_own is None else [*told, of_his_own])
-        pots = [money.scaled(pot, scale) for pot in self.pots]
+        scale = money.common_scale(told if of_his_own is None else [*told, of_his_own])
+        pots = [money.to_integer(pot, scale) for pot in self.pots]
         return Amounts(
-            to_call=money.scaled(self.to_call, scale),
-            contributed=money.scaled(self.contributed, scale),
+            to_call=money.to_integer(self.to_call, scale),
+            contributed=money.to_integer(self.contributed, scale),
             pot=sum(pots),
             main_pot=pots[0],
-            big_blind=money.scaled(self.big_blind, scale),
-            voluntarily=None if of_his_own is None else money.scaled(of_his_own, scale),
+            big_blind=money.to_integer(self.big_blind, scale),
+            contributed_voluntarily=None
+            if of_his_own is None
+            else money.to_integer(of_his_own, scale),
         )
 
 
@@ -220,7 +222,7 @@ class DrawTurn(TurnStarted):
     """What is left of his time bank, in seconds."""
 
 
-class TurnActed(Data):
+class TurnActed(Payload):
     """The engine has closed the turn."""
 
     hand_id: Id
@@ -236,7 +238,7 @@ class TurnActed(Data):
     """Who has done it: the player himself, a decision of ours that was played, or the engine."""
 
 
-class TurnCancelled(Data):
+class TurnCancelled(Payload):
     """The engine has called the turn off; nothing is to be done."""
 
     turn_id: Id
@@ -246,7 +248,7 @@ class TurnCancelled(Data):
     """Its hand."""
 
 
-class TurnExtended(Data):
+class TurnExtended(Payload):
     """The turn lasts `seconds` longer, such as when the player has started his time bank."""
 
     turn_id: Id
@@ -259,7 +261,7 @@ class TurnExtended(Data):
     """Its hand."""
 
 
-class CardChosen(Data):
+class CardChosen(Payload):
     """A card to discard, chosen ahead or on time; null withdraws."""
 
     hand_id: Id
@@ -272,7 +274,7 @@ class CardChosen(Data):
     """The discard, where it is open already."""
 
 
-class PlayerConnected(Data):
+class PlayerConnected(Payload):
     """A socket is up.  `sole`: every other session of this player in this seat is dead."""
 
     player_id: Id
@@ -285,7 +287,7 @@ class PlayerConnected(Data):
     """Whether every other session of this player in this seat is dead."""
 
 
-class PlayerDisconnected(Data):
+class PlayerDisconnected(Payload):
     """A socket is lost; the event's `time` is that of its last sign of life."""
 
     player_id: Id
@@ -298,28 +300,28 @@ class PlayerDisconnected(Data):
     """Why: `closed`, `ping-timeout`, `background`, `kicked`; others are taken for a loss too."""
 
 
-class PlayerAway(Data):
+class PlayerAway(Payload):
     """The player has said that he is away: he will not act."""
 
     player_id: Id
     """The player."""
 
 
-class PlayerBack(Data):
+class PlayerBack(Payload):
     """He is there again."""
 
     player_id: Id
     """The player."""
 
 
-class SeatVacated(Data):
+class SeatVacated(Payload):
     """The player has left the seat."""
 
     player_id: Id
     """The player."""
 
 
-class HandEnded(Data):
+class HandEnded(Payload):
     """Every open turn of the hand is off."""
 
     hand_id: Id
@@ -329,33 +331,33 @@ class HandEnded(Data):
     """Who has played it: for them it counts where hands earn a budget again."""
 
 
-class TableClosed(Data):
+class TableClosed(Payload):
     """Every open turn of the table is off."""
 
 
-class TablePaused(Data):
+class TablePaused(Payload):
     """The clocks of the table's open turns stand still."""
 
 
-class TableResumed(Data):
+class TableResumed(Payload):
     """They go on where they stood."""
 
 
-class ProtectionReset(Data):
+class ProtectionReset(Payload):
     """The player's all-in protection is whole again; without a player, everybody's at the table."""
 
     player_id: Id | None = None
     """The player; left out, everybody at the table."""
 
 
-class GatewayReset(Data):
+class GatewayReset(Payload):
     """Every session of that source whose last word is older than this event is dead."""
 
     gateway: Id
     """The `source` under which it publishes what it says of sessions."""
 
 
-TURNS: Mapping[str, type[TurnStarted]] = {
+TURN_MODELS: Mapping[str, type[TurnStarted]] = {
     "betting": BettingTurn,
     "discard": DiscardTurn,
     "bring_in": BringInTurn,
@@ -363,7 +365,7 @@ TURNS: Mapping[str, type[TurnStarted]] = {
 }
 """The payload of `turn.started` by its `kind`."""
 
-PAYLOADS: Mapping[Trigger, type[Data]] = {
+PAYLOADS: Mapping[Trigger, type[Payload]] = {
     Trigger.TURN_ACTED: TurnActed,
     Trigger.TURN_CANCELLED: TurnCancelled,
     Trigger.TURN_EXTENDED: TurnExtended,

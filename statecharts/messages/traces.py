@@ -9,7 +9,7 @@ from __future__ import annotations
 import re
 from typing import NamedTuple
 
-MAX_STATE = 512
+MAX_STATE_LENGTH = 512
 """Characters of a `tracestate` that is passed on; a longer one is left out."""
 MAX_MEMBERS = 32
 
@@ -25,7 +25,7 @@ _TRACE, _SPAN = slice(3, 35), slice(36, 52)
 """Where a `traceparent` has the trace's id and the span's."""
 
 
-class Trace(NamedTuple):
+class TraceContext(NamedTuple):
     """Where a message stands: the span that sent it, and in which trace."""
 
     parent: str
@@ -48,13 +48,13 @@ class Trace(NamedTuple):
         """Whether who has sent it records the trace."""
         return bool(int(self.parent[-2:], 16) & _SAMPLED)
 
-    def through(self, span_id: str) -> Trace:
+    def with_span(self, span_id: str) -> TraceContext:
         """Return where a message stands that another span of the same trace sends.
 
         >>> Trace("00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01").through("f" * 16)
         Trace(parent='00-4bf92f3577b34da6a3ce929d0e0e4736-ffffffffffffffff-01', state='')
         """
-        return Trace(f"{self.parent[:36]}{span_id}{self.parent[52:]}", self.state)
+        return TraceContext(f"{self.parent[:36]}{span_id}{self.parent[52:]}", self.state)
 
     def attributes(self) -> dict[str, str]:
         """Return the attributes of a CloudEvent that say it."""
@@ -62,7 +62,7 @@ class Trace(NamedTuple):
         return {**parent, "tracestate": self.state} if self.state else parent
 
 
-def read(traceparent: object, tracestate: object = None) -> Trace | None:
+def parse_trace_context(traceparent: object, tracestate: object = None) -> TraceContext | None:
     """Return what two attributes say; None if the first is no `traceparent`.
 
     Of a version that is newer than ours, what ours knows of it; a `tracestate` that is none is left
@@ -80,11 +80,11 @@ def read(traceparent: object, tracestate: object = None) -> Trace | None:
     if version == "00" and more is not None:
         return None
     known = int(flags, 16) & (_SAMPLED | _RANDOM)
-    return Trace(f"00-{trace}-{span}-{known:02x}", _state(tracestate))
+    return TraceContext(f"00-{trace}-{span}-{known:02x}", _state(tracestate))
 
 
 def _state(text: object) -> str:
-    if not isinstance(text, str) or len(text) > MAX_STATE:
+    if not isinstance(text, str) or len(text) > MAX_STATE_LENGTH:
         return ""
     members = [member for one in text.split(",") if (member := one.strip(" \t"))]
     matches = [_MEMBER.fullmatch(member) for member in members]

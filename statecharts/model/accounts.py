@@ -8,7 +8,7 @@ from typing import NamedTuple
 from statecharts.policies.fields import Budget
 
 MAX_ACCOUNTS = 64
-MAX_PROTECTED = 64
+MAX_PROTECTION_USES = 64
 """Later uses than are allowed need not be kept; of fewer allowed, the latest are."""
 
 
@@ -18,65 +18,65 @@ class Account(NamedTuple):
     player: int
     spent: int = 0
     """Of the budget that is not for one hand alone."""
-    is_of_session: bool = False
+    per_session: bool = False
     """It is for as long as he keeps his seat."""
     hands: int = 0
     """Hands that have ended since it was spent from, or last refilled."""
-    spent_to: int = 0
+    charged_until: int = 0
     """Until when the time away has been charged."""
     hand: int = 0
     """Whose `hand_spent` and `hand_uses` are counted."""
     hand_spent: int = 0
     hand_uses: int = 0
-    protected: tuple[int, ...] = ()
+    protection_uses: tuple[int, ...] = ()
     """When all-in protection was used."""
     decisions: int = 0
     """Made while he was away, since he last acted himself."""
     decided_hands: int = 0
-    decided_hand: int = 0
+    last_decided_hand: int = 0
     advised: tuple[int, ...] = ()
     """Which of the policy's advices have been given since then."""
     hands_from: int = 0
     """Hands count if they have ended after this: the start of the turn in which it was spent from
     when it was full."""
 
-    def in_hand(self, hand: int) -> Account:
+    def for_hand(self, hand: int) -> Account:
         """Return the account with what is counted for a hand: nothing yet, if it is a new one."""
         return self if self.hand == hand else self._replace(hand=hand, hand_spent=0, hand_uses=0)
 
-    def left(self, budget: Budget, hand: int) -> int:
+    def remaining(self, budget: Budget, hand: int) -> int:
         """Return what is left of the budget in a hand, in microseconds."""
         if budget.per == "hand":
-            return max(0, budget.full - self.in_hand(hand).hand_spent)
-        return budget.left(self.spent, self.hands)
+            return max(0, budget.capacity - self.for_hand(hand).hand_spent)
+        return budget.remaining(self.spent, self.hands)
 
-    def charged(self, budget: Budget, hand: int, turn: int, start: int, end: int) -> Account:
+    def charge(self, budget: Budget, hand: int, turn_start: int, start: int, end: int) -> Account:
         """Return the account with the time from `start` to `end` taken from the budget.
 
         `turn` is when the turn began that takes it.
         """
-        cost = min(max(0, end - start), self.left(budget, hand))
-        charged = self.in_hand(hand)._replace(spent_to=max(self.spent_to, end))
+        cost = min(max(0, end - start), self.remaining(budget, hand))
+        charged = self.for_hand(hand)._replace(charged_until=max(self.charged_until, end))
         if budget.per == "hand":
             return charged._replace(hand_spent=charged.hand_spent + cost)
-        was_full = budget.left(self.spent, self.hands) == budget.full
+        was_full = budget.remaining(self.spent, self.hands) == budget.capacity
         return charged._replace(
-            hands_from=turn if was_full else self.hands_from,
-            spent=budget.full - budget.left(self.spent, self.hands) + cost,
-            is_of_session=budget.per == "session",
-            hands=budget.hands_that_count(self.spent, self.hands),
+            hands_from=turn_start if was_full else self.hands_from,
+            spent=budget.capacity - budget.remaining(self.spent, self.hands) + cost,
+            per_session=budget.per == "session",
+            hands=budget.hands_since_refill(self.spent, self.hands),
         )
 
 
 Accounts = tuple[Account, ...]
 
 
-def of(accounts: Accounts, player: int) -> Account:
+def find(accounts: Accounts, player: int) -> Account:
     """Return a player's account; a new one if he has none."""
     return next((one for one in accounts if one.player == player), Account(player))
 
 
-def kept(accounts: Accounts, account: Account) -> Accounts:
+def store(accounts: Accounts, account: Account) -> Accounts:
     """Return the accounts with one changed; the longest unchanged goes if there are too many."""
     others = tuple(one for one in accounts if one.player != account.player)
     if account == Account(account.player):
@@ -84,7 +84,7 @@ def kept(accounts: Accounts, account: Account) -> Accounts:
     return (*others, account)[-MAX_ACCOUNTS:]
 
 
-def hand_over(accounts: Accounts, players: Collection[int] | None, ended: int) -> Accounts:
+def count_hand(accounts: Accounts, players: Collection[int] | None, ended: int) -> Accounts:
     """Return the accounts after a hand of these players; None: whose it was is not known.
 
     `ended` is its reference: what was spent after it does not come back by it.
@@ -97,28 +97,30 @@ def hand_over(accounts: Accounts, players: Collection[int] | None, ended: int) -
     )
 
 
-def protection_reset(accounts: Accounts, player: int | None, at: int) -> Accounts:
+def reset_protection(accounts: Accounts, player: int | None, at: int) -> Accounts:
     """Return the accounts without the uses of all-in protection until `at`; None: of everybody."""
     return _each(
         accounts,
         player,
-        lambda one: one._replace(protected=tuple(use for use in one.protected if use >= at)),
+        lambda one: one._replace(
+            protection_uses=tuple(use for use in one.protection_uses if use >= at)
+        ),
     )
 
 
-def session_over(accounts: Accounts, player: int) -> Accounts:
+def end_session(accounts: Accounts, player: int) -> Accounts:
     """Return the accounts after a player has left his seat."""
     return _each(accounts, player, _after_session)
 
 
 def _after_session(one: Account) -> Account:
-    left = one._replace(decisions=0, decided_hands=0, decided_hand=0, advised=())
-    return left._replace(spent=0, hands=0, is_of_session=False) if one.is_of_session else left
+    left = one._replace(decisions=0, decided_hands=0, last_decided_hand=0, advised=())
+    return left._replace(spent=0, hands=0, per_session=False) if one.per_session else left
 
 
 def _each(accounts: Accounts, player: int | None, change: Callable[[Account], Account]) -> Accounts:
     changed = accounts
     for one in accounts:
         if player in (None, one.player):
-            changed = kept(changed, change(one))
+            changed = store(changed, change(one))
     return changed

@@ -15,11 +15,11 @@ from enum import IntEnum
 from typing import NamedTuple
 
 MAX_SESSIONS = 16
-MAX_LOSSES = 8
+MAX_DISCONNECTS = 8
 """Of a session, since it was last connected: the first one, and the latest."""
 
 
-class Status(IntEnum):
+class SessionStatus(IntEnum):
     """What is known of a session."""
 
     LIVE = 1
@@ -28,10 +28,10 @@ class Status(IntEnum):
     GONE = 4  # forgotten with its player's departure: counts as unknown until a newer word
 
 
-class Loss(NamedTuple):
+class Disconnect(NamedTuple):
     """A word by which a session is dead: `stamp` is its `time`, `at` its reference."""
 
-    stamp: int
+    timestamp: int
     at: int
     reason: str | None = None
     """Where the gateway has told one that we know."""
@@ -45,74 +45,74 @@ class Session(NamedTuple):
     id: int
     player: int
     source: int
-    stamp: int
-    status: Status
-    floor: int | None
+    timestamp: int
+    status: SessionStatus
+    stale_until: int | None
     """Words that are not later than this `time` are no news: that of its latest connection, or of
     the last word before it was forgotten; None if there was neither."""
-    live_at: int | None
+    connected_at: int | None
     """Reference of the latest word that it is connected; None if none is known."""
     killed_at: int | None = None
     """When another session was `sole`."""
-    losses: tuple[Loss, ...] = ()
+    disconnects: tuple[Disconnect, ...] = ()
     """Since it was last connected, by their stamps.  The first one is its loss; the others count
     if a word comes late that it was connected in between."""
 
     @property
-    def loss(self) -> Loss | None:
+    def disconnect(self) -> Disconnect | None:
         """The word by which it was lost; None if it is live, or was ended by another before."""
-        if not self.losses:
+        if not self.disconnects:
             return None
-        first, killed, live = self.losses[0], self.killed_at, self.live_at
+        first, killed, live = self.disconnects[0], self.killed_at, self.connected_at
         was_killed = killed is not None and live is not None and live <= killed < first.at
         return None if was_killed else first
 
     @property
     def since(self) -> int:
         """Since when it is live, or dead."""
-        if (loss := self.loss) is not None:
+        if (loss := self.disconnect) is not None:
             return loss.at
-        since = self.live_at if self.killed_at is None else self.killed_at
+        since = self.connected_at if self.killed_at is None else self.killed_at
         assert since is not None  # noqa: S101 - it has been heard of
         return since
 
     @property
     def reason(self) -> str | None:
         """Why it was lost, where that is known."""
-        return None if self.loss is None else self.loss.reason
+        return None if self.disconnect is None else self.disconnect.reason
 
     @property
     def trace(self) -> str | None:
         """`traceparent` of the word of its loss, where that had one."""
-        return None if self.loss is None else self.loss.trace
+        return None if self.disconnect is None else self.disconnect.trace
 
 
-class Word(NamedTuple):
+class PresenceEvent(NamedTuple):
     """One `player.connected` or `player.disconnected`."""
 
     session: int
     player: int
     source: int
-    stamp: int
-    reference: int
+    timestamp: int
+    effective_time: int
     connected: bool
     sole: bool = False
     reason: str | None = None
     trace: str | None = None
 
 
-class Reset(NamedTuple):
+class SessionReset(NamedTuple):
     """One `gateway.reset`: sessions of `source` whose last word is older are dead."""
 
     source: int
-    stamp: int
-    reference: int
+    timestamp: int
+    effective_time: int
 
 
 Sessions = tuple[Session, ...]
 
 
-class Attendance(NamedTuple):
+class PresenceSnapshot(NamedTuple):
     """The sessions of a player as they were at an instant, however late the words about that."""
 
     at: int
@@ -121,11 +121,13 @@ class Attendance(NamedTuple):
     sessions: Sessions
 
 
-Resets = Mapping[int, tuple[Reset, ...]]
+SessionResets = Mapping[int, tuple[SessionReset, ...]]
 """The latest resets of each source."""
 
 
-def hear(sessions: Sessions, word: Word, resets: Resets, keep: int | None) -> Sessions | None:
+def apply_presence_event(
+    sessions: Sessions, word: PresenceEvent, resets: SessionResets, keep: int | None
+) -> Sessions | None:
     """Write one word down; None if it tells nothing that is not known of its session.
 
     `keep` is the player whose sessions are forgotten last when there are too many.
@@ -140,63 +142,65 @@ def hear(sessions: Sessions, word: Word, resets: Resets, keep: int | None) -> Se
     if told == known:
         return None
     others = [session for session in sessions if session is not known]
-    if word.sole and told.status is Status.LIVE:
+    if word.sole and told.status is SessionStatus.LIVE:
         others = [_after_sole(session, word) for session in others]
     return _bounded([*others, told], keep)
 
 
-def after_reset(sessions: Sessions, reset: Reset) -> Sessions | None:
+def apply_reset(sessions: Sessions, reset: SessionReset) -> Sessions | None:
     """Apply a gateway's reset; None if it touches no session."""
     told = tuple(_after_reset(session, reset) for session in sessions)
     return None if told == sessions else told
 
 
-def forget(sessions: Sessions, leaving: Callable[[Session], bool]) -> Sessions:
+def expire_sessions(sessions: Sessions, leaving: Callable[[Session], bool]) -> Sessions:
     """Forget the sessions of a departure; they stay dead for words that are not newer."""
     return tuple(
-        session._replace(status=Status.GONE) if leaving(session) else session
+        session._replace(status=SessionStatus.GONE) if leaving(session) else session
         for session in sessions
     )
 
 
-def is_connected(sessions: Iterable[Session], player: int, told_by_engine: bool | None) -> bool:
+def is_connected(sessions: Iterable[Session], player: int, engine_connected: bool | None) -> bool:
     """Say whether a player is connected: the engine's view counts while no session is known."""
     known = False
     for session in sessions:
         if session.player == player:
-            if session.status is Status.LIVE:
+            if session.status is SessionStatus.LIVE:
                 return True
-            known = known or session.status is not Status.GONE
-    return not known and told_by_engine is not False
+            known = known or session.status is not SessionStatus.GONE
+    return not known and engine_connected is not False
 
 
-def latest_heard(sessions: Iterable[Session], player: int) -> Session | None:
+def latest_session(sessions: Iterable[Session], player: int) -> Session | None:
     """Return the session of which a player was heard last; None if none is known."""
-    known = [one for one in sessions if one.player == player and one.status is not Status.GONE]
+    known = [
+        one for one in sessions if one.player == player and one.status is not SessionStatus.GONE
+    ]
     return max(known, key=lambda one: one.since, default=None)
 
 
-def latest_loss(sessions: Iterable[Session], player: int) -> Session | None:
+def last_disconnected_session(sessions: Iterable[Session], player: int) -> Session | None:
     """Return the session with which a player was lost; None if he has lost none.
 
     Of those that were heard of as connected it is the one that has died last.  The loss of another
     one counts where there are no such, the first one then.
     """
-    dead = (Status.DEAD, Status.KILLED)
+    dead = (SessionStatus.DEAD, SessionStatus.KILLED)
     lost = [one for one in sessions if one.player == player and one.status in dead]
-    lived = [one for one in lost if one.live_at is not None]
+    lived = [one for one in lost if one.connected_at is not None]
     if lived:
         return max(lived, key=lambda one: one.since)
     return min(lost, key=lambda one: one.since, default=None)
 
 
-def as_of(sessions: Iterable[Session], instant: int) -> Iterator[Session]:
+def sessions_at(sessions: Iterable[Session], instant: int) -> Iterator[Session]:
     """Yield those that were as they are at an instant, with no loss that came after it."""
     for one in sessions:
         if one.since > instant:
             continue
-        losses = tuple([loss for loss in one.losses if loss.at <= instant])
-        is_same = one.status is Status.GONE or len(losses) == len(one.losses)
+        losses = tuple([loss for loss in one.disconnects if loss.at <= instant])
+        is_same = one.status is SessionStatus.GONE or len(losses) == len(one.disconnects)
         yield one if is_same else _with_losses(one, losses)
 
 
@@ -204,69 +208,79 @@ def _floor(known: Session | None) -> int | None:
     """Return up to when words on a session are no news."""
     if known is None:
         return None
-    return known.stamp if known.status is Status.GONE else known.floor
+    return known.timestamp if known.status is SessionStatus.GONE else known.stale_until
 
 
-def _after_connection(known: Session | None, word: Word) -> Session | None:
+def _after_connection(known: Session | None, word: PresenceEvent) -> Session | None:
     floor = _floor(known)
-    if floor is not None and word.stamp <= floor:
+    if floor is not None and word.timestamp <= floor:
         return None
-    losses = () if known is None or known.status is Status.GONE else known.losses
+    losses = () if known is None or known.status is SessionStatus.GONE else known.disconnects
     live = Session(
-        word.session, word.player, word.source, word.stamp, Status.LIVE, word.stamp, word.reference
+        word.session,
+        word.player,
+        word.source,
+        word.timestamp,
+        SessionStatus.LIVE,
+        word.timestamp,
+        word.effective_time,
     )
-    return _with_losses(live, tuple(loss for loss in losses if loss.stamp > word.stamp))
+    return _with_losses(live, tuple(loss for loss in losses if loss.timestamp > word.timestamp))
 
 
-def _after_loss(known: Session | None, word: Word) -> Session | None:
+def _after_loss(known: Session | None, word: PresenceEvent) -> Session | None:
     floor = _floor(known)
-    if floor is not None and word.stamp <= floor:
+    if floor is not None and word.timestamp <= floor:
         return None
-    loss = Loss(word.stamp, word.reference, word.reason, word.trace)
-    if known is None or known.status is Status.GONE:
+    loss = Disconnect(word.timestamp, word.effective_time, word.reason, word.trace)
+    if known is None or known.status is SessionStatus.GONE:
         return Session(
-            word.session, word.player, word.source, word.stamp, Status.DEAD, floor, None, None,
+            word.session, word.player, word.source, word.timestamp, SessionStatus.DEAD, floor, None, None,
             (loss,),
         )  # fmt: skip
     return _with_loss(known, loss)
 
 
-def _with_loss(session: Session, loss: Loss) -> Session:
-    if any(loss.stamp == known.stamp for known in session.losses):
+def _with_loss(session: Session, loss: Disconnect) -> Session:
+    if any(loss.timestamp == known.timestamp for known in session.disconnects):
         return session
-    first, *others = sorted((*session.losses, loss), key=lambda one: one.stamp)
-    return _with_losses(session, (first, *others[1 - MAX_LOSSES :]))
+    first, *others = sorted((*session.disconnects, loss), key=lambda one: one.timestamp)
+    return _with_losses(session, (first, *others[1 - MAX_DISCONNECTS :]))
 
 
-def _with_losses(session: Session, losses: tuple[Loss, ...]) -> Session:
+def _with_losses(session: Session, losses: tuple[Disconnect, ...]) -> Session:
     """Return a session with all that is known of its losses since it was last connected."""
     if losses:
-        return session._replace(stamp=losses[-1].stamp, status=Status.DEAD, losses=losses)
-    status = Status.LIVE if session.killed_at is None else Status.KILLED
-    stamp = session.stamp if session.floor is None else session.floor
-    return session._replace(stamp=stamp, status=status, losses=())
+        return session._replace(
+            timestamp=losses[-1].timestamp, status=SessionStatus.DEAD, disconnects=losses
+        )
+    status = SessionStatus.LIVE if session.killed_at is None else SessionStatus.KILLED
+    stamp = session.timestamp if session.stale_until is None else session.stale_until
+    return session._replace(timestamp=stamp, status=status, disconnects=())
 
 
-def _after_reset(session: Session, reset: Reset) -> Session:
-    if session.source != reset.source or session.status is Status.GONE:
+def _after_reset(session: Session, reset: SessionReset) -> Session:
+    if session.source != reset.source or session.status is SessionStatus.GONE:
         return session
     # Of one that was not heard of as connected nobody knows that it was there before its loss.
-    since = session.losses[0].stamp if session.live_at is None else session.floor
-    if since is not None and since >= reset.stamp:
+    since = (
+        session.disconnects[0].timestamp if session.connected_at is None else session.stale_until
+    )
+    if since is not None and since >= reset.timestamp:
         return session
-    return _with_loss(session, Loss(reset.stamp, reset.reference))
+    return _with_loss(session, Disconnect(reset.timestamp, reset.effective_time))
 
 
-def _after_sole(session: Session, word: Word) -> Session:
-    if session.player != word.player or session.status is Status.GONE:
+def _after_sole(session: Session, word: PresenceEvent) -> Session:
+    if session.player != word.player or session.status is SessionStatus.GONE:
         return session
-    at, live, killed = word.reference, session.live_at, session.killed_at
+    at, live, killed = word.effective_time, session.connected_at, session.killed_at
     is_within = live is not None and live <= at
-    if session.status is Status.DEAD and not (is_within and at < session.losses[0].at):
+    if session.status is SessionStatus.DEAD and not (is_within and at < session.disconnects[0].at):
         return session
     if killed is not None and live is not None and live <= killed and not live <= at < killed:
         return session
-    status = Status.DEAD if session.status is Status.DEAD else Status.KILLED
+    status = SessionStatus.DEAD if session.status is SessionStatus.DEAD else SessionStatus.KILLED
     return session._replace(killed_at=at, status=status)
 
 
@@ -276,7 +290,7 @@ def _bounded(sessions: list[Session], keep: int | None) -> Sessions:
         sessions.remove(
             min(
                 sessions[:-1],  # never the one just heard of; the first of equals is the oldest
-                key=lambda one: (one.player == keep, one.status is Status.LIVE, -one.status),
+                key=lambda one: (one.player == keep, one.status is SessionStatus.LIVE, -one.status),
             )
         )
     return tuple(sessions)

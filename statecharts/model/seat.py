@@ -12,10 +12,10 @@ from typing import Any, NamedTuple
 
 from pydantic import SkipValidation, TypeAdapter
 
-from statecharts.base.digests import short
+from statecharts.base.digests import digest64
 from statecharts.base.states import State, Trigger
-from statecharts.messages.traces import Trace
-from statecharts.model.presence import Attendance, Sessions
+from statecharts.messages.traces import TraceContext
+from statecharts.model.presence import PresenceSnapshot, Sessions
 from statecharts.policies.policy import Policy
 
 SNAPSHOT_VERSION = 4
@@ -35,8 +35,8 @@ class Choice(NamedTuple):
     turn: int | None
     card: str | None
     source: int
-    stamp: int
-    reference: int
+    timestamp: int
+    effective_time: int
 
     def is_same(self, other: Choice) -> bool:
         """Return whether two choices are equal apart from their arrival time."""
@@ -48,8 +48,8 @@ class Extension(NamedTuple):
 
     turn: int
     source: int
-    stamp: int
-    seconds: int
+    timestamp: int
+    duration: int
 
 
 class Departure(NamedTuple):
@@ -57,42 +57,42 @@ class Departure(NamedTuple):
 
     player: int
     source: int
-    stamp: int
+    timestamp: int
 
 
-class Status(NamedTuple):
+class AwayStatus(NamedTuple):
     """A report that a player marked themselves away, or came back."""
 
     player: int
     source: int
-    stamp: int
+    timestamp: int
     away: bool
 
 
-Statuses = tuple[Status, ...]
+AwayStatuses = tuple[AwayStatus, ...]
 
 
-def is_newer_status(statuses: Statuses, update: Status) -> bool:
+def is_newer_status(statuses: AwayStatuses, update: AwayStatus) -> bool:
     """Return whether a status supersedes the last from its source. On a tie, "back" wins."""
     return not any(
         status[:2] == update[:2]
-        and (status.stamp, not status.away) >= (update.stamp, not update.away)
+        and (status.timestamp, not status.away) >= (update.timestamp, not update.away)
         for status in statuses
     )
 
 
-def with_status(statuses: Statuses, update: Status) -> Statuses:
+def with_status(statuses: AwayStatuses, update: AwayStatus) -> AwayStatuses:
     """Add a status, replacing the previous one for the same player and source."""
     others = tuple(status for status in statuses if status[:2] != update[:2])
     return (*others, update)[-MAX_STATUSES:]
 
 
-def is_marked_away(statuses: Statuses, player: int) -> bool:
+def is_marked_away(statuses: AwayStatuses, player: int) -> bool:
     """Return whether the last status received marks the player as away."""
     return next((status.away for status in reversed(statuses) if status.player == player), False)
 
 
-def clear_away(statuses: Statuses, player: int | None) -> Statuses:
+def clear_away(statuses: AwayStatuses, player: int | None) -> AwayStatuses:
     """Clear the away flag of one player, or of all if None, keeping the timestamps."""
     return tuple(
         status._replace(away=False) if player in (None, status.player) else status
@@ -109,13 +109,13 @@ class Turn(NamedTuple):
     kind: str
     policy: SkipValidation[Policy]
     source: int
-    stamp: int
+    timestamp: int
     """`time` of the start, by its source's clock."""
     started: int
     """Reference time of the start, from which the turn time counts."""
     deadline: int | None
     """When the present state ends; None once decided."""
-    told_connected: bool | None = None
+    engine_connected: bool | None = None
     to_call: int | str | None = None
     """As the engine gave it; None for a discard."""
     bet: int = 0
@@ -129,12 +129,12 @@ class Turn(NamedTuple):
     choice: Choice | None = None
     bank: int = 0
     """The time bank given with the turn."""
-    bank_from: int | None = None
+    bank_started: int | None = None
     """When the bank began to run."""
     bank_credit: int = 0
     """Time of an interruption, which is not charged to the bank."""
     bank_used: int = 0
-    at_end: tuple[Attendance, ...] = ()
+    end_snapshots: tuple[PresenceSnapshot, ...] = ()
     """Presence snapshots at the turn end, kept while late reports may still correct them.
 
     After an outage they also cover the original turn end and time bank start.
@@ -144,7 +144,7 @@ class Turn(NamedTuple):
     has_returned: bool = False
     turn_time: int = 0
     """The time that the turn was given, in microseconds."""
-    has_grace: bool = False
+    grace_started: bool = False
     """The grace of this turn has begun."""
     grace_uses: int = 0
     """How many times the player has entered this grace period."""
@@ -154,22 +154,22 @@ class Turn(NamedTuple):
     """Remaining uses of all-in protection, if the engine reports them."""
     is_held: bool = False
     """Whether a storm has already postponed the decision."""
-    answer_at: int | None = None
+    away_action_at: int | None = None
     """When to act for a player who is marked away."""
     paused_at: int | None = None
     """When the current table pause began."""
 
     pauses: tuple[tuple[int, int], ...] = ()
     """Start and end times of recent table pauses."""
-    trace: Trace | None = None
+    trace: TraceContext | None = None
     """Trace context of the step that opened the turn; timeouts continue it."""
 
     @property
-    def runs_until(self) -> int | None:
+    def next_deadline(self) -> int | None:
         """When the seat changes by itself; None once decided, and while the table is paused."""
         if self.paused_at is not None:
             return None
-        return self.deadline if self.answer_at is None else self.answer_at
+        return self.deadline if self.away_action_at is None else self.away_action_at
 
 
 @dataclass(slots=True)
@@ -197,7 +197,7 @@ class Seat:
     """Digest of the player of the latest start; 0 before there was one."""
     extensions: tuple[Extension, ...] = ()
     """Recent turn extensions in arrival order, whether applied or not."""
-    statuses: Statuses = ()
+    statuses: AwayStatuses = ()
     """The latest away status for each player and source."""
 
     def copy(self) -> Seat:
@@ -206,7 +206,7 @@ class Seat:
 
     def remember_closed(self, turn_id: str) -> None:
         """Store a turn's id so that it cannot be reopened."""
-        if (digest := short(turn_id)) not in self.closed_turns:
+        if (digest := digest64(turn_id)) not in self.closed_turns:
             self.closed_turns = (*self.closed_turns, digest)[-MAX_TURNS:]
 
     def next_seq(self) -> int:
@@ -215,23 +215,23 @@ class Seat:
         return self.seq
 
     @property
-    def whose(self) -> int:
+    def last_player(self) -> int:
         """Digest of the seat's last known player, or 0."""
         if self.player or not self.statuses:
             return self.player
         return self.statuses[-1].player
 
     @property
-    def wakes_for(self) -> Trigger:
+    def timer_trigger(self) -> Trigger:
         """The trigger to fire at the deadline."""
-        if self.turn is None or self.turn.answer_at is None:
+        if self.turn is None or self.turn.away_action_at is None:
             return Trigger.DEADLINE
-        return Trigger.ANSWER
+        return Trigger.AWAY_TIMER
 
     @property
     def deadline(self) -> int | None:
         """The one instant at which this seat changes by itself, if any."""
-        return self.turn.runs_until if self.turn else None
+        return self.turn.next_deadline if self.turn else None
 
 
 class SnapshotError(Exception):

@@ -13,7 +13,7 @@ When = Mapping[str, str | tuple[str, ...]]
 
 
 @dataclass(frozen=True, slots=True)
-class Row:
+class Transition:
     """Something happens: a change of state, or with `target` None a fact noted in the same state.
 
     `effect` names a function of `effects`; `decision` is what is decided for the player; with
@@ -26,9 +26,9 @@ class Row:
     when: When
     target: State | None
     effect: str
-    why: str
+    description: str
     decision: tuple[Action, Rule] | None = None
-    again: bool = False
+    redispatch: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -39,11 +39,11 @@ class Ignored:
     source: State
     trigger: Trigger
     when: When
-    why: str
+    description: str
 
 
 @dataclass(frozen=True, slots=True)
-class Refused:
+class Rejected:
     """The message is refused with `code`; `why` is told to its sender."""
 
     id: str
@@ -51,7 +51,7 @@ class Refused:
     trigger: Trigger
     when: When
     code: str
-    why: str
+    description: str
 
 
 @dataclass(frozen=True, slots=True)
@@ -64,7 +64,7 @@ class Link:
     when: str
 
 
-Line = Row | Ignored | Refused
+TableEntry = Transition | Ignored | Rejected
 Sources = State | Iterable[State]
 Triggers = Trigger | Iterable[Trigger]
 
@@ -72,25 +72,27 @@ Triggers = Trigger | Iterable[Trigger]
 def go(
     name: str, source: Sources, trigger: Triggers, when: When, target: State, effect: str, why: str,
     *, decision: tuple[Action, Rule] | None = None, again: bool = False,
-) -> tuple[Line, ...]:  # fmt: skip
+) -> tuple[TableEntry, ...]:  # fmt: skip
     """Rows that change the state: one for each of the sources and triggers."""
     return tuple(
-        Row(id_, source_, trigger_, when, target, effect, why, decision, again)
+        Transition(id_, source_, trigger_, when, target, effect, why, decision, again)
         for id_, source_, trigger_ in _cells(name, source, trigger)
     )
 
 
 def note(
     name: str, source: Sources, trigger: Triggers, when: When, effect: str, why: str
-) -> tuple[Line, ...]:
+) -> tuple[TableEntry, ...]:
     """Rows that take note of a fact and keep the state."""
     return tuple(
-        Row(id_, source_, trigger_, when, None, effect, why)
+        Transition(id_, source_, trigger_, when, None, effect, why)
         for id_, source_, trigger_ in _cells(name, source, trigger)
     )
 
 
-def ignore(name: str, source: Sources, trigger: Triggers, when: When, why: str) -> tuple[Line, ...]:
+def ignore(
+    name: str, source: Sources, trigger: Triggers, when: When, why: str
+) -> tuple[TableEntry, ...]:
     """Cells in which nothing happens."""
     return tuple(
         Ignored(id_, source_, trigger_, when, why)
@@ -100,10 +102,10 @@ def ignore(name: str, source: Sources, trigger: Triggers, when: When, why: str) 
 
 def refuse(
     name: str, source: Sources, trigger: Triggers, when: When, code: str, why: str
-) -> tuple[Line, ...]:
+) -> tuple[TableEntry, ...]:
     """Cells in which the message goes back to its sender."""
     return tuple(
-        Refused(id_, source_, trigger_, when, code, why)
+        Rejected(id_, source_, trigger_, when, code, why)
         for id_, source_, trigger_ in _cells(name, source, trigger)
     )
 

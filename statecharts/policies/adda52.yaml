@@ -2,8 +2,8 @@
 # The paragraphs in brackets are those of its text; "reading" is ours, where it leaves something open.
 name: adda52
 source: https://adda52.com/poker/disconnection-policy
-assumed: [buffer_for, time_bank_while_away, min_seconds_after_return, max_seconds_after_return,
-  away_before_turn, connected_but_silent]
+assumed: [buffer_for, time_bank_while_disconnected, min_seconds_after_return, max_seconds_after_return,
+  disconnected_before_turn, on_connected_timeout]
 
 covers_formats: [cash]               # the first note: ring/cash games only
 covers_discards:                     # item 6
@@ -15,14 +15,14 @@ buffer_for: everyone                 # reading 1
 grace:                               # I.ii.B, on main pot + side pots (NOTE)
   - {pot_below_big_blinds: 5, seconds: 15}
   - {seconds: 25}
-grace_counts_from: turn_end          # I: after the turn time
-grace_needs: any_chip                # I.ii.A: who has no money in the pot is folded at the turn end
-pot_that_counts: total               # NOTE
+grace_starts_at: turn_end          # I: after the turn time
+grace_eligibility: any_chip                # I.ii.A: who has no money in the pot is folded at the turn end
+grace_pot_basis: total               # NOTE
 free_check: at_turn_end              # I.i
 all_in_protection: null              # item 7: not enabled
 
-time_bank_while_away: in_grace_branch  # reading 3
+time_bank_while_disconnected: if_grace_eligible  # reading 3
 min_seconds_after_return: 0            # reading 2
 max_seconds_after_return: null         # reading 2
-away_before_turn: same                 # reading 8
-connected_but_silent: check_else_fold  # ours: the text speaks only of the disconnected
+disconnected_before_turn: same                 # reading 8
+on_connected_timeout: check_else_fold  # ours: the text speaks only of the disconnected

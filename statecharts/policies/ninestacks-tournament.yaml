@@ -8,7 +8,7 @@ covers_formats: [tournament]     # cash games: see ninestacks
 covers_discards: []              # the page knows no game with a discard
 
 grace: []                        # no extra time
-time_bank_while_away: always     # "used up first", before the system acts for him
+time_bank_while_disconnected: always     # "used up first", before the system acts for him
 min_seconds_after_return: 0      # "you continue playing for yourself from that moment on"
 free_check: at_turn_end          # "check wherever possible"
 advice: []                       # "not removed from the table"; blinds and antes go on

@@ -4,7 +4,7 @@
 name: partypoker-classic
 source: https://www.partypoker.es/how_to_play/using-our-poker-table/game_fairness_and_security/disconnection_and_cancellation_policy.html
 assumed: [covers_formats, covers_discards, all_in_protection.uses,
-  all_in_protection.not_for_reasons, time_bank_while_away]
+  all_in_protection.not_for_reasons, time_bank_while_disconnected]
 
 covers_formats: [cash]           # ours: the page makes no difference
 covers_discards: []              # the page knows no game with a discard
@@ -16,4 +16,4 @@ all_in_protection:
   # One that was closed is: a crash closes connections too. So is one for no reason that we know.
   not_for_reasons: [background, kicked]
 free_check: at_turn_end          # not protected: a check if it is free, else a fold
-time_bank_while_away: never      # the page says nothing of one
+time_bank_while_disconnected: never      # the page says nothing of one

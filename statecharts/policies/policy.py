@@ -13,71 +13,80 @@ from typing import Annotated, Any, Literal, NamedTuple, Self
 
 from pydantic import AfterValidator, Field, ValidationInfo, model_validator
 
-from statecharts.base.digests import long
+from statecharts.base.digests import digest128
 from statecharts.base.money import in_big_blinds
 from statecharts.base.time import from_seconds
 from statecharts.policies.fields import (
-    KEPT,
+    JOURNAL_CONTEXT,
     Advice,
     AllInProtection,
-    AnySeconds,
     Budget,
     Count,
-    GraceStep,
-    Keys,
-    Lasts,
+    Duration,
+    GraceTier,
+    PositiveSeconds,
     Seconds,
+    Section,
     StormRule,
     check_tiers,
-    distinct,
-    is_kept,
-    variant_name,
+    check_unique,
+    is_from_journal,
+    normalize_variant,
 )
 
-WITHOUT_GRACE: Mapping[str, object] = {"buffer_seconds": 0, "time_bank_while_away": "never"}
+NO_GRACE_DEFAULTS: Mapping[str, object] = {
+    "buffer_seconds": 0,
+    "time_bank_while_disconnected": "never",
+}
 """Defaults that apply when `grace` is empty."""
 
-NEVER = ("name", "source", "assumed")
+METADATA_KEYS = ("name", "source", "assumed")
 """Metadata keys, which cannot be listed under `assumed`."""
 
-IN_PARTS = ("budget", "all_in_protection", "storm")
+SECTIONS = ("budget", "all_in_protection", "storm")
 """Sections whose keys can be listed under `assumed` with a dotted name."""
 
 
 NO_GRACE = "`grace` is empty"
 _BUFFER = "buffer_seconds"
 
-Variant = Annotated[str, Field(min_length=1, max_length=256), AfterValidator(variant_name)]
+Variant = Annotated[str, Field(min_length=1, max_length=256), AfterValidator(normalize_variant)]
 
-_ONCE_EACH = Field(json_schema_extra={"uniqueItems": True})
+_UNIQUE_ITEMS = Field(json_schema_extra={"uniqueItems": True})
 
 
-def _one_line(text: str, info: ValidationInfo) -> str:
+def _check_one_line(text: str, info: ValidationInfo) -> str:
     """Validate that text is a single printable line."""
-    if not is_kept(info) and not text.isprintable():
+    if not is_from_journal(info) and not text.isprintable():
         raise ValueError("must be one line of text, without control characters")
     return text
 
 
-def _assumable(name: str) -> str:
+def _check_assumable(name: str) -> str:
     """Validate an entry of `assumed`."""
     whole, dot, _ = name.partition(".")
-    if whole not in PolicyKeys.model_fields or whole in NEVER or (dot and whole not in IN_PARTS):
+    if (
+        whole not in PolicyKeys.model_fields
+        or whole in METADATA_KEYS
+        or (dot and whole not in SECTIONS)
+    ):
         raise ValueError("must be a key of the file, or a part of one such as storm.share")
     return name
 
 
-class PolicyKeys(Keys):
+class PolicyKeys(Section):
     """The keys of a policy file.  Durations are in seconds, pots in big blinds."""
 
     name: Annotated[str, Field(pattern=r"^[a-z0-9][a-z0-9_-]{0,63}$")]
     """The name that turns and decisions carry."""
 
-    source: Annotated[str, AfterValidator(_one_line), Field(max_length=1000)] = ""
+    source: Annotated[str, AfterValidator(_check_one_line), Field(max_length=1000)] = ""
     """Where the room has published its policy."""
 
     assumed: Annotated[
-        tuple[Annotated[str, AfterValidator(_assumable)], ...], AfterValidator(distinct), _ONCE_EACH
+        tuple[Annotated[str, AfterValidator(_check_assumable)], ...],
+        AfterValidator(check_unique),
+        _UNIQUE_ITEMS,
     ] = ()
     """The keys of the file that the room's text does not tell, such as `buffer_seconds`, or
     `storm.share` for one within another; what the file leaves out is assumed anyway.  It changes
@@ -85,9 +94,9 @@ class PolicyKeys(Keys):
 
     covers_formats: Annotated[
         tuple[Literal["cash", "tournament"], ...],
-        AfterValidator(distinct),
+        AfterValidator(check_unique),
         Field(min_length=1),
-        _ONCE_EACH,
+        _UNIQUE_ITEMS,
     ] = ("cash",)
     """Turns of other formats get a `turn.uncovered` notice, and the engine decides them."""
 
@@ -97,26 +106,26 @@ class PolicyKeys(Keys):
     covers_draws: Annotated[bool, Field(strict=True)] = False
     """Whether who does not act in time in a draw game stands pat."""
 
-    covers_discards: Annotated[tuple[Variant, ...], AfterValidator(distinct), _ONCE_EACH] = (
+    covers_discards: Annotated[tuple[Variant, ...], AfterValidator(check_unique), _UNIQUE_ITEMS] = (
         "crazypineapple",
         "crazypineapplehilo",
     )
     """The variants whose discards are covered; one that names no variant is."""
 
-    grace: Annotated[tuple[GraceStep, ...], AfterValidator(check_tiers)]
+    grace: Annotated[tuple[GraceTier, ...], AfterValidator(check_tiers)]
     """The disconnection time of one who is away at the turn end, by the size of the pot: the first
     step that is for it counts.  [] is no grace at all: he is decided for at the turn end.  Every
     policy file has this key."""
 
-    grace_needs: Literal["any_chip", "voluntary_chip", "nothing"] = "any_chip"
+    grace_eligibility: Literal["any_chip", "voluntary_chip", "nothing"] = "any_chip"
     """What a player must have in the pot to be given the grace: `any_chip` of his, blinds and antes
     included; a `voluntary_chip`, forced bets excepted (`contributed_voluntarily` of the turn; where
     the engine does not tell it, any chip will do); or `nothing`."""
 
-    pot_that_counts: Literal["total", "main"] = "total"
+    grace_pot_basis: Literal["total", "main"] = "total"
     """By which pot the ladder goes: the `total` of main and side pots, or the `main` pot alone."""
 
-    grace_counts_from: Literal["turn_end", "loss"] = "turn_end"
+    grace_starts_at: Literal["turn_end", "loss"] = "turn_end"
     """From when its seconds count: from the turn end (or the end of the buffer after it), or from
     the `loss` of his connection, be it before that."""
 
@@ -133,7 +142,7 @@ class PolicyKeys(Keys):
     all_in_protection: AllInProtection | None = None
     """Whether he is all in for what he has paid for, instead of a fold; null is not."""
 
-    buffer_seconds: Annotated[float, Lasts(most=60, or_none=True)] = 3
+    buffer_seconds: Annotated[float, Duration(maximum=60, allow_zero=True)] = 3
     """The system's time between the turn end and the grace, in which words that were on their way
     still arrive; 0 is no buffer.  Where `grace` is empty it is 0."""
 
@@ -145,9 +154,9 @@ class PolicyKeys(Keys):
     """When a free check is taken for one who is away: at once `at_turn_end`, or `after_grace`: then
     the grace runs although a check is free; or `never`: he is folded, after the grace too."""
 
-    time_bank_while_away: Literal["in_grace_branch", "with_money_in_pot", "always", "never"] = (
-        "in_grace_branch"
-    )
+    time_bank_while_disconnected: Literal[
+        "if_grace_eligible", "with_money_in_pot", "always", "never"
+    ] = "if_grace_eligible"
     """Whether the time bank of one who is away runs: only where the grace would follow, only where
     he has money in the pot, always, or never.  Where `grace` is empty it is `never`, unless given.
     """
@@ -156,11 +165,11 @@ class PolicyKeys(Keys):
     """Who comes back has the rest of the grace to act, but on his first return in a turn at least
     so many seconds."""
 
-    max_seconds_after_return: AnySeconds | None = None
+    max_seconds_after_return: PositiveSeconds | None = None
     """And on his first return at most so many; null is no limit.  The same as
     `min_seconds_after_return`: he has so many fresh seconds, whatever is left of the grace."""
 
-    away_before_turn: Literal["same", "no_grace"] = "same"
+    disconnected_before_turn: Literal["same", "no_grace"] = "same"
     """Who was away before his turn began and stays away: the `same` as one who left during it, or
     `no_grace` for him."""
 
@@ -169,7 +178,7 @@ class PolicyKeys(Keys):
     (`player.away`), until he says that he is back, or acts: a check where it is free, else a fold;
     or always a `fold`.  Where it is `not_offered` what he says has no effect."""
 
-    connected_but_silent: Literal["check_else_fold", "engine"] = "check_else_fold"
+    on_connected_timeout: Literal["check_else_fold", "engine"] = "check_else_fold"
     """Who is connected at the turn end and has not acted: a check where it is free, else a fold; or
     nothing is decided and the turn is left to the `engine`."""
 
@@ -187,31 +196,33 @@ class Policy(PolicyKeys):
     @classmethod
     def _without_grace(cls, keys: Any) -> Any:  # noqa: ANN401 - whatever a file holds
         if isinstance(keys, Mapping) and keys.get("grace") in ([], ()):
-            return {**WITHOUT_GRACE, **keys}
+            return {**NO_GRACE_DEFAULTS, **keys}
         return keys
 
     @model_validator(mode="after")
     def _check_consistency(self, info: ValidationInfo) -> Self:
-        if is_kept(info):
+        if is_from_journal(info):
             return self
-        if found := tuple(contradictions(self)):
-            raise Contradictions(found)
+        if found := tuple(find_conflicts(self)):
+            raise ConflictError(found)
         return self
 
     @classmethod
-    def kept(cls, keys: Mapping[str, object]) -> Self:
+    def from_journal(cls, keys: Mapping[str, object]) -> Self:
         """Load a policy from the journal, skipping checks that may have become stricter since.
 
         Raises:
             ValidationError: If a key is unknown or has the wrong type.
         """
-        return cls.model_validate(keys, context=KEPT)
+        return cls.model_validate(keys, context=JOURNAL_CONTEXT)
 
     @cached_property
     def digest(self) -> str:
         """A fingerprint of the policy's name and rules."""
         # Defaults are excluded so that adding a key does not change existing digests.
-        return long(self.model_dump_json(exclude={"source", "assumed"}, exclude_defaults=True))[:16]
+        return digest128(
+            self.model_dump_json(exclude={"source", "assumed"}, exclude_defaults=True)
+        )[:16]
 
     @cached_property
     def buffer(self) -> int:
@@ -219,26 +230,30 @@ class Policy(PolicyKeys):
         return from_seconds(self.buffer_seconds)
 
     @cached_property
-    def after_return(self) -> int:
+    def min_after_reconnect(self) -> int:
         """The least time to act after a return, in microseconds."""
         return from_seconds(self.min_seconds_after_return)
 
-    def until_after_return(self, returned: int, grace_end: int) -> int:
+    def deadline_after_reconnect(self, reconnected_at: int, grace_end: int) -> int:
         """Return the deadline after a player's first reconnect, in microseconds."""
-        until = max(grace_end, returned + self.after_return) if self.after_return else grace_end
+        until = (
+            max(grace_end, reconnected_at + self.min_after_reconnect)
+            if self.min_after_reconnect
+            else grace_end
+        )
         if self.max_seconds_after_return is None:
             return until
-        return min(until, returned + from_seconds(self.max_seconds_after_return))
+        return min(until, reconnected_at + from_seconds(self.max_seconds_after_return))
 
-    def grace_for(self, pot: int, big_blind: int, turn_time: int) -> int:
+    def grace_period(self, pot: int, big_blind: int, turn_time: int) -> int:
         """Return the grace in microseconds for a pot and a turn time.
 
         `pot` is the one that counts, in the unit of the big blind; 0 where the ladder is empty.
         """
         size = in_big_blinds(pot, big_blind)
-        return next((step.lasts(turn_time) for step in self.grace if step.is_for(size)), 0)
+        return next((step.duration(turn_time) for step in self.grace if step.applies_to(size)), 0)
 
-    def uncovered(self, format_: str, kind: str, variant: str | None) -> str | None:
+    def uncovered_reason(self, format_: str, kind: str, variant: str | None) -> str | None:
         """Return why a turn is not covered: `format`, `kind` or `variant`; None if it is."""
         if format_ not in self.covers_formats:
             return "format"
@@ -246,7 +261,7 @@ class Policy(PolicyKeys):
             kind == "draw" and not self.covers_draws
         ):
             return "kind"
-        if kind == "discard" and variant and variant_name(variant) not in self.covers_discards:
+        if kind == "discard" and variant and normalize_variant(variant) not in self.covers_discards:
             return "variant"
         return None
 
@@ -260,12 +275,12 @@ class Policies:
         self.by_digest = {policy.digest: policy for policy in policies.values()}
         self.default = self.by_name[default]
 
-    def named(self, name: str | None) -> Policy | None:
+    def get(self, name: str | None) -> Policy | None:
         """Return the policy of that name, the default for None, None for an unknown name."""
         return self.default if name is None else self.by_name.get(name)
 
 
-class Contradiction(NamedTuple):
+class Conflict(NamedTuple):
     """A key that conflicts with another, and the reason."""
 
     key: str
@@ -276,16 +291,16 @@ class Contradiction(NamedTuple):
     """The key that it contradicts, if that is not `grace`."""
 
 
-class Contradictions(ValueError):
+class ConflictError(ValueError):
     """All the contradictions of a policy."""
 
-    def __init__(self, found: tuple[Contradiction, ...]) -> None:
+    def __init__(self, found: tuple[Conflict, ...]) -> None:
         """`found` must not be empty."""
         super().__init__("; ".join(f"{item.key}: {item.reason}" for item in found))
         self.found = found
 
 
-def contradictions(policy: PolicyKeys, *, knows_ladder: bool = True) -> Iterator[Contradiction]:
+def find_conflicts(policy: PolicyKeys, *, has_valid_tiers: bool = True) -> Iterator[Conflict]:
     """Yield the keys that conflict with each other or have no effect.
 
     Args:
@@ -293,7 +308,7 @@ def contradictions(policy: PolicyKeys, *, knows_ladder: bool = True) -> Iterator
         knows_ladder: False if `grace` is a placeholder for tiers that failed to parse. Checks that
             depend on their values are then skipped.
     """
-    if not knows_ladder:
+    if not has_valid_tiers:
         yield from _check_with_grace(policy)
     elif policy.grace:
         yield from _check_with_grace(policy)
@@ -304,44 +319,42 @@ def contradictions(policy: PolicyKeys, *, knows_ladder: bool = True) -> Iterator
     yield from _check_advice(policy)
 
 
-def _check_with_grace(policy: PolicyKeys) -> Iterator[Contradiction]:
+def _check_with_grace(policy: PolicyKeys) -> Iterator[Conflict]:
     if policy.buffer_for == "away" and not policy.buffer_seconds:
-        yield Contradiction(
-            "buffer_for", "there is no buffer: `buffer_seconds` is 0", other=_BUFFER
-        )
+        yield Conflict("buffer_for", "there is no buffer: `buffer_seconds` is 0", other=_BUFFER)
     maximum = policy.max_seconds_after_return
     if maximum is not None and maximum < policy.buffer_seconds:
-        yield Contradiction(
+        yield Conflict(
             "max_seconds_after_return",
             f"{maximum:g} is below buffer_seconds, {policy.buffer_seconds:g}: who comes back in "
             "the buffer would be decided for before it is over",
             other=_BUFFER,
         )
     if maximum is not None and maximum < policy.min_seconds_after_return:
-        yield Contradiction(
+        yield Conflict(
             "max_seconds_after_return",
             f"{maximum:g} is below min_seconds_after_return, {policy.min_seconds_after_return:g}",
             other="min_seconds_after_return",
         )
-    if policy.grace_counts_from == "loss" and policy.buffer_seconds:
-        yield Contradiction(
-            "grace_counts_from",
+    if policy.grace_starts_at == "loss" and policy.buffer_seconds:
+        yield Conflict(
+            "grace_starts_at",
             "counted from the loss the grace runs already when the buffer begins: set "
             "buffer_seconds to 0",
             other=_BUFFER,
         )
     if policy.budget and policy.min_seconds_after_return:
-        yield Contradiction(
+        yield Conflict(
             "min_seconds_after_return",
             "would give time beyond the end of a `budget` that is used up: leave one of them out",
             other="budget",
         )
 
 
-def _check_tiers(policy: PolicyKeys) -> Iterator[Contradiction]:
-    if policy.pot_that_counts == "main" and len(policy.grace) == 1:
-        yield Contradiction(
-            "pot_that_counts", "`grace` has one step, so the size of the pot decides nothing"
+def _check_tiers(policy: PolicyKeys) -> Iterator[Conflict]:
+    if policy.grace_pot_basis == "main" and len(policy.grace) == 1:
+        yield Conflict(
+            "grace_pot_basis", "`grace` has one step, so the size of the pot decides nothing"
         )
     longest = [step.seconds for step in policy.grace]
     maximum = policy.max_seconds_after_return
@@ -349,7 +362,7 @@ def _check_tiers(policy: PolicyKeys) -> Iterator[Contradiction]:
         return
     rest = policy.buffer_seconds + max(item or 0 for item in longest)
     if maximum >= rest and maximum > policy.min_seconds_after_return:
-        yield Contradiction(
+        yield Conflict(
             "max_seconds_after_return",
             f"has no effect: who comes back has {rest:g} seconds left at the most, with "
             "buffer_seconds and the longest step of `grace`",
@@ -357,21 +370,21 @@ def _check_tiers(policy: PolicyKeys) -> Iterator[Contradiction]:
         )
 
 
-def _check_budget(policy: PolicyKeys) -> Iterator[Contradiction]:
+def _check_budget(policy: PolicyKeys) -> Iterator[Conflict]:
     budget = policy.budget
     if budget is None:
         return
     if budget.per == "hand" and (budget.refill_every_hands or budget.refill_seconds):
         key = "refill_every_hands" if budget.refill_every_hands else "refill_seconds"
         message = "a budget that is new for each hand is never refilled: leave it out"
-        yield Contradiction("budget", message, (key,))
+        yield Conflict("budget", message, (key,))
     elif budget.refill_seconds is not None and budget.refill_every_hands is None:
-        yield Contradiction("budget", "needs refill_every_hands", ("refill_seconds",))
+        yield Conflict("budget", "needs refill_every_hands", ("refill_seconds",))
     elif budget.refill_seconds is not None and budget.refill_seconds >= budget.seconds:
-        yield Contradiction("budget", "is all of it: leave it out", ("refill_seconds",))
+        yield Conflict("budget", "is all of it: leave it out", ("refill_seconds",))
 
 
-def _check_advice(policy: PolicyKeys) -> Iterator[Contradiction]:
+def _check_advice(policy: PolicyKeys) -> Iterator[Conflict]:
     for number, item in enumerate(policy.advice):
         for other, before in enumerate(policy.advice):
             if number == other or not before.comes_before(item):
@@ -381,39 +394,39 @@ def _check_advice(policy: PolicyKeys) -> Iterator[Contradiction]:
             if before.advise in (item.advise, "vacate"):
                 then = "sits out" if before.advise == "sit_out" else "has lost his seat"
                 message = f"has no effect: he {then} by then, as number {other + 1} says"
-                yield Contradiction("advice", message, (number,))
+                yield Conflict("advice", message, (number,))
                 break
 
 
-def _check_without_grace(policy: PolicyKeys) -> Iterator[Contradiction]:
+def _check_without_grace(policy: PolicyKeys) -> Iterator[Conflict]:
     if policy.buffer_seconds:
-        yield Contradiction(
+        yield Conflict(
             "buffer_seconds",
             f"the buffer stands before the grace, and {NO_GRACE}: 0, or leave the key out",
         )
     if policy.free_check == "after_grace":
-        yield Contradiction("free_check", f"{NO_GRACE}: use at_turn_end or never")
-    if policy.time_bank_while_away == "in_grace_branch":
-        yield Contradiction(
-            "time_bank_while_away", f"{NO_GRACE}: use always, never or with_money_in_pot"
+        yield Conflict("free_check", f"{NO_GRACE}: use at_turn_end or never")
+    if policy.time_bank_while_disconnected == "if_grace_eligible":
+        yield Conflict(
+            "time_bank_while_disconnected", f"{NO_GRACE}: use always, never or with_money_in_pot"
         )
     for key in (
-        "grace_needs",
-        "pot_that_counts",
+        "grace_eligibility",
+        "grace_pot_basis",
         "buffer_for",
         "min_seconds_after_return",
         "max_seconds_after_return",
-        "away_before_turn",
-        "grace_counts_from",
+        "disconnected_before_turn",
+        "grace_starts_at",
         "grace_uses_per_turn",
         "grace_uses_per_hand",
         "budget",
     ):
         if getattr(policy, key) != type(policy).model_fields[key].default:
-            yield Contradiction(key, f"has no effect, since {NO_GRACE}: leave the key out")
+            yield Conflict(key, f"has no effect, since {NO_GRACE}: leave the key out")
 
 
-def stands_in(name: str, keys: Mapping[Any, Any]) -> bool:
+def is_set(name: str, keys: Mapping[Any, Any]) -> bool:
     """Return whether a policy file sets a key, which may be dotted."""
     whole, _, part = name.partition(".")
     if not part:
@@ -422,17 +435,17 @@ def stands_in(name: str, keys: Mapping[Any, Any]) -> bool:
     return isinstance(parts, Mapping) and part in parts
 
 
-def in_effect(policy: PolicyKeys, keys: Mapping[Any, Any]) -> tuple[str, ...]:
+def assumed_keys(policy: PolicyKeys, keys: Mapping[Any, Any]) -> tuple[str, ...]:
     """Return all assumed keys: those listed under `assumed` and those that the file omits."""
     named, assumed = set(policy.assumed), []
     for key in type(policy).model_fields:
-        if key in NEVER:
+        if key in METADATA_KEYS:
             continue
         if key in named or key not in keys:
             assumed.append(key)
-        elif key in IN_PARTS and (value := getattr(policy, key)) is not None:
+        elif key in SECTIONS and (value := getattr(policy, key)) is not None:
             parts = (f"{key}.{part}" for part in type(value).model_fields)
-            assumed += [name for name in parts if name in named or not stands_in(name, keys)]
+            assumed += [name for name in parts if name in named or not is_set(name, keys)]
     return tuple(assumed)
 
 

@@ -27,7 +27,7 @@ class Basis(StrEnum):
     """Whether the published text says so, or our reading of what it leaves open."""
 
     TEXT = "text"
-    OURS = "ours"
+    ASSUMPTION = "ours"
 
 
 class Rule(StrEnum):
@@ -51,7 +51,7 @@ class Rule(StrEnum):
 
 
 @dataclass(frozen=True, slots=True)
-class Ground:
+class Rationale:
     """Why a rule holds: the policy's paragraph, and a sentence for the player."""
 
     basis: Basis
@@ -59,88 +59,88 @@ class Ground:
     sentence: str
 
 
-GROUNDS: Mapping[Rule, Ground] = {
-    Rule.CHECK_AVAILABLE: Ground(
+RATIONALES: Mapping[Rule, Rationale] = {
+    Rule.CHECK_AVAILABLE: Rationale(
         Basis.TEXT,
         "I.i",
         "You were disconnected when your time ran out and a check was free, so you were checked.",
     ),
-    Rule.NOTHING_IN_POT: Ground(
+    Rule.NOTHING_IN_POT: Rationale(
         Basis.TEXT,
         "I.ii.A",
         "You were disconnected when your time ran out, faced a bet and had no money in the pot "
         "that counts for the disconnection time, so you were folded.",
     ),
-    Rule.GRACE_EXPIRED: Ground(
+    Rule.GRACE_EXPIRED: Rationale(
         Basis.TEXT,
         "I.ii.B",
         "You were disconnected when your time ran out and faced a bet; you were still away when "
         "the disconnection time was over, so you were folded.",
     ),
-    Rule.TURN_TIMEOUT: Ground(
-        Basis.OURS,
+    Rule.TURN_TIMEOUT: Rationale(
+        Basis.ASSUMPTION,
         "ours",
         "You were connected and did not act before your time ran out: a check where it was free, "
         "else a fold.",
     ),
-    Rule.AWAY_BEFORE_TURN: Ground(
-        Basis.OURS,
+    Rule.AWAY_BEFORE_TURN: Rationale(
+        Basis.ASSUMPTION,
         "ours",
         "You were away before your turn began and did not come back during it; this room gives no "
         "disconnection time then, so you were folded.",
     ),
-    Rule.NO_GRACE: Ground(
-        Basis.OURS,
+    Rule.NO_GRACE: Rationale(
+        Basis.ASSUMPTION,
         "ours",
         "You were disconnected when your time ran out and faced a bet; this room gives no "
         "disconnection time, so you were folded.",
     ),
-    Rule.CHECK_AFTER_GRACE: Ground(
-        Basis.OURS,
+    Rule.CHECK_AFTER_GRACE: Rationale(
+        Basis.ASSUMPTION,
         "ours",
         "You were disconnected when your time ran out and still away when the disconnection time "
         "was over; a check was free, so you were checked.",
     ),
-    Rule.NO_FREE_CHECK: Ground(
-        Basis.OURS,
+    Rule.NO_FREE_CHECK: Rationale(
+        Basis.ASSUMPTION,
         "ours",
         "You were disconnected and did not come back in time; this room folds a disconnected "
         "player also where a check is free, so you were folded.",
     ),
-    Rule.CHOSEN_CARD: Ground(
+    Rule.CHOSEN_CARD: Rationale(
         Basis.TEXT,
         "D6a",
         "Your discard time ran out, so the card that you had chosen was discarded.",
     ),
-    Rule.RIGHTMOST_CARD: Ground(
+    Rule.RIGHTMOST_CARD: Rationale(
         Basis.TEXT,
         "D6b",
         "Your discard time ran out with no card chosen, so your rightmost card was discarded.",
     ),
-    Rule.BRING_IN_POSTED: Ground(
-        Basis.OURS,
+    Rule.BRING_IN_POSTED: Rationale(
+        Basis.ASSUMPTION,
         "ours",
         "Your time ran out, and the bring-in was yours to post, so it was posted.",
     ),
-    Rule.STOOD_PAT: Ground(
-        Basis.OURS,
+    Rule.STOOD_PAT: Rationale(
+        Basis.ASSUMPTION,
         "ours",
         "Your time to draw ran out, so you kept your cards.",
     ),
-    Rule.GRACE_USED_UP: Ground(
-        Basis.OURS,
+    Rule.GRACE_USED_UP: Rationale(
+        Basis.ASSUMPTION,
         "ours",
         "You were disconnected when your time ran out and faced a bet; the disconnection time "
         "that you had was used up, so you were folded.",
     ),
-    Rule.AWAY_STATUS: Ground(
-        Basis.OURS,
+    Rule.AWAY_STATUS: Rationale(
+        Basis.ASSUMPTION,
         "ours",
         "You had said that you were away, so your turn was answered at once: as the room says, "
         "with a check where it was free, or a fold.",
     ),
-    Rule.ALL_IN_PROTECTED: Ground(
-        Basis.OURS,
+    Rule.ALL_IN_PROTECTED: Rationale(
+        Basis.ASSUMPTION,
         "ours",
         "You were disconnected when your time was over and faced a bet; you had all-in protection "
         "left, so you play on for the part of the pot that you have paid for.",
@@ -165,6 +165,6 @@ _BY_ACTION: Mapping[tuple[Rule, Action], str] = {
 }
 
 
-def sentence(rule: Rule, action: Action) -> str:
+def explain_to_player(rule: Rule, action: Action) -> str:
     """Return what a player is told of a decision: what was done, not what may be done."""
-    return _BY_ACTION.get((rule, action), GROUNDS[rule].sentence)
+    return _BY_ACTION.get((rule, action), RATIONALES[rule].sentence)

@@ -19,7 +19,7 @@ import pika
 from prometheus_client.parser import text_string_to_metric_families
 
 from actors.broker.topology import DECISIONS, Layout
-from actors.policy import bundled, simulate
+from actors.policy import load_bundled, simulate
 from actors.shard.shard import Shard
 from tests.bench.report import BenchmarkError
 from tests.support.rabbitmq.nodes import Node
@@ -70,7 +70,7 @@ class Worker:
             events=events,
             cpu_seconds=metrics["process_cpu_seconds_total"],
             journal_bytes=metrics["seatwarden_journal_bytes_total"],
-            outages=metrics["seatwarden_interruptions_total"],
+            outages=metrics["seatwarden_outages_total"],
         )
 
     def watch(self) -> Iterator[Sample]:
@@ -184,8 +184,8 @@ class DecisionListener:
 
 def simulated_decisions(events: Iterable[TimedEvent]) -> Decisions:
     """Return the decisions that the events lead to in virtual time."""
-    outputs = simulate.outputs((event.body for event in events), Shard(bundled()))
-    payloads = (json.loads(out.encoded())["data"] for out in outputs if out.name == "decision.made")
+    outputs = simulate.run_outputs((event.body for event in events), Shard(load_bundled()))
+    payloads = (json.loads(out.encode())["data"] for out in outputs if out.name == "decision.made")
     return {payload["turn_id"]: payload for payload in payloads}
 
 

@@ -9,7 +9,7 @@ from contextlib import contextmanager
 from itertools import count, islice
 from random import Random
 
-from actors.policy import bundled
+from actors.policy import load_bundled
 from actors.shard.shard import Shard
 from actors.shard.timeline import audit_messages
 from actors.worker.journal import records
@@ -29,7 +29,7 @@ class Pipeline:
     def __init__(self) -> None:
         self.seconds = defaultdict[str, float](float)
         self.audit_bytes = 0
-        self._shard = Shard(bundled(), timelines=True)
+        self._shard = Shard(load_bundled(), record_histories=True)
 
     def process(self, events: Iterable[TimedEvent]) -> None:
         remaining = iter(events)
@@ -41,14 +41,14 @@ class Pipeline:
             events = [decode(event.body) for event in batch]
         with self._stage("statechart and turn history"):
             for event in events:
-                self._shard.fire(event.stamp)
-                if refusal := self._shard.apply(event, event.stamp).refusal:
+                self._shard.fire(event.timestamp)
+                if refusal := self._shard.apply(event, event.timestamp).rejection:
                     raise BenchmarkError(f"the shard rejected an event: {refusal}")
         with self._stage("audit encoding"):
-            messages = audit_messages(self._shard.take_timelines())
+            messages = audit_messages(self._shard.drain_timelines())
         with self._stage("journal encoding"):
-            outbox = tuple(map(records.Outgoing, count(), messages))
-            records.encoded(records.Record(self._shard.take_changes(), outbox), 0, all_keys=False)
+            outbox = tuple(map(records.OutboxEntry, count(), messages))
+            records.encode(records.Record(self._shard.drain_changes(), outbox), 0, all_keys=False)
         self.audit_bytes += sum(len(message.body) for message in messages)
 
     @contextmanager

@@ -13,7 +13,7 @@ from actors.console.projections.search import Position, Query, SearchResult
 from actors.shard.timeline import KIND
 from tests.conftest import Broker
 from tests.support.console.records import stub_record
-from tests.support.dead_letters import furnish
+from tests.support.dead_letters import populate_broker
 
 
 async def search_page(connection: Connection, before: Position | None) -> SearchResult:
@@ -23,7 +23,7 @@ async def search_page(connection: Connection, before: Position | None) -> Search
 
 async def test_pagination_reaches_the_start_of_the_stream(broker: Broker) -> None:
     connection = await RabbitTransport(broker.url).connect()
-    await furnish(connection, [])
+    await populate_broker(connection, [])
     for number in range(250):
         batch = [stub_record(f"u{number}"), stub_record(f"v{number}")]
         body = json.dumps(batch).encode()

@@ -11,35 +11,39 @@ from actors.broker.clock import SystemClock
 from actors.broker.rabbitmq import RabbitTransport
 from actors.demo import game, records, script
 from actors.demo.engine import Engine
-from actors.demo.live import Live, Tally
+from actors.demo.live import LiveRun, RunRecorder
 from actors.worker.options import Options
-from actors.worker.telemetry.logs import make_log
+from actors.worker.telemetry.logs import create_logger
 from actors.worker.worker import Worker
 from statecharts.base.time import MILLISECOND, SECOND
-from statecharts.policies.fields import GraceStep
+from statecharts.policies.fields import GraceTier
 from statecharts.policies.policy import Policies, Policy
 from tests.conftest import Broker
 
-SHORT_GRACE = Policy(name="short-grace", buffer_seconds=6, grace=(GraceStep(seconds=6),))
-PACE = replace(script.REAL, turn=(10,), bank=(0, 6), reaction=2)
+SHORT_GRACE = Policy(name="short-grace", buffer_seconds=6, grace=(GraceTier(seconds=6),))
+PACE = replace(script.REAL_TIME, turn=(10,), bank=(0, 6), reaction=2)
 """Keeps every step about two seconds away from a deadline, to tolerate a busy machine."""
 
 
 @pytest.mark.slow
 async def test_decisions_match_simulate(broker: Broker) -> None:
     policies = Policies({SHORT_GRACE.name: SHORT_GRACE}, SHORT_GRACE.name)
-    deals = game.every_turn([hand for hand in records.bundled() if hand.name.startswith("made")])
+    deals = game.deal_single_turns(
+        [hand for hand in records.load_bundled_hands() if hand.name.startswith("made")]
+    )
     transport, clock = RabbitTransport(broker.url), SystemClock()
-    options = Options(broker_stamps=broker.node.version.startswith("4."), settle_seconds=60)
-    worker = Worker(transport, policies, clock, options, make_log("json", "error"))
-    stop, tally = asyncio.Event(), Tally()
+    options = Options(
+        trust_broker_timestamps=broker.node.version.startswith("4."), outage_threshold_seconds=60
+    )
+    worker = Worker(transport, policies, clock, options, create_logger("json", "error"))
+    stop, tally = asyncio.Event(), RunRecorder()
     async with asyncio.TaskGroup() as tasks:
         tasks.create_task(worker.run(stop))
         await worker.ready.wait()
         connection = await transport.connect()
         start = clock.now() // MILLISECOND * MILLISECOND + SECOND
         engine = Engine(deals, run="test", seed=3, pace=PACE, policy=SHORT_GRACE, start=start)
-        await Live(engine, connection, clock, [tally]).run()
+        await LiveRun(engine, connection, clock, [tally]).run()
         await connection.close()
         stop.set()
     assert tally.turns == 55

@@ -113,7 +113,7 @@ async def test_what_is_swallowed_never_comes(proxy: Proxy, server: _Server) -> N
     client, leaving = await _connect(proxy), await _connect(proxy)
     await client.echo()
     await leaving.echo()
-    proxy.swallow()
+    proxy.blackhole()
     assert await client.hears_nothing()
     leaving.writer.close()
     late = await _connect(proxy)

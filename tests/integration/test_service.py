@@ -16,18 +16,18 @@ from actors import policy as policies
 from actors.broker.clock import SystemClock
 from actors.broker.rabbitmq import RabbitTransport
 from actors.broker.slots import routing_key
-from actors.broker.topology import DECISIONS, EVENTS, common
+from actors.broker.topology import DECISIONS, EVENTS, shared_topology
 from actors.broker.transport import (
     Binding,
     Connection,
     Delivery,
     Message,
-    Published,
+    PublishResult,
     Queue,
     Topology,
 )
 from tests.conftest import Broker
-from tests.support.otlp import collecting, spans_of
+from tests.support.otlp import otlp_collector, spans_of
 from tests.support.rabbitmq.proxy import Proxy
 from tests.support.service import Service
 from tests.support.workers import TURN, encode_event
@@ -50,7 +50,7 @@ class Engine:
         data = {**TURN, "turn_id": turn, "turn_seconds": 1, "to_call": 0, "policy": policy}
         body = encode_event("turn.started", turn, data, "t1/1", SystemClock().now(), **attributes)
         message = Message(EVENTS, routing_key("t1"), body)
-        assert await self._connection.publish(message) is Published.CONFIRMED
+        assert await self._connection.publish(message) is PublishResult.CONFIRMED
         return await asyncio.wait_for(self._outcomes[turn].get(), 60)
 
     def receive(self, delivery: Delivery) -> None:
@@ -64,7 +64,7 @@ async def engine(broker: Broker) -> AsyncIterator[Engine]:
     connection = await RabbitTransport(broker.url).connect()
     engine = Engine(connection)
     binding = Binding("engine", DECISIONS)
-    await connection.declare(Topology(common().exchanges, (Queue("engine"),), (binding,)))
+    await connection.declare(Topology(shared_topology().exchanges, (Queue("engine"),), (binding,)))
     await connection.consume("engine", engine.receive, prefetch=1000)
     yield engine
     await connection.close()
@@ -95,12 +95,12 @@ async def test_reconnects_and_handles_signals(broker: Broker, loop: str) -> None
 
 async def test_exits_with_one_line_if_broker_and_collector_are_unreachable() -> None:
     settings = {
-        "SEATWARDEN_GIVE_UP_SECONDS": "0",
+        "SEATWARDEN_RECONNECT_TIMEOUT_SECONDS": "0",
         "SEATWARDEN_TRACES": "otlp",
         "OTEL_EXPORTER_OTLP_ENDPOINT": "http://127.0.0.1:1",
     }
     async with Service("amqp://127.0.0.1:1/", settings, ["--log-level", "error"]) as service:
-        assert await service.ended() == 1
+        assert await service.wait_for_exit() == 1
         [line] = service.log_lines()
         assert "cannot connect" in line["text"]
 
@@ -138,7 +138,7 @@ async def test_sighup_reloads_policies_only_if_all_are_valid(
 
 async def test_decision_refers_to_the_exported_span(broker: Broker, engine: Engine) -> None:
     trace_id, parent_id = "a" * 32, "1" * 16
-    with collecting() as received:
+    with otlp_collector() as received:
         async with Service(broker.url, {**ONE_SHARD, "SEATWARDEN_TRACES": "otlp"}) as service:
             await service.wait_for("ready")
             decision = await engine.play(

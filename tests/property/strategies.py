@@ -27,9 +27,9 @@ VALUES: Mapping[str, list[Any]] = {
     "covers_bring_ins": [False, True],
     "covers_draws": [False, True],
     "covers_discards": [["Crazy Pineapple"], []],
-    "grace_needs": ["any_chip", "voluntary_chip", "nothing"],
-    "pot_that_counts": ["total", "main"],
-    "grace_counts_from": ["turn_end", "loss"],
+    "grace_eligibility": ["any_chip", "voluntary_chip", "nothing"],
+    "grace_pot_basis": ["total", "main"],
+    "grace_starts_at": ["turn_end", "loss"],
     "grace_uses_per_turn": [None, 1, 2],
     "grace_uses_per_hand": [None, 1],
     "budget.per": ["hand", "session", "table"],
@@ -41,12 +41,12 @@ VALUES: Mapping[str, list[Any]] = {
     "buffer_seconds": [3, 0, 1],
     "buffer_for": ["everyone", "away"],
     "free_check": ["at_turn_end", "after_grace", "never"],
-    "time_bank_while_away": ["in_grace_branch", "always", "never", "with_money_in_pot"],
+    "time_bank_while_disconnected": ["if_grace_eligible", "always", "never", "with_money_in_pot"],
     "min_seconds_after_return": [0, 5],
     "max_seconds_after_return": [None, 5, 20],
-    "away_before_turn": ["same", "no_grace"],
+    "disconnected_before_turn": ["same", "no_grace"],
     "away_status": ["not_offered", "check_else_fold", "fold"],
-    "connected_but_silent": ["check_else_fold", "engine"],
+    "on_connected_timeout": ["check_else_fold", "engine"],
     "storm.share": [0.5, 0.7],
     "storm.within_seconds": [10, 2],
     "storm.at_least_players": [20, 2],
@@ -60,7 +60,7 @@ VALUES: Mapping[str, list[Any]] = {
 them is given."""
 WITH_PARTS = ("budget", "all_in_protection", "storm", "advice")
 NOT_MODELLED = ("covers_discards", "storm")
-OF_NO_GRACE = {"buffer_seconds": 0, "time_bank_while_away": "never"}
+OF_NO_GRACE = {"buffer_seconds": 0, "time_bank_while_disconnected": "never"}
 """What keys are, if not given, where the ladder is empty: the model is told of it."""
 
 
@@ -85,7 +85,7 @@ def asks_for_the_loss(room: Mapping[str, Any]) -> bool:
     them is heard first does matter.
     """
     protection = room.get("all_in_protection") or {}
-    return room.get("grace_counts_from") == "loss" or bool(protection.get("not_for_reasons"))
+    return room.get("grace_starts_at") == "loss" or bool(protection.get("not_for_reasons"))
 
 
 def _is_one(room: Mapping[str, Any]) -> bool:

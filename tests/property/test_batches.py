@@ -12,31 +12,31 @@ import structlog
 from hypothesis import given
 from hypothesis import strategies as st
 
-from actors.broker.slots import TO_ALL, routing_key
+from actors.broker.slots import BROADCAST_KEY, routing_key
 from actors.broker.topology import EVENTS
 from actors.broker.transport import Delivery, Message
 from actors.shard.shard import Shard
-from actors.shard.snapshots import Picture, dump, load
+from actors.shard.snapshots import ShardSnapshot, dump, load
 from actors.worker.journal import Record
 from actors.worker.mailbox import Received
 from actors.worker.options import Options
-from actors.worker.processor import Intake
-from actors.worker.telemetry.metrics import Figures
+from actors.worker.processor import DeliveryProcessor
+from actors.worker.telemetry.metrics import Metrics
 from actors.worker.ticks import Ticker
 from statecharts.base.time import MILLISECOND, SECOND
 from statecharts.messages.batches import Batch, is_batch, split
-from statecharts.messages.errors import Refusal
+from statecharts.messages.errors import EventRejectedError
 from statecharts.messages.events import decode
 from tests.property.model import ModelEvent
 from tests.property.strategies import SEAT_EVENTS
 from tests.property.world import POLICIES, START, encoded
-from tests.support.messages import ANYTHING, BODIES
+from tests.support.messages import BODIES, JSON_VALUES
 from tests.support.telemetry import counts
 
 IN_A_BATCH = re.compile(r"element \d+ of the batch \(from 0\): ")
 LOG = structlog.wrap_logger(structlog.ReturnLogger())
 QUEUE = "shard"
-KEYS = st.sampled_from([routing_key("t1")] * 8 + [routing_key("another"), TO_ALL])
+KEYS = st.sampled_from([routing_key("t1")] * 8 + [routing_key("another"), BROADCAST_KEY])
 
 
 @st.composite
@@ -83,15 +83,15 @@ class Owner:
     options: Options
     now: int = START
     told: list[Message] = field(default_factory=list)
-    figures: Figures = field(default_factory=Figures)
+    figures: Metrics = field(default_factory=Metrics)
     covered: tuple[str, ...] = ()
 
     def __post_init__(self) -> None:
-        self.begin(Record(Picture({}, {})))
+        self.begin(Record(ShardSnapshot({}, {})))
 
     def begin(self, record: Record) -> None:
-        shard = Shard(POLICIES, max_clock_lag=2 * SECOND, timelines=True)
-        self.intake = Intake(shard, self.options, LOG, self.figures, record, self.now)
+        shard = Shard(POLICIES, max_clock_lag=2 * SECOND, record_histories=True)
+        self.intake = DeliveryProcessor(shard, self.options, LOG, self.figures, record, self.now)
         self.ticker = Ticker("owner")
 
     def tick(self) -> None:
@@ -103,22 +103,22 @@ class Owner:
 
     def take(self, deliveries: Iterable[Delivery]) -> None:
         for one in deliveries:
-            self.told += self.intake.take(Received(self.now, 0, one), self.now, self.ticker)
-        self.covered += self.intake.take_covered()
-        self.intake.committed()
+            self.told += self.intake.process(Received(self.now, 0, one), self.now, self.ticker)
+        self.covered += self.intake.drain_dedup_keys()
+        self.intake.report_committed()
 
     def picture(self) -> str:
         """All that the journal would say, as JSON."""
-        mark = self.intake.arrivals.mark
-        picture = replace(self.intake.shard.picture(), mark=mark)
-        timelines = [one.as_json() for one in self.intake.shard.take_timelines()]
+        mark = self.intake.arrivals.watermark
+        picture = replace(self.intake.shard.snapshot(), watermark=mark)
+        timelines = [one.as_json() for one in self.intake.shard.drain_timelines()]
         return IN_A_BATCH.sub("", json.dumps([dump(picture), timelines]))
 
     def take_over(self) -> None:
-        picture = replace(self.intake.shard.picture(), mark=self.intake.arrivals.mark)
+        picture = replace(self.intake.shard.snapshot(), watermark=self.intake.arrivals.watermark)
         again = load(json.loads(json.dumps(dump(picture))), POLICIES.by_digest)
-        alive = self.intake.sign_of_life
-        self.begin(Record(again, covered=self.covered, keep=1000, sign_of_life=alive))
+        alive = self.intake.last_heartbeat
+        self.begin(Record(again, dedup_keys=self.covered, dedup_window=1000, last_heartbeat=alive))
 
     def output(self) -> list[tuple[str, str, str, bytes, dict[str, object]]]:
         """What was told, where, and the headers."""
@@ -141,7 +141,7 @@ def fits(body: bytes) -> bool:
     """Whether bytes can stand among others in a batch, and alone are one message."""
     try:
         return not is_batch(body) and split(b"[" + body + b"]") == [body]
-    except Refusal:
+    except EventRejectedError:
         return False
 
 
@@ -161,7 +161,7 @@ def in_batches(bodies: Sequence[tuple[bytes, bool]]) -> list[bytes]:
 
 @given(GROUPS, st.booleans())
 def test_a_batch_is_its_events_one_by_one(groups: list[Group], stamps: bool) -> None:
-    options = Options(broker_stamps=stamps)
+    options = Options(trust_broker_timestamps=stamps)
     together, alone = Owner(options), Owner(options)
     together.tick()
     alone.tick()
@@ -194,9 +194,9 @@ def test_a_batch_is_its_events_one_by_one(groups: list[Group], stamps: bool) -> 
     assert _without(counts(together.figures.events), known) == _without(
         counts(alone.figures.events), known
     )
-    assert counts(together.figures.refusals) == counts(alone.figures.refusals)
+    assert counts(together.figures.rejections) == counts(alone.figures.rejections)
     assert counts(together.figures.decisions) == counts(alone.figures.decisions)
-    assert not together.intake.shard.faults
+    assert not together.intake.shard.internal_errors
     assert (
         counts(together.figures.internal_errors).total()
         == counts(alone.figures.internal_errors).total()
@@ -209,7 +209,9 @@ def _without(events: dict[tuple[str, str], int], known: tuple[str, str]) -> dict
     return {key: count for key, count in events.items() if key != known}
 
 
-@given(st.lists(ANYTHING, min_size=1, max_size=8), st.sampled_from([None, 1, "\t"]), st.booleans())
+@given(
+    st.lists(JSON_VALUES, min_size=1, max_size=8), st.sampled_from([None, 1, "\t"]), st.booleans()
+)
 def test_any_json_is_cut_out_as_it_stands(
     values: list[object], indent: int | str | None, ascii_: bool
 ) -> None:
@@ -232,10 +234,10 @@ def test_whatever_bytes_stand_in_a_batch_it_is_refused_or_each_of_its_elements_j
     whole = b"[" + before + b"," + body + after + b"]"
     try:
         batch = Batch(whole)
-    except Refusal:
+    except EventRejectedError:
         return
     for place in range(len(batch)):
         element = batch.element(place)
         assert element in whole
-        with suppress(Refusal):
+        with suppress(EventRejectedError):
             assert batch.event(place) == decode(element)

@@ -10,18 +10,23 @@ from hypothesis import example, given
 from hypothesis import strategies as st
 
 from actors.policy import simulate
-from actors.shard.shard import Shard, Verdict, refused
-from statecharts.messages.errors import Code, Refusal
+from actors.shard.shard import Shard, Verdict, build_rejection_notice
+from statecharts.messages.errors import EventRejectedError, RejectionCode
 from statecharts.messages.events import MAX_BYTES, MAX_DEPTH, MAX_DIGITS, Event, decode
 from statecharts.messages.outputs import EventRefused, Output
 from tests.property.model import SECOND, ModelEvent
 from tests.property.world import FOR_EVER, POLICIES, START, cloudevent, encoded, tell
-from tests.support.messages import BODIES, stamps
+from tests.support.messages import BODIES, boundary_timestamps
 
 # -- What must hold for each
 
 
-SENDERS = (Code.MALFORMED, Code.UNKNOWN_TYPE, Code.INVALID, Code.TOO_LARGE)
+SENDERS = (
+    RejectionCode.MALFORMED,
+    RejectionCode.UNKNOWN_TYPE,
+    RejectionCode.INVALID,
+    RejectionCode.TOO_LARGE,
+)
 """The codes of what a sender has done wrong in a message by itself."""
 
 
@@ -29,29 +34,29 @@ def taken(body: bytes) -> Event | EventRefused:
     """Decode a message; what is refused must be told in JSON, and never as a fault of ours."""
     try:
         return decode(body)
-    except Refusal as refusal:
-        notice = refused(refusal, START, "digest")
+    except EventRejectedError as refusal:
+        notice = build_rejection_notice(refusal, START, "digest")
         check_output(notice)
         assert notice.code in SENDERS
         return notice
 
 
 def check_output(output: Output) -> None:
-    written = json.loads(output.encoded())
+    written = json.loads(output.encode())
     assert written["specversion"] == "1.0"
     assert written["id"]
-    assert b"\n" not in output.encoded()
+    assert b"\n" not in output.encode()
     assert datetime.fromisoformat(written["time"]).tzinfo
 
 
 def apply(shard: Shard, event: Event, arrival: int) -> None:
     answer = shard.apply(event, arrival)
     assert answer.verdict in Verdict
-    assert not shard.faults
+    assert not shard.internal_errors
     for output in answer.outputs:
         check_output(output)
-    assert (answer.verdict is Verdict.REFUSED) == (answer.refusal is not None)
-    assert answer.refusal is None or answer.refusal.code is not Code.FAILED
+    assert (answer.verdict is Verdict.REJECTED) == (answer.rejection is not None)
+    assert answer.rejection is None or answer.rejection.code is not RejectionCode.FAILED
 
 
 def turn_of_another_table(shard: Shard) -> list[bytes]:
@@ -71,7 +76,7 @@ def turn_of_another_table(shard: Shard) -> list[bytes]:
         outputs += shard.fire(told.stamp)
         outputs += tell(shard, told, told.stamp).outputs
     outputs += shard.fire(FOR_EVER)
-    return [one.encoded() for one in outputs if one.table_id == "next"]
+    return [one.encode() for one in outputs if one.table_id == "next"]
 
 
 AS_EVER = turn_of_another_table(Shard(POLICIES))
@@ -163,7 +168,11 @@ def test_numbers_of_any_length_are_answered(digits: int, field: str) -> None:
 # -- Time
 
 
-@given(text=stamps(), arrival=st.sampled_from(["", None]) | stamps(), turn=st.booleans())
+@given(
+    text=boundary_timestamps(),
+    arrival=st.sampled_from(["", None]) | boundary_timestamps(),
+    turn=st.booleans(),
+)
 @example(text="0001-01-01T00:00:00+23:59", arrival=None, turn=True)
 @example(text="9999-12-31T23:59:59-23:59", arrival=None, turn=True)
 @example(text="8999-12-31T23:59:59.999999Z", arrival=None, turn=True)
@@ -176,9 +185,9 @@ def test_a_stamp_is_read_exactly_or_refused(text: str, arrival: str | None, turn
     if isinstance(event, Event):
         # Only whole microseconds are kept.
         exact = datetime.fromisoformat(text.upper())
-        assert datetime(1970, 1, 1, tzinfo=UTC) + timedelta(microseconds=event.stamp) == exact
+        assert datetime(1970, 1, 1, tzinfo=UTC) + timedelta(microseconds=event.timestamp) == exact
         shard = Shard(POLICIES)
-        apply(shard, event, event.stamp)
+        apply(shard, event, event.timestamp)
         for output in shard.fire(FOR_EVER):
             check_output(output)
     for line in simulate.run([json.dumps(message).encode()], Shard(POLICIES)):

@@ -105,24 +105,24 @@ LONG_COURSES: st.SearchStrategy[Course] = st.lists(
     max_size=8,
 ).map(lambda parts: [step for part in parts for step in part])
 LIMITED = rooms(
-    ["grace", "grace_needs", "grace_counts_from", "grace_uses_per_turn", "grace_uses_per_hand",
+    ["grace", "grace_eligibility", "grace_starts_at", "grace_uses_per_turn", "grace_uses_per_hand",
      "budget.per", "budget.seconds", "budget.refill_every_hands", "budget.refill_seconds",
      "all_in_protection.uses", "all_in_protection.not_for_reasons", "buffer_seconds", "buffer_for",
-     "free_check", "min_seconds_after_return", "max_seconds_after_return", "away_before_turn",
-     "away_status", "connected_but_silent", "advice.after"]
+     "free_check", "min_seconds_after_return", "max_seconds_after_return", "disconnected_before_turn",
+     "away_status", "on_connected_timeout", "advice.after"]
 )  # fmt: skip
 BUDGETED = rooms(
-    ["grace", "grace_needs", "grace_counts_from", "grace_uses_per_turn", "grace_uses_per_hand",
+    ["grace", "grace_eligibility", "grace_starts_at", "grace_uses_per_turn", "grace_uses_per_hand",
      "budget.per", "budget.seconds", "budget.refill_every_hands", "budget.refill_seconds",
      "all_in_protection.uses", "buffer_seconds", "buffer_for", "free_check",
-     "max_seconds_after_return", "away_before_turn", "advice.after", "advice.advise"]
+     "max_seconds_after_return", "disconnected_before_turn", "advice.after", "advice.advise"]
 )  # fmt: skip
 # A budget that counts from the loss, and hands that earn it again.
 FROM_LOSS: st.SearchStrategy[dict[str, Any]] = st.builds(
     lambda lasts, needs, budget, every: {
         "grace": [{"seconds": lasts}],
-        "grace_counts_from": "loss",
-        "grace_needs": needs,
+        "grace_starts_at": "loss",
+        "grace_eligibility": needs,
         "budget": {"seconds": budget, "per": "table", "refill_every_hands": every},
         "buffer_seconds": 0,
     },
@@ -285,7 +285,7 @@ class Ledger:
         elif one.to in ("disconnection_grace", "returned"):
             if used.counts_from is None:
                 used.counts_from = used.ended = one.at
-            if used.lost is None and self.room.get("grace_counts_from") == "loss":
+            if used.lost is None and self.room.get("grace_starts_at") == "loss":
                 used.lost = self._lost(one.turn_id, one.at, used.ended)
             is_shorter = one.until is not None and one.until > one.at
             used.times_away += (
@@ -313,7 +313,7 @@ class Ledger:
     def _see_used_up(self, one: DecisionMade) -> None:
         """Where nothing was left at the turn end the time from the loss until then is gone."""
         left = self._left(one.hand_id)
-        if left is None or self.room.get("grace_counts_from") != "loss":
+        if left is None or self.room.get("grace_starts_at") != "loss":
             return
         if self.room.get("grace_uses_per_hand") is not None:
             return  # it may be for those that none was his
@@ -386,7 +386,7 @@ class Ledger:
     course=[*BACK, *USED, ("hands", 1, 0, 1), ("again", 1, 0, 1), *BACK, *USED],
     room={
         "grace": [{"seconds": 10}],
-        "grace_counts_from": "loss",
+        "grace_starts_at": "loss",
         "budget": {"seconds": 10, "per": "table", "refill_every_hands": 60},
         "buffer_seconds": 0,
     },

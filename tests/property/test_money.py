@@ -8,7 +8,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 from pydantic import ValidationError
 
-from statecharts.base.money import check, in_big_blinds, is_zero
+from statecharts.base.money import in_big_blinds, is_zero, validate_amount
 from statecharts.messages.payloads import BettingTurn
 from tests.property.model import SECOND
 from tests.property.world import POLICIES
@@ -37,7 +37,7 @@ def is_amount(value: object) -> bool:
 @given(AMOUNTS | st.text())
 def test_amounts_are_digits_and_18_of_them_count(value: object) -> None:
     try:
-        taken = check(value)
+        taken = validate_amount(value)
     except ValueError:
         assert not is_amount(value)
     else:
@@ -73,13 +73,13 @@ def test_a_betting_turn_is_taken_if_its_money_makes_sense_and_computed_exactly(m
         assert not sensible
         return
     assert sensible
-    amounts = turn.in_one_unit()
+    amounts = turn.scaled_amounts()
     bet, mine, total = amounts.to_call, amounts.contributed, amounts.pot
     blind = amounts.big_blind
     exact = sum(map(Fraction, [pot, *sides]))
     assert (bet == 0, mine == 0) == (Fraction(to_call) == 0, Fraction(contributed) == 0)
     assert Fraction(total, blind) == exact / Fraction(big_blind)
-    grace = POLICIES.default.grace_for(total, blind, 0)
+    grace = POLICIES.default.grace_period(total, blind, 0)
     assert grace == (15 if exact < 5 * Fraction(big_blind) else 25) * SECOND
 
 
@@ -87,5 +87,5 @@ def test_a_betting_turn_is_taken_if_its_money_makes_sense_and_computed_exactly(m
 def test_five_big_blinds_are_five_big_blinds_however_large(blind: int, off: int) -> None:
     pot = 5 * blind + off
     assert (in_big_blinds(pot, blind) < 5) == (off < 0)
-    grace = POLICIES.default.grace_for(pot, blind, 0)
+    grace = POLICIES.default.grace_period(pot, blind, 0)
     assert grace == (15 if off < 0 else 25) * SECOND

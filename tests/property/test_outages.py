@@ -9,8 +9,8 @@ from hypothesis import strategies as st
 from actors.shard.shard import Shard
 from statecharts.base.states import State
 from statecharts.messages.outputs import DecisionMade, Output, SeatChanged
-from statecharts.model.context import Interruption
-from statecharts.policies.policy import WITHOUT_GRACE, Policies, Policy
+from statecharts.model.context import Outage
+from statecharts.policies.policy import NO_GRACE_DEFAULTS, Policies, Policy
 from tests.property.model import SECOND, ModelEvent
 from tests.property.world import (
     FOR_EVER,
@@ -24,16 +24,16 @@ from tests.property.world import POLICIES as BUNDLED
 SETTLE = 3 * SECOND
 OTHERS: dict[str, dict[str, object]] = {
     "away-only": {"buffer_for": "away"},
-    "always": {"time_bank_while_away": "always", "min_seconds_after_return": 10},
+    "always": {"time_bank_while_disconnected": "always", "min_seconds_after_return": 10},
     "after": {"min_seconds_after_return": 60},
-    "no-grace": {"away_before_turn": "no_grace"},
-    "never": {"time_bank_while_away": "never", "buffer_seconds": 0.5},
-    "no-buffer": {"buffer_seconds": 0, "time_bank_while_away": "with_money_in_pot"},
+    "no-grace": {"disconnected_before_turn": "no_grace"},
+    "never": {"time_bank_while_disconnected": "never", "buffer_seconds": 0.5},
+    "no-buffer": {"buffer_seconds": 0, "time_bank_while_disconnected": "with_money_in_pot"},
     "fresh": {"min_seconds_after_return": 10, "max_seconds_after_return": 10},
     "capped": {"max_seconds_after_return": 4, "buffer_for": "away"},
-    "check-late": {"free_check": "after_grace", "grace_needs": "nothing"},
+    "check-late": {"free_check": "after_grace", "grace_eligibility": "nothing"},
     "no-check": {"free_check": "never", "buffer_seconds": 0, "grace": [{"turn_time_factor": 2}]},
-    "no-ladder": {"grace": [], **WITHOUT_GRACE, "time_bank_while_away": "always"},
+    "no-ladder": {"grace": [], **NO_GRACE_DEFAULTS, "time_bank_while_disconnected": "always"},
 }
 POLICIES = Policies(
     {
@@ -116,7 +116,7 @@ def told(
     return sorted(events, key=lambda event: event[1])
 
 
-def play(events: list[tuple[ModelEvent, int]], *interruptions: Interruption) -> list[Output]:
+def play(events: list[tuple[ModelEvent, int]], *interruptions: Outage) -> list[Output]:
     """Play events in virtual time; those of an interruption are read when it is over.
 
     The service may have been away: what it knew comes from a snapshot.
@@ -129,17 +129,17 @@ def play(events: list[tuple[ModelEvent, int]], *interruptions: Interruption) -> 
         while to_come and to_come[0].start <= at:
             one = to_come.pop(0)
             outputs.extend(shard.fire(one.start))
-            outputs.extend(shard.interrupt(one, one.end - SETTLE))
+            outputs.extend(shard.apply_outage(one, one.end - SETTLE))
             shard = restored(shard)
 
     for one, at in events:
         interrupt_until(at)
         outputs += shard.fire(at)
         outputs += tell(shard, one, at).outputs
-        assert not shard.faults
+        assert not shard.internal_errors
     interrupt_until(FOR_EVER)
     outputs += shard.fire(FOR_EVER)
-    assert not shard.faults
+    assert not shard.internal_errors
     return outputs
 
 
@@ -149,10 +149,10 @@ def decision(outputs: list[Output]) -> DecisionMade | None:
     return found[0] if found else None
 
 
-def breaks(start: float, seconds: float) -> Interruption:
+def breaks(start: float, seconds: float) -> Outage:
     """Return an interruption of so many seconds, and the time to settle after it."""
     begin = START + int(start * SECOND)
-    return Interruption(begin, begin + int(seconds * SECOND) + SETTLE)
+    return Outage(begin, begin + int(seconds * SECOND) + SETTLE)
 
 
 BREAKS = st.lists(
@@ -201,7 +201,7 @@ def test_an_interruption_gives_a_player_more_time_and_never_less(
     turn: dict[str, Any],
     early: float,
     late: float,
-    interruptions: list[Interruption],
+    interruptions: list[Outage],
 ) -> None:
     events = told(words, turn, early=early, late=late)
     without, with_it = decision(play(events)), decision(play(events, *interruptions))
@@ -277,7 +277,7 @@ def test_an_interruption_gives_a_player_more_time_and_never_less(
 def test_what_a_moved_turn_end_comes_to(
     words: list[Word],
     turn: dict[str, Any],
-    interruption: Interruption,
+    interruption: Outage,
     states: list[tuple[str, float, float | None]],
     rule: str,
 ) -> None:

@@ -21,9 +21,9 @@ from hypothesis import strategies as st
 import statecharts
 from actors import policy as policies
 from actors.policy import scenarios, validation
-from actors.policy.descriptions import HEADINGS, explained, under
-from actors.policy.diff import differences
-from actors.policy.diff import given as given_by
+from actors.policy.descriptions import HEADINGS, describe_policy, describe_section
+from actors.policy.diff import diff_policies
+from actors.policy.diff import possible_rules as given_by
 from actors.policy.scenarios import Scenario
 from statecharts.policies.policy import Policy
 from statecharts.policies.rules import Rule
@@ -194,7 +194,7 @@ def test_a_policy_is_refused_for_a_contradiction_or_works(part: int) -> None:
     worked = 0
     for number, keys in enumerate(MADE[part::STRIDE]):
         file = _file(keys)
-        policy, faults = validation.read(yaml.safe_dump(file, sort_keys=False))
+        policy, faults = validation.validate_text(yaml.safe_dump(file, sort_keys=False))
         if policy is None:
             assert faults
             named = {fault.key.partition(",")[0] for fault in faults if fault.reason}
@@ -207,7 +207,7 @@ def test_a_policy_is_refused_for_a_contradiction_or_works(part: int) -> None:
 
 def _check(policy: Policy, scenario: Scenario) -> None:
     known = policies.with_default(policy)
-    came = {one.what: one.came for one in scenarios.play(scenario, known)}
+    came = {one.kind: one.actual for one in scenarios.run_scenario(scenario, known)}
     assert "refused" not in came
     decided = {(one[2]["table"], one[2]["turn_id"]): one for one in came["decisions"]}
     assert len(decided) == len(came["decisions"])
@@ -215,9 +215,11 @@ def _check(policy: Policy, scenario: Scenario) -> None:
     last = {(one[3]["table"], one[3]["seat"]): one[1] for one in came["states"]}
     assert set(last.values()) <= {"auto_action", "idle"}
     assert "advice" not in came or policy.advice
-    told = [{*dict(explained(policy, assumed=assumed))} for assumed in (False, True)]
-    assert set.union(*told) == {heading for heading in HEADINGS if under(heading, policy) != "-"}
-    assert not [*differences(policy, policy)]
+    told = [{*dict(describe_policy(policy, assumed=assumed))} for assumed in (False, True)]
+    assert set.union(*told) == {
+        heading for heading in HEADINGS if describe_section(heading, policy) != "-"
+    }
+    assert not [*diff_policies(policy, policy)]
 
 
 BUNDLED = [
@@ -247,7 +249,7 @@ def test_whatever_a_file_holds_it_is_a_policy_or_has_faults(
     for place, length, piece in changes:
         at = place % (len(text) + 1)
         text = text[:at] + piece + text[at + length :]
-    policy, faults = validation.read(text)
+    policy, faults = validation.validate_text(text)
     assert (policy is None) == bool(faults)
     lines = text.count("\n") + 2 + sum(map(text.count, "\r\x85\u2028\u2029"))
     assert all(1 <= fault.line <= lines and fault.key and fault.reason for fault in faults)
@@ -258,4 +260,4 @@ def test_each_value_of_each_key_works_somewhere() -> None:
         for value in values:
             if not _is_usual(key, value):
                 files = (yaml.safe_dump(_file(keys)) for keys in MADE if keys.get(key) == value)
-                assert any(validation.read(file)[0] for file in files), (key, value)
+                assert any(validation.validate_text(file)[0] for file in files), (key, value)

@@ -16,4 +16,4 @@ CASES = [(known, case) for known, cases in map(scenarios.load, FILES) for case i
     ("known", "case"), [pytest.param(known, case, id=case.name) for known, case in CASES]
 )
 def test_regression(known: Policies, case: Scenario) -> None:
-    assert scenarios.play(case, known) == []
+    assert scenarios.run_scenario(case, known) == []

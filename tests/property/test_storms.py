@@ -9,7 +9,7 @@ from hypothesis import strategies as st
 from actors.shard.shard import Shard
 from statecharts.base.states import State
 from statecharts.messages.outputs import ConnectionStorm, DecisionMade, Output
-from statecharts.model.context import Interruption
+from statecharts.model.context import Outage
 from statecharts.policies.policy import Policies, Policy
 from tests.property.model import ModelEvent, seconds
 from tests.property.world import FOR_EVER, START, check_forecasts, restored, tell
@@ -50,7 +50,7 @@ KEYS = st.fixed_dictionaries(
     {"grace": st.sampled_from([[{"seconds": 5}], []])},
     optional={
         "budget": st.just({"seconds": 8, "per": "table"}),
-        "grace_counts_from": st.just("turn_end"),
+        "grace_starts_at": st.just("turn_end"),
         "all_in_protection": st.just({"uses": 1}),
         "free_check": st.just("never"),
         "max_seconds_after_return": st.just(4),
@@ -62,7 +62,7 @@ KEYS = st.fixed_dictionaries(
 LEFT_OR_NOT = st.builds(
     lambda keys, left: keys | left,
     KEYS,
-    st.sampled_from([{}, {"connected_but_silent": "engine"}]),
+    st.sampled_from([{}, {"on_connected_timeout": "engine"}]),
 )
 
 
@@ -105,14 +105,14 @@ def _told(events: Iterable[Event]) -> list[tuple[ModelEvent, int]]:
 def _play(
     known: Policies, told: list[tuple[ModelEvent, int]], *,
     restarts: Iterable[int] = (), again: Iterable[int] = (), is_slow: bool = False,
-    interruption: Interruption | None = None,
+    interruption: Outage | None = None,
 ) -> list[Output]:  # fmt: skip
     """Play events; some come again, the shard is taken over by others, or fires what it must."""
     shard, outputs = Shard(known), list[Output]()
     for number, (one, at) in enumerate(told):
         if interruption and interruption.start <= at:
             outputs += shard.fire(interruption.start)
-            outputs += shard.interrupt(interruption, interruption.end - SETTLE)
+            outputs += shard.apply_outage(interruption, interruption.end - SETTLE)
             interruption = None
         if not is_slow:
             outputs += shard.fire(at)
@@ -122,7 +122,7 @@ def _play(
         if number in again:
             outputs += tell(shard, told[number // 2][0], at).outputs
     outputs += shard.fire(FOR_EVER)
-    assert not shard.faults
+    assert not shard.internal_errors
     return outputs
 
 
@@ -132,7 +132,7 @@ def _in_order(outputs: list[Output]) -> list[bytes]:
         one.model_copy(update={"late_ms": 0}) if isinstance(one, DecisionMade) else one
         for one in outputs
     ]
-    return [one.encoded() for one in sorted(in_time, key=lambda one: (one.at, one.subject or ""))]
+    return [one.encode() for one in sorted(in_time, key=lambda one: (one.at, one.subject or ""))]
 
 
 @given(events=EVENTS, keys=KEYS)
@@ -210,7 +210,7 @@ def test_a_storm_does_not_hang_on_what_an_interruption_keeps_open(
 ) -> None:
     told, known = _told(events), _known(keys, 20)
     begin = START + seconds(begins)
-    interruption = Interruption(begin, begin + seconds(lasts) + SETTLE)
+    interruption = Outage(begin, begin + seconds(lasts) + SETTLE)
     without, interrupted = _play(known, told), _play(known, told, interruption=interruption)
     assert _storms(interrupted) == _storms(without)
     decided, unheld = _decided(without), _decided(_play(_known(keys, 0), told))
@@ -231,7 +231,7 @@ def test_forecasts_allow_for_storms_and_outages(
         shard.fire(at)
         tell(shard, one, at)
         if cut and number == len(events) // 2:
-            shard.interrupt(Interruption(at, at + 6_000_000), at)
+            shard.apply_outage(Outage(at, at + 6_000_000), at)
         check_forecasts(shard)
 
 
@@ -243,7 +243,7 @@ def test_a_decided_turn_has_no_forecast() -> None:
     tell(shard, one, at)
     assert check_forecasts(shard) == 1
     shard.fire(FOR_EVER)
-    assert shard.states[State.AUTO_ACTION] == 1
+    assert shard.state_counts[State.AUTO_ACTION] == 1
     assert check_forecasts(shard) == 0
 
 

@@ -13,13 +13,13 @@ from typing import Any
 
 from hypothesis import note
 
-from actors.policy import bundled
-from actors.policy.diff import given
-from actors.shard.shard import Applied, Shard, Verdict
-from actors.shard.snapshots import dump, load, surroundings
-from statecharts.machine import outlook
+from actors.policy import load_bundled
+from actors.policy.diff import possible_rules
+from actors.shard.shard import EventResult, Shard, Verdict
+from actors.shard.snapshots import build_context, dump, load
+from statecharts.machine import forecast_decision
 from statecharts.messages.events import decode
-from statecharts.messages.outputs import DecisionMade, OfATurn, Output, SeatAdvice, SeatChanged
+from statecharts.messages.outputs import DecisionMade, Output, SeatAdvice, SeatChanged, TurnOutput
 from statecharts.policies.policy import Policies, Policy
 from tests.property.model import (
     MILLISECOND,
@@ -33,7 +33,7 @@ from tests.property.model import (
     turns,
 )
 
-POLICIES = bundled()
+POLICIES = load_bundled()
 START = 1_767_225_600 * SECOND
 """Midnight, 1 January 2026."""
 FOR_EVER = 1 << 62
@@ -88,7 +88,7 @@ class World:
         assert _bytes(fired) == _bytes(self.restarted.fire(self.now))
         self.outputs += fired
 
-    def tell(self, told: ModelEvent) -> Applied:
+    def tell(self, told: ModelEvent) -> EventResult:
         """Tell an event that arrives now; it gets an id if it has none."""
         told = replace(told, id=told.id or f"e{len(self.told)}")
         self.told.append((told, self.now))
@@ -100,9 +100,9 @@ class World:
         self.slow_outputs += slow.outputs
 
         assert answer.verdict in Verdict
-        assert (answer.verdict is Verdict.REFUSED) == (answer.refusal is not None)
+        assert (answer.verdict is Verdict.REJECTED) == (answer.rejection is not None)
         assert answer.reason or answer.verdict is Verdict.APPLIED
-        code = answer.refusal.code.value if answer.refusal else None
+        code = answer.rejection.code.value if answer.rejection else None
         assert code == expected, self._scenario([])
         assert _bytes(answer.outputs) == _bytes(again.outputs)
         for other in (again, slow):
@@ -119,7 +119,11 @@ class World:
 
     def check(self, fired: int | None = None) -> None:
         """Compare what the shard has said with the model, and nothing has failed."""
-        assert not self.shard.faults + self.restarted.faults + self.slow.faults
+        assert (
+            not self.shard.internal_errors
+            + self.restarted.internal_errors
+            + self.slow.internal_errors
+        )
         found = steps(self.outputs)
         seats = {(t.table, t.seat) for t, _ in self.told if t.seat} | found.keys()
         for table, seat in sorted(seats):
@@ -147,7 +151,7 @@ class World:
     def _check_numbers(self) -> None:
         latest: dict[tuple[str, int], int] = {}
         for one in self.outputs:
-            if isinstance(one, OfATurn):
+            if isinstance(one, TurnOutput):
                 seat = (one.table_id, one.seat)
                 assert one.seq > latest.get(seat, 0)
                 latest[seat] = one.seq
@@ -166,11 +170,11 @@ class World:
         last += seconds(data.get("time_bank_seconds", 0))
         policy = self.policies.default
         longest = max(
-            (step.lasts(seconds(data["turn_seconds"])) for step in policy.grace), default=0
+            (step.duration(seconds(data["turn_seconds"])) for step in policy.grace), default=0
         )
         if not any(h.event.type in CLOCK for h in self.model.history):
-            assert one.at <= last + policy.buffer + longest + policy.after_return
-        assert one.rule in given(policy)
+            assert one.at <= last + policy.buffer + longest + policy.min_after_reconnect
+        assert one.rule in possible_rules(policy)
         if one.rule in ("check-available", "nothing-in-pot", "no-grace"):
             known = [h for h in self.model.history if h.n <= turn.n or h.at <= one.at]
             assert not presence.connected(self.model, turn, known, one.at)
@@ -207,7 +211,7 @@ def _is_elsewhere(world: World, told: ModelEvent) -> bool:
 
 def restored(shard: Shard) -> Shard:
     """Return a new shard restored from a JSON snapshot of this one."""
-    snapshot = shard.picture()
+    snapshot = shard.snapshot()
     loaded = load(json.loads(json.dumps(dump(snapshot))), shard.policies.by_digest)
     assert loaded == snapshot
     successor = Shard(shard.policies, max_clock_lag=shard.max_clock_lag)
@@ -217,14 +221,14 @@ def restored(shard: Shard) -> Shard:
 
 def check_forecasts(shard: Shard) -> int:
     """Assert that the forecasts match the decisions that follow, and return their number."""
-    snapshot = shard.picture()
+    snapshot = shard.snapshot()
     forecasts = []
     for (table_id, _), seat in snapshot.seats.items():
         table = snapshot.tables[table_id]
         assert seat is not None
         assert table is not None
         before = seat.value.copy()
-        if decision := outlook(seat.value, surroundings(snapshot, table.value)):
+        if decision := forecast_decision(seat.value, build_context(snapshot, table.value)):
             forecasts.append(decision)
         assert seat.value == before
     outputs = restored(shard).fire(FOR_EVER)
@@ -256,7 +260,7 @@ def encoded(told: ModelEvent) -> bytes:
     return json.dumps(cloudevent(told)).encode()
 
 
-def tell(shard: Shard, told: ModelEvent, at: int) -> Applied:
+def tell(shard: Shard, told: ModelEvent, at: int) -> EventResult:
     return shard.apply(decode(encoded(told)), at)
 
 
@@ -304,13 +308,13 @@ def _by_seat(outputs: Iterable[Output]) -> dict[tuple[str, int], list[Output]]:
         for one in outputs
     )
     for one in in_time:
-        if isinstance(one, OfATurn):
+        if isinstance(one, TurnOutput):
             found[one.table_id, one.seat].append(one)
     return found
 
 
 def _bytes(outputs: Iterable[Output]) -> list[bytes]:
-    return [one.encoded() for one in outputs]
+    return [one.encode() for one in outputs]
 
 
 # -- For a reader

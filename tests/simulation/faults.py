@@ -49,7 +49,7 @@ def _process_of(world: World, shard: int) -> Process | None:
         (
             one
             for one in world.processes.values()
-            if lease is not None and one.connection is lease._work.connection
+            if lease is not None and one.connection is lease._context.connection
         ),
         None,
     )
@@ -114,7 +114,7 @@ async def _overtake(world: World, process: Process, fault: Fault) -> None:
         return
     if world.chance.random() < 0.5:
         world.later(_lag(world, process, fault))
-    world.broker.usurp(world.layout.queue(fault.target))
+    world.broker.force_failover(world.layout.queue(fault.target))
     await asyncio.sleep(min(fault.seconds, 4.0) * world.chance.choice((0.01, 0.1, 1)))
     if not process.is_dead:
         world.loop.thaw(process.name)
@@ -181,8 +181,8 @@ _OF_THE_BROKER: dict[str, tuple[Callable[[SimBroker], None], Callable[[SimBroker
     "stop the broker": (SimBroker.stop, SimBroker.start),
 }
 _OF_A_QUEUE: dict[str, Callable[[SimBroker, str], None]] = {
-    "usurp": SimBroker.usurp,
-    "return unnoticed": SimBroker.return_unnoticed,
+    "usurp": SimBroker.force_failover,
+    "return unnoticed": SimBroker.requeue_unacknowledged,
 }
 _OF_A_WORKER: dict[str, Callable[[World, Process, Fault], Any]] = {
     "crash": _crash,

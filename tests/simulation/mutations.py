@@ -18,9 +18,9 @@ from actors.worker.journal import Journal
 from actors.worker.journal.records import RECORD
 from actors.worker.lease import Lease
 from actors.worker.mailbox import Received
-from actors.worker.processor import Intake, _element
+from actors.worker.processor import DeliveryProcessor, _element
 from statecharts.messages.batches import Batch
-from statecharts.messages.errors import Refusal
+from statecharts.messages.errors import EventRejectedError
 from statecharts.messages.events import Event
 from statecharts.model import seat
 from statecharts.model.seat import Turn
@@ -33,7 +33,7 @@ def _publish_before_commit() -> Iterator[None]:
 
     async def commits(lease: Lease, messages: list[Message]) -> None:
         for message in messages:
-            await lease._work.connection.publish(message)
+            await lease._context.connection.publish(message)
         await commit(lease, messages)
 
     with mock.patch.object(Lease, "_commit", commits):
@@ -43,7 +43,7 @@ def _publish_before_commit() -> Iterator[None]:
 @contextmanager
 def _ack_before_commit() -> Iterator[None]:
     """Acknowledge deliveries before they are journaled."""
-    next_group = Lease._next_group
+    next_group = Lease._next_batch
 
     def takes(lease: Lease) -> tuple[list[Received], list[Delivery]]:
         group, suspects = next_group(lease)
@@ -64,7 +64,7 @@ def _ack_before_commit() -> Iterator[None]:
             await acknowledge(consumer, tag, multiple=multiple)
 
     with (
-        mock.patch.object(Lease, "_next_group", takes),
+        mock.patch.object(Lease, "_next_batch", takes),
         mock.patch.object(MemoryConsumer, "acknowledge", acknowledges),
     ):
         yield
@@ -76,13 +76,13 @@ def _confirm_as_commit() -> Iterator[None]:
 
     async def confirmed(journal: Journal, message: Message) -> None:
         await journal._publish(message)
-        awaited = journal._awaited
-        is_first = journal._checkpoint.wants_all_keys and not journal._keys
+        awaited = journal._pending
+        is_first = journal._checkpoint.needs_all_keys and not journal._keys
         if message.kind == RECORD and awaited and not awaited.read_back.done() and not is_first:
             awaited.read_back.set_result(0)
 
     def send(journal: Journal, message: Message) -> asyncio.Task[None]:
-        return journal._ask(confirmed(journal, message))
+        return journal._spawn(confirmed(journal, message))
 
     with mock.patch.object(Journal, "_send", send):
         yield
@@ -91,26 +91,26 @@ def _confirm_as_commit() -> Iterator[None]:
 @contextmanager
 def _no_deduplication() -> Iterator[None]:
     """Apply redeliveries again."""
-    take = Intake.take
+    take = DeliveryProcessor.process
 
-    def takes(intake: Intake, received: Received, *arguments: Any) -> list[Message]:
+    def takes(intake: DeliveryProcessor, received: Received, *arguments: Any) -> list[Message]:
         new = replace(received.delivery, redelivered=False)
         return take(intake, received._replace(delivery=new), *arguments)
 
-    with mock.patch.object(Intake, "take", takes):
+    with mock.patch.object(DeliveryProcessor, "process", takes):
         yield
 
 
 @contextmanager
 def _wall_clock_deadlines() -> Iterator[None]:
     """Fire deadlines by the wall clock, ahead of the backlog."""
-    notice = Intake.notice_interruption
+    notice = DeliveryProcessor.detect_outage
 
-    def notices(intake: Intake, arrival: int, now: int) -> list[Message]:
+    def notices(intake: DeliveryProcessor, arrival: int, now: int) -> list[Message]:
         messages = notice(intake, arrival, now)
-        return [*messages, *intake._told(intake.shard.fire(now, now))]
+        return [*messages, *intake._emit(intake.shard.fire(now, now))]
 
-    with mock.patch.object(Intake, "notice_interruption", notices):
+    with mock.patch.object(DeliveryProcessor, "detect_outage", notices):
         yield
 
 
@@ -118,11 +118,11 @@ def _wall_clock_deadlines() -> Iterator[None]:
 def _no_outage_detection() -> Iterator[None]:
     """Leave deadlines unchanged after an outage."""
 
-    def notices(intake: Intake, arrival: int, _: int) -> list[Message]:
-        intake.sign_of_life = intake.sign_of_life or arrival
+    def notices(intake: DeliveryProcessor, arrival: int, _: int) -> list[Message]:
+        intake.last_heartbeat = intake.last_heartbeat or arrival
         return []
 
-    with mock.patch.object(Intake, "notice_interruption", notices):
+    with mock.patch.object(DeliveryProcessor, "detect_outage", notices):
         yield
 
 
@@ -155,19 +155,19 @@ def _reject_rest_of_batch() -> Iterator[None]:
 @contextmanager
 def _partial_batch_commit() -> Iterator[None]:
     """Commit a batch after its first event and defer the rest to the next delivery."""
-    take = Intake.take
-    waiting: WeakKeyDictionary[Intake, list[Any]] = WeakKeyDictionary()
+    take = DeliveryProcessor.process
+    waiting: WeakKeyDictionary[DeliveryProcessor, list[Any]] = WeakKeyDictionary()
 
-    def takes(intake: Intake, *arguments: Any) -> list[Message]:
+    def takes(intake: DeliveryProcessor, *arguments: Any) -> list[Message]:
         rest = waiting.pop(intake, ())
-        messages = [message for one in rest for message in intake._event(*one)]
+        messages = [message for one in rest for message in intake._process_event(*one)]
         return [*messages, *take(intake, *arguments)]
 
-    def batch(intake: Intake, delivery: Delivery, now: int) -> list[Message]:
+    def batch(intake: DeliveryProcessor, delivery: Delivery, now: int) -> list[Message]:
         try:
             opened = Batch(delivery.body)
-        except Refusal as refusal:
-            return intake._refused(delivery, refusal, now)
+        except EventRejectedError as refusal:
+            return intake._reject(delivery, refusal, now)
         first, *waiting[intake] = [
             (
                 partial(opened.event, place),
@@ -177,9 +177,12 @@ def _partial_batch_commit() -> Iterator[None]:
             )
             for place in range(len(opened))
         ]
-        return intake._event(*first)
+        return intake._process_event(*first)
 
-    with mock.patch.object(Intake, "take", takes), mock.patch.object(Intake, "_batch", batch):
+    with (
+        mock.patch.object(DeliveryProcessor, "process", takes),
+        mock.patch.object(DeliveryProcessor, "_process_batch", batch),
+    ):
         yield
 
 
@@ -209,7 +212,7 @@ MUTATIONS = {
         r"\d+ acknowledged, \d+ covered",
         ("crash at a step", "cut"),
         # The last delivery of a batch is never acknowledged, so only larger batches lose events.
-        {"prefetch": 50, "group": 50, "gather_seconds": 0.5},
+        {"prefetch": 50, "group": 50, "commit_interval_seconds": 0.5},
         first_seed=24,
     ),
     "confirm-as-commit": Mutation(_confirm_as_commit, UNCOMMITTED_OUTPUT, ("overtake",)),

@@ -20,7 +20,7 @@ from actors.broker.memory.broker import Consumer, Peer
 from actors.broker.memory.client import Pipe
 from actors.broker.memory.directory import Store
 from actors.broker.memory.queues import Stream
-from actors.broker.transport import CannotConnect, Delivery, Message, Published, Since
+from actors.broker.transport import ConnectError, Delivery, Message, PublishResult, StreamPosition
 from tests.simulation.loop import context_of
 
 
@@ -45,13 +45,13 @@ class SimPipe(Pipe):
         self._stalled = False
         while self._behind:
             self._behind -= 1
-            self._loop.call_soon(self._let_through, context=self._context.copy())
+            self._loop.call_soon(self._run_next, context=self._context.copy())
 
-    def _let_through(self) -> None:
+    def _run_next(self) -> None:
         if self._stalled:
             self._behind += 1
         else:
-            super()._let_through()
+            super()._run_next()
 
 
 @dataclass(frozen=True, slots=True)
@@ -65,9 +65,9 @@ class Taken:
 class SimBroker(MemoryBroker):
     """A broker that remembers what every queue has taken, and what was acknowledged of it."""
 
-    def __init__(self, clock: Clock, *, stamps: bool, lag: Callable[[], float] | None) -> None:
+    def __init__(self, clock: Clock, *, timestamps: bool, lag: Callable[[], float] | None) -> None:
         """`lag`: by how many seconds a delivery may come later than other answers of the broker."""
-        super().__init__(clock, stamps=stamps)
+        super().__init__(clock, timestamps=timestamps)
         self._lag = lag
         self.node: Callable[[], int] = int
         """By how many milliseconds the clock is wrong by which the next message is stamped."""
@@ -81,16 +81,16 @@ class SimBroker(MemoryBroker):
         """Whether it takes nothing in."""
         return self._blocked
 
-    def _put(self, message: Message, targets: Iterable[Store]) -> Published:
+    def _put(self, message: Message, targets: Iterable[Store]) -> PublishResult:
         at = self._clock.now() // 1_000 + self.node()
-        if self._stamps:
+        if self._timestamps:
             message = replace(message, headers={**message.headers, "timestamp_in_ms": at})
-        answer = Published.RETURNED
+        answer = PublishResult.RETURNED
         for store in targets:
             if not isinstance(store, Stream):
                 self.history[store.properties.name].append(Taken(message, at))
             store.put(message)
-            answer = Published.CONFIRMED
+            answer = PublishResult.CONFIRMED
         return answer
 
     def subscribe(
@@ -98,14 +98,14 @@ class SimBroker(MemoryBroker):
         connection: Peer,
         name: str,
         prefetch: int,
-        hand: Callable[[Delivery], None],
-        since: Since | None,
+        deliver: Callable[[Delivery], None],
+        since: StreamPosition | None,
     ) -> Consumer | None:
         # Order holds within a channel only: a confirm may overtake what a reader is yet to see.
         channel = SimPipe(self._lag, context_of(""))
         if since is not None:
             self.readers[connection].append(channel)
-        return super().subscribe(connection, name, prefetch, partial(channel.put, hand), since)
+        return super().subscribe(connection, name, prefetch, partial(channel.put, deliver), since)
 
     def acknowledge(
         self, connection: Peer, subscriber: Consumer, tag: int, *, multiple: bool
@@ -169,6 +169,6 @@ class SimTransport(MemoryTransport):
     async def connect(self) -> SimConnection:
         await asyncio.sleep(self._latency() if self._latency else 0)
         if self.is_split or not self._broker.is_running:
-            raise CannotConnect("the broker cannot be reached")
+            raise ConnectError("the broker cannot be reached")
         self.connection = SimConnection(self._broker, self._latency, self._process)
         return self.connection

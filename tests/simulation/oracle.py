@@ -13,20 +13,20 @@ from dataclasses import dataclass, field, replace
 from typing import Any
 
 from actors.broker.memory.queues import Stream
-from actors.broker.slots import is_addressed_right
-from actors.broker.topology import DEAD, DEAD_LETTERS, DECISIONS
+from actors.broker.slots import is_routed_correctly
+from actors.broker.topology import DEAD_LETTER_EXCHANGE, DEAD_LETTERS, DECISIONS
 from actors.broker.transport import Delivery, Message
 from actors.worker import messages
 from actors.worker.journal import records
-from actors.worker.journal.reader import Counting
-from actors.worker.processor import key_of
-from actors.worker.ticks import KIND, PROBE
+from actors.worker.journal.reader import FencingFilter
+from actors.worker.processor import dedup_key
+from actors.worker.ticks import PROBE_TYPE, TICK_TYPE
 from statecharts.base.time import MILLISECOND, from_rfc3339, from_seconds, to_rfc3339
 from statecharts.chart import GRACE
-from statecharts.messages.errors import Refusal
+from statecharts.messages.errors import EventRejectedError
 from statecharts.messages.events import decode
 from statecharts.messages.outputs import ConnectionStorm, Output, SeatChanged
-from statecharts.model.context import Interruption
+from statecharts.model.context import Outage
 from tests.simulation.plan import START
 from tests.simulation.recorder import Act, Fired, Noticed, Took
 from tests.simulation.replay import Arrived, Replay
@@ -54,10 +54,10 @@ class Book:
         """All that was to be sent."""
         for record in self.records:
             for entry in record["outbox"]:
-                yield records.outgoing(entry).message
+                yield records.load_outbox_entry(entry).message
 
     @property
-    def interruptions(self) -> list[Interruption]:
+    def interruptions(self) -> list[Outage]:
         """All that were noticed."""
         return [act.interruption for act in self.acts if isinstance(act, Noticed)]
 
@@ -68,7 +68,7 @@ class Oracle:
     def __init__(self, world: World) -> None:
         self.faults: list[str] = []
         self._world = world
-        self._exact = world.plan.options.broker_stamps
+        self._exact = world.plan.options.trust_broker_timestamps
         self._published = [taken.message for taken in world.broker.history[BACKEND]]
 
     def judge(self) -> list[str]:
@@ -126,7 +126,7 @@ class Oracle:
             self._fault(f"published, but in no record that counts: {body!r}")
         for body in to_tell - told:
             self._fault(f"in a record that counts, but never published: {body!r}")
-        dead = {one.body for one in outbox if one.exchange == DEAD}
+        dead = {one.body for one in outbox if one.exchange == DEAD_LETTER_EXCHANGE}
         buried = {taken.message.body for taken in self._world.broker.history[DEAD_LETTERS]}
         if dead != buried:
             self._fault(f"dead letters {buried}, the journals have {dead}")
@@ -134,17 +134,19 @@ class Oracle:
     # -- What was taken
 
     def _book(self, journal: str) -> Book:
-        stream = self._world.broker._names[journal]
+        stream = self._world.broker._directory[journal]
         assert isinstance(stream, Stream)
-        counting, book = Counting(proven=True), Book()
-        part = self._world.plan.sizes.get("actors.worker.journal.records.PART", records.PART)
+        counting, book = FencingFilter(proven=True), Book()
+        part = self._world.plan.sizes.get(
+            "actors.worker.journal.records.MAX_PART_BYTES", records.MAX_PART_BYTES
+        )
         for offset, message in stream._messages.items():
             delivery = Delivery(
                 0, message.exchange, message.routing_key, message.body,
                 kind=message.kind, headers=message.headers, offset=offset,
             )  # fmt: skip
-            for found in counting.hear(delivery):
-                book.records.append(records.plain(found.body))
+            for found in counting.feed(delivery):
+                book.records.append(records.parse(found.body))
                 first = found.number - (len(found.body) - 1) // part
                 key = journal, found.epoch, first
                 book.acts += self._world.traces.acts.get(key, ())
@@ -156,10 +158,10 @@ class Oracle:
         mark = 0
         for taken in self._world.broker.history[queue]:
             message = taken.message
-            if message.kind == PROBE:
+            if message.kind == PROBE_TYPE:
                 continue
             mark = max(mark, taken.at)
-            if message.kind == KIND:
+            if message.kind == TICK_TYPE:
                 continue
             for body in _elements(message.body):
                 yield _understood(replace(message, body=body), mark)
@@ -170,7 +172,7 @@ class Oracle:
         acknowledged = Counter(
             _key(message)
             for message in self._world.broker.acknowledged[queue]
-            if message.kind not in {KIND, PROBE}
+            if message.kind not in {TICK_TYPE, PROBE_TYPE}
         )
         for key, count in acknowledged.items():
             if covered[key] < count:
@@ -178,7 +180,7 @@ class Oracle:
         copies = Counter(
             _key(taken.message)
             for taken in self._world.broker.history[queue]
-            if taken.message.kind not in {KIND, PROBE}
+            if taken.message.kind not in {TICK_TYPE, PROBE_TYPE}
         )
         for key, count in copies.items():
             if covered[key] < count:
@@ -227,9 +229,9 @@ class Oracle:
         """Each silence is an interruption, and within it nothing is decided."""
         options = self._world.plan.options
         skew = max(map(abs, self._world.plan.ahead), default=0)
-        longest = from_seconds(options.settle_seconds) + 2 * skew
-        before: int | None = book.records[0]["sign_of_life"] if book.records else None
-        noticed: list[Interruption] = []
+        longest = from_seconds(options.outage_threshold_seconds) + 2 * skew
+        before: int | None = book.records[0]["last_heartbeat"] if book.records else None
+        noticed: list[Outage] = []
         acts = iter(book.acts)
         done = 0
         for record, upto in zip(book.records, book.at_record, strict=True):
@@ -247,7 +249,9 @@ class Oracle:
                         self._fault(f"{queue}: a silence that nobody noticed, {told}")
                 before = max(act.before, before or 0)
             done = upto
-            for decision in _decisions(records.outgoing(one).message for one in record["outbox"]):
+            for decision in _decisions(
+                records.load_outbox_entry(one).message for one in record["outbox"]
+            ):
                 at = from_rfc3339(decision["deadline"])
                 if any(one.start <= at < one.end for one in earlier):
                     self._fault(f"{queue}: decided within an interruption: {decision}")
@@ -257,10 +261,12 @@ class Oracle:
     def _check_outcome(self, queue: str, book: Book, arrived: list[Arrived]) -> None:
         """Compare with the same arrivals without a broker."""
         told = [one for one in book.outbox if one.exchange == DECISIONS]
-        dead = Counter(one.body for one in book.outbox if one.exchange == DEAD)
+        dead = Counter(one.body for one in book.outbox if one.exchange == DEAD_LETTER_EXCHANGE)
         replay = Replay(self._world.plan, book.acts)
         expected = self._in_short(one.cloudevent() for one in replay.feed(arrived))
-        self.faults += [f"a fault of the shard: {fault!r}" for fault in replay.shard.faults]
+        self.faults += [
+            f"a fault of the shard: {fault!r}" for fault in replay.shard.internal_errors
+        ]
         came = self._in_short(json.loads(one.body) for one in told)
         for seat in sorted(expected.keys() | came.keys()):
             if expected[seat] != came[seat]:
@@ -301,7 +307,7 @@ class Oracle:
         return found
 
     def _decided(self, outputs: Iterable[Output]) -> Decisions:
-        told = (messages.of_output(one) for one in outputs)
+        told = (messages.output_message(one) for one in outputs)
         return {_turn(one): one for one in _decisions(told)}
 
 
@@ -329,10 +335,10 @@ def _elements(body: bytes) -> list[bytes]:
 def _understood(message: Message, at: int) -> Arrived:
     try:
         event = decode(message.body)
-    except Refusal:
+    except EventRejectedError:
         return Arrived(message, at, None)
-    right = is_addressed_right(message.routing_key, event.table_id)
-    is_moved = not right and messages.MOVED not in message.headers
+    right = is_routed_correctly(message.routing_key, event.table_id)
+    is_moved = not right and messages.REROUTED not in message.headers
     return Arrived(message, at, None if is_moved else event, is_moved)
 
 
@@ -358,7 +364,7 @@ def _turn(decision: dict[str, Any]) -> tuple[str, str]:
 
 
 def _key(message: Message) -> str:
-    return key_of(Delivery(0, message.exchange, message.routing_key, message.body))
+    return dedup_key(Delivery(0, message.exchange, message.routing_key, message.body))
 
 
 def _since(instant: int) -> str:

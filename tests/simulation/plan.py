@@ -8,11 +8,11 @@ import random
 from dataclasses import dataclass
 from typing import Any
 
-from actors.broker.slots import TO_ALL, routing_key
+from actors.broker.slots import BROADCAST_KEY, routing_key
 from actors.worker.options import Options
-from statecharts.base.digests import long
+from statecharts.base.digests import digest128
 from statecharts.base.time import MILLISECOND, SECOND, from_rfc3339, to_rfc3339
-from statecharts.policies.fields import GraceStep
+from statecharts.policies.fields import GraceTier
 from statecharts.policies.policy import Policies, Policy
 
 START = from_rfc3339("2026-03-01T12:00:00Z")
@@ -23,17 +23,17 @@ KINDS = (
     "return unnoticed", "lag", "hold confirms", "lose confirms", "block", "stop the broker",
 )  # fmt: skip
 SIZES = {
-    "actors.worker.journal.records.PART": 1500,
+    "actors.worker.journal.records.MAX_PART_BYTES": 1500,
     "actors.worker.journal.reader.FIRST_WINDOW": 3,
-    "actors.worker.journal.records.KEYS_EVERY": 4,
-    "actors.worker.journal.records.AT_LEAST": 1,
+    "actors.worker.journal.records.ALL_KEYS_INTERVAL": 4,
+    "actors.worker.journal.records.MIN_REWRITTEN_ENTRIES": 1,
     "actors.worker.journal.writer.READ_AHEAD": 40,
-    "actors.broker.topology.SEGMENT": 2000,
+    "actors.broker.topology.SEGMENT_BYTES": 2000,
     "actors.broker.streams.PREFETCH": 4,
-    "actors.worker.outbox.MAX_UNSENT": 3,
-    "actors.worker.outbox.AT_ONCE": 2,
+    "actors.worker.outbox.MAX_UNCONFIRMED": 3,
+    "actors.worker.outbox.PUBLISH_BATCH_SIZE": 2,
 }
-NEED_ORDER = {"actors.worker.journal.records.PART"}
+NEED_ORDER = {"actors.worker.journal.records.MAX_PART_BYTES"}
 """The parts of a record go out in order as tasks begin in the order in which they are made."""
 OF_A_SHARD = frozenset({"usurp", "overtake", "return unnoticed"})
 GARBAGE = (b"", b"\xff{", b"[]", b'{"specversion": "1.0"}')
@@ -94,12 +94,12 @@ def make(seed: int, kinds: tuple[str, ...] = KINDS) -> Plan:
     workers = chance.choice((1, 2, 2, 3))
     options = Options(
         prefetch=chance.choice((2, 3, 5, 10, 50)),
-        group=chance.choice((1, 2, 5, 50)),
-        gather_seconds=random.Random(f"gather {seed}").choice((0.0, 0.0, 0.02, 0.5)),
-        broker_stamps=chance.random() < 0.85,
+        commit_batch_size=chance.choice((1, 2, 5, 50)),
+        commit_interval_seconds=random.Random(f"gather {seed}").choice((0.0, 0.0, 0.02, 0.5)),
+        trust_broker_timestamps=chance.random() < 0.85,
         lease_seconds=5.0,
         shards=shards,
-        settle_seconds=3.0,
+        outage_threshold_seconds=3.0,
         all_changes=chance.random() < 0.3,
     )
     latency = chance.choice(((0.0, 0.0), (0.0002, 0.002), (0.001, 0.02), (0.0, 0.3)))
@@ -128,14 +128,14 @@ def make(seed: int, kinds: tuple[str, ...] = KINDS) -> Plan:
 
 
 def _policies(chance: random.Random) -> Policies:
-    grace = (GraceStep(seconds=2, pot_below_big_blinds=5), GraceStep(seconds=3.5))
+    grace = (GraceTier(seconds=2, pot_below_big_blinds=5), GraceTier(seconds=3.5))
     some = (
         Policy(name="a", grace=grace, buffer_seconds=1),
         Policy(
             name="b", grace=grace, buffer_seconds=0.5, buffer_for="away",
-            time_bank_while_away="always", min_seconds_after_return=2, away_before_turn="no_grace",
+            time_bank_while_disconnected="always", min_seconds_after_return=2, disconnected_before_turn="no_grace",
         ),
-        Policy(name="c", grace=grace, buffer_seconds=2, time_bank_while_away="never"),
+        Policy(name="c", grace=grace, buffer_seconds=2, time_bank_while_disconnected="never"),
     )  # fmt: skip
     made = [Policy.model_validate({**one.model_dump(), **_limits(chance)}) for one in some]
     return Policies({one.name: one for one in made}, chance.choice("abc"))
@@ -145,7 +145,7 @@ def _limits(chance: random.Random) -> dict[str, Any]:
     """What a policy counts over turns, and of the players of a shard; small, so as to be met."""
     limits = {
         "budget": {"seconds": 3, "per": chance.choice(("hand", "session", "table"))},
-        "grace_counts_from": "loss",
+        "grace_starts_at": "loss",
         "grace_uses_per_turn": 1,
         "all_in_protection": {"uses": 1, "not_for_reasons": ["kicked"]},
         "away_status": chance.choice(("check_else_fold", "fold")),
@@ -154,7 +154,7 @@ def _limits(chance: random.Random) -> dict[str, Any]:
         "covers_draws": True,
     }
     drawn = {key: value for key, value in limits.items() if chance.random() < 0.3}
-    if "grace_counts_from" in drawn:  # it runs before a buffer could begin
+    if "grace_starts_at" in drawn:  # it runs before a buffer could begin
         drawn |= {"buffer_seconds": 0, "buffer_for": "everyone"}
     if "budget" in drawn:
         drawn["min_seconds_after_return"] = 0
@@ -284,7 +284,7 @@ class _Writer:
             self._tell(instant(), "table.closed", self._table, {})
         if chance.random() < 0.06:
             gateway = chance.choice(("/g1", "/g2"))
-            self._tell(instant(), "gateway.reset", "-", {"gateway": gateway}, key=TO_ALL)
+            self._tell(instant(), "gateway.reset", "-", {"gateway": gateway}, key=BROADCAST_KEY)
 
     def _presence(self, at: float, seat: int, player: str, name: str) -> None:
         session = self._chance.choice(("s1", "s1", "s2"))
@@ -373,7 +373,7 @@ def _batched(words: list[Word], seed: int) -> tuple[Word, ...]:
 
 def _trace(name: object) -> dict[str, str]:
     """What some messages bring of a trace, by what they are called: chance draws the rest."""
-    digest = long(name)
+    digest = digest128(name)
     traced = {
         "0": {"traceparent": f"00-{digest}-{digest[:16]}-01"},
         "1": {"traceparent": f"00-{digest}-{digest[:16]}-00", "tracestate": f"k={digest}"},

@@ -12,11 +12,11 @@ from typing import Any
 from unittest import mock
 
 from actors.broker.transport import Message
-from actors.shard.shard import Applied, Shard
+from actors.shard.shard import EventResult, Shard
 from actors.worker.lease import Lease
 from statecharts.messages.events import Event
 from statecharts.messages.outputs import Output
-from statecharts.model.context import Interruption
+from statecharts.model.context import Outage
 from tests.simulation.loop import PROCESS
 
 
@@ -39,7 +39,7 @@ class Fired:
 class Noticed:
     """An interruption was noticed."""
 
-    interruption: Interruption
+    interruption: Outage
     at: int
 
 
@@ -70,35 +70,35 @@ class TracedShard(Shard):
         super().__init__(*arguments, **keywords)
         self.acts: list[Act] = []
 
-    def apply(self, event: Event, arrival: int, made: int | None = None) -> Applied:
+    def apply(self, event: Event, arrival: int, processed_at: int | None = None) -> EventResult:
         self.acts.append(Took(event.id, arrival))
-        return super().apply(event, arrival, made)
+        return super().apply(event, arrival, processed_at)
 
-    def fire(self, before: int, made: int | None = None) -> list[Output]:
+    def fire(self, before: int, processed_at: int | None = None) -> list[Output]:
         self.acts.append(Fired(before))
-        return super().fire(before, made)
+        return super().fire(before, processed_at)
 
-    def interrupt(self, interruption: Interruption, at: int) -> list[Output]:
-        self.acts.append(Noticed(interruption, at))
-        return super().interrupt(interruption, at)
+    def apply_outage(self, outage: Outage, at: int) -> list[Output]:
+        self.acts.append(Noticed(outage, at))
+        return super().apply_outage(outage, at)
 
 
 @contextmanager
 def traced() -> Iterator[Traces]:
     """Note what all leases do from now on."""
     traces = Traces()
-    begin, commit = Lease._begin, Lease._commit
+    begin, commit = Lease._restore, Lease._commit
 
     def begins(lease: Lease, *arguments: Any) -> None:
         begin(lease, *arguments)
         traces.leases.setdefault(lease._journal._stream, []).append((lease, PROCESS.get()))
 
     async def commits(lease: Lease, messages: list[Message]) -> None:
-        shard, journal = lease._intake.shard, lease._journal
+        shard, journal = lease._processor.shard, lease._journal
         assert isinstance(shard, TracedShard)
         assert journal.epoch is not None
         key = journal._stream, journal.epoch, journal._number + 1
-        traces.acts[key], traces.covers[key] = shard.acts, len(lease._intake._group)
+        traces.acts[key], traces.covers[key] = shard.acts, len(lease._processor._group)
         if any(isinstance(act, Took) for act in shard.acts):
             traces.on_write.pop(PROCESS.get(), _nothing)()
         if any(message.routing_key.startswith("decision.made") for message in messages):
@@ -108,7 +108,7 @@ def traced() -> Iterator[Traces]:
 
     with (
         mock.patch("actors.worker.lease.Shard", TracedShard),
-        mock.patch.object(Lease, "_begin", begins),
+        mock.patch.object(Lease, "_restore", begins),
         mock.patch.object(Lease, "_commit", commits),
     ):
         yield traces

@@ -63,7 +63,7 @@ class Replay:
             one
             for one in self.outputs
             if not isinstance(one, EventRefused)
-            and messages.is_told(one, all_changes=self._all_changes)
+            and messages.should_publish(one, all_changes=self._all_changes)
         ]
 
     def _apply(self, one: Arrived, event: Event) -> None:
@@ -76,7 +76,7 @@ class Replay:
         self._took[took] += 1
         applied = self.shard.apply(event, at)
         self.outputs += applied.outputs
-        if applied.verdict is Verdict.REFUSED:
+        if applied.verdict is Verdict.REJECTED:
             self.refused.add(one.message.body)
 
     def _follow(self) -> None:
@@ -90,6 +90,6 @@ class Replay:
             elif isinstance(act, Fired):
                 self.outputs += self.shard.fire(act.before)
             elif isinstance(act, Noticed):
-                self.outputs += self.shard.interrupt(act.interruption, act.at)
+                self.outputs += self.shard.apply_outage(act.interruption, act.at)
                 self._to_come -= 1
             self._position += 1

@@ -11,7 +11,7 @@ from contextlib import ExitStack
 from dataclasses import dataclass
 from unittest import mock
 
-from actors.broker.topology import DECISIONS, EVENTS, common
+from actors.broker.topology import DECISIONS, EVENTS, shared_topology
 from actors.broker.transport import Binding, Message, Queue, Topology
 from tests.simulation.faults import go_wrong
 from tests.simulation.loop import SimLoop, Stuck
@@ -77,7 +77,7 @@ async def _simulate(world: World) -> None:
     """Publish the events, inject the faults, then wait until every turn is decided."""
     connection = await world.backend()
     queue = Queue(BACKEND)
-    await connection.declare(common())
+    await connection.declare(shared_topology())
     await connection.declare(Topology(queues=(queue,), bindings=(Binding(BACKEND, DECISIONS),)))
     for slot in range(world.plan.workers):
         world.later(world.start(slot, world.chance.uniform(0, 0.5)))

@@ -14,12 +14,12 @@ from structlog.typing import FilteringBoundLogger
 
 from actors.broker.memory import MemoryConnection
 from actors.broker.topology import Layout
-from actors.broker.transport import ConnectionLost, Message
+from actors.broker.transport import ConnectionLostError, Message
 from actors.shard.spans import Commit
-from actors.shard.spans import Made as Making
+from actors.shard.spans import SpanFactory as Making
 from actors.worker.lease import Lease
-from actors.worker.ticks import KIND, PROBE
-from actors.worker.worker import GivenUp, Worker
+from actors.worker.ticks import PROBE_TYPE, TICK_TYPE
+from actors.worker.worker import Worker, WorkerAbortedError
 from tests.simulation.loop import LoopClock, SimLoop, SimTask, context_of
 from tests.simulation.network import SimBroker, SimConnection, SimTransport
 from tests.simulation.plan import START, Plan
@@ -112,7 +112,7 @@ class World:
         self.layout = Layout(1, plan.options.shards)
         self._clock = LoopClock(loop, START)
         self.broker = SimBroker(
-            self._clock, stamps=plan.options.broker_stamps, lag=self._random(plan.lag)
+            self._clock, timestamps=plan.options.trust_broker_timestamps, lag=self._random(plan.lag)
         )
         if plan.apart:
             self.broker.node = lambda: self.chance.choice((0, 0, -plan.apart))
@@ -147,12 +147,12 @@ class World:
             waiting = [
                 message
                 for message in self.broker.messages(self.layout.queue(shard))
-                if message.kind not in {KIND, PROBE}
+                if message.kind not in {TICK_TYPE, PROBE_TYPE}
             ]
             outbox = lease._outbox
             if waiting:
                 left.append(f"shard {shard}: {len(waiting)} messages in the queue")
-            if lease._intake.shard.deadlines.next():
+            if lease._processor.shard.deadlines.next():
                 left.append(f"shard {shard}: open deadlines")
             if outbox.sent_through != outbox._last:
                 left.append(f"shard {shard}: unsent messages")
@@ -167,8 +167,8 @@ class World:
             (lease._journal.epoch or 0, lease)
             for lease, process in leases
             if process in alive and not lease._journal.lost.done()
-            and lease._work.connection is alive[process].connection
-            and not lease._work.connection.lost.done()
+            and lease._context.connection is alive[process].connection
+            and not lease._context.connection.lost.done()
         ]  # fmt: skip
         return max(found, key=lambda one: one[0])[1] if found else None
 
@@ -207,7 +207,7 @@ class World:
             await process.worker.run(process.stop)
         except Exception as error:  # noqa: BLE001 - whatever ends a worker is of interest
             # Who is told to stop while his broker goes away says that he has not handed over.
-            is_left = process.stop.is_set() and isinstance(error, GivenUp)
+            is_left = process.stop.is_set() and isinstance(error, WorkerAbortedError)
             if not self.is_over and not is_left:
                 self.problems.append(f"{process.name} has ended: {error!r}")
 
@@ -275,7 +275,7 @@ class World:
                 connection = await self.backend()
                 async with asyncio.timeout(REPEAT_AFTER):
                     await connection.publish(message)
-            except (ConnectionLost, TimeoutError):
+            except (ConnectionLostError, TimeoutError):
                 await asyncio.sleep(self.chance.uniform(0.05, 0.5))
             except Exception:  # noqa: BLE001 - it cannot connect
                 await asyncio.sleep(0.5)

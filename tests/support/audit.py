@@ -3,23 +3,23 @@
 import json
 
 from actors.broker.memory import MemoryBroker, MemoryTransport
-from actors.broker.topology import AUDIT, OUTPUTS, common
+from actors.broker.topology import AUDIT, OUTPUTS_TYPE, shared_topology
 from actors.broker.transport import Connection, Message
 from actors.shard.timeline import KIND
-from tests.support.histories import Played
+from tests.support.histories import ShardDriver
 
 
-async def publish(connection: Connection, played: Played) -> None:
+async def publish(connection: Connection, played: ShardDriver) -> None:
     """Write outputs and turn histories to the audit stream, as a worker does."""
-    outputs = b"[" + b",".join(output.encoded() for output in played.outputs) + b"]"
-    await connection.publish(Message("", AUDIT, outputs, kind=OUTPUTS))
+    outputs = b"[" + b",".join(output.encode() for output in played.outputs) + b"]"
+    await connection.publish(Message("", AUDIT, outputs, kind=OUTPUTS_TYPE))
     await connection.publish(Message("", AUDIT, json.dumps(played.records).encode(), kind=KIND))
 
 
-async def audit_with(*contents: Played | Message) -> Connection:
+async def audit_with(*contents: ShardDriver | Message) -> Connection:
     """Connect to a new broker whose audit stream holds these turns and raw messages."""
     connection = await MemoryTransport(MemoryBroker()).connect()
-    await connection.declare(common())
+    await connection.declare(shared_topology())
     for item in contents:
         if isinstance(item, Message):
             await connection.publish(item)

@@ -2,9 +2,9 @@
 
 from typer.testing import CliRunner, Result
 
-from actors.cli.app import program
+from actors.cli.app import build_app
 
-app = program()
+app = build_app()
 
 
 def invoke(*arguments: str, stdin: str | None = None, **environment: str) -> Result:

@@ -7,17 +7,17 @@ from collections.abc import Iterable
 from typing import Any
 
 from actors.broker.slots import routing_key
-from actors.broker.topology import DEAD, EVENTS, FIVE_YEARS
+from actors.broker.topology import DEAD_LETTER_EXCHANGE, DEFAULT_RETENTION, EVENTS
 from actors.broker.transport import Connection, Delivery, Message
 from actors.worker import layout
-from actors.worker.messages import FIRST_REFUSED, REDRIVEN, dead_letter
+from actors.worker.messages import FIRST_REJECTED, REDRIVEN, dead_letter
 from statecharts.base.time import SECOND, from_rfc3339, to_rfc3339
-from statecharts.messages.errors import Code, Refusal
+from statecharts.messages.errors import EventRejectedError, RejectionCode
 
 NOW = from_rfc3339("2026-03-01T20:15:00Z")
 
 
-def event(
+def make_event(
     name: str = "seat.vacated", table: str = "t1", id_: str = "e1", at: int = NOW, **data: Any
 ) -> bytes:
     """Return the bytes of an event of seat 1 of a table."""
@@ -34,7 +34,7 @@ def event(
     ).encode()
 
 
-def start(at: int, id_: str = "e1") -> bytes:
+def make_turn_started(at: int, id_: str = "e1") -> bytes:
     """Return the bytes of a turn's start."""
     turn: dict[str, Any] = {
         "hand_id": "h1",
@@ -46,12 +46,12 @@ def start(at: int, id_: str = "e1") -> bytes:
         "pots": [150],
         "big_blind": 100,
     }
-    return event("turn.started", id_=id_, at=at, **turn)
+    return make_event("turn.started", id_=id_, at=at, **turn)
 
 
-def letter(
+def make_dead_letter(
     body: bytes,
-    code: Code | str = Code.FAILED,
+    code: RejectionCode | str = RejectionCode.FAILED,
     seconds: float = 0,
     redriven: int = 0,
     first: str | None = None,
@@ -62,16 +62,18 @@ def letter(
     """
     headers: dict[str, str | int] = {REDRIVEN: redriven} if redriven else {}
     if first is not None:
-        headers[FIRST_REFUSED] = first
+        headers[FIRST_REJECTED] = first
     delivery = Delivery(1, EVENTS, routing_key("t1"), body, headers=headers)
     received = NOW + round(seconds * SECOND)
-    if code not in set(Code):
-        return Message(DEAD, str(code), body, headers={"code": str(code)})
-    return dead_letter(delivery, Refusal(Code(code), f"the detail of {code}"), received)
+    if code not in set(RejectionCode):
+        return Message(DEAD_LETTER_EXCHANGE, str(code), body, headers={"code": str(code)})
+    return dead_letter(
+        delivery, EventRejectedError(RejectionCode(code), f"the detail of {code}"), received
+    )
 
 
-async def furnish(connection: Connection, letters: Iterable[Message]) -> None:
+async def populate_broker(connection: Connection, letters: Iterable[Message]) -> None:
     """Have all that the service needs on a broker, and letters in the queue."""
-    await layout.find_or_begin(connection, 2, FIVE_YEARS, NOW)
+    await layout.find_or_create(connection, 2, DEFAULT_RETENTION, NOW)
     for message in letters:
         await connection.publish(message)

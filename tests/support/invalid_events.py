@@ -7,37 +7,37 @@ from typing import Any
 
 from actors.contract import examples
 from actors.contract.messages import INPUTS
-from tests.support.schemas import of_message
+from tests.support.schemas import message_validator
 
 Event = dict[str, Any]
 Named = tuple[str, Event]
 
 
-def the(name: str, **data: Any) -> Event:
+def with_data(name: str, **data: Any) -> Event:
     """Return the first example of a message, with other data; a field of Ellipsis is left out."""
-    event = examples.of_input(name)[0]
+    event = examples.input_examples(name)[0]
     changed = {**event.get("data", {}), **data}
     return {**event, "data": {key: one for key, one in changed.items() if one is not ...}}
 
 
-def enveloped(**attributes: Any) -> Event:
+def with_attributes(**attributes: Any) -> Event:
     """Return a turn's start with other attributes; one of Ellipsis is left out."""
-    changed = {**the("turn.started"), **attributes}
+    changed = {**with_data("turn.started"), **attributes}
     return {key: one for key, one in changed.items() if one is not ...}
 
 
 def _envelopes() -> Iterator[Named]:
     """Wrong attributes."""
     for name in ("specversion", "id", "source", "type", "time", "subject", "data"):
-        yield f"no {name}", enveloped(**{name: ...})
-        yield f"null as {name}", enveloped(**{name: None})
-        yield f"a number as {name}", enveloped(**{name: 1})
+        yield f"no {name}", with_attributes(**{name: ...})
+        yield f"null as {name}", with_attributes(**{name: None})
+        yield f"a number as {name}", with_attributes(**{name: 1})
     for name in ("id", "source", "type"):
-        yield f"empty {name}", enveloped(**{name: ""})
-    yield "another version of CloudEvents", enveloped(specversion="0.3")
-    yield "a long id", enveloped(id="x" * 257)
-    yield "an unknown type", enveloped(type="seatwarden.turn.started.v2")
-    yield "an output", enveloped(type="seatwarden.decision.made.v1")
+        yield f"empty {name}", with_attributes(**{name: ""})
+    yield "another version of CloudEvents", with_attributes(specversion="0.3")
+    yield "a long id", with_attributes(id="x" * 257)
+    yield "an unknown type", with_attributes(type="seatwarden.turn.started.v2")
+    yield "an output", with_attributes(type="seatwarden.decision.made.v1")
     for time in (
         "2026-03-01T20:15:00",
         "2026-03-01",
@@ -47,32 +47,32 @@ def _envelopes() -> Iterator[Named]:
         "2026-03-01T20:15:00Z\n",
         "２０２６-03-01T20:15:00Z",
     ):
-        yield f"the time {time!r}", enveloped(time=time)
-        yield f"the arrival {time!r}", enveloped(arrival=time)
+        yield f"the time {time!r}", with_attributes(time=time)
+        yield f"the arrival {time!r}", with_attributes(arrival=time)
     for subject in ("t1", "t1/0", "t1/11", "t1/04", "/4", "t1/4/4", "t 1/4", "t1/4\n", "é/4",
                     "t" * 65 + "/4"):  # fmt: skip
-        yield f"the subject {subject!r}", enveloped(subject=subject)
-    yield "a table's event about a seat", {**the("hand.ended"), "subject": "t1/4"}
+        yield f"the subject {subject!r}", with_attributes(subject=subject)
+    yield "a table's event about a seat", {**with_data("hand.ended"), "subject": "t1/4"}
 
 
 def _turns() -> Iterator[Named]:
     """Wrong fields of a turn."""
     for name in ("hand_id", "turn_id", "player_id", "turn_seconds", "format", "to_call",
                  "contributed", "pots", "big_blind"):  # fmt: skip
-        yield f"a turn without {name}", the("turn.started", **{name: ...})
-        yield f"a turn with null as {name}", the("turn.started", **{name: None})
+        yield f"a turn without {name}", with_data("turn.started", **{name: ...})
+        yield f"a turn with null as {name}", with_data("turn.started", **{name: None})
     for name in ("hand_id", "turn_id", "player_id", "variant", "street", "policy"):
-        yield f"empty {name}", the("turn.started", **{name: ""})
-        yield f"a number as {name}", the("turn.started", **{name: 7})
-        yield f"long {name}", the("turn.started", **{name: "x" * 257})
+        yield f"empty {name}", with_data("turn.started", **{name: ""})
+        yield f"a number as {name}", with_data("turn.started", **{name: 7})
+        yield f"long {name}", with_data("turn.started", **{name: "x" * 257})
     for seconds in (0, -1, 600.5, 1e9, "20", True, [20]):
-        yield f"{seconds!r} seconds", the("turn.started", turn_seconds=seconds)
-        yield f"{seconds!r} seconds longer", the("turn.extended", seconds=seconds)
-    yield "another format", the("turn.started", format="sng")
+        yield f"{seconds!r} seconds", with_data("turn.started", turn_seconds=seconds)
+        yield f"{seconds!r} seconds longer", with_data("turn.extended", seconds=seconds)
+    yield "another format", with_data("turn.started", format="sng")
     for kind in ("fold", None, 1, ["betting"]):
-        yield f"kind {kind!r}", the("turn.started", kind=kind)
+        yield f"kind {kind!r}", with_data("turn.started", kind=kind)
     for connected in (1, "true", "yes"):
-        yield f"connected {connected!r}", the("turn.started", connected=connected)
+        yield f"connected {connected!r}", with_data("turn.started", connected=connected)
 
 
 def _money() -> Iterator[Named]:
@@ -80,48 +80,48 @@ def _money() -> Iterator[Named]:
     for amount in (0.5, -1, "-1", "1e3", "1,5", ".5", "5.", "", " 1", "+1", True, [1], 10**18,
                    "1" * 19, "1." + "2" * 18, "٣", "0" * 257):  # fmt: skip
         for name in ("to_call", "contributed", "big_blind", "stack", "contributed_voluntarily"):
-            yield f"{amount!r} as {name}", the("turn.started", **{name: amount})
-        yield f"{amount!r} in a pot", the("turn.started", pots=[450, amount])
-    yield "two units", the("turn.started", to_call="1.00")
-    yield "two units, of which one is in the pots", the("turn.started", pots=[450, "1.20"])
-    yield "two units, 0 being written as a string", the("turn.started", to_call="0")
-    yield "no big blind", the("turn.started", big_blind=0)
+            yield f"{amount!r} as {name}", with_data("turn.started", **{name: amount})
+        yield f"{amount!r} in a pot", with_data("turn.started", pots=[450, amount])
+    yield "two units", with_data("turn.started", to_call="1.00")
+    yield "two units, of which one is in the pots", with_data("turn.started", pots=[450, "1.20"])
+    yield "two units, 0 being written as a string", with_data("turn.started", to_call="0")
+    yield "no big blind", with_data("turn.started", big_blind=0)
     yield (
         "no big blind, in decimals",
-        the("turn.started", to_call="0", contributed="0", pots=["0"], big_blind="0.00"),
+        with_data("turn.started", to_call="0", contributed="0", pots=["0"], big_blind="0.00"),
     )
-    yield "no pots", the("turn.started", pots=[])
+    yield "no pots", with_data("turn.started", pots=[])
 
 
 def _rest_of_turns() -> Iterator[Named]:
     """Wrong pots, banks and protection."""
     for pots in (450, {"main": 450}, [[450]], [None]):
-        yield f"pots {pots!r}", the("turn.started", pots=pots)
+        yield f"pots {pots!r}", with_data("turn.started", pots=pots)
     for bank in (-1, "30", 10**9 + 1, None, True):
-        yield f"a time bank of {bank!r}", the("turn.started", time_bank_seconds=bank)
+        yield f"a time bank of {bank!r}", with_data("turn.started", time_bank_seconds=bank)
     for left in (-1, 1.5, "1", 1_000_001, True):
-        yield f"protection {left!r}", the("turn.started", protection_left=left)
+        yield f"protection {left!r}", with_data("turn.started", protection_left=left)
 
 
 def _cards() -> Iterator[Named]:
     """Wrong cards."""
-    discard = examples.of_input("turn.started")[2]
+    discard = examples.input_examples("turn.started")[2]
     for cards in (["As"], [], ["As"] * 2, ["As", ""], ["As", "x" * 9], ["As", 7], "As7d", None,
                   [f"#{number}" for number in range(6)]):  # fmt: skip
         yield f"cards {cards!r}", {**discard, "data": {**discard["data"], "cards": cards}}
     yield "a chosen card of nothing", {**discard, "data": {**discard["data"], "chosen": ""}}
-    yield "a card that nobody has named", the("card.chosen", card=...)
-    yield "a long card", the("card.chosen", card="x" * 9)
+    yield "a card that nobody has named", with_data("card.chosen", card=...)
+    yield "a long card", with_data("card.chosen", card="x" * 9)
 
 
 def _words() -> Iterator[Named]:
     """Wrong words about turns and players."""
-    yield "by nobody that there is", the("turn.acted", by="house")
-    yield "by null", the("turn.acted", by=None)
-    yield "sole as a word", the("player.connected", sole="true")
-    yield "sole as null", the("player.connected", sole=None)
-    yield "players as a text", the("hand.ended", players="p9")
-    yield "players with null", the("hand.ended", players=["p9", None])
+    yield "by nobody that there is", with_data("turn.acted", by="house")
+    yield "by null", with_data("turn.acted", by=None)
+    yield "sole as a word", with_data("player.connected", sole="true")
+    yield "sole as null", with_data("player.connected", sole=None)
+    yield "players as a text", with_data("hand.ended", players="p9")
+    yield "players with null", with_data("hand.ended", players=["p9", None])
 
 
 def _payloads() -> Iterator[Named]:
@@ -129,15 +129,15 @@ def _payloads() -> Iterator[Named]:
     for name in INPUTS:
         none: tuple[Any, ...] = ([], "x", 1, True)
         for data in none:
-            yield f"{name} with the data {data!r}", {**the(name), "data": data}
-        first = examples.of_input(name)[0]
-        needed = of_message(name).schema["properties"]["data"].get("required", ())
+            yield f"{name} with the data {data!r}", {**with_data(name), "data": data}
+        first = examples.input_examples(name)[0]
+        needed = message_validator(name).schema["properties"]["data"].get("required", ())
         for field in needed:
             left = {key: one for key, one in first["data"].items() if key != field}
             yield f"{name} without {field}", {**first, "data": left}
 
 
-WRONG: tuple[Named, ...] = (
+INVALID_EVENTS: tuple[Named, ...] = (
     *_envelopes(),
     *_turns(),
     *_money(),

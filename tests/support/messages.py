@@ -31,8 +31,8 @@ def batch(*elements: bytes) -> bytes:
 
 # Mostly the same few ids and seats, so that the events of one run meet.
 IDS = st.sampled_from(["h1"] * 12 + ["h2", "x" * 256, "é", "𝟙", " ", "\x00", "a/b", '"', "#"])
-PLACES = st.sampled_from(["t1/1"] * 6 + ["t1/2", "t2/1", "T.x:_-/10", "t" * 64 + "/1"])
-STAMPS = (st.integers(-10, 10) | st.sampled_from([-700, -600, 3600])).map(
+SUBJECTS = st.sampled_from(["t1/1"] * 6 + ["t1/2", "t2/1", "T.x:_-/10", "t" * 64 + "/1"])
+TIMESTAMPS = (st.integers(-10, 10) | st.sampled_from([-700, -600, 3600])).map(
     lambda late: to_rfc3339(START + late * SECOND)
 )
 INTEGERS = st.sampled_from([0, 1, 50, 100, 499, 500, 10**18 - 1])
@@ -102,17 +102,17 @@ DATA: dict[str, st.SearchStrategy[dict[str, Any]]] = {
 
 
 @st.composite
-def valid(draw: st.DrawFn) -> dict[str, Any]:
+def valid_events(draw: st.DrawFn) -> dict[str, Any]:
     """A message as a publisher should write it; some of the values are at their bounds."""
     name = draw(st.sampled_from([*sorted(DATA), *["turn.started"] * 4]))
-    place = draw(PLACES)
+    place = draw(SUBJECTS)
     table = name in ("hand.ended", "table.closed")
     return {
         "specversion": "1.0",
         "id": draw(IDS),
         "source": draw(st.sampled_from(["/engine", "h1", "é"])),
         "type": f"seatwarden.{name}.v1",
-        "time": draw(STAMPS),
+        "time": draw(TIMESTAMPS),
         "subject": place.partition("/")[0] if table else place,
         "data": draw(DATA[name]),
     }
@@ -129,7 +129,7 @@ NUMBERS = (
     | st.floats()
     | st.sampled_from([10**18, -(10**18), 2**63, 2**64, 10**309, -0.0, 1e308, 5e-324, 10**4000])
 )
-ANYTHING = st.recursive(
+JSON_VALUES = st.recursive(
     st.none() | st.booleans() | NUMBERS | TEXT,
     lambda inner: st.lists(inner, max_size=3) | st.dictionaries(TEXT, inner, max_size=3),
     max_leaves=6,
@@ -137,9 +137,9 @@ ANYTHING = st.recursive(
 
 
 @st.composite
-def mutated(draw: st.DrawFn) -> bytes:
+def mutated_bodies(draw: st.DrawFn) -> bytes:
     """A valid message in which up to three things were changed, written as JSON."""
-    message = draw(valid())
+    message = draw(valid_events())
     for _ in range(draw(st.integers(1, 3))):
         where = message
         if isinstance(message.get("data"), dict) and message["data"] and draw(st.integers(0, 3)):
@@ -151,7 +151,7 @@ def mutated(draw: st.DrawFn) -> bytes:
         elif change == "wrap":
             where[key] = [where.get(key)]
         else:
-            where[key] = draw(ANYTHING)
+            where[key] = draw(JSON_VALUES)
     body = json.dumps(message, ensure_ascii=draw(st.booleans())).encode("utf-8", "surrogatepass")
     return draw(st.sampled_from([_as_is] * 8 + [_key_twice, _cut, _with_garbage]))(body)
 
@@ -172,11 +172,13 @@ def _with_garbage(body: bytes) -> bytes:
     return body.replace(b"e", b"\xff", 1)
 
 
-BODIES = valid().map(lambda event: json.dumps(event).encode()) | mutated() | st.binary()
+BODIES = (
+    valid_events().map(lambda event: json.dumps(event).encode()) | mutated_bodies() | st.binary()
+)
 
 
 @st.composite
-def stamps(draw: st.DrawFn) -> str:
+def boundary_timestamps(draw: st.DrawFn) -> str:
     """RFC 3339 stamps, or nearly, with every part at or over its bounds at times."""
     year = draw(st.sampled_from(["0000", "0001", "1969", "1970", "2026", "8999", "9000", "9999"]))
     day = draw(st.sampled_from(["01-01", "12-31", "02-29", "00-10", "13-01", "02-30"]))

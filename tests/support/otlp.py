@@ -14,13 +14,13 @@ from opentelemetry.proto.trace.v1.trace_pb2 import Span
 
 from tests.support.rabbitmq.ports import LOCALHOST
 
-PLANTED = "hunter2"
+SECRET = "hunter2"
 """A secret, which is to be found nowhere but where it belongs."""
 Received = tuple[str, str | None, ExportTraceServiceRequest]
 """Path, header `authorization`, and what came."""
 
 
-class Answering(BaseHTTPRequestHandler):
+class CollectorHandler(BaseHTTPRequestHandler):
     """A collector of OTLP over HTTP, on loopback."""
 
     received: ClassVar[list[Received]] = []
@@ -38,19 +38,19 @@ class Answering(BaseHTTPRequestHandler):
 
 
 @contextmanager
-def collecting(status: int = 200) -> Iterator[list[Received]]:
+def otlp_collector(status: int = 200) -> Iterator[list[Received]]:
     """A collector that answers so, as the environment names it; gives what it receives."""
-    Answering.received, Answering.status = [], status
-    with ThreadingHTTPServer((LOCALHOST, 0), Answering) as server:
+    CollectorHandler.received, CollectorHandler.status = [], status
+    with ThreadingHTTPServer((LOCALHOST, 0), CollectorHandler) as server:
         serving = threading.Thread(target=server.serve_forever, args=(0.01,))
         serving.start()
         with pytest.MonkeyPatch.context() as environment:
             environment.setenv(
                 "OTEL_EXPORTER_OTLP_ENDPOINT", f"http://{LOCALHOST}:{server.server_port}"
             )
-            environment.setenv("OTEL_EXPORTER_OTLP_HEADERS", f"authorization=Bearer%20{PLANTED}")
+            environment.setenv("OTEL_EXPORTER_OTLP_HEADERS", f"authorization=Bearer%20{SECRET}")
             try:
-                yield Answering.received
+                yield CollectorHandler.received
             finally:
                 server.shutdown()
                 serving.join()

@@ -13,11 +13,11 @@ from jsonschema.validators import extend
 
 from actors.contract import files
 from actors.contract.messages import INPUTS, full_type
-from statecharts.messages.errors import Refusal
+from statecharts.messages.errors import EventRejectedError
 from statecharts.messages.events import decode
 
 Schema = Mapping[str, Any]
-NAME_OF = {full_type(name): name for name in INPUTS}
+NAMES_BY_TYPE = {full_type(name): name for name in INPUTS}
 
 
 def _pattern(_: Any, pattern: str, instance: Any, __: Any) -> Iterator[ValidationError]:
@@ -37,21 +37,21 @@ def validator(schema: Schema) -> Any:
     return _Validator(schema)
 
 
-def schema_of(name: str) -> dict[str, Any]:
+def load_schema(name: str) -> dict[str, Any]:
     """Return the schema of a message as it lies in the package."""
-    read: dict[str, Any] = json.loads(files.read(files.file_of(name)))
+    read: dict[str, Any] = json.loads(files.read(files.file_name(name)))
     return read
 
 
 @cache
-def of_message(name: str) -> Any:
-    return validator(schema_of(name))
+def message_validator(name: str) -> Any:
+    return validator(load_schema(name))
 
 
 @cache
-def closed(name: str) -> Any:
+def strict_validator(name: str) -> Any:
     """Return the same for a schema to which nothing may be added: so nothing is forgotten in it."""
-    return validator(_closed(schema_of(name)))
+    return validator(_closed(load_schema(name)))
 
 
 def _closed(value: Any) -> Any:
@@ -65,22 +65,22 @@ def _closed(value: Any) -> Any:
     return made
 
 
-def name_of(event: Any) -> str | None:
+def event_name(event: Any) -> str | None:
     """Return which message to us it is, if its type is one of ours."""
     type_ = event.get("type") if isinstance(event, dict) else None
-    return NAME_OF.get(type_) if isinstance(type_, str) else None
+    return NAMES_BY_TYPE.get(type_) if isinstance(type_, str) else None
 
 
 def is_valid(event: Any) -> bool:
     """Say whether a message to us is valid: there is a schema for its type, which it fits."""
-    name = name_of(event)
-    return name is not None and bool(of_message(name).is_valid(event))
+    name = event_name(event)
+    return name is not None and bool(message_validator(name).is_valid(event))
 
 
-def refusal_of(body: bytes) -> Refusal | None:
+def decoding_error(body: bytes) -> EventRejectedError | None:
     """Return why the decoder does not take a message; None if it does."""
     try:
         decode(body)
-    except Refusal as refusal:
+    except EventRejectedError as refusal:
         return refusal
     return None

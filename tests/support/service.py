@@ -78,9 +78,9 @@ class Service:
     async def stop(self) -> int:
         """Send SIGTERM and return the exit status."""
         self._started.leader.terminate()
-        return await self.ended()
+        return await self.wait_for_exit()
 
-    async def ended(self, seconds: float = TIMEOUT_SECONDS) -> int:
+    async def wait_for_exit(self, seconds: float = TIMEOUT_SECONDS) -> int:
         """Wait for the process to exit and return its status."""
         await self._until(lambda: not self.is_running, seconds, "did not exit")
         status = self._started.leader.wait()

@@ -14,7 +14,7 @@ import prometheus_client
 import structlog
 from prometheus_client.parser import text_string_to_metric_families
 
-from actors.worker.health import answering
+from actors.worker.health import serve_health
 from actors.worker.telemetry.endpoint import listen
 from actors.worker.worker import Worker
 from tests.support.workers import settle
@@ -23,7 +23,7 @@ Sample = tuple[str, frozenset[tuple[str, str]]]
 
 
 @dataclass(frozen=True)
-class Answer:
+class HttpResponse:
     status: int
     headers: str
     body: bytes
@@ -39,7 +39,7 @@ class Answer:
         return samples(self.body)[name, frozenset(labels.items())]
 
 
-async def ask(port: int, path: str, method: str = "GET") -> Answer:
+async def http_request(port: int, path: str, method: str = "GET") -> HttpResponse:
     """Send a request to a loopback port. Raise ConnectionError if there is no response."""
     reader, writer = await asyncio.open_connection("127.0.0.1", port)
     try:
@@ -51,7 +51,7 @@ async def ask(port: int, path: str, method: str = "GET") -> Answer:
     if not head:
         raise ConnectionResetError
     first, _, headers = head.decode().partition("\r\n")
-    return Answer(int(first.split()[1]), headers, body)
+    return HttpResponse(int(first.split()[1]), headers, body)
 
 
 def samples(page: bytes) -> dict[Sample, float]:
@@ -67,7 +67,7 @@ def samples(page: bytes) -> dict[Sample, float]:
 async def health_server(worker: Worker) -> AsyncIterator[int]:
     """Serve a worker's health endpoints and yield the port."""
     listener = listen("127.0.0.1", 0)
-    async with answering(listener, worker, structlog.wrap_logger(structlog.ReturnLogger())):
+    async with serve_health(listener, worker, structlog.wrap_logger(structlog.ReturnLogger())):
         await settle()
         yield listener.getsockname()[1]
 
@@ -75,7 +75,7 @@ async def health_server(worker: Worker) -> AsyncIterator[int]:
 async def scrape(worker: Worker) -> bytes:
     """Return the body of a worker's `/metrics` response."""
     async with health_server(worker) as port:
-        return (await ask(port, "/metrics")).body
+        return (await http_request(port, "/metrics")).body
 
 
 def counts(counter: prometheus_client.Counter) -> Counter[Any]:

@@ -16,18 +16,18 @@ from actors import policy as policies
 from actors.broker.clock import VirtualClock
 from actors.broker.memory import MemoryBroker, MemoryTransport
 from actors.broker.slots import routing_key
-from actors.broker.topology import DEAD_LETTERS, DECISIONS, EVENTS, Layout, common
+from actors.broker.topology import DEAD_LETTERS, DECISIONS, EVENTS, Layout, shared_topology
 from actors.broker.transport import (
     Binding,
     Connection,
     Delivery,
     Message,
-    Published,
+    PublishResult,
     Queue,
     Topology,
 )
 from actors.worker.options import Options
-from actors.worker.ticks import KIND
+from actors.worker.ticks import TICK_TYPE
 from actors.worker.worker import Worker
 from statecharts.base.time import SECOND, from_rfc3339, from_seconds, to_rfc3339
 
@@ -39,7 +39,7 @@ if TYPE_CHECKING:
 
 START = from_rfc3339("2026-03-01T12:00:00Z")
 STEP = 50_000
-SETTLED_AFTER = 120
+MAX_SETTLE_ROUNDS = 120
 LAYOUT = Layout(1, 1)
 QUEUE, JOURNAL = LAYOUT.queue(0), LAYOUT.journal(0)
 TURN = {
@@ -77,26 +77,26 @@ def turn_started(turn_id: str = "u1", subject: str = "t1/1", **changes: Any) -> 
     return encode_event("turn.started", turn_id, {**TURN, "turn_id": turn_id, **changes}, subject)
 
 
-class House:
+class WorkerHarness:
     """Everything stands still between calls; time passes in `pass_time` alone."""
 
     def __init__(
         self,
         options: Options | None = None,
         *,
-        stamps: bool = False,
+        timestamps: bool = False,
         shards: int = 1,
-        known: Policies | None = None,
+        policy_set: Policies | None = None,
         exporter: Exporter | None = None,
     ) -> None:
         self.exporter = exporter
         self.clock = VirtualClock(START)
-        self.broker = MemoryBroker(self.clock, stamps=stamps)
+        self.broker = MemoryBroker(self.clock, timestamps=timestamps)
         self.options = replace(options or Options(), shards=shards)
-        self.policies = known or policies.bundled()
+        self.policies = policy_set or policies.load_bundled()
         """For workers that start."""
         self.log = structlog.wrap_logger(structlog.ReturnLogger())
-        self.told: list[dict[str, Any]] = []
+        self.outputs: list[dict[str, Any]] = []
         self.worker = self._worker()
         self._stop = asyncio.Event()
         self.running: asyncio.Task[None] | None = None
@@ -109,9 +109,9 @@ class House:
     def restart(self) -> None:
         """Start a new worker after the old one has stopped."""
         self.worker = self._worker()
-        self.begin()
+        self.start()
 
-    def begin(self) -> None:
+    def start(self) -> None:
         """Start the worker."""
         self._stop = asyncio.Event()
         self.running = asyncio.create_task(self.worker.run(self._stop))
@@ -129,7 +129,7 @@ class House:
             await asyncio.gather(self.running, return_exceptions=True)
         self.worker = self._worker()
 
-    def join(self) -> Callable[[], Awaitable[None]]:
+    def start_standby(self) -> Callable[[], Awaitable[None]]:
         """Start a second worker, which stands by; returns how to stop it."""
         stop = asyncio.Event()
         running = asyncio.create_task(self._worker().run(stop))
@@ -140,11 +140,11 @@ class House:
 
         return end
 
-    def forget(self) -> None:
+    def mark_stopped(self) -> None:
         """The worker has ended by itself."""
         self.running = None
 
-    def another(self, name: str) -> Worker:
+    def create_worker(self, name: str) -> Worker:
         """Return one more worker."""
         transport = MemoryTransport(self.broker)
         return Worker(
@@ -153,9 +153,9 @@ class House:
         )  # fmt: skip
 
     def _worker(self) -> Worker:
-        return self.another("worker")
+        return self.create_worker("worker")
 
-    def cut_worker(self, reason: str) -> None:
+    def drop_worker_connection(self, reason: str) -> None:
         """Drop the worker's connection, without a notice."""
         for peer in self.broker.connections:
             if peer is not self._peer:
@@ -184,47 +184,47 @@ class House:
     async def publish_raw(self, body: bytes, key: str) -> None:
         """Publish bytes as they are."""
         assert self._backend is not None
-        assert await self._backend.publish(Message(EVENTS, key, body)) is Published.CONFIRMED
+        assert await self._backend.publish(Message(EVENTS, key, body)) is PublishResult.CONFIRMED
         await settle()
 
     async def forge_tick(self, body: bytes) -> None:
         """Publish to the shard's queue itself what claims to be a tick."""
         assert self._backend is not None
-        await self._backend.publish(Message("", QUEUE, body, kind=KIND))
+        await self._backend.publish(Message("", QUEUE, body, kind=TICK_TYPE))
         await settle()
 
-    async def turn(
+    async def start_turn(
         self, turn_id: str = "u1", subject: str = "t1/1", trace: str | None = None, **changes: Any
     ) -> None:
         """Start a turn of 20 s for a player with money in the pot who faces a bet."""
         data = {**TURN, "turn_id": turn_id, **changes}
         await self.publish("turn.started", data, subject=subject, attributes=_within(trace))
 
-    async def lose(self, session_id: str = "s1", trace: str | None = None) -> None:
+    async def disconnect_player(self, session_id: str = "s1", trace: str | None = None) -> None:
         """Lose the player's session."""
         data = {"player_id": "p1", "session_id": session_id}
         await self.publish("player.disconnected", data, attributes=_within(trace))
 
-    async def listen(self) -> None:
+    async def connect_backend(self) -> None:
         """Connect, and bind a queue for all that the service publishes."""
         self._backend = await MemoryTransport(self.broker).connect()
         [self._peer] = self.broker.connections
         queue = Queue("backend")
-        await self.declare(common())
+        await self.declare(shared_topology())
         await self.declare(Topology(queues=(queue,), bindings=(Binding(queue.name, DECISIONS),)))
-        await self._backend.consume(queue.name, self._hear, prefetch=10_000)
+        await self._backend.consume(queue.name, self._on_output, prefetch=10_000)
 
     async def declare(self, topology: Topology) -> None:
         """Have something exist on the broker."""
         assert self._backend is not None
         await self._backend.declare(topology)
 
-    def _hear(self, delivery: Delivery) -> None:
-        self.told.append(json.loads(delivery.body))
+    def _on_output(self, delivery: Delivery) -> None:
+        self.outputs.append(json.loads(delivery.body))
 
     # -- What has come of it
 
-    async def pass_time(self, seconds: float) -> None:
+    async def advance(self, seconds: float) -> None:
         """Let time pass in small steps, with all work done between them."""
         until = self.clock.now() + from_seconds(seconds)
         while self.clock.now() < until:
@@ -240,13 +240,13 @@ class House:
                 event["data"]["rule"],
                 (from_rfc3339(event["data"]["deadline"]) - START) / SECOND,
             )
-            for event in self.told
+            for event in self.outputs
             if event["type"] == "seatwarden.decision.made.v1"
         ]
 
-    def of_type(self, name: str) -> list[dict[str, Any]]:
+    def payloads(self, name: str) -> list[dict[str, Any]]:
         """Return the payloads of one type."""
-        return [event["data"] for event in self.told if event["type"] == f"seatwarden.{name}.v1"]
+        return [event["data"] for event in self.outputs if event["type"] == f"seatwarden.{name}.v1"]
 
     def dead_letters(self) -> list[Message]:
         """Return what lies in the dead letters."""
@@ -258,17 +258,17 @@ def _within(trace: str | None) -> dict[str, str]:
 
 
 @asynccontextmanager
-async def a_house(
+async def running_worker(
     options: Options | None = None,
     *,
-    stamps: bool = False,
-    known: Policies | None = None,
+    timestamps: bool = False,
+    policy_set: Policies | None = None,
     exporter: Exporter | None = None,
-) -> AsyncIterator[House]:
+) -> AsyncIterator[WorkerHarness]:
     """A house with its worker at work; it is stopped in good order."""
-    house = House(options, stamps=stamps, known=known, exporter=exporter)
-    await house.listen()
-    house.begin()
+    house = WorkerHarness(options, timestamps=timestamps, policy_set=policy_set, exporter=exporter)
+    await house.connect_backend()
+    house.start()
     await house.worker.ready.wait()
     await settle()
     yield house
@@ -278,7 +278,7 @@ async def a_house(
 async def settle() -> None:
     """Yield to the event loop until no other callback is ready, for a bounded number of rounds."""
     loop: Any = asyncio.get_running_loop()
-    for _ in range(SETTLED_AFTER):
+    for _ in range(MAX_SETTLE_ROUNDS):
         await asyncio.sleep(0)
         if not loop._ready:  # noqa: SLF001 - asyncio has no public test for an idle loop
             return

@@ -5,9 +5,17 @@ from dataclasses import replace
 from typing import Protocol
 
 from actors.broker.clock import Clock, SystemClock
-from actors.broker.memory.directory import Directory, Store, locked
+from actors.broker.memory.directory import Directory, Store, locked_reply
 from actors.broker.memory.queues import MessageQueue, Reader, Stream, Subscriber, UnknownTagError
-from actors.broker.transport import Binding, Delivery, Message, Published, Since, Survey, Topology
+from actors.broker.transport import (
+    Binding,
+    Delivery,
+    Message,
+    PublishResult,
+    QueueStats,
+    StreamPosition,
+    Topology,
+)
 
 Consumer = Subscriber | Reader
 
@@ -33,7 +41,7 @@ class MemoryBroker:
     Methods that inspect a queue or inject a fault raise `KeyError` if the queue does not exist.
     """
 
-    def __init__(self, clock: Clock | None = None, *, stamps: bool = False) -> None:
+    def __init__(self, clock: Clock | None = None, *, timestamps: bool = False) -> None:
         """Create an empty broker.
 
         Args:
@@ -42,9 +50,9 @@ class MemoryBroker:
                 `set_header_timestamp` interceptor does.
         """
         self._clock = clock or SystemClock()
-        self._stamps = stamps
+        self._timestamps = timestamps
         self._running = True
-        self._names = Directory(self._clock.now)
+        self._directory = Directory(self._clock.now)
         self._peers: dict[Peer, list[Consumer]] = {}
         self._held_confirms: list[Callable[[], None]] | None = None
         self._loses_confirms = False
@@ -63,7 +71,7 @@ class MemoryBroker:
 
     def messages(self, queue: str) -> list[Message]:
         """Return a queue's messages in order, including unacknowledged ones."""
-        return self._names[queue].messages()
+        return self._directory[queue].messages()
 
     def cut(self, connection: Peer, reason: str) -> None:
         """Drop a connection. Data in transit is lost; unconfirmed messages that arrived remain."""
@@ -73,8 +81,8 @@ class MemoryBroker:
         connection.drop(reason)
         for subscriber in subscribers:
             self._remove_consumer(subscriber)
-        for name in self._names.owned(connection):
-            self._names.forget(name)
+        for name in self._directory.owned(connection):
+            self._directory.remove(name)
 
     def stop(self) -> None:
         """Drop all connections and refuse new ones. Durable queues keep their messages."""
@@ -116,25 +124,25 @@ class MemoryBroker:
 
     def delete(self, queue: str) -> None:
         """Delete a queue as an operator would, which drops its consumers' connections."""
-        store = self._names[queue]
+        store = self._directory[queue]
         affected = [
             peer
             for peer, consumers in self._peers.items()
             if any(consumer.queue is store for consumer in consumers)
         ]
-        self._names.forget(queue)
+        self._directory.remove(queue)
         for peer in affected:
             self.cut(peer, f"the broker cancelled the consumer of queue '{queue}'")
 
-    def usurp(self, queue: str) -> None:
+    def force_failover(self, queue: str) -> None:
         """Activate a single-active queue's next consumer, as a network partition can.
 
         The previous consumer is not notified and can still publish. Its messages are redelivered,
         its acknowledgements have no effect, and it becomes the last standby.
         """
-        self._queue(queue).usurp()
+        self._queue(queue).force_failover()
 
-    def return_unnoticed(self, queue: str) -> None:
+    def requeue_unacknowledged(self, queue: str) -> None:
         """Redeliver unacknowledged messages. Acknowledging their old tags has no effect."""
         self._queue(queue).revoke()
 
@@ -153,33 +161,33 @@ class MemoryBroker:
 
     def declare(self, connection: Peer, topology: Topology) -> None:
         """Handle `Connection.declare`."""
-        self._names.declare(connection, topology)
+        self._directory.declare(connection, topology)
 
     def differences(self, connection: Peer, topology: Topology) -> list[str]:
         """Handle `Connection.differences`."""
-        return self._names.differences(connection, topology)
+        return self._directory.differences(connection, topology)
 
     def unbind(self, bindings: Iterable[Binding]) -> None:
         """Handle `Connection.unbind`."""
-        self._names.unbind(bindings)
+        self._directory.unbind(bindings)
 
-    def survey(self, connection: Peer, queue: str) -> Survey | None:
+    def queue_stats(self, connection: Peer, queue: str) -> QueueStats | None:
         """Handle `Connection.survey`."""
-        return self._names.survey(connection, queue)
+        return self._directory.queue_stats(connection, queue)
 
     def remove(self, connection: Peer, queue: str) -> bool:
         """Handle `Connection.delete`."""
-        return self._names.delete(connection, queue)
+        return self._directory.delete(connection, queue)
 
     def publish(
-        self, connection: Peer, message: Message, confirm: Callable[[Published], None]
+        self, connection: Peer, message: Message, confirm: Callable[[PublishResult], None]
     ) -> None:
         """Route and confirm a message. An unknown exchange or forged user drops the connection."""
         if message.user not in {None, connection.user}:
             detail = f"user_id property set to '{message.user}' but authenticated user was"
             self.cut(connection, f"PRECONDITION_FAILED - {detail} '{connection.user}'")
             return
-        targets = self._names.targets(message)
+        targets = self._directory.targets(message)
         if targets is None:
             self.cut(connection, f"NOT_FOUND - no exchange '{message.exchange}'")
             return
@@ -196,16 +204,16 @@ class MemoryBroker:
         connection: Peer,
         name: str,
         prefetch: int,
-        hand: Callable[[Delivery], None],
-        since: Since | None,
+        deliver: Callable[[Delivery], None],
+        since: StreamPosition | None,
     ) -> Consumer | None:
         """Register a consumer, or drop the connection and return None if the request is invalid."""
-        store = self._names.get(name)
+        store = self._directory.get(name)
         if store is None:
             self.cut(connection, f"NOT_FOUND - no queue '{name}'")
             return None
         if store.owner not in {None, connection}:
-            self.cut(connection, locked(name))
+            self.cut(connection, locked_reply(name))
             return None
         is_stream = isinstance(store, Stream)
         if is_stream and not prefetch:
@@ -217,9 +225,9 @@ class MemoryBroker:
             )
             return None
         consumer = (
-            Reader(store, prefetch, hand, "next" if since is None else since)
+            Reader(store, prefetch, deliver, "next" if since is None else since)
             if isinstance(store, Stream)
-            else Subscriber(store, prefetch, hand)
+            else Subscriber(store, prefetch, deliver)
         )
         self._peers[connection].append(consumer)
         consumer.join()
@@ -240,27 +248,27 @@ class MemoryBroker:
             self.cut(connection, f"PRECONDITION_FAILED - unknown delivery tag {tag}")
 
     def _queue(self, name: str) -> MessageQueue:
-        store = self._names[name]
+        store = self._directory[name]
         if isinstance(store, Stream):
             raise KeyError(f"'{name}' is a stream")
         return store
 
-    def _put(self, message: Message, targets: Iterable[Store]) -> Published:
-        if self._stamps:
+    def _put(self, message: Message, targets: Iterable[Store]) -> PublishResult:
+        if self._timestamps:
             stamp = self._clock.now() // 1_000
             message = replace(message, headers={**message.headers, "timestamp_in_ms": stamp})
-        outcome = Published.RETURNED
+        outcome = PublishResult.RETURNED
         for store in targets:
             if store.is_full:
-                outcome = Published.NACKED
+                outcome = PublishResult.NACKED
             else:
                 store.put(message)
-                if outcome is Published.RETURNED:
-                    outcome = Published.CONFIRMED
+                if outcome is PublishResult.RETURNED:
+                    outcome = PublishResult.CONFIRMED
         return outcome
 
     def _remove_consumer(self, consumer: Consumer) -> None:
         consumer.leave()
         queue = consumer.queue
         if queue.properties.kind == "private" and not queue.subscribers:
-            self._names.forget(queue.properties.name)
+            self._directory.remove(queue.properties.name)

@@ -12,15 +12,15 @@ from typing import Any, TypeVar
 
 from actors.broker.memory.broker import Consumer, MemoryBroker
 from actors.broker.transport import (
-    PASSED_ON_FOR,
+    ORIGINAL_PUBLISHER_HEADER,
     Binding,
-    CannotConnect,
-    ConnectionLost,
+    ConnectError,
+    ConnectionLostError,
     Delivery,
     Message,
-    Published,
-    Since,
-    Survey,
+    PublishResult,
+    QueueStats,
+    StreamPosition,
     Topology,
     TransportError,
 )
@@ -51,10 +51,10 @@ class Pipe:
             return
         self._waiting.append(partial(action, *arguments))
         if self._latency is None:
-            self._loop.call_soon(self._let_through)
+            self._loop.call_soon(self._run_next)
         else:
             self._latest = max(self._latest, self._loop.time() + self._latency())
-            self._loop.call_at(self._latest, self._let_through)
+            self._loop.call_at(self._latest, self._run_next)
 
     def close(self) -> None:
         """Discard queued and future actions."""
@@ -70,9 +70,9 @@ class Pipe:
         self.is_held = False
         while self._overdue:
             self._overdue -= 1
-            self._loop.call_soon(self._let_through)
+            self._loop.call_soon(self._run_next)
 
-    def _let_through(self) -> None:
+    def _run_next(self) -> None:
         if self.is_held:
             self._overdue += 1
         elif self._waiting:
@@ -103,7 +103,7 @@ class MemoryTransport:
     async def connect(self) -> MemoryConnection:
         await asyncio.sleep(self._latency() if self._latency else 0)
         if not self._broker.is_running:
-            raise CannotConnect("connection refused: the broker in memory is stopped")
+            raise ConnectError("connection refused: the broker in memory is stopped")
         return MemoryConnection(self._broker, self._latency, self._user)
 
 
@@ -144,8 +144,8 @@ class MemoryConnection:
         to_remove = tuple(bindings)
         await self.request(lambda: self._broker.unbind(to_remove))
 
-    async def survey(self, queue: str) -> Survey | None:
-        return await self.request(lambda: self._broker.survey(self, queue))
+    async def queue_stats(self, queue: str) -> QueueStats | None:
+        return await self.request(lambda: self._broker.queue_stats(self, queue))
 
     async def delete(self, queue: str) -> bool:
         return await self.request(lambda: self._broker.remove(self, queue))
@@ -156,13 +156,18 @@ class MemoryConnection:
         return await self._consume(queue, deliver, None, prefetch)
 
     async def read(
-        self, stream: str, deliver: Callable[[Delivery], None], *, since: Since, prefetch: int
+        self,
+        stream: str,
+        deliver: Callable[[Delivery], None],
+        *,
+        since: StreamPosition,
+        prefetch: int,
     ) -> MemoryConsumer:
         return await self._consume(stream, deliver, since, prefetch)
 
-    async def publish(self, message: Message) -> Published:
-        reply: asyncio.Future[Published] = self._create_reply()
-        if PASSED_ON_FOR in message.headers:
+    async def publish(self, message: Message) -> PublishResult:
+        reply: asyncio.Future[PublishResult] = self._create_reply()
+        if ORIGINAL_PUBLISHER_HEADER in message.headers:
             message = replace(message, user=self.user)
         self.send(
             self._broker.publish,
@@ -175,7 +180,7 @@ class MemoryConnection:
     async def close(self) -> None:
         if self._sent.is_held and self._reason is None:
             self._broker.cut(self, _CLOSED)
-        with suppress(ConnectionLost):  # Closing fails this request too.
+        with suppress(ConnectionLostError):  # Closing fails this request too.
             await self.request(lambda: self._broker.cut(self, _CLOSED))
 
     def sever(self, *, deliver_sent: bool) -> None:
@@ -203,7 +208,7 @@ class MemoryConnection:
     def check(self) -> None:
         """Raise `ConnectionLost` if the connection has ended."""
         if self._reason is not None:
-            raise ConnectionLost(self._reason)
+            raise ConnectionLostError(self._reason)
 
     def send(self, action: Callable[..., object], *arguments: object) -> None:
         """Queue an action to run at the broker."""
@@ -223,7 +228,7 @@ class MemoryConnection:
         self,
         queue: str,
         deliver: Callable[[Delivery], None],
-        since: Since | None,
+        since: StreamPosition | None,
         prefetch: int,
     ) -> MemoryConsumer:
         consumer = MemoryConsumer(self, self._broker, deliver)
@@ -251,7 +256,7 @@ class MemoryConnection:
             self.lost.set_result(reason)
         for reply in tuple(self._pending):
             if not reply.done():
-                reply.set_exception(ConnectionLost(reason))
+                reply.set_exception(ConnectionLostError(reason))
 
     def _set_blocked(self, *, blocked: bool) -> None:
         self._blocked = blocked
@@ -290,7 +295,7 @@ class MemoryConsumer:
         self._registered: Consumer | None = None
         self._closed = False
 
-    def subscribe(self, queue: str, prefetch: int, since: Since | None) -> None:
+    def subscribe(self, queue: str, prefetch: int, since: StreamPosition | None) -> None:
         """Register with the broker. This runs at the broker's end of the connection."""
         deliver = partial(self._connection.receive, self._receive)
         self._registered = self._broker.subscribe(self._connection, queue, prefetch, deliver, since)
@@ -298,14 +303,14 @@ class MemoryConsumer:
     async def acknowledge(self, tag: int, *, multiple: bool = False) -> None:
         self._connection.check()
         if self._closed:
-            raise ConnectionLost("this consumer was closed")
+            raise ConnectionLostError("this consumer was closed")
         acknowledge = partial(self._broker.acknowledge, multiple=multiple)
         self._connection.send(acknowledge, self._connection, self._registered, tag)
 
     async def close(self) -> None:
         if not self._closed:
             self._closed = True
-            with suppress(ConnectionLost):
+            with suppress(ConnectionLostError):
                 await self._connection.request(self._unsubscribe)
 
     def _receive(self, delivery: Delivery) -> None:

@@ -11,9 +11,9 @@ from actors.broker.transport import (
     Exchange,
     Message,
     Queue,
-    Survey,
+    QueueStats,
     Topology,
-    TopologyConflict,
+    TopologyConflictError,
     TransportError,
 )
 
@@ -59,7 +59,7 @@ class Router:
         if not any(name == queue and self._node(other) is node for name, other in self._bound):
             node.queues.pop(queue, None)
 
-    def forget(self, queue: str) -> None:
+    def unbind_all(self, queue: str) -> None:
         """Remove all of a queue's bindings."""
         for name, pattern in tuple(self._bound):
             if name == queue:
@@ -151,7 +151,7 @@ class Directory:
                 found.append(f"{label}: missing")
             try:
                 self._check_exchange(exchange)
-            except TopologyConflict as conflict:
+            except TopologyConflictError as conflict:
                 found.append(f"{label}: {_strip_reply_code(conflict)}")
         for queue in topology.queues:
             label = f"queue '{queue.name}'"
@@ -159,7 +159,7 @@ class Directory:
                 found.append(f"{label}: missing")
             try:
                 self._check_queue(connection, queue)
-            except TopologyConflict as conflict:
+            except TopologyConflictError as conflict:
                 found.append(f"{label}: {_strip_reply_code(conflict)}")
         return found
 
@@ -169,28 +169,28 @@ class Directory:
             if router := self._routers.get(binding.exchange):
                 router.unbind(binding.queue, binding.key)
 
-    def survey(self, connection: object, name: str) -> Survey | None:
+    def queue_stats(self, connection: object, name: str) -> QueueStats | None:
         """Implement `Connection.survey`."""
         store = self._stores.get(name)
         if store is None:
             return None
         if store.owner not in {None, connection}:
-            raise TopologyConflict(locked(name))
-        return Survey(messages=store.ready, consumers=store.consumers)
+            raise TopologyConflictError(locked_reply(name))
+        return QueueStats(messages=store.ready, consumers=store.consumers)
 
     def delete(self, connection: object, name: str) -> bool:
         """Implement `Connection.delete`."""
-        found = self.survey(connection, name)
+        found = self.queue_stats(connection, name)
         if found and (found.messages or found.consumers or isinstance(self[name], Stream)):
             return False
-        self.forget(name)
+        self.remove(name)
         return True
 
-    def forget(self, name: str) -> None:
+    def remove(self, name: str) -> None:
         """Delete a queue and its bindings unconditionally."""
         if self._stores.pop(name, None):
             for router in self._routers.values():
-                router.forget(name)
+                router.unbind_all(name)
 
     def _create(self, connection: object, queue: Queue) -> Store:
         if queue.kind == "stream":
@@ -200,7 +200,7 @@ class Directory:
     def _check_exchange(self, exchange: Exchange) -> None:
         router = self._routers.get(exchange.name)
         if router and router.kind != exchange.kind:
-            raise TopologyConflict(
+            raise TopologyConflictError(
                 f"PRECONDITION_FAILED - inequivalent arg 'type' for exchange '{exchange.name}':"
                 f" received '{exchange.kind}' but current is '{router.kind}'"
             )
@@ -210,22 +210,22 @@ class Directory:
         if store is None:
             return
         if store.owner not in {None, connection}:
-            raise TopologyConflict(locked(queue.name))
+            raise TopologyConflictError(locked_reply(queue.name))
         for attribute in fields(queue):
             requested, current = (
                 getattr(side, attribute.name) for side in (queue, store.properties)
             )
             if requested != current:
-                raise TopologyConflict(
+                raise TopologyConflictError(
                     f"PRECONDITION_FAILED - inequivalent arg '{attribute.name}' for queue"
                     f" '{queue.name}': received '{requested}' but current is '{current}'"
                 )
 
 
-def locked(queue: str) -> str:
+def locked_reply(queue: str) -> str:
     """Return the reply text for access to another connection's private queue."""
     return f"RESOURCE_LOCKED - queue '{queue}' is private to another connection"
 
 
-def _strip_reply_code(conflict: TopologyConflict) -> str:
+def _strip_reply_code(conflict: TopologyConflictError) -> str:
     return str(conflict).removeprefix("PRECONDITION_FAILED - ")

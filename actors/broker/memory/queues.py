@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from itertools import islice, takewhile
 from typing import Generic, TypeVar
 
-from actors.broker.transport import Delivery, Headers, Message, Queue, Since
+from actors.broker.transport import Delivery, Headers, Message, Queue, StreamPosition
 
 T = TypeVar("T")
 
@@ -192,7 +192,7 @@ class MessageQueue:
             self._requeue(subscriber.revoke())
         self.dispatch()
 
-    def usurp(self) -> None:
+    def force_failover(self) -> None:
         """Make the next consumer active and redeliver the previous one's messages to it."""
         if self.subscribers:
             self._requeue(self.subscribers[0].revoke())
@@ -245,7 +245,11 @@ class Reader(Channel[int]):
     """A consumer of a stream, with its own offset."""
 
     def __init__(
-        self, queue: Stream, prefetch: int, deliver: Callable[[Delivery], None], since: Since
+        self,
+        queue: Stream,
+        prefetch: int,
+        deliver: Callable[[Delivery], None],
+        since: StreamPosition,
     ) -> None:
         super().__init__(prefetch, deliver)
         self.queue = queue

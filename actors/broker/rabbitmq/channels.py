@@ -13,7 +13,13 @@ from pamqp.commands import Basic
 from pamqp.common import FieldTable
 
 from actors.broker.rabbitmq.session import Session
-from actors.broker.transport import PASSED_ON_FOR, ConnectionLost, Delivery, Message, Published
+from actors.broker.transport import (
+    ORIGINAL_PUBLISHER_HEADER,
+    ConnectionLostError,
+    Delivery,
+    Message,
+    PublishResult,
+)
 
 STREAM_OFFSET = "x-stream-offset"
 
@@ -34,14 +40,14 @@ class Publisher:
         """Take over a channel that is in confirm mode."""
         self._session = session
         self._channel = channel
-        self._queue: asyncio.Queue[tuple[Message, asyncio.Future[Published]]] = asyncio.Queue()
-        self._pending_ids: dict[str, asyncio.Future[Published]] = {}
+        self._queue: asyncio.Queue[tuple[Message, asyncio.Future[PublishResult]]] = asyncio.Queue()
+        self._pending_ids: dict[str, asyncio.Future[PublishResult]] = {}
         channel.closing.add_done_callback(session.on_closed)
         session.start(self._dispatch)
 
-    async def publish(self, message: Message) -> Published:
+    async def publish(self, message: Message) -> PublishResult:
         """Queue a message and wait for its confirm. See `Connection.publish`."""
-        result: asyncio.Future[Published] = self._session.create_result()
+        result: asyncio.Future[PublishResult] = self._session.create_result()
         self._queue.put_nowait((message, result))
         return await result
 
@@ -55,7 +61,7 @@ class Publisher:
             if started % _PUBLISH_BURST == 0:
                 await asyncio.sleep(0)
 
-    async def _reserve_id(self, message_id: str, result: asyncio.Future[Published]) -> None:
+    async def _reserve_id(self, message_id: str, result: asyncio.Future[PublishResult]) -> None:
         """Wait until no earlier caller awaits a confirm for this id.
 
         aiormq attributes a return to the latest publish with the same id, so an earlier one would
@@ -67,11 +73,11 @@ class Publisher:
         self._pending_ids[message_id] = result
         result.add_done_callback(partial(self._release_id, message_id))
 
-    def _release_id(self, message_id: str, result: asyncio.Future[Published]) -> None:
+    def _release_id(self, message_id: str, result: asyncio.Future[PublishResult]) -> None:
         if self._pending_ids.get(message_id) is result:
             del self._pending_ids[message_id]
 
-    async def _send(self, message: Message) -> Published:
+    async def _send(self, message: Message) -> PublishResult:
         try:
             await self._channel.basic_publish(
                 message.body,
@@ -82,15 +88,15 @@ class Publisher:
                 wait=False,  # Wait for the confirm only, not for the socket to drain.
             )
         except PublishError:
-            return Published.RETURNED
+            return PublishResult.RETURNED
         except DeliveryError:
-            return Published.NACKED
+            return PublishResult.NACKED
         except TypeError as error:  # How pamqp reports a field that is too long.
             raise ValueError(str(error)) from error
         except ChannelInvalidStateError:
             await self._channel.closing  # Raises the broker's reason, which is more useful.
             raise
-        return Published.CONFIRMED
+        return PublishResult.CONFIRMED
 
 
 class RabbitConsumer:
@@ -120,13 +126,13 @@ class RabbitConsumer:
 
     async def acknowledge(self, tag: int, *, multiple: bool = False) -> None:
         if self._closed:
-            raise ConnectionLost("this consumer was closed")
+            raise ConnectionLostError("this consumer was closed")
         await self._session.run(partial(self._acknowledge, tag, multiple=multiple))
 
     async def close(self) -> None:
         if not self._closed:
             self._closed = True
-            with suppress(ConnectionLost):  # The channel was closed with the connection.
+            with suppress(ConnectionLostError):  # The channel was closed with the connection.
                 await self._session.run(self._close_channel)
 
     async def _subscribe(self, queue: str, prefetch: int, arguments: FieldTable | None) -> None:
@@ -176,7 +182,7 @@ def _to_properties(message: Message, user: str) -> Basic.Properties:
         headers=dict(message.headers),
         message_id=message.id if id_fits else None,
         message_type=message.kind,
-        user_id=user if PASSED_ON_FOR in message.headers else message.user,
+        user_id=user if ORIGINAL_PUBLISHER_HEADER in message.headers else message.user,
     )
 
 

@@ -12,23 +12,23 @@ from aiormq.exceptions import AMQPChannelError
 from pamqp.common import FieldTable
 
 from actors.broker import tls
-from actors.broker.address import fault_in, redacted, with_options
+from actors.broker.address import find_url_error, redact_url, with_options
 from actors.broker.rabbitmq import errors
 from actors.broker.rabbitmq.channels import STREAM_OFFSET, Publisher, RabbitConsumer
 from actors.broker.rabbitmq.session import Session
 from actors.broker.transport import (
     Binding,
-    CannotConnect,
-    ConnectionLost,
+    ConnectError,
+    ConnectionLostError,
     Delivery,
     Exchange,
     Message,
-    Published,
+    PublishResult,
     Queue,
-    Since,
-    Survey,
+    QueueStats,
+    StreamPosition,
     Topology,
-    TopologyConflict,
+    TopologyConflictError,
     TransportError,
 )
 
@@ -58,7 +58,7 @@ class RabbitTransport:
         self._name = name
 
     def __repr__(self) -> str:
-        return f"RabbitTransport({redacted(self._url)!r})"
+        return f"RabbitTransport({redact_url(self._url)!r})"
 
     async def connect(self) -> "RabbitConnection":
         """Open a connection.
@@ -66,13 +66,13 @@ class RabbitTransport:
         Raises:
             CannotConnect: With the likely cause. The message never contains the password.
         """
-        if problem := fault_in(self._url):
-            raise CannotConnect(f"cannot connect: the broker's address is wrong, {problem}")
+        if problem := find_url_error(self._url):
+            raise ConnectError(f"cannot connect: the broker's address is wrong, {problem}")
         try:
             async with asyncio.timeout(self._timeout):
                 return await self._connect()
-        except (*errors.CONNECTION_ERRORS, ConnectionLost) as error:
-            raise errors.translate_connect_error(error, redacted(self._url)) from error
+        except (*errors.CONNECTION_ERRORS, ConnectionLostError) as error:
+            raise errors.translate_connect_error(error, redact_url(self._url)) from error
 
     async def _connect(self) -> "RabbitConnection":
         url = with_options(self._url, heartbeat=self._heartbeat)
@@ -88,9 +88,9 @@ class RabbitTransport:
         if urlsplit(self._url).scheme != "amqps":
             return None
         try:
-            return await asyncio.to_thread(tls.context, self._url)
+            return await asyncio.to_thread(tls.create_context, self._url)
         except tls.TlsError as error:
-            raise CannotConnect(f"cannot connect to {redacted(self._url)}: {error}") from None
+            raise ConnectError(f"cannot connect to {redact_url(self._url)}: {error}") from None
 
 
 class RabbitConnection:
@@ -135,17 +135,17 @@ class RabbitConnection:
 
         await self._request(unbind_all)
 
-    async def survey(self, queue: str) -> Survey | None:
+    async def queue_stats(self, queue: str) -> QueueStats | None:
         try:
             reply = await self._request(lambda channel: channel.queue_declare(queue, passive=True))
         except errors.NotFoundError:
             return None
-        return Survey(messages=reply.message_count or 0, consumers=reply.consumer_count or 0)
+        return QueueStats(messages=reply.message_count or 0, consumers=reply.consumer_count or 0)
 
     async def delete(self, queue: str) -> bool:
         # Quorum queues and streams do not support if-empty or if-unused, so a message that arrives
         # between the check and the deletion is lost.
-        stats = await self.survey(queue)
+        stats = await self.queue_stats(queue)
         if stats is None:
             return True
         if stats.messages or stats.consumers or await self._is_stream(queue):
@@ -161,13 +161,18 @@ class RabbitConnection:
         return consumer
 
     async def read(
-        self, stream: str, deliver: Callable[[Delivery], None], *, since: Since, prefetch: int
+        self,
+        stream: str,
+        deliver: Callable[[Delivery], None],
+        *,
+        since: StreamPosition,
+        prefetch: int,
     ) -> RabbitConsumer:
         consumer = RabbitConsumer(self._session, deliver)
         await consumer.start(stream, prefetch, {STREAM_OFFSET: since})
         return consumer
 
-    async def publish(self, message: Message) -> Published:
+    async def publish(self, message: Message) -> PublishResult:
         return await self._publisher.publish(message)
 
     async def close(self) -> None:
@@ -214,7 +219,7 @@ class RabbitConnection:
 
         try:
             await self._request(redeclare)
-        except ConnectionLost:
+        except ConnectionLostError:
             raise
         except errors.NotFoundError:
             return "missing"
@@ -234,7 +239,7 @@ class RabbitConnection:
 
         try:
             await self._request(subscribe)
-        except TopologyConflict:
+        except TopologyConflictError:
             return False
         return True
 

@@ -7,7 +7,6 @@ import ssl
 
 from aiormq.exceptions import (
     AMQPError,
-    AuthenticationError,
     ChannelAccessRefused,
     ChannelLockedResource,
     ChannelNotFoundEntity,
@@ -15,14 +14,17 @@ from aiormq.exceptions import (
     InvalidFrameError,
     ProbableAuthenticationError,
 )
+from aiormq.exceptions import (
+    AuthenticationError as AuthMechanismError,
+)
 
 from actors.broker.transport import (
-    CannotConnect,
-    NoEntry,
-    NotLetIn,
-    NotPermitted,
-    TopologyConflict,
+    AccessRefusedError,
+    AuthenticationError,
+    ConnectError,
+    TopologyConflictError,
     TransportError,
+    VhostAccessError,
 )
 
 CONNECTION_ERRORS = (AMQPError, OSError, RuntimeError)
@@ -43,7 +45,7 @@ _VHOST_DENIED = (
 _CAUSES: tuple[tuple[type[BaseException], str], ...] = (
     (TimeoutError, "no answer in time"),
     (ProbableAuthenticationError, "wrong user name or password ({})"),
-    (AuthenticationError, "the broker and this client share no way to log in ({})"),
+    (AuthMechanismError, "the broker and this client share no way to log in ({})"),
     (InvalidFrameError, _VHOST_DENIED),
     (socket.gaierror, "the host's name was not found ({})"),
     (ssl.SSLCertVerificationError, "TLS: the broker's certificate is not accepted: {}"),
@@ -132,14 +134,14 @@ def _diagnose(error: BaseException) -> str:
     return describe(error)
 
 
-def translate_connect_error(error: BaseException, url: str) -> CannotConnect:
+def translate_connect_error(error: BaseException, url: str) -> ConnectError:
     """Return the transport error for a failed connection attempt. `url` must be redacted."""
-    kind = CannotConnect
+    kind = ConnectError
     for candidate in (error, error.__cause__):
-        if isinstance(candidate, AuthenticationError | ProbableAuthenticationError):
-            kind = NotLetIn
+        if isinstance(candidate, AuthMechanismError | ProbableAuthenticationError):
+            kind = AuthenticationError
         elif isinstance(candidate, InvalidFrameError):
-            kind = NoEntry
+            kind = VhostAccessError
     message = _diagnose(error)
     if message == _HUNG_UP and url.startswith("amqps:"):
         message = _HUNG_UP_IN_TLS
@@ -152,7 +154,7 @@ def translate_channel_error(error: AMQPError) -> TransportError:
     if isinstance(error, ChannelNotFoundEntity) and describe(error).startswith("NOT_FOUND - no "):
         return NotFoundError(describe(error))
     if isinstance(error, ChannelPreconditionFailed | ChannelLockedResource):
-        return TopologyConflict(describe(error))
+        return TopologyConflictError(describe(error))
     if isinstance(error, ChannelAccessRefused):
-        return NotPermitted(f"{describe(error)}; the user lacks a permission")
+        return AccessRefusedError(f"{describe(error)}; the user lacks a permission")
     return TransportError(describe(error))

@@ -14,7 +14,7 @@ from pamqp.constants import REPLY_SUCCESS
 from yarl import URL
 
 from actors.broker.rabbitmq.errors import describe, is_connection_error
-from actors.broker.transport import ConnectionLost
+from actors.broker.transport import ConnectionLostError
 
 T = TypeVar("T")
 Operation = Callable[[], Coroutine[Any, Any, T]]
@@ -140,7 +140,7 @@ class Session:
             ConnectionLost: If it has already ended.
         """
         if self._reason is not None:
-            raise ConnectionLost(self._reason)
+            raise ConnectionLostError(self._reason)
         result = self._loop.create_future()
         self._results[result] = None
         result.add_done_callback(self._results.pop)
@@ -173,7 +173,7 @@ class Session:
                 self.lost.set_result(reason)
             for result in self._results:
                 if not result.done():
-                    result.set_exception(ConnectionLost(reason))
+                    result.set_exception(ConnectionLostError(reason))
             self._closing = self._loop.create_task(self._close(reason))
         return self._closing
 

@@ -12,11 +12,11 @@ from typing import Any, NamedTuple
 import pydantic_core
 
 from actors.broker.clock import Clock
-from actors.broker.streams import StreamMissing
-from actors.broker.topology import AUDIT, OUTPUTS
-from actors.broker.transport import Connection, ConnectionLost, Delivery, TransportError
+from actors.broker.streams import StreamMissingError
+from actors.broker.topology import AUDIT, OUTPUTS_TYPE
+from actors.broker.transport import Connection, ConnectionLostError, Delivery, TransportError
 from actors.console.projections.reader import StreamReader, read_stream, require_stream
-from actors.shard.timeline import records
+from actors.shard.timeline import parse_records
 from statecharts.base.states import State, Trigger
 from statecharts.base.time import SECOND, from_rfc3339, to_datetime, to_rfc3339
 
@@ -118,7 +118,7 @@ class HourlyStats:
                 self._storms.append((from_rfc3339(event["time"]), event["data"]))
             case "seatwarden.seat.changed.v1":
                 data = event["data"]
-                if data["trigger"] == Trigger.INTERRUPTION and data["until"] is not None:
+                if data["trigger"] == Trigger.OUTAGE and data["until"] is not None:
                     key, deadline = turn_key(data), from_rfc3339(data["until"])
                     self.postponed[key] = max(self.postponed.pop(key, 0), deadline)
                     _trim(self.postponed, MAX_TRACKED_TURNS)
@@ -258,9 +258,9 @@ class AuditFollower:
         while True:
             try:
                 await self._follow(connection)
-            except ConnectionLost:
+            except ConnectionLostError:
                 raise
-            except (TransportError, StreamMissing) as error:
+            except (TransportError, StreamMissingError) as error:
                 self.error, self.is_loaded = str(error), True
             finally:
                 self._reader = None
@@ -281,11 +281,11 @@ class AuditFollower:
 
     def _count(self, stats: HourlyStats, delivery: Delivery) -> None:
         try:
-            if delivery.kind == OUTPUTS:
+            if delivery.kind == OUTPUTS_TYPE:
                 for event in pydantic_core.from_json(delivery.body):
                     stats.add_output(event)
             else:
-                for record in records(delivery):
+                for record in parse_records(delivery):
                     stats.add_history(record)
         except (LookupError, ValueError, TypeError) as error:
             self.error = f"this version cannot read a message ({type(error).__name__}: {error})"

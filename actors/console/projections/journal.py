@@ -11,18 +11,18 @@ from collections.abc import Mapping
 from typing import Any
 
 from actors.broker.clock import Clock
-from actors.broker.streams import StreamMissing
+from actors.broker.streams import StreamMissingError
 from actors.broker.topology import Layout
-from actors.broker.transport import Connection, ConnectionLost, Since, TransportError
+from actors.broker.transport import Connection, ConnectionLostError, StreamPosition, TransportError
 from actors.console.projections.reader import StreamReader, read_stream, require_stream
 from actors.shard import snapshots
-from actors.shard.snapshots import Picture, SeatKey
+from actors.shard.snapshots import SeatKey, ShardSnapshot
 from actors.worker.journal import records
-from actors.worker.journal.reader import Counting, Found, JournalError
+from actors.worker.journal.reader import CommittedRecord, FencingFilter, JournalError
 from actors.worker.journal.records import Owner
 from statecharts.base.states import State
 from statecharts.base.time import SECOND, to_datetime
-from statecharts.model.context import Interruption, Surroundings
+from statecharts.model.context import Outage, ShardContext
 from statecharts.model.seat import Seat, SnapshotError
 from statecharts.model.table import Table
 from statecharts.policies.policy import Policies
@@ -48,18 +48,18 @@ class ShardState:
         self.tables: dict[str, Table] = {}
         self.owner: Owner | None = None
         self.last_heartbeat: int | None = None
-        self._facts = Picture({}, {})
+        self._facts = ShardSnapshot({}, {})
         self._local_policies = policies
         self._policies = dict(policies.by_digest)
 
     @property
-    def outages(self) -> tuple[Interruption, ...]:
+    def outages(self) -> tuple[Outage, ...]:
         """The shard's latest outages, oldest first."""
-        return self._facts.interruptions
+        return self._facts.outages
 
-    def context(self, table_id: str) -> Surroundings:
+    def context(self, table_id: str) -> ShardContext:
         """Return the table and shard data that a statechart step at this table may read."""
-        return snapshots.surroundings(self._facts, self.tables.get(table_id, Table()))
+        return snapshots.build_context(self._facts, self.tables.get(table_id, Table()))
 
     def apply(self, record: Mapping[str, Any]) -> None:
         """Apply the next parsed journal record.
@@ -68,7 +68,7 @@ class ShardState:
         the state unusable.
         """
         if record["policies"].keys() - self._policies.keys():
-            self._policies |= records.policies(record["policies"], self._local_policies)
+            self._policies |= records.load_policies(record["policies"], self._local_policies)
         for row in record["seats"]:
             seat = snapshots.load_seat(row, self._policies).value
             self._remove_seat(seat.table_id, seat.number)
@@ -79,9 +79,9 @@ class ShardState:
             self.tables[table_id] = table.value
         for table_id in record["tables_gone"]:
             self.tables.pop(table_id, None)
-        self._facts = snapshots.load_facts(record["facts"], {}, {})
+        self._facts = snapshots.load_metadata(record["facts"], {}, {})
         self.owner = Owner(*record["owner"]) if record["owner"] else None
-        self.last_heartbeat = record["sign_of_life"]
+        self.last_heartbeat = record["last_heartbeat"]
 
     def _remove_seat(self, table_id: str, number: int) -> None:
         for seats in self.by_state.values():
@@ -135,9 +135,9 @@ class JournalFollower:
         while True:
             try:
                 await self._follow(connection)
-            except ConnectionLost:
+            except ConnectionLostError:
                 raise
-            except (JournalError, SnapshotError, StreamMissing, TransportError) as error:
+            except (JournalError, SnapshotError, StreamMissingError, TransportError) as error:
                 self.error = str(error)
             except (LookupError, ValueError, TypeError) as error:
                 self.error = f"malformed record in {self._stream} ({type(error).__name__}: {error})"
@@ -155,16 +155,22 @@ class JournalFollower:
         """Find a recent committed record, and tail the journal from there."""
         await require_stream(connection, self._stream)
         for seconds in LOOKBACK_SECONDS:
-            since: Since = to_datetime(self._clock.now() - seconds * SECOND) if seconds else "first"
+            since: StreamPosition = (
+                to_datetime(self._clock.now() - seconds * SECOND) if seconds else "first"
+            )
             async with read_stream(connection, self._stream, since, prefetch=PREFETCH) as reader:
-                fence = Counting()
+                fence = FencingFilter()
                 while (delivery := await reader.next(IDLE_SECONDS)) is not None:
-                    if committed := fence.hear(delivery):
+                    if committed := fence.feed(delivery):
                         await self._tail(connection, reader, fence, committed)
         raise JournalError(f"the journal {self._stream} has no first record")
 
     async def _tail(
-        self, connection: Connection, reader: StreamReader, fence: Counting, committed: list[Found]
+        self,
+        connection: Connection,
+        reader: StreamReader,
+        fence: FencingFilter,
+        committed: list[CommittedRecord],
     ) -> None:
         """Apply records forever, and publish the state once it has caught up."""
         loop = asyncio.get_running_loop()
@@ -173,26 +179,26 @@ class JournalFollower:
         is_idle = False  # The journal of a shard without an owner is idle.
         while True:
             for record in committed:
-                state.apply(records.plain(record.body))
+                state.apply(records.parse(record.body))
             is_current = self._clock.now() - (state.last_heartbeat or 0) < CURRENT_SECONDS * SECOND
             if is_current or is_idle or loop.time() > deadline:
                 self.state, self.error, self._reader = state, None, reader
             delivery = await reader.next(None if self.state is state else IDLE_SECONDS)
             is_idle = delivery is None
-            committed = [] if delivery is None else fence.hear(delivery)
+            committed = [] if delivery is None else fence.feed(delivery)
 
-    async def _load_before(self, connection: Connection, record: Found) -> ShardState:
+    async def _load_before(self, connection: Connection, record: CommittedRecord) -> ShardState:
         """Replay the earlier records that, together with `record`, make up a complete state."""
         state = ShardState(self.shard, self._policies)
-        since = records.plain(record.body)["complete_from"]
+        since = records.parse(record.body)["complete_from"]
         if since is None or since >= record.first:
             return state
-        fence, oldest = Counting(proven=True), None
+        fence, oldest = FencingFilter(proven=True), None
         async with read_stream(connection, self._stream, since, prefetch=PREFETCH) as reader:
             while (delivery := await reader.next()) and (delivery.offset or 0) < record.first:
                 oldest = delivery.offset if oldest is None else oldest
-                for earlier in fence.hear(delivery):
-                    state.apply(records.plain(earlier.body))
+                for earlier in fence.feed(delivery):
+                    state.apply(records.parse(earlier.body))
         if oldest != since:
             raise JournalError(
                 f"the journal {self._stream} has lost records that are still needed (from offset"

@@ -11,12 +11,12 @@ from structlog.typing import FilteringBoundLogger
 
 from actors.broker.clock import Clock
 from actors.broker.topology import DEAD_LETTERS, LAYOUT, WORKERS, Layout
-from actors.broker.transport import Connection, ConnectionLost, Transport, TransportError
+from actors.broker.transport import Connection, ConnectionLostError, Transport, TransportError
 from actors.console.projections.audit import AuditFollower
 from actors.console.projections.journal import JournalFollower, ShardState
 from actors.console.projections.reader import StreamReader, read_stream
-from actors.worker.layout import IN_FORCE, KIND, LayoutError
-from actors.worker.tasks import only
+from actors.worker.layout import ACTIVE, KIND, LayoutError
+from actors.worker.tasks import unwrap_group
 from statecharts.base.states import State
 from statecharts.base.time import to_rfc3339
 from statecharts.model.seat import Seat
@@ -197,7 +197,7 @@ class Monitor:
                     task.cancel()
             self.log.info("console_readers_stopped")
         except BaseExceptionGroup as errors:
-            raise only(errors, (TransportError, LayoutError)) from None
+            raise unwrap_group(errors, (TransportError, LayoutError)) from None
         finally:
             self._connection = None
             self._connected.clear()
@@ -207,11 +207,11 @@ class Monitor:
         while (remaining := self._seconds_until_idle()) > 0:
             await asyncio.wait([connection.lost], timeout=remaining)
             if connection.lost.done():
-                raise ConnectionLost(connection.lost.result())
+                raise ConnectionLostError(connection.lost.result())
 
     async def _follow_layouts(self, connection: Connection) -> None:
         """Follow the journals of the active layout, and switch over after resharding."""
-        if await connection.survey(LAYOUT) is None:
+        if await connection.queue_stats(LAYOUT) is None:
             raise LayoutError("the broker has no shard layout, because no worker has run yet")
         async with read_stream(connection, LAYOUT, "first", prefetch=100) as reader:
             layout = await _next_layout(reader, None)
@@ -234,14 +234,14 @@ class Monitor:
     async def _poll_queues(self, connection: Connection) -> None:
         while True:
             try:
-                stats = await connection.survey(WORKERS)
+                stats = await connection.queue_stats(WORKERS)
                 self.workers = stats.consumers if stats else 0
-                stats = await connection.survey(DEAD_LETTERS)
+                stats = await connection.queue_stats(DEAD_LETTERS)
                 self.dead_letters = stats.messages if stats else None
                 for journal in self.journals:
-                    stats = await connection.survey(journal.layout.queue(journal.shard))
+                    stats = await connection.queue_stats(journal.layout.queue(journal.shard))
                     journal.backlog = stats.messages if stats else None
-            except ConnectionLost:
+            except ConnectionLostError:
                 raise
             except TransportError as error:  # For example, a cluster node is down.
                 self.log.info("console_queue_unavailable", reason=str(error))
@@ -258,5 +258,5 @@ async def _next_layout(reader: StreamReader, current: Layout | None) -> Layout:
             if latest is None:
                 raise LayoutError("the shard layout is still being prepared")
             return latest
-        if delivery.kind == KIND and (body := json.loads(delivery.body))["state"] == IN_FORCE:
+        if delivery.kind == KIND and (body := json.loads(delivery.body))["state"] == ACTIVE:
             latest = Layout(body["generation"], body["shards"])

@@ -11,8 +11,15 @@ from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from typing import Any
 
-from actors.broker.streams import StreamMissing
-from actors.broker.transport import Connection, ConnectionLost, Consumer, Delivery, Since, close
+from actors.broker.streams import StreamMissingError
+from actors.broker.transport import (
+    Connection,
+    ConnectionLostError,
+    Consumer,
+    Delivery,
+    StreamPosition,
+    close_consumer,
+)
 
 CAUGHT_UP_SECONDS = 0.005
 """A reader that has to wait this long for a message has no backlog."""
@@ -71,7 +78,7 @@ class StreamReader:
                 if received.done():
                     return received.result()
                 if self._connection.lost.done():
-                    raise ConnectionLost(self._connection.lost.result())
+                    raise ConnectionLostError(self._connection.lost.result())
             return None
         finally:
             received.cancel()
@@ -82,7 +89,7 @@ class StreamReader:
 
 @asynccontextmanager
 async def read_stream(
-    connection: Connection, stream: str, since: Since, *, prefetch: int
+    connection: Connection, stream: str, since: StreamPosition, *, prefetch: int
 ) -> AsyncIterator[StreamReader]:
     """Read an existing stream from an offset or a time, for the duration of the context."""
     deliveries: asyncio.Queue[Delivery] = asyncio.Queue()
@@ -91,10 +98,10 @@ async def read_stream(
         yield StreamReader(connection, consumer, deliveries, prefetch)
     finally:
         if not connection.lost.done():
-            await close(consumer)
+            await close_consumer(consumer)
 
 
 async def require_stream(connection: Connection, stream: str) -> None:
     """Raise StreamMissing unless the stream exists."""
-    if await connection.survey(stream) is None:
-        raise StreamMissing(f"the stream {stream} is missing")
+    if await connection.queue_stats(stream) is None:
+        raise StreamMissingError(f"the stream {stream} is missing")

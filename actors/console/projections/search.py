@@ -15,10 +15,10 @@ from typing import NamedTuple, Self
 import pydantic_core
 
 from actors.broker.topology import AUDIT
-from actors.broker.transport import Connection, Delivery, Since
+from actors.broker.transport import Connection, Delivery, StreamPosition
 from actors.console.projections.audit import PREFETCH, Record, TurnKey, turn_key
 from actors.console.projections.reader import read_stream, require_stream
-from actors.shard.timeline import KIND, fullness, records
+from actors.shard.timeline import KIND, entry_count, parse_records
 from statecharts.base.time import SECOND, from_rfc3339, to_datetime
 
 ID_FIELDS = ("turn_id", "hand_id", "table_id", "player_id")
@@ -110,7 +110,7 @@ class SearchResult:
         """Add a match, unless an equally complete record of its turn is already present."""
         key = turn_key(match.record["data"])
         previous = self.matches.get(key)
-        if previous is None or fullness(match.record) > fullness(previous.record):
+        if previous is None or entry_count(match.record) > entry_count(previous.record):
             self.matches[key] = match
         if len(self.matches) > 2 * MAX_MATCHES:
             ordered = sorted(self.matches.items(), key=lambda entry: entry[1].position)
@@ -168,7 +168,9 @@ async def search(
     return result
 
 
-def _segment_starts(now: int, before: Position | None) -> Iterator[tuple[Since, int | None]]:
+def _segment_starts(
+    now: int, before: Position | None
+) -> Iterator[tuple[StreamPosition, int | None]]:
     """Yield where each segment starts, and the corresponding time if it is known."""
     if before is None:
         for seconds in SEGMENT_SECONDS:
@@ -199,7 +201,7 @@ class _Segment:
     first_time: int | None = None
 
     async def scan(
-        self, connection: Connection, since: Since, end: int | None, budget: int
+        self, connection: Connection, since: StreamPosition, end: int | None, budget: int
     ) -> bool:
         """Collect matches from about `budget` bytes at most, and return whether that was all."""
         if since == end:
@@ -225,7 +227,7 @@ class _Segment:
             return
         if self.first_time is not None and not self.query.may_match(delivery.body):
             return
-        for index, record in enumerate(records(delivery)):
+        for index, record in enumerate(parse_records(delivery)):
             if self.first_time is None:
                 self.first_time = _record_time(record)
             position = Position(offset, index)

@@ -6,7 +6,7 @@ const LEAST_AFTER = 5000;
 const PART_AFTER = 0.25;
 const PART_BEYOND = 0.02;
 
-const HOLDS = /^(away-held:|grace-held$)/;
+const HOLDS = /^(storm-hold-at-turn-end:|storm-hold-in-grace$)/;
 
 /** Read the data of a record; `whose` says on what its decision rests. */
 export function storyOf({ entries }, whose = "", isPublished = false) {

@@ -13,10 +13,10 @@ from actors.broker.topology import EVENTS
 from actors.broker.transport import Delivery
 from actors.contract.conformance.inspection import Inspection, Origin, inspect
 from actors.contract.conformance.rules import Report, Role, Rule
-from statecharts.base.formatting import lasting
+from statecharts.base.formatting import format_duration
 from statecharts.base.states import Trigger
 from statecharts.base.time import SECOND, from_seconds
-from statecharts.messages.errors import Code
+from statecharts.messages.errors import RejectionCode
 from statecharts.messages.events import Event
 
 MAX_ENTRIES = 100_000
@@ -137,10 +137,12 @@ class Checker:
             self._check_closed(turn, now, report)
         for clock in self._clocks.values():
             if clock.lag < -CLOCK_TOLERANCE:
-                detail = f"dated {lasting(-clock.lag)} after its arrival"
+                detail = f"dated {format_duration(-clock.lag)} after its arrival"
                 self._flag(Rule.SKEWED_CLOCK, clock.origin, detail, report)
             elif clock.lag > CLOCK_TOLERANCE and clock.samples >= MIN_CLOCK_SAMPLES:
-                detail = f"arrived {lasting(clock.lag)} late, and no other event was quicker"
+                detail = (
+                    f"arrived {format_duration(clock.lag)} late, and no other event was quicker"
+                )
                 self._flag(Rule.SKEWED_CLOCK, clock.origin, detail, report)
         return report
 
@@ -166,7 +168,7 @@ class Checker:
             self._track(event, origin, arrival)
 
     def _sample_clock(self, event: Event, origin: Origin, arrival: int) -> None:
-        lag = arrival - event.stamp
+        lag = arrival - event.timestamp
         if event.name is Trigger.PLAYER_DISCONNECTED and lag > 0:
             return  # Disconnects are backdated to the socket's last activity.
         clock = self._clocks.get(origin.source) or _SourceClock(origin, lag)
@@ -193,11 +195,11 @@ class Checker:
         hand_id, turn_id = event.data.hand_id, event.data.turn_id
         if known := self._turns.get((event.table_id, turn_id)):
             is_elsewhere = known.seat != event.seat or known.hand_id not in (None, hand_id)
-            if is_elsewhere or (known.closed_at is not None and event.stamp > known.closed_at):
+            if is_elsewhere or (known.closed_at is not None and event.timestamp > known.closed_at):
                 self._flag(Rule.TURN_ID_REUSED, origin, f"an earlier turn had the id {turn_id}")
             return
         if (ended_at := self._ended_hands.get((event.table_id, hand_id))) is not None:
-            if event.stamp > ended_at:
+            if event.timestamp > ended_at:
                 self._flag(Rule.HAND_ID_REUSED, origin, f"hand {hand_id} has already ended")
             return
         seats = self._latest_turns.get(event.table_id, {})
@@ -218,7 +220,7 @@ class Checker:
             turn = self._add_turn(event, origin, arrival)
         if turn.closed_at is not None:
             return
-        turn.closed_at = event.stamp
+        turn.closed_at = event.timestamp
         if event.name is not Trigger.TURN_ACTED or turn.decided_action is None:
             return
         action = (event.data.action or "an unnamed action").lower()
@@ -228,18 +230,18 @@ class Checker:
         if event.data.by == "decision":
             if action in _STANDARD_ACTIONS:
                 self._flag(Rule.DECISION_CHANGED, origin, detail)
-        elif (delay := min(event.stamp, arrival) - turn.decided_at) > DECISION_TRANSIT:
-            self._flag(Rule.DECISION_IGNORED, origin, f"{detail} {lasting(delay)} later")
+        elif (delay := min(event.timestamp, arrival) - turn.decided_at) > DECISION_TRANSIT:
+            self._flag(Rule.DECISION_IGNORED, origin, f"{detail} {format_duration(delay)} later")
 
     def _close_implicitly(self, event: Event) -> None:
         """Close the current turns of a finished hand, a closed table or a vacated seat."""
         hand_id = event.data.hand_id if event.name is Trigger.HAND_ENDED else None
         if hand_id is not None:
-            self._store(self._ended_hands, (event.table_id, hand_id), event.stamp)
+            self._store(self._ended_hands, (event.table_id, hand_id), event.timestamp)
         for turn in self._latest_turns.get(event.table_id, {}).values():
             is_affected = event.seat in (None, turn.seat) and hand_id in (None, turn.hand_id)
             if is_affected and turn.closed_at is None:
-                turn.closed_at = event.stamp
+                turn.closed_at = event.timestamp
 
     def _check_closed(self, turn: _Turn, now: int, report: Report) -> None:
         if turn.closed_at is None and turn.close_by is not None and now > turn.close_by:
@@ -250,9 +252,9 @@ class Checker:
         decision = self._latest_decisions.get((event.table_id, event.seat))
         if decision is None or not decision.connected or decision.player_id != event.data.player_id:
             return
-        if from_seconds(decision.deadline.timestamp()) - event.stamp > DISCONNECT_TOLERANCE:
+        if from_seconds(decision.deadline.timestamp()) - event.timestamp > DISCONNECT_TOLERANCE:
             detail = (
-                f"reported after {lasting(arrival - event.stamp)}, when turn {decision.turn_id} "
+                f"reported after {format_duration(arrival - event.timestamp)}, when turn {decision.turn_id} "
                 "had already been decided as if the player were connected"
             )
             self._flag(Rule.DISCONNECT_REPORTED_LATE, origin, detail)
@@ -267,7 +269,7 @@ class Checker:
     def _observe_refusal(self, refusal: _Refusal) -> None:
         """Report a refusal, unless another rule covers it or the service itself has failed."""
         seen = self._events.get((refusal.refused_source, refusal.refused_id))
-        if seen is not None and not seen.expects_refusal and refusal.code != Code.FAILED:
+        if seen is not None and not seen.expects_refusal and refusal.code != RejectionCode.FAILED:
             self._flag(Rule.REFUSED, seen.origin, f"{refusal.code}: {refusal.detail}")
 
     def _is_selected(self, origin: Origin) -> bool:

@@ -11,16 +11,16 @@ from typing import Any
 
 import pydantic_core
 
-from actors.broker.slots import TO_ALL, is_addressed_right, slot_of
+from actors.broker.slots import BROADCAST_KEY, is_routed_correctly, slot_of
 from actors.broker.transport import Delivery
 from actors.contract.conformance.rules import Role, Rule
 from actors.contract.messages import INPUTS, full_type
-from statecharts.base.digests import long
+from statecharts.base.digests import digest128
 from statecharts.base.states import Trigger
 from statecharts.messages import batches
-from statecharts.messages.errors import Code, Refusal
+from statecharts.messages.errors import EventRejectedError, RejectionCode
 from statecharts.messages.events import Event, decode
-from statecharts.messages.payloads import MAX_STRING, BettingTurn
+from statecharts.messages.payloads import MAX_STRING_LENGTH, BettingTurn
 
 Violation = tuple[Rule, str]
 
@@ -36,9 +36,9 @@ _NON_ENGINE_ROLES: dict[str | None, Role] = {
     None: Role.BOTH,
 }
 _RULES_BY_CODE = {
-    Code.MALFORMED: Rule.MALFORMED,
-    Code.UNKNOWN_TYPE: Rule.UNKNOWN_TYPE,
-    Code.TOO_LARGE: Rule.TOO_LARGE,
+    RejectionCode.MALFORMED: Rule.MALFORMED,
+    RejectionCode.UNKNOWN_TYPE: Rule.UNKNOWN_TYPE,
+    RejectionCode.TOO_LARGE: Rule.TOO_LARGE,
 }
 _AMOUNT_FIELDS = ("to_call", "contributed", "pots", "big_blind", "stack", "contributed_voluntarily")
 _AMOUNT_ERROR = re.compile(rf"data\.(amounts|{'|'.join(_AMOUNT_FIELDS)})\b")
@@ -79,7 +79,7 @@ def inspect(delivery: Delivery) -> list[Inspection]:
     try:
         is_batch = batches.is_batch(delivery.body)
         bodies = batches.split(delivery.body) if is_batch else [delivery.body]
-    except Refusal as refusal:
+    except EventRejectedError as refusal:
         origin = Origin(Role.BOTH, "", "", f"batch with routing key {delivery.routing_key}")
         return [Inspection(origin, "", None, [(_classify(refusal, {}), refusal.detail)])]
     return [_inspect_event(body, delivery) for body in bodies]
@@ -91,7 +91,7 @@ def _inspect_event(body: bytes, delivery: Delivery) -> Inspection:
     violations: list[Violation] = []
     try:
         event = decode(body)
-    except Refusal as refusal:
+    except EventRejectedError as refusal:
         attributes = _header_attributes(delivery)
         if "specversion" in attributes and "specversion" not in envelope:
             envelope = {**attributes, "data": envelope}
@@ -104,7 +104,7 @@ def _inspect_event(body: bytes, delivery: Delivery) -> Inspection:
             violations += _check_amounts(event.data)
     if delivery.persistent is False:
         violations.append((Rule.NOT_PERSISTENT, "the delivery mode is not 2"))
-    digest = long(json.dumps(envelope, sort_keys=True))
+    digest = digest128(json.dumps(envelope, sort_keys=True))
     return Inspection(_origin(envelope), digest, event, violations)
 
 
@@ -129,7 +129,7 @@ def _header_attributes(delivery: Delivery) -> dict[str, str]:
 def _origin(envelope: dict[str, Any]) -> Origin:
     def text(attribute: str) -> str:
         value = envelope.get(attribute)
-        return value[:MAX_STRING] if isinstance(value, str) else ""
+        return value[:MAX_STRING_LENGTH] if isinstance(value, str) else ""
 
     name = _EVENT_NAMES.get(text("type"))
     label = f"{name or 'event'} {text('id') or 'without id'}"
@@ -138,7 +138,7 @@ def _origin(envelope: dict[str, Any]) -> Origin:
     return Origin(_NON_ENGINE_ROLES.get(name, Role.ENGINE), text("source"), text("id"), label)
 
 
-def _classify(refusal: Refusal, envelope: dict[str, Any]) -> Rule:
+def _classify(refusal: EventRejectedError, envelope: dict[str, Any]) -> Rule:
     """Return the most specific rule for a decoding error."""
     attribute = refusal.detail.partition(":")[0]
     if attribute == "id":
@@ -148,7 +148,7 @@ def _classify(refusal: Refusal, envelope: dict[str, Any]) -> Rule:
     if attribute == "time":
         is_naive = _NAIVE_TIME.fullmatch(str(envelope.get("time")))
         return Rule.NAIVE_TIME if is_naive else Rule.BAD_TIME
-    if refusal.code is Code.INVALID and _AMOUNT_ERROR.search(refusal.detail):
+    if refusal.code is RejectionCode.INVALID and _AMOUNT_ERROR.search(refusal.detail):
         return Rule.FLOAT_MONEY if _has_float_amount(envelope.get("data") or {}) else Rule.BAD_MONEY
     return _RULES_BY_CODE.get(refusal.code, Rule.INVALID_DATA)
 
@@ -161,8 +161,8 @@ def _has_float_amount(data: dict[str, Any]) -> bool:
 
 
 def _check_routing(event: Event, routing_key: str) -> Iterator[Violation]:
-    if not is_addressed_right(routing_key, event.table_id):
-        expected = f"{slot_of(event.table_id)}.<anything>" if event.table_id else TO_ALL
+    if not is_routed_correctly(routing_key, event.table_id):
+        expected = f"{slot_of(event.table_id)}.<anything>" if event.table_id else BROADCAST_KEY
         yield Rule.WRONG_SLOT, f"the routing key is {routing_key!r}, expected {expected}"
 
 

@@ -8,7 +8,7 @@ from dataclasses import dataclass, field
 from enum import StrEnum
 from typing import Any
 
-from statecharts.base.formatting import shown
+from statecharts.base.formatting import escape_unprintable
 
 MAX_EXAMPLES = 3
 MAX_SOURCES_PER_RULE = 10
@@ -154,9 +154,9 @@ class Report:
     def lines(self) -> Iterator[str]:
         """Yield the report as text, with control characters escaped."""
         for finding in self.findings:
-            yield f"{finding.rule}  {shown(finding.source)}  (count: {finding.count})"
+            yield f"{finding.rule}  {escape_unprintable(finding.source)}  (count: {finding.count})"
             for example in finding.examples:
-                yield f"  - {shown(example)}"
+                yield f"  - {escape_unprintable(example)}"
             yield from textwrap.wrap(f"  Fix: {FIXES[finding.rule]}", 100, subsequent_indent="  ")
             yield ""
         yield f"Events checked: {self.events}. Findings: {len(self.findings)}."

@@ -9,7 +9,14 @@ from uuid import uuid4
 
 from actors.broker.clock import Clock
 from actors.broker.topology import DECISIONS, EVENTS
-from actors.broker.transport import Binding, Connection, ConnectionLost, Delivery, Queue, Topology
+from actors.broker.transport import (
+    Binding,
+    Connection,
+    ConnectionLostError,
+    Delivery,
+    Queue,
+    Topology,
+)
 from actors.contract.conformance.checker import Checker
 from statecharts.base.time import MILLISECOND, SECOND
 
@@ -66,7 +73,7 @@ class Watcher:
                 delivery, arrival = self._pending.popleft()
                 self._checker.observe(delivery, arrival)
             if connection.lost.done():
-                raise ConnectionLost(connection.lost.result())
+                raise ConnectionLostError(connection.lost.result())
             if delivery is not None:
                 await consumer.acknowledge(delivery.tag, multiple=True)
 
@@ -78,7 +85,7 @@ class Watcher:
         # Under heavy traffic the queue may never be empty.
         deadline = self._clock.now() + DRAIN_TIMEOUT
         while self._clock.now() < deadline:
-            stats = await connection.survey(queue)
+            stats = await connection.queue_stats(queue)
             await check_pending()
             if stats is None or not stats.messages:
                 break

@@ -18,23 +18,21 @@ from actors.broker import streams
 from actors.broker.transport import Connection, Delivery
 from actors.shard import snapshots
 from actors.worker.journal import records
-from actors.worker.journal.records import MARKER, Checkpoint, Outgoing, Owner, Place, Record
+from actors.worker.journal.records import MARKER, Checkpoint, OutboxEntry, Owner, PartHeader, Record
 from statecharts.model.seat import SnapshotError
 from statecharts.policies.policy import Policies
 
 FIRST_WINDOW = 64
 YIELD_EVERY = 200
 """The number of seats to restore before yielding to the event loop."""
-RECOVERY_HINT = (
-    "; use the version that wrote it, or discard it with `seatwarden topology apply --begin-anew`"
-)
+RECOVERY_HINT = "; use the version that wrote it, or discard it with `seatwarden topology apply --recreate-journals`"
 
 
 class JournalError(Exception):
     """A journal is missing, truncated or unreadable."""
 
 
-class Found(NamedTuple):
+class CommittedRecord(NamedTuple):
     """A committed record and the offsets of its first and last parts."""
 
     first: int
@@ -45,7 +43,7 @@ class Found(NamedTuple):
     body: bytes
 
 
-class Counting:
+class FencingFilter:
     """Applies the fencing rule to consecutive journal messages.
 
     A reader that starts within an epoch may have missed a newer marker. Its first record is
@@ -63,17 +61,17 @@ class Counting:
         self._next = 0
         self._proven = proven
         self._parts: list[Delivery] = []
-        self._waiting: list[Found] = []
+        self._waiting: list[CommittedRecord] = []
         """Complete records that are not yet known to be committed."""
 
-    def hear(self, delivery: Delivery) -> list[Found]:
+    def feed(self, delivery: Delivery) -> list[CommittedRecord]:
         """Process the next message and return the records that it proves committed."""
         if delivery.kind == MARKER:
             self._since = self._since or 0
-            self._begin(delivery.offset or 0, 1)
+            self._start_epoch(delivery.offset or 0, 1)
             self._proven = True
             return []
-        place = records.place(delivery)
+        place = records.read_header(delivery)
         if self._since is None:
             self._since = delivery.offset or 0
         if place is None or place.epoch < self._epoch:
@@ -81,53 +79,55 @@ class Counting:
         if place.epoch > self._epoch:
             if place.epoch >= self._since:
                 return []  # There is no marker at that offset, so no owner wrote this.
-            self._begin(place.epoch, place.number)
+            self._start_epoch(place.epoch, place.number)
         elif place.number == self._next and place.part == 0:
             self._proven = True
         if place.number != self._next:
             return []
         self._next += 1
-        return self._take(place, delivery)
+        return self._add_part(place, delivery)
 
-    def _begin(self, epoch: int, number: int) -> None:
+    def _start_epoch(self, epoch: int, number: int) -> None:
         self._epoch, self._next = epoch, number
         self._parts, self._waiting = [], []
 
-    def _take(self, place: Place, delivery: Delivery) -> list[Found]:
+    def _add_part(self, place: PartHeader, delivery: Delivery) -> list[CommittedRecord]:
         if place.part == len(self._parts):  # Otherwise reading began within this record.
             self._parts.append(delivery)
         if not place.more:
             if self._parts and place.part == len(self._parts) - 1:
-                self._waiting.append(_found(place, self._parts))
+                self._waiting.append(_assemble(place, self._parts))
             self._parts = []
-        counted: list[Found] = []
+        counted: list[CommittedRecord] = []
         if self._proven:
             counted, self._waiting = self._waiting, []
         return counted
 
 
-def _found(last: Place, parts: list[Delivery]) -> Found:
+def _assemble(last: PartHeader, parts: list[Delivery]) -> CommittedRecord:
     offsets = [part.offset or 0 for part in parts]
     body = b"".join(part.body for part in parts)
-    return Found(offsets[0], offsets[-1], last.epoch, last.number, body)
+    return CommittedRecord(offsets[0], offsets[-1], last.epoch, last.number, body)
 
 
-async def last_counting(connection: Connection, stream: str, until: int) -> Found | None:
+async def find_last_record(
+    connection: Connection, stream: str, until: int
+) -> CommittedRecord | None:
     """Return the last committed record before offset `until`, searching in doubling windows."""
     window = FIRST_WINDOW
     while True:
         since = max(0, until - window)
-        counting, last = Counting(), None
-        async with streams.messages(connection, stream, since, until) as read:
+        counting, last = FencingFilter(), None
+        async with streams.read_range(connection, stream, since, until) as read:
             async for delivery in read:
-                for found in counting.hear(delivery):
+                for found in counting.feed(delivery):
                     last = found
         if last is not None or since == 0:
             return last
         window *= 2
 
 
-class _Collector:
+class _GarbageCollector:
     """Pauses garbage collection during restores.
 
     Restoring 100,000 seats allocates millions of live objects. Scanning them repeatedly took two
@@ -139,7 +139,7 @@ class _Collector:
         self._was_enabled = True
 
     @contextmanager
-    def rests(self) -> Iterator[None]:
+    def paused(self) -> Iterator[None]:
         """Disable collection until all overlapping calls have exited."""
         if not self._pauses:
             self._was_enabled = gc.isenabled()
@@ -153,10 +153,10 @@ class _Collector:
                 gc.enable()
 
 
-collector = _Collector()
+garbage_collector = _GarbageCollector()
 
 
-class Restored(NamedTuple):
+class RestoredState(NamedTuple):
     """A shard's complete state as one record, and the position from which to continue."""
 
     record: Record
@@ -166,14 +166,16 @@ class Restored(NamedTuple):
     epoch: int
 
 
-async def restore(connection: Connection, stream: str, last: Found, known: Policies) -> Restored:
+async def restore(
+    connection: Connection, stream: str, last: CommittedRecord, known: Policies
+) -> RestoredState:
     """Rebuild a shard's state as of the record `last`.
 
     Raises:
         JournalError: If a required record is unreadable or was removed by retention.
     """
     try:
-        with collector.rests():
+        with garbage_collector.paused():
             return await _restore(connection, stream, last, known)
     except SnapshotError as error:
         raise JournalError(
@@ -186,26 +188,28 @@ async def restore(connection: Connection, stream: str, last: Found, known: Polic
         ) from error
 
 
-async def _restore(connection: Connection, stream: str, last: Found, known: Policies) -> Restored:
+async def _restore(
+    connection: Connection, stream: str, last: CommittedRecord, known: Policies
+) -> RestoredState:
     builder = _StateBuilder()
-    newest = records.plain(last.body)
+    newest = records.parse(last.body)
     since = newest["complete_from"]
     if since is not None and since < last.first:
-        counting = Counting(proven=True)
-        async with streams.messages(connection, stream, since, last.first) as read:
+        counting = FencingFilter(proven=True)
+        async with streams.read_range(connection, stream, since, last.first) as read:
             oldest = None
             async for delivery in read:
                 oldest = delivery.offset if oldest is None else oldest
-                for found in counting.hear(delivery):
-                    builder.merge(found.first, records.plain(found.body))
+                for found in counting.feed(delivery):
+                    builder.merge(found.first, records.parse(found.body))
         if oldest != since:
             raise JournalError(
                 f"the journal {stream} has lost records that are still needed (from offset"
                 f" {since}, its oldest is {oldest}): its retention is too small. Its open turns"
-                " cannot be known; begin anew with `seatwarden topology apply --begin-anew`"
+                " cannot be known; begin anew with `seatwarden topology apply --recreate-journals`"
             )
     builder.merge(last.first, newest)
-    return Restored(await builder.record(known), builder.checkpoint, last.number, last.epoch)
+    return RestoredState(await builder.build(known), builder.checkpoint, last.number, last.epoch)
 
 
 class _StateBuilder:
@@ -216,13 +220,13 @@ class _StateBuilder:
         self._seats: dict[tuple[str, int], list[Any]] = {}
         self._tables: dict[str, list[Any]] = {}
         self._policies: dict[str, Any] = {}
-        self._outbox: deque[Outgoing] = deque()
+        self._outbox: deque[OutboxEntry] = deque()
         self._covered: list[str] = []
         self._last: dict[str, Any] = {}
 
     def merge(self, at: int, plain: dict[str, Any]) -> None:
         """Merge the record at offset `at`."""
-        seats = {snapshots.seat_of(seat): seat for seat in plain["seats"]}
+        seats = {snapshots.dumped_seat_key(seat): seat for seat in plain["seats"]}
         tables = {table[0]: table for table in plain["tables"]}
         gone = [(table_id, number) for table_id, number in plain["seats_gone"]]
         self._seats.update(seats)
@@ -232,14 +236,14 @@ class _StateBuilder:
         for table in plain["tables_gone"]:
             self._tables.pop(table, None)
         self._policies.update(plain["policies"])
-        outbox = [records.outgoing(entry) for entry in plain["outbox"]]
+        outbox = [records.load_outbox_entry(entry) for entry in plain["outbox"]]
         self._outbox.extend(outbox)
         while self._outbox and self._outbox[0].number <= plain["sent_through"]:
             self._outbox.popleft()
         if plain["all_keys"]:
             self._covered = []
         self._covered = [*self._covered, *plain["covered"]][-plain["keep"] :]
-        self.checkpoint.written(
+        self.checkpoint.register(
             at,
             [*seats, *tables],
             [*gone, *plain["tables_gone"]],
@@ -249,10 +253,10 @@ class _StateBuilder:
         )
         self._last = plain
 
-    async def record(self, known: Policies) -> Record:
+    async def build(self, known: Policies) -> Record:
         """Decode the merged state, periodically yielding to the event loop."""
         last = self._last
-        policies = records.policies(self._policies, known)
+        policies = records.load_policies(self._policies, known)
         seats = {}
         for count, (key, seat) in enumerate(self._seats.items(), 1):
             seats[key] = snapshots.load_seat(seat, policies)
@@ -260,12 +264,12 @@ class _StateBuilder:
                 await asyncio.sleep(0)
         tables = dict(snapshots.load_table(table) for table in self._tables.values())
         return Record(
-            snapshots.load_facts(last["facts"], seats, tables),
+            snapshots.load_metadata(last["facts"], seats, tables),
             tuple(self._outbox),
             last["sent_through"],
             tuple(self._covered),
             last["keep"],
-            last["sign_of_life"],
+            last["last_heartbeat"],
             last["trying"],
             Owner(*last["owner"]) if last["owner"] else None,
         )

@@ -19,26 +19,26 @@ from pydantic import ValidationError
 
 from actors.broker.transport import Delivery, Message
 from actors.shard import snapshots
-from actors.shard.snapshots import Picture, SeatKey
+from actors.shard.snapshots import SeatKey, ShardSnapshot
 from statecharts.model.seat import SnapshotError
 from statecharts.policies.policy import Policies, Policy
 
 VERSION = 4
 """The format of a record, including its seat snapshots. Other versions are rejected."""
 
-PART = 1 << 20
+MAX_PART_BYTES = 1 << 20
 RECORD = "seatwarden.record"
 MARKER = "seatwarden.marker"
-EPOCH, NUMBER, PART_OF, MORE = "epoch", "number", "part", "more"
-AT_LEAST = 8
+EPOCH, NUMBER, PART_INDEX, MORE = "epoch", "number", "part", "more"
+MIN_REWRITTEN_ENTRIES = 8
 """A record rewrites as many unchanged entries as it has changed ones, but at least this many."""
-KEYS_EVERY = 64
+ALL_KEYS_INTERVAL = 64
 """The number of records between full copies of the deduplication keys."""
 Entry = SeatKey | str
 """The key of a seat or the id of a table."""
 
 
-class Outgoing(NamedTuple):
+class OutboxEntry(NamedTuple):
     """An outbox message and its sequence number within the shard."""
 
     number: int
@@ -56,22 +56,22 @@ class Owner(NamedTuple):
 class Record:
     """The result of one commit batch. Times are in microseconds since the epoch."""
 
-    changes: Picture
-    outbox: tuple[Outgoing, ...] = ()
+    changes: ShardSnapshot
+    outbox: tuple[OutboxEntry, ...] = ()
     sent_through: int = 0
     """Outbox messages up to this number have been confirmed or dropped."""
-    covered: tuple[str, ...] = ()
+    dedup_keys: tuple[str, ...] = ()
     """Deduplication keys of the processed deliveries."""
-    keep: int = 0
+    dedup_window: int = 0
     """The number of keys to retain, which is the number of possible redeliveries."""
-    sign_of_life: int | None = None
+    last_heartbeat: int | None = None
     """The arrival time of the last tick."""
-    trying: Mapping[str, int] = field(default_factory=dict)
+    attempts: Mapping[str, int] = field(default_factory=dict)
     """Attempt counts of suspected poison messages, by deduplication key."""
     owner: Owner | None = None
 
 
-class Place(NamedTuple):
+class PartHeader(NamedTuple):
     """The position of a record part in the journal."""
 
     epoch: int
@@ -98,17 +98,17 @@ class Checkpoint:
         self._since_keys = 0
 
     @property
-    def wants_all_keys(self) -> bool:
+    def needs_all_keys(self) -> bool:
         """Whether the next record must include all deduplication keys."""
-        return self._keys_from is None or self._since_keys >= KEYS_EVERY
+        return self._keys_from is None or self._since_keys >= ALL_KEYS_INTERVAL
 
-    def oldest(self, changed: Collection[Entry]) -> list[Entry]:
+    def entries_to_rewrite(self, changed: Collection[Entry]) -> list[Entry]:
         """Return the unchanged entries to rewrite along with `changed`."""
-        many = max(AT_LEAST, len(changed))
+        many = max(MIN_REWRITTEN_ENTRIES, len(changed))
         first = islice(self._entries, many + len(changed))
         return [entry for entry in first if entry not in changed][:many]
 
-    def complete_from(
+    def restore_offset(
         self, writing: Collection[Entry], sent_through: int, *, all_keys: bool
     ) -> int | None:
         """Return the oldest offset needed after the next record, or None if none is needed."""
@@ -119,7 +119,7 @@ class Checkpoint:
         )
         return min((at for at in offsets if at is not None), default=None)
 
-    def written(
+    def register(
         self,
         at: int,
         entries: Iterable[Entry],
@@ -144,7 +144,7 @@ class Checkpoint:
             self._keys_from, self._since_keys = at, 0
 
 
-def encoded(record: Record, complete_from: int | None, *, all_keys: bool) -> bytes:
+def encode(record: Record, complete_from: int | None, *, all_keys: bool) -> bytes:
     """Encode a record as JSON.
 
     Args:
@@ -160,8 +160,8 @@ def encoded(record: Record, complete_from: int | None, *, all_keys: bool) -> byt
         "version": VERSION,
         "complete_from": complete_from,
         "owner": record.owner,
-        "sign_of_life": record.sign_of_life,
-        "facts": snapshots.dump_facts(snapshot),
+        "last_heartbeat": record.last_heartbeat,
+        "facts": snapshots.dump_metadata(snapshot),
         "seats": [snapshots.dump_seat(known) for known in seats],
         "seats_gone": [key for key, known in snapshot.seats.items() if known is None],
         "tables": [
@@ -174,36 +174,38 @@ def encoded(record: Record, complete_from: int | None, *, all_keys: bool) -> byt
             digest: policy.model_dump(mode="json", exclude_defaults=True)
             for digest, policy in in_use.items()
         },
-        "outbox": [_dump(outgoing) for outgoing in record.outbox],
+        "outbox": [_dump_outbox_entry(outgoing) for outgoing in record.outbox],
         "sent_through": record.sent_through,
-        "covered": record.covered,
+        "covered": record.dedup_keys,
         "all_keys": all_keys,
-        "keep": record.keep,
-        "trying": record.trying,
+        "keep": record.dedup_window,
+        "trying": record.attempts,
     }
     return pydantic_core.to_json(plain)
 
 
-def messages(stream: str, body: bytes, epoch: int, number: int) -> Iterator[Message]:
+def to_messages(stream: str, body: bytes, epoch: int, number: int) -> Iterator[Message]:
     """Split an encoded record into stream messages, numbered from `number`."""
-    for part, start in enumerate(range(0, len(body), PART)):
-        more = int(start + PART < len(body))
-        headers = {EPOCH: epoch, NUMBER: number + part, PART_OF: part, MORE: more}
+    for part, start in enumerate(range(0, len(body), MAX_PART_BYTES)):
+        more = int(start + MAX_PART_BYTES < len(body))
+        headers = {EPOCH: epoch, NUMBER: number + part, PART_INDEX: part, MORE: more}
         yield Message(
-            "", stream, body[start : start + PART], "application/json", RECORD, headers
+            "", stream, body[start : start + MAX_PART_BYTES], "application/json", RECORD, headers
         )  # fmt: skip
 
 
-def place(delivery: Delivery) -> Place | None:
+def read_header(delivery: Delivery) -> PartHeader | None:
     """Return a record part's position, or None for any other message."""
     if delivery.kind != RECORD:
         return None
-    found = [delivery.headers.get(name) for name in (EPOCH, NUMBER, PART_OF, MORE)]
+    found = [delivery.headers.get(name) for name in (EPOCH, NUMBER, PART_INDEX, MORE)]
     epoch, number, part, more = (one if isinstance(one, int) else -1 for one in found)
-    return None if -1 in (epoch, number, part, more) else Place(epoch, number, part, bool(more))
+    return (
+        None if -1 in (epoch, number, part, more) else PartHeader(epoch, number, part, bool(more))
+    )
 
 
-def plain(body: bytes) -> dict[str, Any]:
+def parse(body: bytes) -> dict[str, Any]:
     """Parse a record's JSON and check its version.
 
     Raises:
@@ -220,23 +222,23 @@ def plain(body: bytes) -> dict[str, Any]:
     return record
 
 
-def outgoing(entry: list[Any]) -> Outgoing:
+def load_outbox_entry(entry: list[Any]) -> OutboxEntry:
     """Decode one entry of a record's `outbox`."""
     number, exchange, key, body, content_type, kind, headers, id_ = entry
     data = body.encode() if isinstance(body, str) else b64decode(body[0])
-    return Outgoing(number, Message(exchange, key, data, content_type, kind, headers, id_))
+    return OutboxEntry(number, Message(exchange, key, data, content_type, kind, headers, id_))
 
 
-def policies(found: Mapping[str, Any], known: Policies) -> dict[str, Policy]:
+def load_policies(found: Mapping[str, Any], known: Policies) -> dict[str, Policy]:
     """Return the journaled and the loaded policies, by digest."""
     try:
-        journaled = {digest: Policy.kept(keys) for digest, keys in found.items()}
+        journaled = {digest: Policy.from_journal(keys) for digest, keys in found.items()}
     except ValidationError as error:
         raise SnapshotError(f"a policy in the journal cannot be read: {error}") from None
     return {**journaled, **known.by_digest}
 
 
-def _dump(outgoing: Outgoing) -> list[Any]:
+def _dump_outbox_entry(outgoing: OutboxEntry) -> list[Any]:
     number, message = outgoing
     body: str | list[str]
     try:

@@ -6,22 +6,22 @@ import errno
 import socket
 from importlib.util import find_spec
 
-NEEDS = ("starlette", "uvicorn")
+HTTP_MODULES = ("starlette", "uvicorn")
 """What the extra `http` brings."""
 BACKLOG = 64
 MAX_PORT = 65_535
 
 
-class HealthError(Exception):
+class ListenError(Exception):
     """Nobody can listen where a process is to be asked; the message says where and why."""
 
 
-def is_installed() -> bool:
+def can_serve_http() -> bool:
     """Say whether what the extra brings is there."""
-    return all(find_spec(name) is not None for name in NEEDS)
+    return all(find_spec(name) is not None for name in HTTP_MODULES)
 
 
-def endpoint(text: str) -> tuple[str, int]:
+def parse_address(text: str) -> tuple[str, int]:
     """Return host and port of an address; raises ValueError, with what is wrong.
 
     >>> endpoint("127.0.0.1:8641"), endpoint("[::1]:8641")
@@ -51,4 +51,4 @@ def listen(host: str, port: int, setting: str = "SEATWARDEN_HEALTH") -> socket.s
     except OSError as error:
         is_taken = error.errno == errno.EADDRINUSE
         why = "another program listens there" if is_taken else error.strerror or str(error)
-        raise HealthError(f"{setting}: cannot listen on {host}:{port}: {why}") from error
+        raise ListenError(f"{setting}: cannot listen on {host}:{port}: {why}") from error

@@ -10,14 +10,14 @@ from typing import Literal, TextIO, cast
 import structlog
 from structlog.typing import EventDict, ExcInfo, FilteringBoundLogger, Processor, WrappedLogger
 
-from statecharts.base.formatting import shown
+from statecharts.base.formatting import escape_unprintable
 
 _TRACEBACKS = structlog.processors.ExceptionRenderer(
     structlog.tracebacks.ExceptionDictTransformer(show_locals=False)  # they hold cards and secrets
 )
 
 
-class Foreign(logging.Handler):
+class StructlogHandler(logging.Handler):
     """What libraries and asyncio itself log, as lines of ours."""
 
     def __init__(self, log: FilteringBoundLogger) -> None:
@@ -29,7 +29,7 @@ class Foreign(logging.Handler):
         self._log.log(record.levelno, record.getMessage(), by=record.name, exc_info=fault)
 
 
-def make_log(form: Literal["auto", "console", "json"], level: str) -> FilteringBoundLogger:
+def create_logger(form: Literal["auto", "console", "json"], level: str) -> FilteringBoundLogger:
     """Return a log; nothing global is changed."""
     for_people = sys.stderr.isatty() if form == "auto" else form == "console"
     ends: list[Processor] = (
@@ -75,7 +75,7 @@ def _harmless(_log: WrappedLogger, _method: str, event: EventDict) -> EventDict:
     """
     for name, value in event.items():
         if isinstance(value, str) and not value.isprintable():
-            event[name] = shown(value) if name == "event" else _Quoted(repr(value))
+            event[name] = escape_unprintable(value) if name == "event" else _Quoted(repr(value))
     return event
 
 
@@ -83,4 +83,4 @@ def _plain_traceback(out: TextIO, info: ExcInfo) -> None:
     """Write a traceback: without local variables, and with its message, of others too, escaped."""
     text = io.StringIO()
     structlog.dev.plain_traceback(text, info)
-    out.write("\n".join(shown(line) for line in text.getvalue().split("\n")))
+    out.write("\n".join(escape_unprintable(line) for line in text.getvalue().split("\n")))

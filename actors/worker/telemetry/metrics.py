@@ -20,11 +20,11 @@ from prometheus_client import (
     disable_created_metrics,
 )
 
-from actors.worker.journal import Loss
-from statecharts.messages.errors import Code
+from actors.worker.journal import LeaseLossReason
+from statecharts.messages.errors import RejectionCode
 
 NAMESPACE = "seatwarden"
-UNREAD = "unread"
+UNDECODED = "unread"
 """The `type` label of an event that was not decoded."""
 
 LATENESS_BUCKETS = (0.002, 0.005, 0.01, 0.02, 0.05, 0.1, 0.2, 0.5, 1, 2, 5, 10, 30, 60)
@@ -33,14 +33,14 @@ RESTORE_BUCKETS = (0.01, 0.05, 0.1, 0.2, 0.5, 1, 2, 5, 10, 20, 60)
 BATCH_SIZE_BUCKETS = (1, 2, 4, 8, 16, 32, 64, 128, 256, 512, 1024, 4096)
 
 
-class Taken(StrEnum):
+class SkipReason(StrEnum):
     """Values of the `verdict` label for deliveries that did not reach the shard."""
 
-    KNOWN = "known"
+    DUPLICATE = "known"
     """A redelivery that is already in the journal."""
-    MOVED = "moved"
+    REROUTED = "moved"
     """Republished to the correct slot."""
-    APART = "apart"
+    SPLIT = "apart"
     """A suspected poison batch whose events were republished individually."""
 
 
@@ -53,7 +53,7 @@ class Reason(StrEnum):
     FAULT = "fault"
 
 
-class Figures:
+class Metrics:
     """The metrics of one worker, in their own registry so that workers can share a process."""
 
     def __init__(self) -> None:
@@ -69,28 +69,30 @@ class Figures:
     def _declare_counters(self) -> None:
         counter = partial(Counter, namespace=NAMESPACE, registry=self.registry)
         self.events = counter("events", "Events processed", ["type", "verdict"])
-        self.refusals = counter("refusals", "Events rejected", ["code"])
+        self.rejections = counter("refusals", "Events rejected", ["code"])
         self.decisions = counter("decisions", "Decisions made", ["rule", "action", "policy"])
         self.uncovered = counter("uncovered_turns", "Turns left to the engine", ["reason"])
-        self.losses = counter("leases_lost", "Leases lost, excluding handovers", ["reason"])
+        self.leases_lost = counter("leases_lost", "Leases lost, excluding handovers", ["reason"])
         self.storms = counter("storms", "Mass disconnects detected")
         self.outages = counter("interruptions", "Outages, which postpone deadlines")
         self.redeliveries = counter("redeliveries", "Messages redelivered by the broker")
         self.batches = counter("batches", "Batch messages accepted")
         self.unrouted = counter("unrouted_decisions", "Decisions that matched no queue")
-        self.dropped = counter("given_up_messages", "Messages dropped after failed publishes")
+        self.dropped = counter("dropped_messages", "Messages dropped after failed publishes")
         self.internal_errors = counter("faults", "Unexpected exceptions while processing messages")
-        self.misrouted = counter("astray_messages", "Events applied on the wrong shard")
+        self.misrouted = counter("misrouted_messages", "Events applied on the wrong shard")
         self.unreadable_ticks = counter("unreadable_ticks", "Ticks that could not be decoded")
-        self.rejected_timestamps = counter("disbelieved_stamps", "Broker timestamps in the future")
-        self.future_dated = counter("ahead_events", "Events dated well after their arrival")
+        self.rejected_timestamps = counter(
+            "rejected_broker_timestamps", "Broker timestamps in the future"
+        )
+        self.future_dated = counter("future_dated_events", "Events dated well after their arrival")
         self.journal_bytes = counter("journal_bytes", "Bytes written to the journals")
 
         # An alert on increase() misses the first increment unless the series starts at zero.
-        for code in Code:
-            self.refusals.labels(code)
-        for reason in (*Loss, *Reason):
-            self.losses.labels(reason)
+        for code in RejectionCode:
+            self.rejections.labels(code)
+        for reason in (*LeaseLossReason, *Reason):
+            self.leases_lost.labels(reason)
 
     def _declare_histograms(self) -> None:
         histogram = partial(
@@ -102,17 +104,17 @@ class Figures:
             ["until"],
             buckets=LATENESS_BUCKETS,
         )
-        self.made = lateness.labels("made")
-        self.confirmed = lateness.labels("confirmed")
+        self.lateness_until_made = lateness.labels("made")
+        self.lateness_until_confirmed = lateness.labels("confirmed")
         self.confirms = histogram("confirm_seconds", "Time from a publish to its confirm")
         self.commits = histogram("journal_commit_seconds", "Time to write and read back a record")
-        self.groups = histogram(
-            "journal_group_messages", "Events and ticks per record", buckets=BATCH_SIZE_BUCKETS
+        self.commit_batch_size = histogram(
+            "commit_batch_size", "Events and ticks per record", buckets=BATCH_SIZE_BUCKETS
         )
         self.restores = histogram(
             "restore_seconds", "Time to restore a shard from its journal", buckets=RESTORE_BUCKETS
         )
-        self.loop_lag = histogram("loop_delay_seconds", "Event loop lag")
+        self.loop_lag = histogram("event_loop_lag_seconds", "Event loop lag")
 
     def _declare_gauges(self) -> None:
         """Declare the gauges, which `actors.worker.health` keeps up to date."""
@@ -120,7 +122,9 @@ class Figures:
         self.seats = gauge("seats", "Seats in memory", ["state"])
         self.shards = gauge("shards", "Shards by ownership state", ["standing"])
         self.backlog = gauge("backlog_messages", "Messages waiting for an owned shard", ["shard"])
-        self.unconfirmed = gauge("unsent_messages", "Outbox messages without a publisher confirm")
+        self.unconfirmed = gauge(
+            "unconfirmed_messages", "Outbox messages without a publisher confirm"
+        )
         self.ready = gauge("ready", "Whether the worker is ready")
         self.connected = gauge("connected", "Whether the worker is connected to the broker")
         self.blocked = gauge("blocked", "Whether the broker has blocked the connection")

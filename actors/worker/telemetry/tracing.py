@@ -32,9 +32,9 @@ from opentelemetry.trace import (
 )
 from structlog.typing import FilteringBoundLogger
 
-from actors.shard.spans import Commit, Made, Span
+from actors.shard.spans import Commit, Span, SpanFactory
 from actors.worker.telemetry import TracingError
-from statecharts.messages.traces import Trace
+from statecharts.messages.traces import TraceContext
 
 STOP_SECONDS = 2.0
 """How long a worker that stops waits for its last spans to be sent."""
@@ -49,18 +49,18 @@ NANOSECONDS = 1000
 
 
 @asynccontextmanager
-async def exporting(name: str, log: FilteringBoundLogger) -> AsyncIterator[Otlp]:
+async def export_traces(name: str, log: FilteringBoundLogger) -> AsyncIterator[OtlpExporter]:
     """Export while it lasts, as the worker `name`; raises TracingError.
 
     At the end the last spans are sent, if that is possible within `STOP_SECONDS`.
     """
     library = logging.getLogger(LIBRARY)
-    troubles = Troubles(log)
+    troubles = ExportWarningHandler(log)
     library.propagate = False
     library.addHandler(troubles)
     try:
         try:
-            exporter = Otlp(Watched(OTLPSpanExporter(), troubles), name, log)
+            exporter = OtlpExporter(MonitoredExporter(OTLPSpanExporter(), troubles), name, log)
         except (OSError, ValueError) as error:  # a variable of the library's, or its certificates
             raise TracingError(f"SEATWARDEN_TRACES: cannot be exported: {error}") from error
         try:
@@ -72,7 +72,7 @@ async def exporting(name: str, log: FilteringBoundLogger) -> AsyncIterator[Otlp]
         library.removeHandler(troubles)
 
 
-class Otlp:
+class OtlpExporter:
     """Makes spans of the library of ours."""
 
     def __init__(self, exporter: SpanExporter, name: str, log: FilteringBoundLogger) -> None:
@@ -92,7 +92,7 @@ class Otlp:
         self._tracer = self._provider.get_tracer("seatwarden", version("seatwarden"))
         self._has_failed = False
 
-    def committed(self, spans: Sequence[Made], commit: Commit) -> None:
+    def committed(self, spans: Sequence[SpanFactory], commit: Commit) -> None:
         """Hand the spans of a group over; whatever goes wrong in that costs spans, nothing else."""
         try:
             self._commit([self._step(made()) for made in spans], commit)
@@ -128,7 +128,7 @@ class Otlp:
                 for name, value in span.attributes.items()
                 if value is not None
             },
-            [Link(_context(Trace(parent))) for parent in span.links],
+            [Link(_context(TraceContext(parent))) for parent in span.links],
             span.start * NANOSECONDS,
         )
         made.end(span.end * NANOSECONDS)
@@ -151,7 +151,7 @@ class Otlp:
         made.end(commit.end * NANOSECONDS)
 
 
-class Troubles(logging.Handler):
+class ExportWarningHandler(logging.Handler):
     """Tells the first of each kind of trouble that the library has, until spans get through."""
 
     def __init__(self, log: FilteringBoundLogger) -> None:
@@ -172,22 +172,22 @@ class Troubles(logging.Handler):
             reason=_PASSWORD.sub("//***@", reason),
         )
 
-    def got_through(self) -> None:
+    def reset(self) -> None:
         """Spans were taken: the next trouble is a new one."""
         self._told.clear()
 
 
-class Watched(SpanExporter):
+class MonitoredExporter(SpanExporter):
     """An exporter, and whether it gets through."""
 
-    def __init__(self, exporter: SpanExporter, troubles: Troubles) -> None:
+    def __init__(self, exporter: SpanExporter, troubles: ExportWarningHandler) -> None:
         self._exporter = exporter
         self._troubles = troubles
 
     def export(self, spans: Sequence[ReadableSpan]) -> SpanExportResult:
         result = self._exporter.export(spans)
         if result is SpanExportResult.SUCCESS:
-            self._troubles.got_through()
+            self._troubles.reset()
         return result
 
     def shutdown(self) -> None:
@@ -205,7 +205,7 @@ class _Ids(RandomIdGenerator):
         return super().generate_span_id() if given is None else given
 
 
-def _context(trace: Trace) -> SpanContext:
+def _context(trace: TraceContext) -> SpanContext:
     return SpanContext(
         int(trace.trace_id, 16),
         int(trace.span_id, 16),

@@ -2,7 +2,7 @@
 policy:
   name: engine
   grace: [{seconds: 15}]
-  connected_but_silent: engine
+  on_connected_timeout: engine
 scenarios:
   - name: connected but silent, and no grace could follow - the engine's at the turn end
     events:

@@ -3,10 +3,10 @@
 policy:
   name: voluntary
   grace: [{pot_at_most_big_blinds: 5, seconds: 10}, {seconds: 40}]
-  grace_needs: voluntary_chip
-  pot_that_counts: main
+  grace_eligibility: voluntary_chip
+  grace_pot_basis: main
   buffer_seconds: 0
-  time_bank_while_away: with_money_in_pot
+  time_bank_while_disconnected: with_money_in_pot
   min_seconds_after_return: 5
   max_seconds_after_return: 15
 scenarios:

@@ -100,9 +100,9 @@ def test_without_a_topology_there_is_nothing_to_list_or_to_divide(broker: Broker
         assert "seatwarden topology apply" in result.stderr
 
 
-def begin_anew(broker: Broker, *more: str, answer: str | None = None) -> Result:
+def recreate_journals(broker: Broker, *more: str, answer: str | None = None) -> Result:
     environment = {"SEATWARDEN_SHARDS": "4"}
-    arguments = ["topology", "apply", "--begin-anew", *more, "--amqp", broker.url]
+    arguments = ["topology", "apply", "--recreate-journals", *more, "--amqp", broker.url]
     return CliRunner().invoke(app, arguments, env=environment, input=answer)
 
 
@@ -110,26 +110,28 @@ def test_nothing_is_begun_anew_before_it_was_told_what_is_given_up_and_agreed_to
     broker: Broker,
 ) -> None:
     call(broker, "topology", "apply")
-    assert begin_anew(broker).stdout == "all is there\n", "nothing is given up, so nothing is asked"
+    assert recreate_journals(broker).stdout == "all is there\n", (
+        "nothing is given up, so nothing is asked"
+    )
     asyncio.run(delete(broker, "seatwarden.journal.1.3"))
     for answer, said in (
         (None, "nobody answered; add --yes to begin anew unasked"),
         ("n\n", "nothing was changed"),
     ):
-        refused = begin_anew(broker, answer=answer)
+        refused = recreate_journals(broker, answer=answer)
         assert refused.exit_code == 1
         assert "the journal seatwarden.journal.1.3 is missing" in refused.stderr
         assert "every turn that is open at the tables of slots 192-255" in refused.stderr
         assert said in refused.stderr
         assert "began" not in refused.stdout
         assert call(broker, "topology", "check").exit_code == 1
-    agreed = begin_anew(broker, answer="y\n")
+    agreed = recreate_journals(broker, answer="y\n")
     assert agreed.exit_code == 0
     assert "began seatwarden.journal.1.3 anew" in agreed.stdout
     assert "the engines publish turn.started again" in agreed.stderr
     assert "(slots 192-255)" in agreed.stderr
     asyncio.run(delete(broker, "seatwarden.journal.1.0"))
-    unasked = begin_anew(broker, "--yes")
+    unasked = recreate_journals(broker, "--yes")
     assert (unasked.exit_code, "slots 0-63" in unasked.stderr) == (0, True)
     assert call(broker, "topology", "check").exit_code == 0
 

@@ -11,15 +11,15 @@ from urllib.parse import urlsplit
 import pytest
 from typer.testing import CliRunner, Result
 
-from actors.admin.dead_letters import Wanted, hold
+from actors.admin.dead_letters import Filter, fetch_dead_letters
 from actors.broker.rabbitmq import RabbitTransport
 from actors.broker.topology import DEAD_LETTERS, Layout
 from actors.broker.transport import Connection, Delivery, Message
 from actors.worker.messages import REDRIVEN
-from statecharts.messages.errors import Code
+from statecharts.messages.errors import RejectionCode
 from tests.conftest import Broker
 from tests.support.cli import app
-from tests.support.dead_letters import event, furnish, letter
+from tests.support.dead_letters import make_dead_letter, make_event, populate_broker
 from tests.support.rabbitmq.proxy import Proxy
 
 
@@ -31,7 +31,7 @@ def call(broker: Broker, *arguments: str, told: str | None = None) -> Result:
 def bury(broker: Broker, letters: Iterable[Message]) -> None:
     async def act() -> None:
         connection = await RabbitTransport(broker.url).connect()
-        await furnish(connection, letters)
+        await populate_broker(connection, letters)
         await connection.close()
 
     asyncio.run(act())
@@ -50,18 +50,18 @@ def lying(broker: Broker, queue: str = DEAD_LETTERS) -> list[Delivery]:
 
 
 async def taken(connection: Connection, queue: str) -> list[Delivery]:
-    survey = await connection.survey(queue)
+    survey = await connection.queue_stats(queue)
     assert survey is not None
     arrived: asyncio.Queue[Delivery] = asyncio.Queue()
     await connection.consume(queue, arrived.put_nowait, prefetch=65_535)
     return [await arrived.get() for _ in range(survey.messages)]
 
 
-BODIES = [event(id_=f"e{number}") for number in range(30)]
+BODIES = [make_event(id_=f"e{number}") for number in range(30)]
 
 
 def test_whatever_is_looked_at_lies_in_its_order_afterwards(broker: Broker) -> None:
-    bury(broker, [letter(body) for body in BODIES])
+    bury(broker, [make_dead_letter(body) for body in BODIES])
     for number in range(25):  # oftener than the limit that RabbitMQ 4 would have
         looked = call(broker, *(("list",) if number % 2 else ("show", "--id", "e3")))
         assert looked.exit_code == 0
@@ -72,12 +72,12 @@ def test_whatever_is_looked_at_lies_in_its_order_afterwards(broker: Broker) -> N
 
 async def test_who_is_cut_off_while_he_looks_has_changed_nothing(broker: Broker) -> None:
     direct = await RabbitTransport(broker.url).connect()
-    await furnish(direct, [letter(body) for body in BODIES])
+    await populate_broker(direct, [make_dead_letter(body) for body in BODIES])
     async with Proxy(broker.node.port) as proxy:
         way = urlsplit(broker.url)._replace(netloc=f"guest:guest@127.0.0.1:{proxy.port}").geturl()
         for _ in range(3):
             looking = await RabbitTransport(way).connect()
-            async with hold(looking, Wanted()) as held:
+            async with fetch_dead_letters(looking, Filter()) as held:
                 assert [one.body for one in held.letters] == BODIES
                 proxy.cut()
                 await looking.lost
@@ -90,7 +90,7 @@ async def test_who_is_cut_off_while_he_looks_has_changed_nothing(broker: Broker)
 async def returned(connection: Connection) -> None:
     """Wait until the broker has noticed that a connection is gone."""
     for _ in range(400):
-        survey = await connection.survey(DEAD_LETTERS)
+        survey = await connection.queue_stats(DEAD_LETTERS)
         if survey and survey.messages == len(BODIES) and not survey.consumers:
             return
         await asyncio.sleep(0.05)
@@ -101,9 +101,9 @@ def test_they_are_listed_by_code_with_what_to_do(broker: Broker) -> None:
     bury(
         broker,
         [
-            letter(event(id_="e1"), Code.FAILED, 0),
-            letter(event(id_="e2"), Code.FAILED, 60, redriven=1),
-            letter(b"\xff\x1b[31m", Code.MALFORMED, 30),
+            make_dead_letter(make_event(id_="e1"), RejectionCode.FAILED, 0),
+            make_dead_letter(make_event(id_="e2"), RejectionCode.FAILED, 60, redriven=1),
+            make_dead_letter(b"\xff\x1b[31m", RejectionCode.MALFORMED, 30),
         ],
     )
     listed = call(broker, "list")
@@ -128,14 +128,20 @@ def test_they_are_listed_by_code_with_what_to_do(broker: Broker) -> None:
 
 
 def test_they_are_shown_in_full_and_cannot_act_on_a_terminal(broker: Broker) -> None:
-    bury(broker, [letter(event(id_="e1")), letter(b"\xff\x1b[31m", Code.MALFORMED)])
+    bury(
+        broker,
+        [
+            make_dead_letter(make_event(id_="e1")),
+            make_dead_letter(b"\xff\x1b[31m", RejectionCode.MALFORMED),
+        ],
+    )
     shown = call(broker, "show")
     assert shown.exit_code == 0
     for part in ("the detail of failed", '"player_id": "p1"', "/engines/ring-3", r"\\xff\x1b[31m"):
         assert part.replace(r"\\", "\\") in shown.stdout
     assert "\x1b" not in shown.stdout
     first, second = map(json.loads, call(broker, "show", "--json").stdout.splitlines())
-    assert (first["id"], first["body"]) == ("e1", json.loads(event(id_="e1")))
+    assert (first["id"], first["body"]) == ("e1", json.loads(make_event(id_="e1")))
     assert base64.b64decode(second["base64"]) == b"\xff\x1b[31m"
     only = call(broker, "show", "--json", "--id", second["letter"])
     assert json.loads(only.stdout) == second
@@ -146,7 +152,13 @@ def test_they_are_shown_in_full_and_cannot_act_on_a_terminal(broker: Broker) -> 
 
 def test_both_refusals_of_a_redriven_letter_are_shown(broker: Broker) -> None:
     first = "2026-03-01T19:00:00.000000Z"
-    bury(broker, [letter(event(id_="e1"), redriven=2, first=first), letter(event(id_="e2"))])
+    bury(
+        broker,
+        [
+            make_dead_letter(make_event(id_="e1"), redriven=2, first=first),
+            make_dead_letter(make_event(id_="e2")),
+        ],
+    )
     one, two = call(broker, "show").stdout.split("\n\n")
     assert f"  first     refused {first}\n  redriven  2 times since\n  refused   again 20" in one
     assert "first " not in two
@@ -157,8 +169,11 @@ def test_both_refusals_of_a_redriven_letter_are_shown(broker: Broker) -> None:
 def test_they_are_redriven_once_with_a_word_on_what_will_not_help(broker: Broker) -> None:
     bury(
         broker,
-        [letter(body) for body in BODIES[:3]]
-        + [letter(event(id_="again"), redriven=1), letter(b"no event", Code.MALFORMED)],
+        [make_dead_letter(body) for body in BODIES[:3]]
+        + [
+            make_dead_letter(make_event(id_="again"), redriven=1),
+            make_dead_letter(b"no event", RejectionCode.MALFORMED),
+        ],
     )
     tried = call(broker, "redrive", "--dry-run")
     assert (tried.exit_code, tried.stdout) == (0, "3 would be redriven\n")
@@ -180,7 +195,11 @@ def test_they_are_redriven_once_with_a_word_on_what_will_not_help(broker: Broker
 
 
 def test_they_are_dropped_by_who_says_which_and_means_it(broker: Broker) -> None:
-    bury(broker, [letter(body) for body in BODIES[:4]] + [letter(b"no event", Code.MALFORMED)])
+    bury(
+        broker,
+        [make_dead_letter(body) for body in BODIES[:4]]
+        + [make_dead_letter(b"no event", RejectionCode.MALFORMED)],
+    )
     refused = call(broker, "drop")
     assert (refused.exit_code, "or --all" in refused.stderr) == (2, True)
     doubtful = call(broker, "drop", "--code", "malformed", told="n\n")
@@ -204,7 +223,7 @@ def test_a_queue_from_before_an_upgrade_is_not_looked_at_until_its_limit_is_lift
     async def as_3_10_made_it() -> None:
         connection = await RabbitTransport(broker.url).connect()
         connection.broker_version = "3.10.8"
-        await furnish(connection, [letter(body) for body in BODIES])
+        await populate_broker(connection, [make_dead_letter(body) for body in BODIES])
         await connection.close()
 
     asyncio.run(as_3_10_made_it())
@@ -216,7 +235,7 @@ def test_a_queue_from_before_an_upgrade_is_not_looked_at_until_its_limit_is_lift
     what = ("seatwarden-dead-letters", r"^seatwarden\.dead-letters$", '{"delivery-limit": -1}')
     broker.node.ctl("set_policy", "-p", vhost, "--apply-to", "queues", *what)
     for _ in range(25):
-        assert call(broker, "list", "--limit-lifted").exit_code == 0
+        assert call(broker, "list", "--assume-no-delivery-limit").exit_code == 0
     assert [one.body for one in lying(broker)] == BODIES
 
 

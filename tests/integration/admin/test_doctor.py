@@ -14,10 +14,10 @@ from typer.testing import CliRunner, Result
 
 from actors import policy as policies
 from actors.admin import doctor
-from actors.admin.doctor import CheckContext, Finding, Level, examine
+from actors.admin.doctor import CheckContext, Finding, Level, run_checks
 from actors.broker.clock import SystemClock
 from actors.broker.rabbitmq import RabbitConnection, RabbitTransport
-from actors.broker.topology import DEAD, LAYOUT, WORKERS, Layout
+from actors.broker.topology import DEAD_LETTER_EXCHANGE, LAYOUT, WORKERS, Layout
 from actors.broker.transport import Message, Queue, Topology
 from actors.worker import layout
 from actors.worker.options import Options
@@ -65,8 +65,8 @@ async def found(
         transport = Announcing(broker.url)
         transport.version = announced
     by_check: dict[str, list[Finding]] = {}
-    async for finding in examine(
-        transport, CheckContext(settings, policies.bundled(), WrongClock(ahead))
+    async for finding in run_checks(
+        transport, CheckContext(settings, policies.load_bundled(), WrongClock(ahead))
     ):
         by_check.setdefault(finding.check, []).append(finding)
     return by_check
@@ -81,7 +81,7 @@ async def check(name: str, *arguments: Any, **keywords: Any) -> list[Finding]:
 
 async def furnish(broker: Broker) -> None:
     connection = await RabbitTransport(broker.url).connect()
-    await layout.find_or_begin(connection, 2, OPTIONS.audit, SystemClock().now())
+    await layout.find_or_create(connection, 2, OPTIONS.audit, SystemClock().now())
     await connection.close()
 
 
@@ -108,20 +108,20 @@ async def test_a_broker_without_us_has_no_fault(broker: Broker) -> None:
     told = await found(broker)
     assert {one.level for ones in told.values() for one in ones} <= {Level.OK, Level.WARNING}
     [topology] = told["topology"]
-    assert (topology.level, "topology apply" in topology.to_do) == (Level.WARNING, True)
+    assert (topology.level, "topology apply" in topology.remedy) == (Level.WARNING, True)
 
 
 async def test_a_broker_that_is_down_is_the_only_fault_told() -> None:
     told = await found("amqp://guest:guest@127.0.0.1:1/")
     assert list(told) == ["broker"]
-    assert levels(told, "broker") == {Level.FAULT}
+    assert levels(told, "broker") == {Level.ERROR}
 
 
 async def test_a_wrong_password_is_a_fault_of_the_credentials(broker: Broker) -> None:
     told = await found(broker.url.replace(":guest@", ":hush@"))
     assert levels(told, "broker") == {Level.OK}
     [fault] = told["credentials"]
-    assert (fault.level, "hush" in fault.told) == (Level.FAULT, False)
+    assert (fault.level, "hush" in fault.message) == (Level.ERROR, False)
     assert list(told) == ["broker", "credentials"]
 
 
@@ -129,7 +129,7 @@ async def test_a_missing_virtual_host_is_a_fault_of_its_own(broker: Broker) -> N
     told = await found(broker.url + "-missing")
     assert levels(told, "broker", "credentials") == {Level.OK}
     [fault] = told["virtual host"]
-    assert (fault.level, "rabbitmqctl add_vhost" in fault.to_do) == (Level.FAULT, True)
+    assert (fault.level, "rabbitmqctl add_vhost" in fault.remedy) == (Level.ERROR, True)
 
 
 @pytest.mark.parametrize(
@@ -148,9 +148,9 @@ async def test_a_missing_permission_is_named(
     permit(broker, *permissions)
     told = await found(broker)
     [fault] = told["permissions"]
-    assert fault.level is Level.FAULT
-    assert missing in fault.told
-    assert "rabbitmqctl set_permissions" in fault.to_do
+    assert fault.level is Level.ERROR
+    assert missing in fault.message
+    assert "rabbitmqctl set_permissions" in fault.remedy
     assert set(told) >= set(doctor.CHECKS), "whatever one comes to, the rest is looked at"
 
 
@@ -169,17 +169,17 @@ async def test_a_topology_that_was_altered_is_a_fault(broker: Broker) -> None:
     connection = await RabbitTransport(broker.url).connect()
     await connection.declare(Topology(queues=(Queue(WORKERS, max_length=5),)))
     await connection.close()
-    told = [one for one in await check("topology", broker) if one.level is Level.FAULT]
-    missing = [one for one in told if "seatwarden.shard.1.1': missing" in one.told]
-    assert ["topology apply" in one.to_do for one in missing] == [True]
-    assert any("x-max-length" in one.told and "delete it" in one.to_do for one in told)
-    assert any("no queue takes events with the key 128.#" in one.told for one in told)
+    told = [one for one in await check("topology", broker) if one.level is Level.ERROR]
+    missing = [one for one in told if "seatwarden.shard.1.1': missing" in one.message]
+    assert ["topology apply" in one.remedy for one in missing] == [True]
+    assert any("x-max-length" in one.message and "delete it" in one.remedy for one in told)
+    assert any("no queue takes events with the key 128.#" in one.message for one in told)
 
 
 async def test_other_settings_than_the_broker_has_are_a_warning(broker: Broker) -> None:
     await furnish(broker)
     [warning] = await check("topology", broker, Options(shards=8))
-    assert (warning.level, "SEATWARDEN_SHARDS=2" in warning.to_do) == (Level.WARNING, True)
+    assert (warning.level, "SEATWARDEN_SHARDS=2" in warning.remedy) == (Level.WARNING, True)
 
 
 async def test_a_layout_that_was_deleted_is_a_fault_and_no_worker_is_to_be_started(
@@ -188,9 +188,9 @@ async def test_a_layout_that_was_deleted_is_a_fault_and_no_worker_is_to_be_start
     await furnish(broker)
     await delete(broker, LAYOUT)
     [fault] = await check("topology", broker)
-    assert fault.level is Level.FAULT
-    assert "that was deleted" in fault.told
-    assert "stop all workers" in fault.to_do
+    assert fault.level is Level.ERROR
+    assert "that was deleted" in fault.message
+    assert "stop all workers" in fault.remedy
 
 
 async def test_a_journal_without_its_first_record_is_a_fault(broker: Broker) -> None:
@@ -203,17 +203,17 @@ async def test_a_journal_without_its_first_record_is_a_fault(broker: Broker) -> 
     told = await found(broker)
     assert levels(told, "topology") == {Level.OK}
     [fault] = told["journals"]
-    assert (fault.level, fault.told) == (
-        Level.FAULT,
+    assert (fault.level, fault.message) == (
+        Level.ERROR,
         f"the journal {journal} has no first record",
     )
-    assert "--begin-anew" in fault.to_do
+    assert "--recreate-journals" in fault.remedy
     await delete(broker, journal)
     async with Service(broker.url) as service:
         await service.wait_for("owns the shard")
         [lost] = await check("workers", broker, Options(shards=2))
-        assert (lost.level, lost.told) == (
-            Level.FAULT,
+        assert (lost.level, lost.message) == (
+            Level.ERROR,
             "nobody can serve the shards 1 (its journal is missing)",
         )
 
@@ -224,29 +224,29 @@ async def test_a_clock_that_is_off_by_a_minute_is_a_fault_where_the_broker_has_o
 ) -> None:
     [clock] = await check("clock", broker, ahead=ahead)
     if stamps(broker):
-        assert clock.level is Level.FAULT
-        assert ("ahead of" in clock.told) == (ahead > 0)
+        assert clock.level is Level.ERROR
+        assert ("ahead of" in clock.message) == (ahead > 0)
         assert [finding.level for finding in await check("clock", broker)] == [Level.OK]
     else:
-        assert (clock.level, "cannot be told" in clock.told) == (Level.WARNING, True)
+        assert (clock.level, "cannot be told" in clock.message) == (Level.WARNING, True)
 
 
 async def test_stamps_and_the_setting_have_to_agree(broker: Broker) -> None:
     [unset] = await check("stamps", broker)
-    [set_] = await check("stamps", broker, Options(shards=2, broker_stamps=True))
+    [set_] = await check("stamps", broker, Options(shards=2, trust_broker_timestamps=True))
     assert unset.level is Level.WARNING
-    assert "the same events give the same decisions" in unset.told
+    assert "the same events give the same decisions" in unset.message
     if stamps(broker):
         assert set_.level is Level.OK
-        assert "SEATWARDEN_BROKER_STAMPS=true" in unset.to_do
+        assert "SEATWARDEN_TRUST_BROKER_TIMESTAMPS=true" in unset.remedy
     else:
-        assert (set_.level, "anybody's is believed" in set_.told) == (Level.FAULT, True)
-        assert "upgrade to RabbitMQ 3.12" in unset.to_do
+        assert (set_.level, "anybody's is believed" in set_.message) == (Level.ERROR, True)
+        assert "upgrade to RabbitMQ 3.12" in unset.remedy
 
 
 async def test_a_rabbitmq_before_3_10_is_a_fault(broker: Broker) -> None:
     [fault] = await check("version", broker, announced="3.9.27")
-    assert (fault.level, "needs 3.10" in fault.told) == (Level.FAULT, True)
+    assert (fault.level, "needs 3.10" in fault.message) == (Level.ERROR, True)
     [strange] = await check("version", broker, announced="edge")
     assert strange.level is Level.WARNING
     assert [finding.level for finding in await check("version", broker)] == [Level.OK]
@@ -260,7 +260,7 @@ async def test_resource_alarm_ends_the_checks(
     with broker.node.alarm():
         seen = await found(broker)
     [fault] = seen["resources"]
-    assert (fault.level, "short of memory" in fault.told) == (Level.FAULT, True)
+    assert (fault.level, "short of memory" in fault.message) == (Level.ERROR, True)
     assert "journals" not in seen
 
 
@@ -269,10 +269,10 @@ async def test_dead_letters_are_counted(broker: Broker) -> None:
     assert [finding.level for finding in await check("dead letters", broker)] == [Level.OK]
     connection = await RabbitTransport(broker.url).connect()
     for _ in range(3):
-        await connection.publish(Message(DEAD, "failed", b""))
+        await connection.publish(Message(DEAD_LETTER_EXCHANGE, "failed", b""))
     await connection.close()
     [warning] = await check("dead letters", broker)
-    assert (warning.level, "3 messages" in warning.told) == (Level.WARNING, True)
+    assert (warning.level, "3 messages" in warning.message) == (Level.WARNING, True)
 
 
 async def test_without_a_worker_nothing_is_decided_and_with_one_all_is_well(
@@ -280,12 +280,12 @@ async def test_without_a_worker_nothing_is_decided_and_with_one_all_is_well(
 ) -> None:
     await furnish(broker)
     [nobody] = await check("workers", broker)
-    assert (nobody.level, "nothing is decided" in nobody.told) == (Level.FAULT, True)
+    assert (nobody.level, "nothing is decided" in nobody.message) == (Level.ERROR, True)
     async with Service(broker.url, {"SEATWARDEN_SHARDS": "2"}) as service:
         await service.wait_for("ready")
-        settings = Options(shards=2, broker_stamps=stamps(broker))
+        settings = Options(shards=2, trust_broker_timestamps=stamps(broker))
         [alone] = await check("workers", broker, settings)
-        assert (alone.level, "start a second one" in alone.to_do) == (Level.WARNING, True)
+        assert (alone.level, "start a second one" in alone.remedy) == (Level.WARNING, True)
         async with Service(broker.url, {"SEATWARDEN_SHARDS": "2"}) as second:
             await second.wait_for("ready")
             told = await found(broker, settings)
@@ -294,7 +294,7 @@ async def test_without_a_worker_nothing_is_decided_and_with_one_all_is_well(
                 assert {one.level for ones in told.values() for one in ones} == {Level.OK}
             assert await second.stop() == 0
         [ahead] = await check("workers", broker, settings, ahead=-30)
-        assert (ahead.level, "are ahead of this machine's" in ahead.told) == (Level.FAULT, True)
+        assert (ahead.level, "are ahead of this machine's" in ahead.message) == (Level.ERROR, True)
         assert await service.stop() == 0
 
 
@@ -309,15 +309,15 @@ async def test_a_worker_that_hangs_is_called_that_and_is_to_be_ended(
         service.freeze()
         async with asyncio.timeout(30):
             [fault] = await check("workers", broker)
-            while fault.level is not Level.FAULT:
+            while fault.level is not Level.ERROR:
                 [fault] = await check("workers", broker)
         service.thaw()
         assert await service.stop() == 0
-    assert fault.level is Level.FAULT
-    assert "nobody serves the shards 0, 1, for " in fault.told
-    assert "1 worker is connected" in fault.told
-    assert "hangs: look at its `/live`" in fault.to_do
-    assert "end it (kill -9 if need be) and start it again" in fault.to_do
+    assert fault.level is Level.ERROR
+    assert "nobody serves the shards 0, 1, for " in fault.message
+    assert "1 worker is connected" in fault.message
+    assert "hangs: look at its `/live`" in fault.remedy
+    assert "end it (kill -9 if need be) and start it again" in fault.remedy
 
 
 def call(*arguments: str, **settings: str) -> Result:

@@ -87,7 +87,7 @@ async def test_heartbeats_detect_a_dead_link(url: str, proxy: Proxy, queue: Abst
     async with Publisher(f"{url}?heartbeat=1", SOURCE, role="engine") as publisher:
         confirmations = publish_rounds(publisher, 5)
         await confirmations[0]
-        proxy.swallow()
+        proxy.blackhole()
         await proxy.restore()
         ids = await asyncio.wait_for(asyncio.gather(*confirmations), 60)
     await assert_complete_and_ordered(queue, ids)
@@ -194,7 +194,7 @@ async def test_unresponsive_broker_fills_the_buffer_and_does_not_block_close(
 ) -> None:
     async with Publisher(url, SOURCE, role="engine", max_pending=3) as publisher:
         await publisher.publish(EVENT)
-        proxy.swallow()
+        proxy.blackhole()
         confirmations = publish_rounds(publisher, 1)
         with pytest.raises(BufferFullError):
             publisher.publish(EVENT)

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.support.rabbitmq.certificates import Authority
+from tests.support.rabbitmq.certificates import CertificateAuthority
 from tests.support.rabbitmq.nodes import Installation, Node, running
 from tests.support.rabbitmq.ports import free_ports
 
@@ -30,7 +30,7 @@ class Secured:
 
     node: Node
     port: int
-    authority: Authority
+    authority: CertificateAuthority
 
     def url(self, host: str = "localhost", user: str = "guest:guest", **files: Path) -> str:
         """Return an address of its default virtual host; `files` stand in it."""
@@ -39,13 +39,13 @@ class Secured:
 
 
 @pytest.fixture(scope="package")
-def authority(tmp_path_factory: pytest.TempPathFactory) -> Authority:
+def authority(tmp_path_factory: pytest.TempPathFactory) -> CertificateAuthority:
     """Give whom both sides trust."""
-    return Authority(tmp_path_factory.mktemp("tls") / "Ours")
+    return CertificateAuthority(tmp_path_factory.mktemp("tls") / "Ours")
 
 
 @pytest.fixture(scope="package")
-def secured(installation: Installation, authority: Authority) -> Iterator[Secured]:
+def secured(installation: Installation, authority: CertificateAuthority) -> Iterator[Secured]:
     """A node that requires a client certificate."""
     server = authority.sign("node", host="DNS:localhost")
     (port,) = free_ports(1)

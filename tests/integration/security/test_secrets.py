@@ -15,9 +15,9 @@ from actors.broker.clock import SystemClock
 from actors.broker.rabbitmq import RabbitTransport
 from actors.broker.slots import routing_key
 from actors.broker.topology import EVENTS
-from actors.broker.transport import Message, Published
+from actors.broker.transport import Message, PublishResult
 from actors.cli.console import ConsoleSettings
-from actors.cli.settings import effective
+from actors.cli.settings import load_settings
 from tests.integration.security.conftest import KEY_PASSWORD, Secured
 from tests.integration.security.planted import (
     COLLECTOR_TOKEN,
@@ -27,8 +27,8 @@ from tests.integration.security.planted import (
     found_in,
 )
 from tests.support.cli import invoke
-from tests.support.otlp import collecting
-from tests.support.rabbitmq.certificates import Authority, Pair
+from tests.support.otlp import otlp_collector
+from tests.support.rabbitmq.certificates import CertificateAuthority, KeyPair
 from tests.support.rabbitmq.ports import LOCALHOST, free_ports
 from tests.support.service import Service
 from tests.support.workers import TURN, encode_event
@@ -41,7 +41,7 @@ PAGES = ("/", "/sign-in", "/api/now", "/api/chart", "/api/letters", "/api/polici
 
 
 @pytest.fixture(scope="module")
-def locked(authority: Authority) -> Pair:
+def locked(authority: CertificateAuthority) -> KeyPair:
     return authority.sign("planted", password=KEY_PASSWORD)
 
 
@@ -59,7 +59,7 @@ def planted(secured: Secured) -> Secured:
 
 
 @pytest.fixture
-def environment(locked: Pair, authority: Authority, tmp_path: Path) -> dict[str, str]:
+def environment(locked: KeyPair, authority: CertificateAuthority, tmp_path: Path) -> dict[str, str]:
     """Settings that contain or refer to the planted secrets."""
     files = {"key": KEY_PASSWORD, "token": CONSOLE_TOKEN, "password": PASSWORD}
     for name, secret in files.items():
@@ -96,14 +96,14 @@ async def fetch(port: int, path: str, token: str | None) -> str:
 
 async def publish_events(url: str, turn_id: str) -> None:
     """Publish one turn and two malformed events."""
-    connection = await RabbitTransport(effective(amqp_url=url).amqp_url).connect()
+    connection = await RabbitTransport(load_settings(amqp_url=url).amqp_url).connect()
     data = {**TURN, "turn_id": turn_id, "turn_seconds": 1, "to_call": 0, "connected": False}
     trace = f"00-{'a' * 32}-{'1' * 16}-01"
     now = SystemClock().now()
     turn = encode_event("turn.started", turn_id, data, "t1/1", now, traceparent=trace)
     for body in (turn, b"{", b"[" * 300):
         message = Message(EVENTS, routing_key("t1"), body)
-        assert await connection.publish(message) is Published.CONFIRMED
+        assert await connection.publish(message) is PublishResult.CONFIRMED
     await connection.close()
 
 
@@ -139,7 +139,7 @@ async def test_logs_pages_and_traces(
     for name, value in environment.items():
         if name.startswith("SEATWARDEN_AMQP"):
             monkeypatch.setenv(name, value)
-    with collecting() as received:
+    with otlp_collector() as received:
         async with (
             Service(url, environment) as worker,
             Service(url, environment, command="console") as console,
@@ -176,18 +176,18 @@ async def wait_for_page(port: int, path: str, text: str) -> None:
 @pytest.mark.slow
 async def test_failed_login(planted: Secured, environment: dict[str, str]) -> None:
     url = planted.url(user=f"guest:{ENCODED}")
-    more = {"SEATWARDEN_GIVE_UP_SECONDS": "1", "SEATWARDEN_LOG_LEVEL": "debug"}
+    more = {"SEATWARDEN_RECONNECT_TIMEOUT_SECONDS": "1", "SEATWARDEN_LOG_LEVEL": "debug"}
     async with running(url, {**environment, **more}) as worker:
         entry = await worker.wait_for("cannot reach the broker")
         assert "wrong user name or password" in entry["reason"]
-        assert await worker.ended() == 1
+        assert await worker.wait_for_exit() == 1
 
 
 CRASHES = {
     "in-the-worker": "import actors.worker.worker as m\nm.Worker._serve = broken",
     "while-connecting": "import actors.broker.rabbitmq as m\nm.RabbitTransport._connect = broken",
     "in-the-library": "import aiormq.connection as m\nm.Connection.connect = broken",
-    "in-a-task": "import actors.worker.lease as m\nm.Lease._take_group = broken",
+    "in-a-task": "import actors.worker.lease as m\nm.Lease._process_next_batch = broken",
     "with-its-locals": "import actors.cli.run as m\nm.serve = broken",
     "in-the-settings": "import actors.broker.tls as m\nm._load = lambda made, files: 1 / 0",
 }
@@ -217,7 +217,7 @@ async def test_crash_output(
     url = planted.url(user=f"planted:{ENCODED}")
     more = {
         "SEATWARDEN_LOG_LEVEL": "debug",
-        "SEATWARDEN_GIVE_UP_SECONDS": "1" if crash in TRIED_AGAIN else "60",
+        "SEATWARDEN_RECONNECT_TIMEOUT_SECONDS": "1" if crash in TRIED_AGAIN else "60",
         "PYTHONASYNCIODEBUG": "1", "PYTHONDEVMODE": "1", "SEATWARDEN_TRACES": "",
     }  # fmt: skip
     async with running(url, {**environment, **more}) as worker:
@@ -225,7 +225,7 @@ async def test_crash_output(
             await worker.wait_for("a fault of ours ended the lease", TIMEOUT)
             worker.kill()
         else:
-            assert await worker.ended(TIMEOUT)
+            assert await worker.wait_for_exit(TIMEOUT)
         text = worker.log.read_text()
         assert "planted crash" in text or "division by zero" in text
 
@@ -279,7 +279,7 @@ def test_command_output(command: str, address: str) -> None:
         result = invoke(
             *COMMANDS[command], *given,
             SEATWARDEN_AMQP_URL=ADDRESSES[address], SEATWARDEN_CONSOLE_TOKEN=CONSOLE_TOKEN,
-            SEATWARDEN_GIVE_UP_SECONDS="0", SEATWARDEN_LOG_LEVEL="debug",
+            SEATWARDEN_RECONNECT_TIMEOUT_SECONDS="0", SEATWARDEN_LOG_LEVEL="debug",
             OTEL_EXPORTER_OTLP_HEADERS=f"authorization={COLLECTOR_TOKEN}",
         )  # fmt: skip
         assert result.output
@@ -317,6 +317,6 @@ def test_secret_file_is_not_quoted(tmp_path: Path, name: str) -> None:
 
 def test_settings_repr(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("SEATWARDEN_CONSOLE_TOKEN", CONSOLE_TOKEN)
-    settings = effective(amqp_url=UNREACHABLE)
+    settings = load_settings(amqp_url=UNREACHABLE)
     for value in (settings, settings.without_secrets(), ConsoleSettings()):
         assert_no_secrets(f"{value} {value!r}", type(value).__name__)

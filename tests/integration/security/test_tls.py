@@ -10,11 +10,11 @@ from urllib.parse import urlsplit
 import pytest
 
 from actors.broker.rabbitmq import RabbitTransport
-from actors.broker.transport import CannotConnect, Delivery, Message, Published, Queue, Topology
-from actors.cli.settings import effective
+from actors.broker.transport import ConnectError, Delivery, Message, PublishResult, Queue, Topology
+from actors.cli.settings import load_settings
 from tests.integration.security.conftest import KEY_PASSWORD, Secured
 from tests.integration.transport.site import eventually
-from tests.support.rabbitmq.certificates import Authority, Pair
+from tests.support.rabbitmq.certificates import CertificateAuthority, KeyPair
 from tests.support.rabbitmq.proxy import Proxy
 
 pytestmark = pytest.mark.slow
@@ -25,18 +25,18 @@ QUEUE = Topology(queues=(Queue("over-tls", kind="private"),))
 
 
 @pytest.fixture(scope="module")
-def ours(authority: Authority) -> Pair:
+def ours(authority: CertificateAuthority) -> KeyPair:
     return authority.sign("worker")
 
 
 @pytest.fixture(scope="module")
-def locked(authority: Authority) -> Pair:
+def locked(authority: CertificateAuthority) -> KeyPair:
     return authority.sign("locked", password=KEY_PASSWORD)
 
 
 @pytest.fixture(scope="module")
-def stranger(tmp_path_factory: pytest.TempPathFactory) -> Authority:
-    return Authority(tmp_path_factory.mktemp("tls") / "Stranger")
+def stranger(tmp_path_factory: pytest.TempPathFactory) -> CertificateAuthority:
+    return CertificateAuthority(tmp_path_factory.mktemp("tls") / "Stranger")
 
 
 @pytest.fixture
@@ -47,7 +47,7 @@ def password(tmp_path: Path) -> Path:
 
 
 async def why_not(url: str) -> str:
-    with pytest.raises(CannotConnect) as caught:
+    with pytest.raises(ConnectError) as caught:
         await RabbitTransport(url).connect()
     return str(caught.value).partition(": ")[2]
 
@@ -55,7 +55,7 @@ async def why_not(url: str) -> str:
 # -- The right one
 
 
-async def test_messages_pass_over_mutual_tls(secured: Secured, ours: Pair) -> None:
+async def test_messages_pass_over_mutual_tls(secured: Secured, ours: KeyPair) -> None:
     url = secured.url(
         cafile=secured.authority.certificate, certfile=ours.certificate, keyfile=ours.key
     )
@@ -67,7 +67,7 @@ async def test_messages_pass_over_mutual_tls(secured: Secured, ours: Pair) -> No
         bodies = [b"", b"short", bytes(range(256)) * 2000]
         for body in bodies:
             message = Message("", "over-tls", body, user="guest")
-            assert await connection.publish(message) is Published.CONFIRMED
+            assert await connection.publish(message) is PublishResult.CONFIRMED
 
         async def come() -> bool:
             return len(heard) == len(bodies)
@@ -80,8 +80,10 @@ async def test_messages_pass_over_mutual_tls(secured: Secured, ours: Pair) -> No
         await connection.close()
 
 
-async def test_the_settings_name_the_files(secured: Secured, locked: Pair, password: Path) -> None:
-    settings = effective(
+async def test_the_settings_name_the_files(
+    secured: Secured, locked: KeyPair, password: Path
+) -> None:
+    settings = load_settings(
         amqp_url=secured.url(),
         amqp_ca_file=secured.authority.certificate,
         amqp_cert_file=locked.certificate,
@@ -96,7 +98,7 @@ async def test_the_settings_name_the_files(secured: Secured, locked: Pair, passw
 
 
 async def test_a_renewed_certificate_counts_from_the_next_connection_on(
-    secured: Secured, ours: Pair, authority: Authority, tmp_path: Path
+    secured: Secured, ours: KeyPair, authority: CertificateAuthority, tmp_path: Path
 ) -> None:
     old = authority.sign("old", days=-1)
     for file, name in zip(old, ("cert", "key"), strict=True):
@@ -106,7 +108,7 @@ async def test_a_renewed_certificate_counts_from_the_next_connection_on(
             cafile=authority.certificate, certfile=tmp_path / "cert", keyfile=tmp_path / "key"
         )
     )
-    with pytest.raises(CannotConnect):
+    with pytest.raises(ConnectError):
         await transport.connect()
     for file, name in zip(ours, ("cert", "key"), strict=True):
         shutil.copy(file, tmp_path / name)
@@ -116,7 +118,7 @@ async def test_a_renewed_certificate_counts_from_the_next_connection_on(
 # -- The wrong ones
 
 
-async def test_another_host_name_is_refused(secured: Secured, ours: Pair) -> None:
+async def test_another_host_name_is_refused(secured: Secured, ours: KeyPair) -> None:
     told = await why_not(
         secured.url(
             "127.0.0.1", cafile=secured.authority.certificate, certfile=ours.certificate,
@@ -136,7 +138,7 @@ async def test_another_host_name_is_refused(secured: Secured, ours: Pair) -> Non
     ids=["other-host", "expired"],
 )
 async def test_a_broker_with_a_wrong_certificate_is_refused(
-    secured: Secured, authority: Authority, host: str, days: float, told: str
+    secured: Secured, authority: CertificateAuthority, host: str, days: float, told: str
 ) -> None:
     shown = authority.sign("wrong", host=host, days=days)
     context = ssl.create_default_context(ssl.Purpose.CLIENT_AUTH)
@@ -147,7 +149,7 @@ async def test_a_broker_with_a_wrong_certificate_is_refused(
 
 
 async def test_a_broker_whose_signer_is_unknown_is_refused(
-    secured: Secured, ours: Pair, stranger: Authority
+    secured: Secured, ours: KeyPair, stranger: CertificateAuthority
 ) -> None:
     files = {"certfile": ours.certificate, "keyfile": ours.key}
     for trusted in ({}, {"cafile": stranger.certificate}):
@@ -164,7 +166,7 @@ async def test_who_shows_no_certificate_is_told_so(secured: Secured) -> None:
 
 
 async def test_a_certificate_of_a_stranger_is_refused(
-    secured: Secured, stranger: Authority
+    secured: Secured, stranger: CertificateAuthority
 ) -> None:
     theirs = stranger.sign("impostor")
     told = await why_not(
@@ -176,7 +178,7 @@ async def test_a_certificate_of_a_stranger_is_refused(
 
 
 async def test_our_own_expired_certificate_is_called_that(
-    secured: Secured, authority: Authority
+    secured: Secured, authority: CertificateAuthority
 ) -> None:
     old = authority.sign("expired", days=-1)
     told = await why_not(

@@ -14,10 +14,10 @@ from actors.broker.transport import Connection, Delivery
 from tests.conftest import Broker
 from tests.support.rabbitmq.proxy import Proxy
 
-SOON = 60  # Seconds. Only a failing test waits this long.
+TIMEOUT_SECONDS = 60  # Seconds. Only a failing test waits this long.
 
 
-class Site(Protocol):
+class Harness(Protocol):
     """One test's broker, with fault injection."""
 
     quiet: float
@@ -42,7 +42,7 @@ class Site(Protocol):
     async def close(self) -> None: ...
 
 
-class MemorySite:
+class MemoryHarness:
     quiet = 0.01
 
     def __init__(self) -> None:
@@ -78,7 +78,7 @@ class MemorySite:
             await connection.close()
 
 
-class RabbitSite:
+class RabbitHarness:
     quiet = 0.1
 
     def __init__(self, broker: Broker) -> None:
@@ -98,7 +98,7 @@ class RabbitSite:
         return connection
 
     def mute(self, connection: Connection) -> None:
-        self._proxies[connection].swallow()
+        self._proxies[connection].blackhole()
 
     def cut(self, connection: Connection) -> None:
         self._proxies[connection].cut()
@@ -126,19 +126,19 @@ class RabbitSite:
 class Inbox:
     """A delivery callback that collects messages."""
 
-    def __init__(self, site: Site) -> None:
+    def __init__(self, site: Harness) -> None:
         self._quiet = site.quiet
         self._arrived: asyncio.Queue[Delivery] = asyncio.Queue()
 
     def __call__(self, delivery: Delivery) -> None:
         self._arrived.put_nowait(delivery)
 
-    async def take(self, count: int = 1) -> list[Delivery]:
-        async with asyncio.timeout(SOON):
+    async def receive(self, count: int = 1) -> list[Delivery]:
+        async with asyncio.timeout(TIMEOUT_SECONDS):
             return [await self._arrived.get() for _ in range(count)]
 
     async def bodies(self, count: int) -> list[bytes]:
-        return [delivery.body for delivery in await self.take(count)]
+        return [delivery.body for delivery in await self.receive(count)]
 
     async def stays_empty(self) -> bool:
         await asyncio.sleep(self._quiet)
@@ -147,14 +147,14 @@ class Inbox:
 
 async def eventually(condition: Callable[[], Awaitable[bool]]) -> None:
     """Poll until a condition holds."""
-    async with asyncio.timeout(SOON):
+    async with asyncio.timeout(TIMEOUT_SECONDS):
         while True:
             if await condition():
                 return
             await asyncio.sleep(0.01)
 
 
-async def reason(connection: Connection) -> str:
+async def wait_until_lost(connection: Connection) -> str:
     """Wait until a connection is lost, and return the reason."""
-    async with asyncio.timeout(SOON):
+    async with asyncio.timeout(TIMEOUT_SECONDS):
         return await connection.lost

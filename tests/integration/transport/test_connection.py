@@ -6,26 +6,26 @@ import re
 import pytest
 
 from actors.broker.transport import (
-    ConnectionLost,
+    ConnectionLostError,
     Message,
-    Published,
+    PublishResult,
     Queue,
     Topology,
 )
-from tests.integration.transport.site import Inbox, Site, eventually, reason
+from tests.integration.transport.site import Harness, Inbox, eventually, wait_until_lost
 
 SHARD = Topology(queues=(Queue("shard"),))
 TICK = Message("", "shard", b"tick")
 
 
-async def test_close_resolves_lost(site: Site) -> None:
+async def test_close_resolves_lost(site: Harness) -> None:
     connection = await site.connect()
     await connection.close()
-    assert await reason(connection) == "closed by this client"
+    assert await wait_until_lost(connection) == "closed by this client"
 
 
 @pytest.mark.parametrize("end", ["closed", "cut"])
-async def test_calls_fail_after_loss(site: Site, end: str) -> None:
+async def test_calls_fail_after_loss(site: Harness, end: str) -> None:
     connection = await site.connect()
     await connection.declare(SHARD)
     consumer = await connection.consume("shard", Inbox(site), prefetch=1)
@@ -33,21 +33,21 @@ async def test_calls_fail_after_loss(site: Site, end: str) -> None:
         await connection.close()
     else:
         site.cut(connection)
-    why = await reason(connection)
-    with pytest.raises(ConnectionLost, match=re.escape(why)):
+    why = await wait_until_lost(connection)
+    with pytest.raises(ConnectionLostError, match=re.escape(why)):
         await connection.publish(TICK)
-    with pytest.raises(ConnectionLost, match=re.escape(why)):
+    with pytest.raises(ConnectionLostError, match=re.escape(why)):
         await connection.declare(SHARD)
-    with pytest.raises(ConnectionLost, match=re.escape(why)):
+    with pytest.raises(ConnectionLostError, match=re.escape(why)):
         await connection.consume("shard", Inbox(site), prefetch=1)
-    with pytest.raises(ConnectionLost, match=re.escape(why)):
+    with pytest.raises(ConnectionLostError, match=re.escape(why)):
         await consumer.acknowledge(1)
     await consumer.close()
     await connection.close()
 
 
 @pytest.mark.parametrize("end", ["closed", "cut"])
-async def test_pending_publishes_fail_on_loss(site: Site, end: str) -> None:
+async def test_pending_publishes_fail_on_loss(site: Harness, end: str) -> None:
     connection = await site.connect()
     await connection.declare(SHARD)
     site.mute(connection)
@@ -59,10 +59,10 @@ async def test_pending_publishes_fail_on_loss(site: Site, end: str) -> None:
     else:
         site.cut(connection)
     answers = await asyncio.gather(*calls, return_exceptions=True)
-    assert {type(answer) for answer in answers} == {ConnectionLost}
+    assert {type(answer) for answer in answers} == {ConnectionLostError}
 
 
-async def test_loss_does_not_cancel_callers(site: Site) -> None:
+async def test_loss_does_not_cancel_callers(site: Harness) -> None:
     connection = await site.connect()
     await connection.declare(SHARD)
     site.mute(connection)
@@ -70,7 +70,7 @@ async def test_loss_does_not_cancel_callers(site: Site) -> None:
     async def publish() -> int:
         task = asyncio.current_task()
         assert task
-        with pytest.raises(ConnectionLost):
+        with pytest.raises(ConnectionLostError):
             await connection.publish(TICK)
         await asyncio.sleep(0)
         return task.cancelling()
@@ -84,27 +84,27 @@ async def test_loss_does_not_cancel_callers(site: Site) -> None:
     assert results[1:] == [0, 0]
 
 
-async def test_close_is_idempotent(site: Site) -> None:
+async def test_close_is_idempotent(site: Harness) -> None:
     connection = await site.connect()
     await asyncio.gather(connection.close(), connection.close())
     await connection.close()
 
 
-async def test_cancelling_a_wait_for_loss_keeps_the_connection(site: Site) -> None:
+async def test_cancelling_a_wait_for_loss_keeps_the_connection(site: Harness) -> None:
     connection = await site.connect()
     await connection.declare(SHARD)
-    waiting = asyncio.create_task(reason(connection))
+    waiting = asyncio.create_task(wait_until_lost(connection))
     await asyncio.sleep(0)
     waiting.cancel()
     with pytest.raises(asyncio.CancelledError):
         await waiting
-    assert await connection.publish(TICK) is Published.CONFIRMED
+    assert await connection.publish(TICK) is PublishResult.CONFIRMED
     await connection.close()
-    with pytest.raises(ConnectionLost):
+    with pytest.raises(ConnectionLostError):
         await connection.publish(TICK)
 
 
-async def test_confirmed_messages_survive_loss(site: Site) -> None:
+async def test_confirmed_messages_survive_loss(site: Harness) -> None:
     connection = await site.connect()
     await connection.declare(SHARD)
     await asyncio.gather(*(connection.publish(TICK) for _ in range(100)))
@@ -112,31 +112,31 @@ async def test_confirmed_messages_survive_loss(site: Site) -> None:
     other = await site.connect()
     inbox = Inbox(site)
     await other.consume("shard", inbox, prefetch=0)
-    received = await inbox.take(100)
+    received = await inbox.receive(100)
     assert not any(delivery.redelivered for delivery in received)
 
 
-async def test_broker_version(site: Site) -> None:
+async def test_broker_version(site: Harness) -> None:
     connection = await site.connect()
     assert connection.broker_version == "memory" or connection.broker_version[:2] in {"3.", "4."}
 
 
-async def test_management_calls_fail_after_loss(site: Site) -> None:
+async def test_management_calls_fail_after_loss(site: Harness) -> None:
     connection = await site.connect()
     site.cut(connection)
-    await reason(connection)
+    await wait_until_lost(connection)
     for call in (
-        connection.survey("shard"),
+        connection.queue_stats("shard"),
         connection.delete("shard"),
         connection.unbind([]),
         connection.differences(SHARD),
         connection.read("journal", Inbox(site), since="first", prefetch=1),
     ):
-        with pytest.raises(ConnectionLost):
+        with pytest.raises(ConnectionLostError):
             await call
 
 
-async def test_alarm_blocks_publishers_and_keeps_their_order(site: Site) -> None:
+async def test_alarm_blocks_publishers_and_keeps_their_order(site: Harness) -> None:
     connection = await site.connect()
     await connection.declare(SHARD)
     assert not connection.is_blocked
@@ -155,14 +155,14 @@ async def test_alarm_blocks_publishers_and_keeps_their_order(site: Site) -> None
         await eventually(blocked)
         await asyncio.sleep(site.quiet)
         assert not any(call.done() for call in calls)
-    assert set(await asyncio.gather(*calls)) == {Published.CONFIRMED}
+    assert set(await asyncio.gather(*calls)) == {PublishResult.CONFIRMED}
     await eventually(free)
     inbox = Inbox(site)
     await connection.consume("shard", inbox, prefetch=0)
     assert await inbox.bodies(5) == bodies
 
 
-async def test_closed_connection_is_not_blocked(site: Site) -> None:
+async def test_closed_connection_is_not_blocked(site: Harness) -> None:
     connection = await site.connect()
     await connection.declare(SHARD)
 
@@ -174,6 +174,6 @@ async def test_closed_connection_is_not_blocked(site: Site) -> None:
         call = asyncio.create_task(connection.publish(Message("", "shard", b"tick")))
         await eventually(blocked)
         await connection.close()
-        with pytest.raises(ConnectionLost):
+        with pytest.raises(ConnectionLostError):
             await call
     assert not connection.is_blocked

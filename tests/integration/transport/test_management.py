@@ -7,13 +7,13 @@ from actors.broker.transport import (
     Connection,
     Exchange,
     Message,
-    Published,
+    PublishResult,
     Queue,
-    Survey,
+    QueueStats,
     Topology,
-    TopologyConflict,
+    TopologyConflictError,
 )
-from tests.integration.transport.site import Inbox, Site, eventually
+from tests.integration.transport.site import Harness, Inbox, eventually
 
 SHARD = Topology(
     exchanges=(Exchange("events"), Exchange("all", "fanout")),
@@ -24,12 +24,12 @@ SHARD = Topology(
 
 async def _shows(connection: Connection, queue: str, messages: int, consumers: int) -> None:
     async def is_so() -> bool:
-        return await connection.survey(queue) == Survey(messages, consumers)
+        return await connection.queue_stats(queue) == QueueStats(messages, consumers)
 
     await eventually(is_so)
 
 
-async def test_a_survey_shows_the_messages_that_wait(site: Site) -> None:
+async def test_a_survey_shows_the_messages_that_wait(site: Harness) -> None:
     connection = await site.connect()
     await connection.declare(Topology(queues=(Queue("shard"),)))
     await _shows(connection, "shard", 0, 0)
@@ -38,7 +38,7 @@ async def test_a_survey_shows_the_messages_that_wait(site: Site) -> None:
     await _shows(connection, "shard", 3, 0)
     inbox = Inbox(site)
     consumer = await connection.consume("shard", inbox, prefetch=2)
-    await inbox.take(2)
+    await inbox.receive(2)
     await _shows(connection, "shard", 1, 1)
     await consumer.close()
     await _shows(connection, "shard", 3, 0)
@@ -46,7 +46,7 @@ async def test_a_survey_shows_the_messages_that_wait(site: Site) -> None:
 
 @pytest.mark.parametrize(("single_active", "consumers"), [(True, 1), (False, 3)])
 async def test_a_survey_shows_the_consumers_or_the_active_one(
-    site: Site, single_active: bool, consumers: int
+    site: Harness, single_active: bool, consumers: int
 ) -> None:
     connection, other = await site.connect(), await site.connect()
     await connection.declare(Topology(queues=(Queue("workers", single_active=single_active),)))
@@ -57,80 +57,80 @@ async def test_a_survey_shows_the_consumers_or_the_active_one(
     await _shows(connection, "workers", 0, 1)
 
 
-async def test_a_survey_of_a_stream_shows_no_reader(site: Site) -> None:
+async def test_a_survey_of_a_stream_shows_no_reader(site: Harness) -> None:
     connection = await site.connect()
     await connection.declare(SHARD)
     await connection.read("journal", Inbox(site), since="next", prefetch=1)
-    assert await connection.survey("journal") == Survey(messages=0, consumers=0)
+    assert await connection.queue_stats("journal") == QueueStats(messages=0, consumers=0)
 
 
-async def test_there_is_no_survey_of_what_does_not_exist(site: Site) -> None:
+async def test_there_is_no_survey_of_what_does_not_exist(site: Harness) -> None:
     connection = await site.connect()
-    assert await connection.survey("nowhere") is None
+    assert await connection.queue_stats("nowhere") is None
     await connection.declare(SHARD)
-    assert await connection.publish(Message("", "shard", b"")) is Published.CONFIRMED
+    assert await connection.publish(Message("", "shard", b"")) is PublishResult.CONFIRMED
 
 
-async def test_nobody_looks_into_another_s_private_queue(site: Site) -> None:
+async def test_nobody_looks_into_another_s_private_queue(site: Harness) -> None:
     mine, other = await site.connect(), await site.connect()
     private = Topology(queues=(Queue("mine", kind="private"),))
     await mine.declare(private)
-    assert await mine.survey("mine") == Survey(messages=0, consumers=0)
-    with pytest.raises(TopologyConflict, match="RESOURCE_LOCKED"):
-        await other.survey("mine")
-    with pytest.raises(TopologyConflict, match="RESOURCE_LOCKED"):
+    assert await mine.queue_stats("mine") == QueueStats(messages=0, consumers=0)
+    with pytest.raises(TopologyConflictError, match="RESOURCE_LOCKED"):
+        await other.queue_stats("mine")
+    with pytest.raises(TopologyConflictError, match="RESOURCE_LOCKED"):
         await other.delete("mine")
     (difference,) = await other.differences(private)
     assert "RESOURCE_LOCKED" in difference
-    assert await other.survey("nowhere") is None
+    assert await other.queue_stats("nowhere") is None
 
 
-async def test_what_is_unbound_gets_nothing_more(site: Site) -> None:
+async def test_what_is_unbound_gets_nothing_more(site: Harness) -> None:
     connection = await site.connect()
     await connection.declare(SHARD)
     await connection.unbind([Binding("shard", "events", "4.#")])
-    assert await connection.publish(Message("events", "4.t", b"")) is Published.RETURNED
-    assert await connection.publish(Message("events", "5.t", b"")) is Published.CONFIRMED
+    assert await connection.publish(Message("events", "4.t", b"")) is PublishResult.RETURNED
+    assert await connection.publish(Message("events", "5.t", b"")) is PublishResult.CONFIRMED
     await connection.declare(SHARD)
-    assert await connection.publish(Message("events", "4.t", b"")) is Published.CONFIRMED
+    assert await connection.publish(Message("events", "4.t", b"")) is PublishResult.CONFIRMED
 
 
-async def test_of_two_bindings_to_a_fanout_one_is_enough(site: Site) -> None:
+async def test_of_two_bindings_to_a_fanout_one_is_enough(site: Harness) -> None:
     connection = await site.connect()
     first, second = Binding("shard", "all", "first"), Binding("shard", "all", "second")
     await connection.declare(SHARD)
     await connection.declare(Topology(bindings=(first, second)))
     await connection.unbind([first])
-    assert await connection.publish(Message("all", "any", b"")) is Published.CONFIRMED
+    assert await connection.publish(Message("all", "any", b"")) is PublishResult.CONFIRMED
     await connection.unbind([second])
-    assert await connection.publish(Message("all", "any", b"")) is Published.RETURNED
+    assert await connection.publish(Message("all", "any", b"")) is PublishResult.RETURNED
 
 
-async def test_what_is_not_bound_is_unbound_already(site: Site) -> None:
+async def test_what_is_not_bound_is_unbound_already(site: Harness) -> None:
     connection = await site.connect()
     await connection.declare(SHARD)
     missing = [("nowhere", "events"), ("shard", "nowhere"), ("shard", "all"), ("journal", "events")]
     await connection.unbind([Binding(queue, exchange, "4.#") for queue, exchange in missing])
-    assert await connection.publish(Message("events", "4.t", b"")) is Published.CONFIRMED
+    assert await connection.publish(Message("events", "4.t", b"")) is PublishResult.CONFIRMED
 
 
-async def test_an_empty_queue_without_consumers_can_be_deleted(site: Site) -> None:
+async def test_an_empty_queue_without_consumers_can_be_deleted(site: Harness) -> None:
     connection = await site.connect()
     await connection.declare(SHARD)
     assert await connection.delete("shard")
-    assert await connection.survey("shard") is None
-    assert await connection.publish(Message("events", "4.t", b"")) is Published.RETURNED
+    assert await connection.queue_stats("shard") is None
+    assert await connection.publish(Message("events", "4.t", b"")) is PublishResult.RETURNED
     assert await connection.delete("shard")
 
 
-async def test_a_private_queue_can_be_deleted_by_its_owner(site: Site) -> None:
+async def test_a_private_queue_can_be_deleted_by_its_owner(site: Harness) -> None:
     connection = await site.connect()
     await connection.declare(Topology(queues=(Queue("mine", kind="private"),)))
     assert await connection.delete("mine")
-    assert await connection.survey("mine") is None
+    assert await connection.queue_stats("mine") is None
 
 
-async def test_a_queue_with_messages_is_left(site: Site) -> None:
+async def test_a_queue_with_messages_is_left(site: Harness) -> None:
     connection = await site.connect()
     await connection.declare(SHARD)
     await connection.publish(Message("", "shard", b"kept"))
@@ -141,7 +141,7 @@ async def test_a_queue_with_messages_is_left(site: Site) -> None:
     assert await inbox.bodies(1) == [b"kept"]
 
 
-async def test_a_queue_with_a_consumer_is_left(site: Site) -> None:
+async def test_a_queue_with_a_consumer_is_left(site: Harness) -> None:
     connection = await site.connect()
     await connection.declare(SHARD)
     await connection.consume("shard", Inbox(site), prefetch=1)
@@ -150,7 +150,7 @@ async def test_a_queue_with_a_consumer_is_left(site: Site) -> None:
     assert not connection.lost.done()
 
 
-async def test_a_stream_is_left(site: Site) -> None:
+async def test_a_stream_is_left(site: Harness) -> None:
     connection = await site.connect()
     await connection.declare(SHARD)
     await connection.publish(Message("", "journal", b"kept"))
@@ -160,13 +160,13 @@ async def test_a_stream_is_left(site: Site) -> None:
     assert await inbox.bodies(1) == [b"kept"]
 
 
-async def test_nothing_differs_from_what_was_declared(site: Site) -> None:
+async def test_nothing_differs_from_what_was_declared(site: Harness) -> None:
     connection, other = await site.connect(), await site.connect()
     await connection.declare(SHARD)
     assert await other.differences(SHARD) == []
 
 
-async def test_what_is_missing_is_called_that_and_not_made(site: Site) -> None:
+async def test_what_is_missing_is_called_that_and_not_made(site: Harness) -> None:
     connection = await site.connect()
     for _ in range(2):
         assert await connection.differences(SHARD) == [
@@ -177,7 +177,7 @@ async def test_what_is_missing_is_called_that_and_not_made(site: Site) -> None:
         ]
 
 
-async def test_what_is_otherwise_is_named_and_not_changed(site: Site) -> None:
+async def test_what_is_otherwise_is_named_and_not_changed(site: Harness) -> None:
     connection = await site.connect()
     await connection.declare(SHARD)
     wanted = Topology(
@@ -190,4 +190,4 @@ async def test_what_is_otherwise_is_named_and_not_changed(site: Site) -> None:
     assert "single" in shard
     assert journal.startswith("queue 'journal': inequivalent arg")
     assert await connection.differences(SHARD) == []
-    assert await connection.publish(Message("events", "4.t", b"")) is Published.CONFIRMED
+    assert await connection.publish(Message("events", "4.t", b"")) is PublishResult.CONFIRMED

@@ -6,17 +6,17 @@ from dataclasses import replace
 import pytest
 
 from actors.broker.transport import (
-    PASSED_ON_FOR,
+    ORIGINAL_PUBLISHER_HEADER,
     Binding,
     Connection,
-    ConnectionLost,
+    ConnectionLostError,
     Exchange,
     Message,
-    Published,
+    PublishResult,
     Queue,
     Topology,
 )
-from tests.integration.transport.site import Inbox, Site, eventually, reason
+from tests.integration.transport.site import Harness, Inbox, eventually, wait_until_lost
 
 EVENTS = Topology(
     exchanges=(Exchange("events"),),
@@ -27,18 +27,18 @@ EVENT = Message("events", "4.table-7", b"{}")
 
 
 async def _nacks(connection: Connection, message: Message) -> bool:
-    return await connection.publish(message) is Published.NACKED
+    return await connection.publish(message) is PublishResult.NACKED
 
 
-async def test_a_message_that_no_queue_takes_is_returned(site: Site) -> None:
+async def test_a_message_that_no_queue_takes_is_returned(site: Harness) -> None:
     connection = await site.connect()
     await connection.declare(EVENTS)
-    assert await connection.publish(replace(EVENT, routing_key="5.t1")) is Published.RETURNED
-    assert await connection.publish(Message("", "nobody", b"{}")) is Published.RETURNED
-    assert await connection.publish(EVENT) is Published.CONFIRMED
+    assert await connection.publish(replace(EVENT, routing_key="5.t1")) is PublishResult.RETURNED
+    assert await connection.publish(Message("", "nobody", b"{}")) is PublishResult.RETURNED
+    assert await connection.publish(EVENT) is PublishResult.CONFIRMED
 
 
-async def test_a_full_queue_nacks_until_there_is_room_again(site: Site) -> None:
+async def test_a_full_queue_nacks_until_there_is_room_again(site: Harness) -> None:
     connection = await site.connect()
     await connection.declare(Topology(queues=(Queue("narrow", max_length=10),)))
     message = Message("", "narrow", b"{}")
@@ -46,7 +46,7 @@ async def test_a_full_queue_nacks_until_there_is_room_again(site: Site) -> None:
     await eventually(lambda: _nacks(connection, message))
     inbox = Inbox(site)
     consumer = await connection.consume("narrow", inbox, prefetch=0)
-    *_, last = await inbox.take(10)
+    *_, last = await inbox.receive(10)
     await consumer.acknowledge(last.tag, multiple=True)
 
     async def takes() -> bool:
@@ -55,7 +55,7 @@ async def test_a_full_queue_nacks_until_there_is_room_again(site: Site) -> None:
     await eventually(takes)
 
 
-async def test_a_full_queue_nacks_what_others_take_all_the_same(site: Site) -> None:
+async def test_a_full_queue_nacks_what_others_take_all_the_same(site: Harness) -> None:
     connection = await site.connect()
     await connection.declare(
         Topology(
@@ -66,20 +66,20 @@ async def test_a_full_queue_nacks_what_others_take_all_the_same(site: Site) -> N
     )
     message = Message("decisions", "any", b"{}")
     published = [await connection.publish(message) for _ in range(3)]
-    assert published == [Published.CONFIRMED, Published.NACKED, Published.NACKED]
+    assert published == [PublishResult.CONFIRMED, PublishResult.NACKED, PublishResult.NACKED]
     inbox = Inbox(site)
     await connection.consume("wide", inbox, prefetch=0)
-    assert len(await inbox.take(3)) == 3
+    assert len(await inbox.receive(3)) == 3
 
 
-async def test_publishing_to_an_unknown_exchange_loses_the_connection(site: Site) -> None:
+async def test_publishing_to_an_unknown_exchange_loses_the_connection(site: Harness) -> None:
     connection = await site.connect()
-    with pytest.raises(ConnectionLost, match=r"NOT_FOUND.*nowhere"):
+    with pytest.raises(ConnectionLostError, match=r"NOT_FOUND.*nowhere"):
         await connection.publish(Message("nowhere", "any", b"{}"))
-    assert "nowhere" in await reason(connection)
+    assert "nowhere" in await wait_until_lost(connection)
 
 
-async def test_a_message_arrives_as_it_was_sent(site: Site) -> None:
+async def test_a_message_arrives_as_it_was_sent(site: Harness) -> None:
     connection = await site.connect()
     await connection.declare(EVENTS)
     headers: dict[str, str | int] = {
@@ -91,14 +91,14 @@ async def test_a_message_arrives_as_it_was_sent(site: Site) -> None:
     await connection.publish(replace(EVENT, kind="seatwarden.seat.v1", headers=headers))
     inbox = Inbox(site)
     await connection.consume("shard", inbox, prefetch=1)
-    (delivery,) = await inbox.take()
+    (delivery,) = await inbox.receive()
     assert (delivery.tag, delivery.redelivered) == (1, False)
     assert (delivery.exchange, delivery.routing_key) == ("events", "4.table-7")
     assert (delivery.body, delivery.kind) == (b"{}", "seatwarden.seat.v1")
     assert {name: delivery.headers[name] for name in headers} == headers
 
 
-async def test_size_does_not_matter(site: Site) -> None:
+async def test_size_does_not_matter(site: Harness) -> None:
     connection = await site.connect()
     await connection.declare(EVENTS)
     bodies = [b"", b"x" * 131_072, b"y" * 1_000_000, b"z"]
@@ -108,7 +108,7 @@ async def test_size_does_not_matter(site: Site) -> None:
     assert await inbox.bodies(4) == bodies
 
 
-async def test_a_message_expires_in_the_queue(site: Site) -> None:
+async def test_a_message_expires_in_the_queue(site: Harness) -> None:
     connection = await site.connect()
     await connection.declare(EVENTS)
     await connection.publish(replace(EVENT, body=b"short", expires=0.1))
@@ -121,7 +121,7 @@ async def test_a_message_expires_in_the_queue(site: Site) -> None:
     assert await inbox.stays_empty()
 
 
-async def test_a_message_does_not_expire_once_it_was_given_out(site: Site) -> None:
+async def test_a_message_does_not_expire_once_it_was_given_out(site: Harness) -> None:
     connection = await site.connect()
     await connection.declare(EVENTS)
     inbox = Inbox(site)
@@ -135,7 +135,7 @@ async def test_a_message_does_not_expire_once_it_was_given_out(site: Site) -> No
     assert not connection.lost.done()
 
 
-async def test_a_message_that_comes_back_too_late_is_dropped(site: Site) -> None:
+async def test_a_message_that_comes_back_too_late_is_dropped(site: Harness) -> None:
     connection = await site.connect()
     await connection.declare(EVENTS)
     inbox = Inbox(site)
@@ -149,7 +149,7 @@ async def test_a_message_that_comes_back_too_late_is_dropped(site: Site) -> None
     assert await inbox.bodies(1) == [b"next"]
 
 
-async def test_a_message_says_who_published_it_if_he_says_so(site: Site) -> None:
+async def test_a_message_says_who_published_it_if_he_says_so(site: Harness) -> None:
     connection = await site.connect()
     await connection.declare(EVENTS)
     inbox = Inbox(site)
@@ -158,27 +158,27 @@ async def test_a_message_says_who_published_it_if_he_says_so(site: Site) -> None
         EVENT,
         replace(EVENT, user="guest"),
         replace(EVENT, user="guest", kind="any", headers={"a": 1}, id="m1", body=b""),
-        replace(EVENT, headers={PASSED_ON_FOR: "engine"}),
+        replace(EVENT, headers={ORIGINAL_PUBLISHER_HEADER: "engine"}),
     ]
     for message in sent:
-        assert await connection.publish(message) is Published.CONFIRMED
-    heard = await inbox.take(len(sent))
+        assert await connection.publish(message) is PublishResult.CONFIRMED
+    heard = await inbox.receive(len(sent))
     assert [one.user for one in heard] == [None, "guest", "guest", "guest"]
     assert [one.kind for one in heard] == [None, None, "any", None]
-    assert heard[-1].headers[PASSED_ON_FOR] == "engine"
+    assert heard[-1].headers[ORIGINAL_PUBLISHER_HEADER] == "engine"
 
 
-async def test_nobody_publishes_in_the_name_of_another(site: Site) -> None:
+async def test_nobody_publishes_in_the_name_of_another(site: Harness) -> None:
     connection = await site.connect()
     await connection.declare(EVENTS)
     publishing = asyncio.ensure_future(connection.publish(replace(EVENT, user="engine")))
     told = "user_id property set to 'engine' but authenticated user was 'guest'"
-    assert told in await reason(connection)
-    with pytest.raises(ConnectionLost):
+    assert told in await wait_until_lost(connection)
+    with pytest.raises(ConnectionLostError):
         await publishing
 
 
-async def test_content_type_and_id_reach_the_queue(site: Site) -> None:
+async def test_content_type_and_id_reach_the_queue(site: Harness) -> None:
     connection = await site.connect()
     await connection.declare(EVENTS)
     message = replace(EVENT, content_type="text/plain", id="m1")
@@ -186,28 +186,28 @@ async def test_content_type_and_id_reach_the_queue(site: Site) -> None:
     assert await site.properties("shard") == [("text/plain", "m1")] * 2
 
 
-def _mixed(count: int, message_id: str | None) -> tuple[list[Message], list[Published]]:
+def _mixed(count: int, message_id: str | None) -> tuple[list[Message], list[PublishResult]]:
     """Return alternately routable and unroutable messages, and their expected outcomes."""
     messages = [Message("events", f"{4 + n % 2}.t", b"%d" % n, id=message_id) for n in range(count)]
-    return messages, [Published.CONFIRMED, Published.RETURNED] * (count // 2)
+    return messages, [PublishResult.CONFIRMED, PublishResult.RETURNED] * (count // 2)
 
 
 @pytest.mark.parametrize("message_id", [None, "m1", "é" * 128], ids=["none", "same", "oversized"])
 async def test_concurrent_publishes_keep_order_and_outcomes(
-    site: Site, message_id: str | None
+    site: Harness, message_id: str | None
 ) -> None:
     connection = await site.connect()
     await connection.declare(EVENTS)
     messages, expected = _mixed(40, message_id)
     messages.append(EVENT)
     outcomes = await asyncio.gather(*map(connection.publish, messages))
-    assert outcomes == [*expected, Published.CONFIRMED]
+    assert outcomes == [*expected, PublishResult.CONFIRMED]
     inbox = Inbox(site)
     await connection.consume("shard", inbox, prefetch=0)
     assert await inbox.bodies(21) == [message.body for message in messages[::2]]
 
 
-async def test_cancelled_publishes_leave_no_gap_and_do_not_affect_others(site: Site) -> None:
+async def test_cancelled_publishes_leave_no_gap_and_do_not_affect_others(site: Harness) -> None:
     connection = await site.connect()
     await connection.declare(EVENTS)
     messages, expected = _mixed(60, None)
@@ -222,11 +222,11 @@ async def test_cancelled_publishes_leave_no_gap_and_do_not_affect_others(site: S
     assert await inbox.bodies(30) == [message.body for message in messages[::2]]
 
 
-async def test_rejected_requests_during_a_publish_burst_keep_the_connection(site: Site) -> None:
+async def test_rejected_requests_during_a_publish_burst_keep_the_connection(site: Harness) -> None:
     connection = await site.connect()
     await connection.declare(EVENTS)
     for _ in range(10):
         burst = asyncio.gather(*(connection.publish(EVENT) for _ in range(100)))
         while not burst.done():
-            assert await connection.survey("missing") is None
-        assert set(await burst) == {Published.CONFIRMED}
+            assert await connection.queue_stats("missing") is None
+        assert set(await burst) == {PublishResult.CONFIRMED}

@@ -9,21 +9,27 @@ from pamqp import encode
 from actors.broker.pamqp_patch import patch_pamqp
 from actors.broker.rabbitmq import RabbitTransport, session
 from actors.broker.transport import (
+    AuthenticationError,
     Binding,
-    CannotConnect,
-    ConnectionLost,
+    ConnectError,
+    ConnectionLostError,
     Delivery,
     Exchange,
     Message,
-    NoEntry,
-    NotLetIn,
-    Published,
+    PublishResult,
     Queue,
     Topology,
     TransportError,
+    VhostAccessError,
 )
 from tests.conftest import Broker
-from tests.integration.transport.site import SOON, Inbox, RabbitSite, eventually, reason
+from tests.integration.transport.site import (
+    TIMEOUT_SECONDS,
+    Inbox,
+    RabbitHarness,
+    eventually,
+    wait_until_lost,
+)
 from tests.support.rabbitmq.nodes import Node
 
 SHARD = Topology((Exchange("events"),), (Queue("shard"),), (Binding("shard", "events"),))
@@ -31,26 +37,26 @@ TICK = Message("", "shard", b"tick")
 
 
 async def test_wrong_password(broker: Broker) -> None:
-    with pytest.raises(NotLetIn) as caught:
+    with pytest.raises(AuthenticationError) as caught:
         await RabbitTransport(broker.url.replace(":guest@", ":hush@")).connect()
     assert "hush" not in f"{caught.value} {caught.value.__cause__!r}"
 
 
 async def test_unknown_virtual_host(broker: Broker) -> None:
-    with pytest.raises(NoEntry):
+    with pytest.raises(VhostAccessError):
         await RabbitTransport(broker.url + "-unknown").connect()
 
 
-async def test_unencodable_message_fails_only_its_own_call(rabbit: RabbitSite) -> None:
+async def test_unencodable_message_fails_only_its_own_call(rabbit: RabbitHarness) -> None:
     connection = await rabbit.connect()
     await connection.declare(SHARD)
     for key in ("k" * 256, "é" * 128):
         with pytest.raises(ValueError, match="255 bytes"):
             await connection.publish(replace(TICK, routing_key=key))
-        assert await connection.publish(TICK) is Published.CONFIRMED
+        assert await connection.publish(TICK) is PublishResult.CONFIRMED
 
 
-async def test_no_delivery_follows_a_failed_callback(rabbit: RabbitSite) -> None:
+async def test_no_delivery_follows_a_failed_callback(rabbit: RabbitHarness) -> None:
     connection = await rabbit.connect()
     await connection.declare(SHARD)
     tags = []
@@ -61,13 +67,13 @@ async def test_no_delivery_follows_a_failed_callback(rabbit: RabbitSite) -> None
 
     await connection.consume("shard", fail, prefetch=10)
     await asyncio.gather(*(connection.publish(TICK) for _ in range(10)), return_exceptions=True)
-    assert "KeyError" in await reason(connection)
+    assert "KeyError" in await wait_until_lost(connection)
     await connection.close()
     assert tags == [1]
 
 
 async def test_malformed_properties_keep_the_connection(
-    rabbit: RabbitSite, monkeypatch: pytest.MonkeyPatch
+    rabbit: RabbitHarness, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     patch_pamqp()
     connection = await rabbit.connect()
@@ -84,10 +90,10 @@ async def test_malformed_properties_keep_the_connection(
         replace(TICK, kind="@@", content_type="@@", id="@@"),
         replace(TICK, headers={"@@": "x"}),
     ):
-        assert await connection.publish(message) is Published.CONFIRMED
+        assert await connection.publish(message) is PublishResult.CONFIRMED
     inbox = Inbox(rabbit)
     await connection.consume("shard", inbox, prefetch=10)
-    bad_key, bad_type, bad_header = await inbox.take(3)
+    bad_key, bad_type, bad_header = await inbox.receive(3)
     assert bad_key.routing_key == "55.\ufffd\ufffd"
     assert bad_type.kind == "\ufffd\ufffd"
     assert (bad_header.headers, bad_header.body) == ({}, TICK.body)
@@ -98,7 +104,7 @@ async def test_close_with_a_full_socket_leaves_no_tasks(
 ) -> None:
     monkeypatch.setattr(session, "CLOSE_TIMEOUT_SECONDS", 0.2)
     tasks_before = asyncio.all_tasks()
-    connection = await RabbitTransport(broker.url, heartbeat=SOON).connect()
+    connection = await RabbitTransport(broker.url, heartbeat=TIMEOUT_SECONDS).connect()
     await connection.declare(SHARD)
     await connection.publish(TICK)
     inbox: asyncio.Queue[Delivery] = asyncio.Queue()
@@ -112,13 +118,15 @@ async def test_close_with_a_full_socket_leaves_no_tasks(
         queued = asyncio.gather(
             consumer.acknowledge(delivery.tag),
             *map(connection.publish, [TICK] * 30),
-            *map(connection.survey, ["shard"] * 15),
+            *map(connection.queue_stats, ["shard"] * 15),
             return_exceptions=True,
         )
         await asyncio.sleep(0.2)
-        async with asyncio.timeout(SOON):
+        async with asyncio.timeout(TIMEOUT_SECONDS):
             await connection.close()
-            assert {type(error) for error in [*await sent, *(await queued)[1:]]} == {ConnectionLost}
+            assert {type(error) for error in [*await sent, *(await queued)[1:]]} == {
+                ConnectionLostError
+            }
 
     async def finished() -> bool:
         return asyncio.all_tasks() <= tasks_before
@@ -126,7 +134,7 @@ async def test_close_with_a_full_socket_leaves_no_tasks(
     await eventually(finished)
 
 
-async def test_pending_requests_end_with_the_connection(rabbit: RabbitSite) -> None:
+async def test_pending_requests_end_with_the_connection(rabbit: RabbitHarness) -> None:
     connection = await rabbit.connect()
     await connection.declare(SHARD)
     consumer = await connection.consume("shard", Inbox(rabbit), prefetch=1)
@@ -139,23 +147,27 @@ async def test_pending_requests_end_with_the_connection(rabbit: RabbitSite) -> N
     )
     await asyncio.sleep(rabbit.quiet)
     rabbit.cut(connection)
-    declared, consumed, closed = await asyncio.wait_for(calls, SOON)
-    assert (type(declared), type(consumed), closed) == (ConnectionLost, ConnectionLost, None)
+    declared, consumed, closed = await asyncio.wait_for(calls, TIMEOUT_SECONDS)
+    assert (type(declared), type(consumed), closed) == (
+        ConnectionLostError,
+        ConnectionLostError,
+        None,
+    )
 
 
 @pytest.mark.slow
-async def test_missed_heartbeats_close_both_sides(rabbit: RabbitSite) -> None:
+async def test_missed_heartbeats_close_both_sides(rabbit: RabbitHarness) -> None:
     muted, standby = await rabbit.connect(heartbeat=1), await rabbit.connect()
     await muted.declare(SHARD)
     await muted.publish(TICK)
     inbox = Inbox(rabbit)
     await muted.consume("shard", inbox, prefetch=1)
-    await inbox.take()
+    await inbox.receive()
     await standby.consume("shard", inbox, prefetch=1)
     rabbit.mute(muted)
-    with pytest.raises(ConnectionLost, match="no sign of life"):
+    with pytest.raises(ConnectionLostError, match="no sign of life"):
         await muted.publish(TICK)
-    (delivery,) = await inbox.take()
+    (delivery,) = await inbox.receive()
     assert delivery.redelivered
 
 
@@ -163,7 +175,7 @@ async def test_forced_close_reports_its_reason(broker: Broker) -> None:
     connection = await RabbitTransport(broker.url).connect()
     connections = "rabbit_networking:connections()"
     broker.node.eval(f'[rabbit_networking:close_connection(C, "upgrade") || C <- {connections}]')
-    assert await reason(connection) == "CONNECTION_FORCED - upgrade"
+    assert await wait_until_lost(connection) == "CONNECTION_FORCED - upgrade"
     await connection.close()
 
 
@@ -177,17 +189,17 @@ async def test_connection_name_is_visible_to_operators(broker: Broker) -> None:
 async def test_confirmed_message_survives_a_broker_crash(own_node: Node) -> None:
     connection = await RabbitTransport(own_node.url).connect()
     await connection.declare(SHARD)
-    assert await connection.publish(TICK) is Published.CONFIRMED
+    assert await connection.publish(TICK) is PublishResult.CONFIRMED
     held: list[Delivery] = []
     await connection.consume("shard", held.append, prefetch=0)
     # RabbitMQ takes about a second to persist a new quorum queue.
     await asyncio.sleep(2)
     own_node.kill()
-    assert await reason(connection)
-    with pytest.raises(ConnectionLost):
+    assert await wait_until_lost(connection)
+    with pytest.raises(ConnectionLostError):
         await connection.publish(TICK)
     await connection.close()
-    with pytest.raises(CannotConnect, match="refused"):
+    with pytest.raises(ConnectError, match="refused"):
         await RabbitTransport(own_node.url).connect()
     await asyncio.to_thread(own_node.start)
     connection = await RabbitTransport(own_node.url).connect()
@@ -206,14 +218,14 @@ async def test_stream_is_not_reported_missing_during_start_up(own_node: Node) ->
     connection = await RabbitTransport(own_node.url).connect()
     await connection.declare(journal)
     record = Message("", "journal", b"record")
-    assert await connection.publish(record) is Published.CONFIRMED
+    assert await connection.publish(record) is PublishResult.CONFIRMED
     await connection.close()
     await asyncio.to_thread(own_node.restart)
     connection = await RabbitTransport(own_node.url).connect()
 
     async def seen() -> bool:
         try:
-            assert await connection.survey("journal")
+            assert await connection.queue_stats("journal")
         except TransportError as error:
             assert "down or inaccessible" in str(error)  # noqa: PT017 - the error is optional
             return False

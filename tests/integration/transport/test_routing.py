@@ -7,13 +7,13 @@ from actors.broker.transport import (
     Connection,
     Exchange,
     Message,
-    Published,
+    PublishResult,
     Queue,
     Topology,
-    TopologyConflict,
+    TopologyConflictError,
     TransportError,
 )
-from tests.integration.transport.site import Inbox, Site, eventually
+from tests.integration.transport.site import Harness, Inbox, eventually
 
 SHARD = Topology(
     exchanges=(Exchange("events"),),
@@ -38,7 +38,7 @@ SHARD = Topology(
     ],
 )
 async def test_a_pattern_takes_what_matches(
-    site: Site, pattern: str, matching: list[str], others: list[str]
+    site: Harness, pattern: str, matching: list[str], others: list[str]
 ) -> None:
     connection = await site.connect()
     await connection.declare(
@@ -50,10 +50,10 @@ async def test_a_pattern_takes_what_matches(
     )
     keys = matching + others
     published = {key: await connection.publish(Message("events", key, b"")) for key in keys}
-    assert [key for key in keys if published[key] is Published.CONFIRMED] == matching
+    assert [key for key in keys if published[key] is PublishResult.CONFIRMED] == matching
 
 
-async def test_several_bindings_bring_one_copy(site: Site) -> None:
+async def test_several_bindings_bring_one_copy(site: Harness) -> None:
     connection = await site.connect()
     await connection.declare(SHARD)
     await connection.declare(Topology(bindings=(Binding("shard", "events", "*.t1"),)))
@@ -65,7 +65,7 @@ async def test_several_bindings_bring_one_copy(site: Site) -> None:
     assert await inbox.stays_empty()
 
 
-async def test_a_fanout_reaches_every_queue_whatever_the_key(site: Site) -> None:
+async def test_a_fanout_reaches_every_queue_whatever_the_key(site: Harness) -> None:
     connection = await site.connect()
     await connection.declare(
         Topology(
@@ -78,21 +78,21 @@ async def test_a_fanout_reaches_every_queue_whatever_the_key(site: Site) -> None
     for name in ("one", "two"):
         inbox = Inbox(site)
         await connection.consume(name, inbox, prefetch=0)
-        (delivery,) = await inbox.take()
+        (delivery,) = await inbox.receive()
         assert (delivery.exchange, delivery.routing_key) == ("dead", "any.key")
 
 
-async def test_the_default_exchange_takes_a_queue_by_its_name(site: Site) -> None:
+async def test_the_default_exchange_takes_a_queue_by_its_name(site: Harness) -> None:
     connection = await site.connect()
     await connection.declare(SHARD)
-    assert await connection.publish(Message("", "shard", b"tick")) is Published.CONFIRMED
+    assert await connection.publish(Message("", "shard", b"tick")) is PublishResult.CONFIRMED
     inbox = Inbox(site)
     await connection.consume("shard", inbox, prefetch=1)
-    (delivery,) = await inbox.take()
+    (delivery,) = await inbox.receive()
     assert (delivery.exchange, delivery.routing_key) == ("", "shard")
 
 
-async def test_declaring_twice_is_declaring_once(site: Site) -> None:
+async def test_declaring_twice_is_declaring_once(site: Harness) -> None:
     connection, other = await site.connect(), await site.connect()
     await connection.declare(SHARD)
     await connection.publish(Message("events", "4.t", b"kept"))
@@ -115,39 +115,39 @@ async def test_declaring_twice_is_declaring_once(site: Site) -> None:
     ids=["line", "length", "kind", "exchange"],
 )
 async def test_nothing_can_be_declared_otherwise_and_the_connection_stays_usable(
-    site: Site, otherwise: Topology
+    site: Harness, otherwise: Topology
 ) -> None:
     connection = await site.connect()
     await connection.declare(SHARD)
-    with pytest.raises(TopologyConflict):
+    with pytest.raises(TopologyConflictError):
         await connection.declare(otherwise)
     await connection.declare(SHARD)
-    assert await connection.publish(Message("events", "4.t", b"")) is Published.CONFIRMED
+    assert await connection.publish(Message("events", "4.t", b"")) is PublishResult.CONFIRMED
 
 
 @pytest.mark.parametrize("missing", [Binding("nowhere", "events"), Binding("shard", "nowhere")])
 async def test_what_does_not_exist_cannot_be_bound_and_the_connection_stays_usable(
-    site: Site, missing: Binding
+    site: Harness, missing: Binding
 ) -> None:
     connection = await site.connect()
     await connection.declare(SHARD)
     with pytest.raises(TransportError, match=r"NOT_FOUND.*nowhere"):
         await connection.declare(Topology(bindings=(missing,)))
-    assert await connection.publish(Message("events", "4.t", b"")) is Published.CONFIRMED
+    assert await connection.publish(Message("events", "4.t", b"")) is PublishResult.CONFIRMED
 
 
-async def test_a_private_queue_cannot_be_declared_by_another(site: Site) -> None:
+async def test_a_private_queue_cannot_be_declared_by_another(site: Harness) -> None:
     mine, other = await site.connect(), await site.connect()
     private = Topology(queues=(Queue("mine", kind="private"),))
     await mine.declare(private)
     await mine.declare(private)
-    with pytest.raises(TopologyConflict, match="RESOURCE_LOCKED"):
+    with pytest.raises(TopologyConflictError, match="RESOURCE_LOCKED"):
         await other.declare(private)
     await other.declare(SHARD)
 
 
 @pytest.mark.parametrize("end", ["closed", "cut"])
-async def test_a_private_queue_goes_with_its_connection(site: Site, end: str) -> None:
+async def test_a_private_queue_goes_with_its_connection(site: Harness, end: str) -> None:
     mine, other = await site.connect(), await site.connect()
     await mine.declare(
         Topology(
@@ -156,7 +156,7 @@ async def test_a_private_queue_goes_with_its_connection(site: Site, end: str) ->
             bindings=(Binding("mine", "events"),),
         )
     )
-    assert await other.publish(Message("events", "any", b"")) is Published.CONFIRMED
+    assert await other.publish(Message("events", "any", b"")) is PublishResult.CONFIRMED
     if end == "closed":
         await mine.close()
     else:
@@ -165,4 +165,4 @@ async def test_a_private_queue_goes_with_its_connection(site: Site, end: str) ->
 
 
 async def _is_returned(connection: Connection) -> bool:
-    return await connection.publish(Message("events", "any", b"")) is Published.RETURNED
+    return await connection.publish(Message("events", "any", b"")) is PublishResult.RETURNED

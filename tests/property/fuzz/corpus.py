@@ -22,7 +22,7 @@ def messages(start: int = scenarios.START) -> list[bytes]:
             for number, (seconds, name, data) in enumerate(case.events):
                 stamp = start + from_seconds(seconds)
                 # As the player of scenarios writes it, what was left out filled in.
-                found[scenarios._message(str(number), stamp, name, data)] = None  # noqa: SLF001
+                found[scenarios.encode_event(str(number), stamp, name, data)] = None  # noqa: SLF001
     return list(found)
 
 

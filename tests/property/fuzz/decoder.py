@@ -7,10 +7,10 @@ from typing import Any
 
 import pydantic_core
 
-from actors.shard.shard import refused
+from actors.shard.shard import build_rejection_notice
 from statecharts.base.time import from_rfc3339
 from statecharts.messages.batches import MAX_EVENTS, Batch, is_batch
-from statecharts.messages.errors import Code, Refusal
+from statecharts.messages.errors import EventRejectedError, RejectionCode
 from statecharts.messages.events import Event, decode
 
 
@@ -26,7 +26,7 @@ def check(body: bytes) -> str:
 def _of_event(body: bytes) -> str:
     try:
         event = decode(body)
-    except Refusal as refusal:
+    except EventRejectedError as refusal:
         return _refused(refusal)
     _check_lossless(event, body)
     return event.name.value
@@ -35,7 +35,7 @@ def _of_event(body: bytes) -> str:
 def _of_batch(body: bytes) -> str:
     try:
         batch = Batch(body)
-    except Refusal as refusal:
+    except EventRejectedError as refusal:
         return f"batch {_refused(refusal)}"
     if not 1 <= len(batch) <= MAX_EVENTS:
         raise FoundError(f"{len(batch)} events")
@@ -51,10 +51,10 @@ def _of_batch(body: bytes) -> str:
     return "batch"
 
 
-def _verdict(read: Any) -> Event | Code:
+def _verdict(read: Any) -> Event | RejectionCode:
     try:
         event: Event = read()
-    except Refusal as refusal:
+    except EventRejectedError as refusal:
         _refused(refusal)
         return refusal.code
     return event
@@ -78,11 +78,15 @@ def _check_elements(body: bytes, elements: list[bytes]) -> None:
         raise FoundError("the elements are not those of the array")
 
 
-def _refused(refusal: Refusal) -> str:
+def _refused(refusal: EventRejectedError) -> str:
     """Check that whoever has sent it can be told."""
-    if refusal.code not in set(Code) or refusal.code is Code.FAILED or not refusal.detail:
+    if (
+        refusal.code not in set(RejectionCode)
+        or refusal.code is RejectionCode.FAILED
+        or not refusal.detail
+    ):
         raise FoundError(f"refused with {refusal.code!r}, {refusal.detail!r}")
-    told = json.loads(refused(refusal, 0, "digest").encoded())["data"]
+    told = json.loads(build_rejection_notice(refusal, 0, "digest").encode())["data"]
     if (told["code"], told["detail"]) != (refusal.code, refusal.detail):
         raise FoundError(f"told is {told}")
     return refusal.code.value
@@ -94,8 +98,8 @@ def _check_lossless(event: Event, body: bytes) -> None:
     envelope = (said["id"], said["source"], said["type"])
     if envelope != (event.id, event.source, f"seatwarden.{event.name}.v1"):
         raise FoundError(f"{envelope} became {event}")
-    if from_rfc3339(said["time"]) != event.stamp:
-        raise FoundError(f"{said['time']} became {event.stamp}")
+    if from_rfc3339(said["time"]) != event.timestamp:
+        raise FoundError(f"{said['time']} became {event.timestamp}")
     place = event.table_id if event.seat is None else f"{event.table_id}/{event.seat}"
     if event.table_id and said["subject"] != place:
         raise FoundError(f"{said['subject']!r} became {place!r}")

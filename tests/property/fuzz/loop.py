@@ -11,19 +11,19 @@ from collections import Counter
 from zlib import crc32
 
 from actors.broker.memory import MemoryTransport
-from actors.broker.slots import TO_ALL, routing_key
+from actors.broker.slots import BROADCAST_KEY, routing_key
 from actors.broker.topology import EVENTS
-from actors.broker.transport import Connection, Message, Published
+from actors.broker.transport import Connection, Message, PublishResult
 from actors.worker.options import Options
-from actors.worker.permissions import publishers_in
-from actors.worker.telemetry.metrics import Taken
-from actors.worker.ticks import KIND
+from actors.worker.permissions import parse_publishers
+from actors.worker.telemetry.metrics import SkipReason
+from actors.worker.ticks import TICK_TYPE
 from statecharts.base.time import to_rfc3339
 from statecharts.messages.batches import Batch, is_batch
-from statecharts.messages.errors import Code, Refusal
+from statecharts.messages.errors import EventRejectedError, RejectionCode
 from tests.property.fuzz.decoder import FoundError
 from tests.support.telemetry import counts
-from tests.support.workers import QUEUE, House, settle
+from tests.support.workers import QUEUE, WorkerHarness, settle
 
 USERS = ("engine", "gateway", "stranger")
 PARTED_BY = b"\n"
@@ -36,7 +36,7 @@ class Houses:
     """Plays inputs, in one house after the other; to be used within one event loop."""
 
     def __init__(self) -> None:
-        self._house: House | None = None
+        self._house: WorkerHarness | None = None
         self._senders: dict[str, Connection] = {}
         self._played = 0
 
@@ -47,7 +47,7 @@ class Houses:
         """
         house = await self._open()
         before = len(house.dead_letters())
-        figures, expected, is_exact = house.worker.figures, 0, True
+        figures, expected, is_exact = house.worker.metrics, 0, True
         counted = sum(counts(figures.events).values()) - _twice(counts(figures.events))
         for line in data.split(PARTED_BY)[:MOST_MESSAGES]:
             chance = crc32(line)
@@ -55,7 +55,7 @@ class Houses:
             expected += 0 if chance % 16 == 1 else _events_in(line)
             if chance % 16 == 0:
                 await house.kill()
-                house.begin()
+                house.start()
                 is_exact = False  # what was not committed counts with the next worker
         await settle()
         if crc32(data) % 8 == 0:  # deadlines pass, with ticks between them
@@ -75,11 +75,11 @@ class Houses:
         key = _key_of(line, chance)
         message = Message(EVENTS, key, line, user=user if signed else None)
         if chance % 16 == 1:
-            message = Message("", QUEUE, line, kind=KIND)
-        if await self._senders[user].publish(message) is not Published.CONFIRMED:
+            message = Message("", QUEUE, line, kind=TICK_TYPE)
+        if await self._senders[user].publish(message) is not PublishResult.CONFIRMED:
             raise FoundError(f"nobody takes what has the key {key!r}")
 
-    async def _check_next(self, house: House) -> None:
+    async def _check_next(self, house: WorkerHarness) -> None:
         """Play a turn at a table of its own: it must be decided, once, as ever."""
         self._played += 1
         turn_id = f"next-{self._played}"
@@ -102,35 +102,35 @@ class Houses:
         if len(found) != 1 or found[0][1:3] != ("check", "turn-timeout"):
             raise FoundError(f"the next turn came to {found}")
 
-    def _checked(self, house: House, before: int) -> Counter[str]:
+    def _checked(self, house: WorkerHarness, before: int) -> Counter[str]:
         """See that nothing is left over, and nothing failed; returns what came of it."""
-        left = [one for one in house.broker.messages(QUEUE) if one.kind != KIND]
+        left = [one for one in house.broker.messages(QUEUE) if one.kind != TICK_TYPE]
         if left:
             raise FoundError(f"{len(left)} messages are left in the queue: {left[0].body[:80]!r}")
         if errors := house.worker.counts["faults"]:
             raise FoundError(f"{errors} internal errors")
         codes = Counter(str(one.headers["code"]) for one in house.dead_letters()[before:])
-        if Code.FAILED in codes:
+        if RejectionCode.FAILED in codes:
             raise FoundError("a message was parked")
-        told = Counter(one["code"] for one in house.of_type("event.refused"))
+        told = Counter(one["code"] for one in house.payloads("event.refused"))
         made = Counter(decisions=len(house.decisions()) - 1)
-        house.told.clear()
+        house.outputs.clear()
         if told.keys() != codes.keys() or any(told[code] < count for code, count in codes.items()):
             raise FoundError(f"dead letters {codes}, told {told}")
         if house.running is None or house.running.done():
             raise FoundError("the worker has ended")
         return codes + made
 
-    async def _open(self) -> House:
+    async def _open(self) -> WorkerHarness:
         if self._house is not None and self._played % PLAYED_BY_ONE:
             return self._house
         await self.close()
-        listed = publishers_in("engine:turns+sessions,gateway:sessions", "guest")
-        house = self._house = House(Options(publishers=listed), stamps=True)
-        await house.listen()
+        listed = parse_publishers("engine:turns+sessions,gateway:sessions", "guest")
+        house = self._house = WorkerHarness(Options(publishers=listed), timestamps=True)
+        await house.connect_backend()
         for user in USERS:
             self._senders[user] = await MemoryTransport(house.broker, user=user).connect()
-        house.begin()
+        house.start()
         await house.worker.ready.wait()
         await settle()
         return house
@@ -151,7 +151,7 @@ class Houses:
 def _key_of(line: bytes, chance: int) -> str:
     """Return the key that its table asks for, mostly."""
     if chance // 2048 % 8 == 0:
-        return TO_ALL if chance // 16384 % 2 else "7.wrong"
+        return BROADCAST_KEY if chance // 16384 % 2 else "7.wrong"
     try:
         said = json.loads(line)
         subject = (said[0] if isinstance(said, list) else said)["subject"]
@@ -166,10 +166,10 @@ def _events_in(line: bytes) -> int:
         return 1
     try:
         return len(Batch(line))
-    except Refusal:
+    except EventRejectedError:
         return 1
 
 
 def _twice(events: Counter[tuple[str, str]]) -> int:
     """Return how many verdicts were not the last one on their event: it was moved."""
-    return sum(count for (_, taken), count in events.items() if taken == Taken.MOVED)
+    return sum(count for (_, taken), count in events.items() if taken == SkipReason.REROUTED)

@@ -9,7 +9,7 @@ import pytest
 
 from actors.shard.shard import Shard
 from statecharts.messages import batches, events
-from statecharts.messages.errors import Code, Refusal
+from statecharts.messages.errors import EventRejectedError, RejectionCode
 from tests.property.fuzz.__main__ import inputs
 from tests.property.fuzz.decoder import FoundError, check
 from tests.property.fuzz.loop import Houses
@@ -32,8 +32,8 @@ async def test_the_loop_gives_each_delivery_one_verdict() -> None:
     make, houses = inputs("loop", Random(1)), Houses()
     came = sum([await houses.play(make()) for _ in range(PLAYED)], start=await houses.play(b""))
     await houses.close()
-    assert came[Code.MALFORMED]
-    assert came[Code.FORBIDDEN_PUBLISHER]
+    assert came[RejectionCode.MALFORMED]
+    assert came[RejectionCode.FORBIDDEN_PUBLISHER]
     assert came["decisions"]
 
 
@@ -48,7 +48,7 @@ def test_an_error_that_is_no_refusal_is_found(monkeypatch: pytest.MonkeyPatch) -
 
 def test_a_refusal_without_a_word_is_found(monkeypatch: pytest.MonkeyPatch) -> None:
     def refuse(*_: object) -> None:
-        raise Refusal(Code.INVALID, "")
+        raise EventRejectedError(RejectionCode.INVALID, "")
 
     monkeypatch.setattr(events, "_check_limits", refuse)
     with pytest.raises(FoundError, match="refused with"):

@@ -64,7 +64,7 @@ def _play_turn(c: TurnRun) -> Iterator[Step]:
             return
         away = not presence.connected(c.past, c.turn, c.known(at), at)
     if kind != "betting":
-        is_left = not away and c.room["connected_but_silent"] == "engine"
+        is_left = not away and c.room["on_connected_timeout"] == "engine"
         yield left_to_engine(c, at) if is_left else plain(c, at)
         return
     follows = c.room.grace_follows(d)
@@ -182,7 +182,7 @@ def _begin(c: TurnRun, at: int, turn_end: int) -> None:
     if c.charged_from is not None:
         return
     c.charged_from = c.settled
-    if c.room["grace_counts_from"] == "loss":
+    if c.room["grace_starts_at"] == "loss":
         start, end = _from_loss(c, c.known(at), turn_end)
         c.charged_from, c.last = start, max(end, c.clock(at))
 
@@ -193,14 +193,14 @@ def is_used_up(c: TurnRun, at: int) -> bool:
     most = c.room["grace_uses_per_hand"]
     if most is not None and account.turns_in_hand[c.hand] >= most:
         return True
-    if c.room["grace_counts_from"] == "loss":
+    if c.room["grace_starts_at"] == "loss":
         return _from_loss(c, c.known(at), at)[1] <= at
     return c.room["budget"] is not None and not account.budget_left(c.hand)
 
 
 def used_up(c: TurnRun, at: int) -> list[Entry]:
     """Return the charge for a grace period that expired before the turn end."""
-    if c.room["grace_counts_from"] != "loss":
+    if c.room["grace_starts_at"] != "loss":
         return []
     account = account_of(c, c.known(at)[-1].n)
     most = c.room["grace_uses_per_hand"]
@@ -219,7 +219,7 @@ def was_away_before(c: TurnRun, at: int) -> bool:
     lost = presence.lost(c.past, c.turn, known)
     latest = max([*back, *([lost.since] if lost else [])], default=0)
     is_since = latest > turns.begins(c.past, c.turn)
-    return c.room["away_before_turn"] == "no_grace" and not is_since
+    return c.room["disconnected_before_turn"] == "no_grace" and not is_since
 
 
 def decided(
@@ -275,7 +275,7 @@ def answered(c: TurnRun, at: int) -> Step:
 
 def silent(c: TurnRun, at: int, *, left: bool) -> Step:
     """Time out a connected player. With `left`, the policy may defer to the engine."""
-    if left and c.room["connected_but_silent"] == "engine":
+    if left and c.room["on_connected_timeout"] == "engine":
         return left_to_engine(c, at)
     what = "fold" if money(c.turn.event.data["to_call"]) else "check"
     return decided(c, at, what, "turn-timeout")

@@ -26,9 +26,9 @@ ADDA52: Mapping[str, Any] = {
     "covers_bring_ins": False,
     "covers_draws": False,
     "grace": [{"pot_below_big_blinds": 5, "seconds": 15}, {"seconds": 25}],
-    "grace_needs": "any_chip",
-    "pot_that_counts": "total",
-    "grace_counts_from": "turn_end",
+    "grace_eligibility": "any_chip",
+    "grace_pot_basis": "total",
+    "grace_starts_at": "turn_end",
     "grace_uses_per_turn": None,
     "grace_uses_per_hand": None,
     "budget": None,
@@ -36,12 +36,12 @@ ADDA52: Mapping[str, Any] = {
     "buffer_seconds": 3,
     "buffer_for": "everyone",
     "free_check": "at_turn_end",
-    "time_bank_while_away": "in_grace_branch",
+    "time_bank_while_disconnected": "if_grace_eligible",
     "min_seconds_after_return": 0,
     "max_seconds_after_return": None,
-    "away_before_turn": "same",
+    "disconnected_before_turn": "same",
     "away_status": "not_offered",
-    "connected_but_silent": "check_else_fold",
+    "on_connected_timeout": "check_else_fold",
     "advice": [],
 }
 """Defaults for the keys that a policy file omits."""
@@ -63,7 +63,7 @@ class Room:
 
     def mine(self, d: Mapping[str, Any]) -> Fraction:
         """Return the player's contribution to the pot, as the policy counts it."""
-        if self["grace_needs"] == "voluntary_chip" and "contributed_voluntarily" in d:
+        if self["grace_eligibility"] == "voluntary_chip" and "contributed_voluntarily" in d:
             return money(d["contributed_voluntarily"])
         return money(d.get("contributed", 0))
 
@@ -71,15 +71,15 @@ class Room:
         """Whether a player who is disconnected at the turn end gets a grace period."""
         if not self["grace"] or d.get("kind", "betting") != "betting":
             return False
-        if self["grace_needs"] != "nothing" and not self.mine(d):
+        if self["grace_eligibility"] != "nothing" and not self.mine(d):
             return False
         return money(d["to_call"]) > 0 or self["free_check"] != "at_turn_end"
 
     def bank_runs_while_away(self, d: Mapping[str, Any]) -> bool:
-        match self["time_bank_while_away"]:
+        match self["time_bank_while_disconnected"]:
             case "always":
                 return True
-            case "in_grace_branch":
+            case "if_grace_eligible":
                 return self.grace_follows(d)
             case "with_money_in_pot":
                 return self.mine(d) > 0
@@ -88,7 +88,7 @@ class Room:
     def grace(self, d: Mapping[str, Any]) -> int:
         """Return the extra time: that of the first step into which the pot fits."""
         pots = [money(p) for p in d["pots"]]
-        pot = sum(pots, Fraction(0)) if self["pot_that_counts"] == "total" else pots[0]
+        pot = sum(pots, Fraction(0)) if self["grace_pot_basis"] == "total" else pots[0]
         size = pot / money(d["big_blind"])
         for step in self["grace"]:
             below, most = step.get("pot_below_big_blinds"), step.get("pot_at_most_big_blinds")

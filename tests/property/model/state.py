@@ -339,7 +339,7 @@ def discard_end(past: History, turn: Arrival) -> float:
 
 def is_left_to_engine(past: History, discard: Arrival) -> bool:
     """Whether a discard whose player was connected at its end is the engine's."""
-    if past.room["connected_but_silent"] != "engine":
+    if past.room["on_connected_timeout"] != "engine":
         return False
     end = discard_end(past, discard)
     if end == float("inf"):

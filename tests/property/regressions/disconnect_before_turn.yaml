@@ -2,9 +2,9 @@
 policy:
   name: away-before
   grace: [{seconds: 120}]
-  grace_counts_from: loss
+  grace_starts_at: loss
   buffer_seconds: 0
-  away_before_turn: no_grace
+  disconnected_before_turn: no_grace
 scenarios:
   - name: the same session
     events:

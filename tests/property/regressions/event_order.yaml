@@ -2,8 +2,8 @@
 policy:
   name: words
   grace: [{seconds: 120}]
-  grace_counts_from: loss
-  grace_needs: nothing
+  grace_starts_at: loss
+  grace_eligibility: nothing
   buffer_seconds: 0
   budget: {seconds: 120, per: table}
   away_status: check_else_fold

@@ -2,8 +2,8 @@
 policy:
   name: ladder
   grace: [{seconds: 20}]
-  grace_counts_from: loss
-  grace_needs: nothing
+  grace_starts_at: loss
+  grace_eligibility: nothing
   buffer_seconds: 0
   budget: {seconds: 50, per: table}
 scenarios:

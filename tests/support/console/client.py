@@ -22,7 +22,7 @@ from actors.console.app import create_app
 from actors.console.projections.monitor import Monitor
 from actors.console.security import Authenticator
 from actors.console.views import Json
-from tests.support.workers import House
+from tests.support.workers import WorkerHarness
 
 HOST = "127.0.0.1:8642"
 ORIGIN = f"http://{HOST}"
@@ -105,7 +105,7 @@ class Client:
 
 @asynccontextmanager
 async def running_console(
-    house: House, *, token: str | None = None, origins: tuple[str, ...] = ()
+    house: WorkerHarness, *, token: str | None = None, origins: tuple[str, ...] = ()
 ) -> AsyncIterator[Client]:
     capture = LogCapture()
     log = structlog.wrap_logger(structlog.ReturnLogger(), [capture])

@@ -19,13 +19,13 @@ storm: {at_least_players: 1, share: 0.1, within_seconds: 5, hold_seconds: 40}
 """A custom policy under which a single disconnect counts as a storm."""
 
 
-def played_record(*entries: histories.Told, policy: str | None = None) -> Json:
+def record_turn(*entries: histories.TimedEvent, policy: str | None = None) -> Json:
     """Play events, optionally under a policy given as YAML, and return the turn's record data."""
-    played = histories.Played()
+    played = histories.ShardDriver()
     if policy is not None:
         known = with_default(parse(policy, "own.yaml"))
-        played = histories.Played(Shard(known, timelines=True), Shard(known))
-    data: Json = played.tell(*entries).end().records[-1]["data"]
+        played = histories.ShardDriver(Shard(known, record_histories=True), Shard(known))
+    data: Json = played.send(*entries).finish().records[-1]["data"]
     return data
 
 

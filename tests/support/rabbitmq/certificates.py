@@ -11,7 +11,7 @@ from typing import NamedTuple
 
 import pytest
 
-Maker = Callable[..., "Authority"]
+Maker = Callable[..., "CertificateAuthority"]
 
 _CA = """
 [ca]
@@ -42,14 +42,14 @@ authorityKeyIdentifier = keyid
 _KEY = ("-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:prime256v1")
 
 
-class Pair(NamedTuple):
+class KeyPair(NamedTuple):
     """A certificate and its key."""
 
     certificate: Path
     key: Path
 
 
-class Authority:
+class CertificateAuthority:
     """Somebody who signs certificates."""
 
     def __init__(self, folder: Path) -> None:
@@ -71,12 +71,12 @@ class Authority:
 
     def sign(
         self, name: str, *, host: str | None = None, days: float = 2, password: str | None = None
-    ) -> Pair:
+    ) -> KeyPair:
         """Make a certificate for somebody, a server if it is for a `host`.
 
         It ends after so many days, which have passed if negative.  `password` locks its key.
         """
-        pair = Pair(self._folder / f"{name}.pem", self._folder / f"{name}.key")
+        pair = KeyPair(self._folder / f"{name}.pem", self._folder / f"{name}.key")
         request = self._folder / f"{name}.csr"
         lock = ("-noenc",) if password is None else ("-passout", f"pass:{password}")
         names = ("-addext", f"subjectAltName={host}") if host else ()

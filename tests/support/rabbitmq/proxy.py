@@ -45,7 +45,7 @@ class Proxy:
             side.reset()
         self._sides.clear()
 
-    def swallow(self) -> None:
+    def blackhole(self) -> None:
         """Pass nothing on any more, not even an end; connections stay open, new ones are made."""
         self._silent = True
         for side in self._sides:

@@ -9,12 +9,12 @@ from dataclasses import dataclass, field
 from datetime import UTC, datetime, timedelta
 from itertools import cycle
 
-from actors.admin.dead_letters import MAY_GET_BETTER
+from actors.admin.dead_letters import RETRYABLE_CODES
 from actors.console.views import Json
 from statecharts.base.states import State
-from statecharts.policies.rules import GROUNDS, Rule
+from statecharts.policies.rules import RATIONALES, Rule
 from tests.support import histories
-from tests.support.console.records import played_record
+from tests.support.console.records import record_turn
 
 HOSTILE = (
     "<img src=x onerror=\"window.hit=1;alert('hit')\">",
@@ -45,7 +45,7 @@ class Dataset:
     reading: list[str] = field(default_factory=list)
     cut_off: bool = False
     behind: float | None = 0
-    record: Json = field(default_factory=lambda: played_record(*histories.FOLDED))
+    record: Json = field(default_factory=lambda: record_turn(*histories.FOLDED))
     is_open: bool = False
     """Whether the turn in `record` is reported as still open."""
     letters: list[Json] = field(default_factory=list)
@@ -124,8 +124,8 @@ def seat(number: int, state: str = State.DISCONNECTION_GRACE, lasts: float = 20)
             "at": timestamp(until + timedelta(seconds=waits)),
             "action": "fold",
             "rule": rule,
-            "sentence": GROUNDS[rule].sentence,
-            "basis": GROUNDS[rule].basis,
+            "sentence": RATIONALES[rule].sentence,
+            "basis": RATIONALES[rule].basis,
             "whose": "The published policy says so.",
         },
     }
@@ -139,7 +139,7 @@ def shard(number: int, owner: str | None = "worker-a", **others: object) -> Json
 
 
 def letter_group(code: str, what: str, todo: str, count: int, detail: str) -> Json:
-    gets_better = code in MAY_GET_BETTER
+    gets_better = code in RETRYABLE_CODES
     received = timestamp(datetime.now(UTC) - timedelta(minutes=12))
     letters = [
         {
@@ -204,10 +204,10 @@ def normal() -> Dataset:
         lines={
             "turn-begins": {"taken": 1893, "late": 0},
             "acted:acting": {"taken": 1544, "late": 0},
-            "away-money-in-pot:acting": {"taken": 61, "late": 0},
+            "buffer-begins:acting": {"taken": 61, "late": 0},
             "grace-begins": {"taken": 40, "late": 0},
             "grace-over": {"taken": 22, "late": 0},
-            "silent-money-in-pot:acting": {"taken": 12, "late": 0},
+            "buffer-begins-connected:acting": {"taken": 12, "late": 0},
         },
         letters=[
             letter_group(

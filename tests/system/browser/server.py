@@ -22,7 +22,7 @@ from actors.console.projections.search import Query
 from actors.console.security import Authenticator
 from actors.console.turns import NO_RECORD, describe_record, summarize_record
 from actors.console.views import Json
-from actors.worker.health import served
+from actors.worker.health import serve_app
 from statecharts.base.states import State
 from tests.system.browser import samples
 
@@ -69,7 +69,7 @@ class StubServer:
         listener = socket.create_server(("127.0.0.1", self._port))
         self._port = listener.getsockname()[1]
         self._running = AsyncExitStack()
-        await self._running.enter_async_context(served(listener, self, LOG, "stub"))
+        await self._running.enter_async_context(serve_app(listener, self, LOG, "stub"))
 
     async def stop(self) -> None:
         running, self._running = self._running, None

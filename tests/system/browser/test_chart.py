@@ -45,7 +45,7 @@ async def test_transition_counts_update(tab: Tab, server: StubServer) -> None:
 
 
 async def test_late_transition_is_not_a_late_decision(tab: Tab, server: StubServer) -> None:
-    server.data.lines["silent-money-in-pot:acting"] = {"taken": 12, "late": 1}
+    server.data.lines["buffer-begins-connected:acting"] = {"taken": 12, "late": 1}
     await tab.open("/chart")
     await tab.expect_text("#summary", "1 of them noticed more than 1 s late; no decision late.")
     await tab.open("/now")

@@ -17,7 +17,7 @@ from playwright.async_api import expect
 from actors.broker.rabbitmq import RabbitTransport
 from actors.broker.slots import routing_key
 from actors.broker.topology import EVENTS
-from actors.broker.transport import Message, Published
+from actors.broker.transport import Message, PublishResult
 from tests.conftest import Broker
 from tests.support import histories
 from tests.support.console.client import TOKEN
@@ -111,7 +111,7 @@ async def start_turns(url: str, tables: Iterable[str], big_blind: int = 100) -> 
             "data": {**histories.TURN, **data, "big_blind": big_blind},
         }
         message = Message(EVENTS, routing_key(table), json.dumps(event).encode())
-        assert await connection.publish(message) is Published.CONFIRMED
+        assert await connection.publish(message) is PublishResult.CONFIRMED
     await connection.close()
 
 

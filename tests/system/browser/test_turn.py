@@ -5,7 +5,7 @@ from __future__ import annotations
 from playwright.async_api import expect
 
 from tests.support import histories
-from tests.support.console.records import STORM_POLICY, played_record
+from tests.support.console.records import STORM_POLICY, record_turn
 from tests.system.browser.server import StubServer
 from tests.system.browser.tab import TURN, Tab
 
@@ -81,7 +81,7 @@ async def test_path_is_marked_in_the_diagram(tab: Tab) -> None:
     taken = await page.eval_on_selector_all(
         ".taken", "all => all.map((item) => item.dataset.lines.split(' ')).flat()"
     )
-    assert {"turn-begins", "away-money-in-pot:acting", "grace-begins", "grace-over"} <= set(taken)
+    assert {"turn-begins", "buffer-begins:acting", "grace-begins", "grace-over"} <= set(taken)
     visited = await page.eval_on_selector_all(".visited", "all => all.map((o) => o.dataset.state)")
     assert {"acting", "buffer", "disconnection_grace", "auto_action"} <= set(visited)
     assert "returned" not in visited
@@ -108,7 +108,7 @@ async def test_unknown_turn(tab: Tab) -> None:
 
 
 async def test_custom_policy_does_not_cite_published_clauses(tab: Tab, server: StubServer) -> None:
-    server.data.record = played_record(*histories.FOLDED[:3], policy=STORM_POLICY)
+    server.data.record = record_turn(*histories.FOLDED[:3], policy=STORM_POLICY)
     page = await tab.open(TURN)
     await tab.expect_text(".answer", "A rule of the policy night.")
     await tab.expect_text(".answer", "so the decision was held for")
@@ -123,8 +123,8 @@ async def test_custom_policy_does_not_cite_published_clauses(tab: Tab, server: S
 async def test_other_sessions_are_listed(tab: Tab, server: StubServer) -> None:
     first, begins, lost, *_ = histories.FOLDED
     other = {"player_id": "p9", "session_id": "s-77"}
-    before = histories.Told("player.connected", -57, other, source="/gateways/eu-2")
-    server.data.record = played_record(before, first, begins, lost)
+    before = histories.TimedEvent("player.connected", -57, other, source="/gateways/eu-2")
+    server.data.record = record_turn(before, first, begins, lost)
     page = await tab.open(TURN)
     await tab.expect_text(".answer", "but another connection of his (session")
     await page.get_by_text("His connections when the turn began: 2").click()

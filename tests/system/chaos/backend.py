@@ -18,13 +18,13 @@ from typing import Any, NamedTuple, Self
 
 from actors.broker.rabbitmq import RabbitTransport
 from actors.broker.slots import routing_key
-from actors.broker.topology import DECISIONS, EVENTS, common
+from actors.broker.topology import DECISIONS, EVENTS, shared_topology
 from actors.broker.transport import (
     Binding,
     Connection,
     Delivery,
     Message,
-    Published,
+    PublishResult,
     Queue,
     Topology,
     TransportError,
@@ -101,7 +101,7 @@ class Backend:
         connection = await self._connected()
         queues = (Queue(TOLD), Queue(SAID))
         bindings = (Binding(TOLD, DECISIONS), Binding(SAID, EVENTS))
-        await connection.declare(Topology(common().exchanges, queues, bindings))
+        await connection.declare(Topology(shared_topology().exchanges, queues, bindings))
         self._begin(self._listen(TOLD, self._tell))
         self._begin(self._listen(SAID, self._overhear))
         return self
@@ -205,7 +205,7 @@ class Backend:
                 self._unheard[body] = turn
             for wait in itertools.chain((0.1, 0.2), itertools.repeat(0.4)):
                 with suppress(TransportError):
-                    if await self._publish(message) is Published.CONFIRMED:
+                    if await self._publish(message) is PublishResult.CONFIRMED:
                         if not self.overhears:
                             self.heard.append(Heard(body, None, now()))
                         return
@@ -253,7 +253,7 @@ class Backend:
 
     # -- The connection
 
-    async def _publish(self, message: Message) -> Published:
+    async def _publish(self, message: Message) -> PublishResult:
         """Publish a message. In a cluster, move to the next node if no confirm arrives.
 
         A partitioned RabbitMQ 4.2 node keeps its connections open but confirms nothing.

@@ -15,7 +15,7 @@ from unittest.mock import patch
 from actors.__main__ import main
 from actors.broker.rabbitmq import RabbitTransport
 from actors.broker.topology import AUDIT, DECISIONS
-from actors.broker.transport import Connection, Consumer, Delivery, Message, Published
+from actors.broker.transport import Connection, Consumer, Delivery, Message, PublishResult
 from actors.worker import ticks
 from actors.worker.journal.records import MARKER, RECORD
 
@@ -59,7 +59,7 @@ class _Connection:
     def __getattr__(self, name: str) -> Any:
         return getattr(self._inner, name)
 
-    async def publish(self, message: Message) -> Published:
+    async def publish(self, message: Message) -> PublishResult:
         return await self._injector.intercept(_kinds(message), self._inner.publish(message))
 
     async def consume(
@@ -88,7 +88,7 @@ def _kinds(message: Message) -> set[str]:
         return {"write"} if b'"covered":[]' in message.body else {"write", "record"}
     if message.kind == MARKER:
         return {"marker"}
-    if message.kind == ticks.KIND:
+    if message.kind == ticks.TICK_TYPE:
         return {"tick"}
     if message.exchange == DECISIONS:
         return {"output"}

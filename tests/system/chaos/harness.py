@@ -52,7 +52,7 @@ class Harness:
         """Start another worker and wait until it is ready."""
         settings = {
             "SEATWARDEN_POLICY": str(POLICY),
-            "SEATWARDEN_BROKER_STAMPS": str(self.node.installation.has_timestamps),
+            "SEATWARDEN_TRUST_BROKER_TIMESTAMPS": str(self.node.installation.has_timestamps),
             "SEATWARDEN_SHARDS": str(self.shards),
             "SEATWARDEN_ALL_CHANGES": "true",
         }

@@ -7,10 +7,10 @@ from typing import Any, NamedTuple
 from actors.broker import streams
 from actors.broker.rabbitmq import RabbitTransport
 from actors.broker.topology import Layout
-from actors.broker.transport import Connection, ConnectionLost
+from actors.broker.transport import Connection, ConnectionLostError
 from actors.worker import layout
 from actors.worker.journal import reader, records
-from statecharts.model.context import Interruption
+from statecharts.model.context import Outage
 
 
 class Entry(NamedTuple):
@@ -28,7 +28,7 @@ class Entry(NamedTuple):
     @property
     def alive(self) -> int:
         """The sign of life that was known when it was written."""
-        return int(self.plain["sign_of_life"] or 0)
+        return int(self.plain["last_heartbeat"] or 0)
 
 
 class Noticed(NamedTuple):
@@ -36,7 +36,7 @@ class Noticed(NamedTuple):
 
     place: int
     """In which record."""
-    interruption: Interruption
+    interruption: Outage
     fired: int
     """Deadlines before this instant may have fired all the same, by a tick that was late."""
 
@@ -54,7 +54,7 @@ class Journals(NamedTuple):
             facts = entry.plain["facts"]
             told = {(start, end) for start, end in facts["interruptions"]}
             found += [
-                Noticed(place, Interruption(max(start, alive), end), max(start, alive, mark))
+                Noticed(place, Outage(max(start, alive), end), max(start, alive, mark))
                 for start, end in told - known
             ]
             known, alive, mark = told, entry.alive, facts["mark"]
@@ -106,7 +106,7 @@ async def read(url: str, tries: int = 3) -> Journals:
         tries -= 1
         try:
             return await _read_all(url)
-        except ConnectionLost:
+        except ConnectionLostError:
             if not tries:
                 raise
 
@@ -124,12 +124,12 @@ async def _read_all(url: str) -> Journals:
 
 
 async def _read(connection: Connection, stream: str) -> list[Entry]:
-    until = await streams.end_of(connection, stream)
-    counting, entries, kept = reader.Counting(), list[Entry](), list[str]()
-    async with streams.messages(connection, stream, "first", until) as read_:
+    until = await streams.find_end_offset(connection, stream)
+    counting, entries, kept = reader.FencingFilter(), list[Entry](), list[str]()
+    async with streams.read_range(connection, stream, "first", until) as read_:
         async for delivery in read_:
-            for found in counting.hear(delivery):
-                plain = records.plain(found.body)
+            for found in counting.feed(delivery):
+                plain = records.parse(found.body)
                 covered = plain["covered"]
                 new = _behind(kept, covered) if plain["all_keys"] else covered
                 kept = [*kept, *new][-max(plain["keep"], len(new)) :]

@@ -16,11 +16,11 @@ from actors.broker.slots import routing_key
 from actors.broker.topology import EVENTS
 from actors.broker.transport import Delivery
 from actors.shard.shard import Shard
-from actors.worker.processor import key_of
+from actors.worker.processor import dedup_key
 from statecharts.base.time import MILLISECOND, SECOND, from_rfc3339
 from statecharts.messages.events import Event, decode
 from statecharts.messages.outputs import DecisionMade
-from statecharts.model.context import Interruption
+from statecharts.model.context import Outage
 from tests.system.chaos.backend import Backend, Heard, Turn
 from tests.system.chaos.journals import Journals, Noticed
 from tests.system.chaos.plans import POLICY
@@ -114,7 +114,7 @@ def _compared(
     return None
 
 
-_Cut = Sequence[tuple[int, Interruption]]
+_Cut = Sequence[tuple[int, Outage]]
 """When each interruption was noticed: until then deadlines fire."""
 
 
@@ -230,7 +230,7 @@ def _received(heard: Heard) -> int:
 
 
 def _key(table: str, body: bytes) -> str:
-    return key_of(Delivery(1, EVENTS, routing_key(table), body))
+    return dedup_key(Delivery(1, EVENTS, routing_key(table), body))
 
 
 def _first_and_last(told: Sequence[tuple[Heard, Event]]) -> Iterator[int]:
@@ -256,13 +256,13 @@ def _journaled(
         covered = arrivals.get(_key(table, heard.body)) or [{}]
         touched = covered[min(copies[heard.body], len(covered) - 1)]
         copies[heard.body] += 1
-        found.append(max(touched.get(table, heard.received), event.stamp))
+        found.append(max(touched.get(table, heard.received), event.timestamp))
     return found
 
 
 def _possible(told: Sequence[tuple[Heard, Event]]) -> Iterator[Sequence[int]]:
     """Yield arrivals: some at the events' own time, the rest when they were received."""
-    own = [min(event.stamp, heard.received) for heard, event in told]
+    own = [min(event.timestamp, heard.received) for heard, event in told]
     received = [heard.received for heard, _ in told]
     yield from (own, received, [each + SLOW for each in received])
     if all(b - a < CLOSE for a, b in zip(own, received, strict=True)):
@@ -288,7 +288,7 @@ def _played(
         while left and left[0][0] < before:
             at, one = left.pop(0)
             outputs.extend(shard.fire(at))
-            outputs.extend(shard.interrupt(one, at))
+            outputs.extend(shard.apply_outage(one, at))
 
     for event, arrival in zip(events, arrivals, strict=True):
         now = max(now, arrival)
@@ -297,7 +297,7 @@ def _played(
         outputs.extend(shard.apply(event, now).outputs)
     interrupt(FOR_EVER)
     outputs.extend(shard.fire(FOR_EVER))
-    assert not shard.faults, shard.faults
+    assert not shard.internal_errors, shard.internal_errors
     return {
         output.turn_id: Decision(output.action.value, output.rule.value, output.at)
         for output in outputs

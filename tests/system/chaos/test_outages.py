@@ -19,7 +19,7 @@ from tests.system.chaos.harness import FIRST_SHARD_QUEUE, TIMEOUT_SECONDS, Harne
 from tests.system.chaos.plans import mixed
 
 OUTAGE_SECONDS = 40 if os.environ.get("SEATWARDEN_TEST_LONG") == "1" else 8
-RECOVERY_TIME = 3 * SECOND  # the default of `settle_seconds`
+RECOVERY_TIME = 3 * SECOND  # the default of `outage_threshold_seconds`
 
 
 @pytest.fixture
@@ -126,7 +126,7 @@ async def test_half_open_connection(harness: Harness) -> None:
         standby = await harness.start_worker()
         harness.backend.play(mixed(60, 3))
         await asyncio.sleep(3)
-        proxy.swallow()
+        proxy.blackhole()
         await harness.wait_for_owners(standby)
         await unreachable.wait_for("connection lost")
         await proxy.restore()

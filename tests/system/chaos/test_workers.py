@@ -16,7 +16,7 @@ from tests.system.chaos.plans import mixed, one
 
 async def run_until_crash(worker: Service, point: CrashPoint) -> None:
     worker.start(["-m", crash_points.__name__, *map(str, point)])
-    assert await worker.ended() == -signal.SIGKILL
+    assert await worker.wait_for_exit() == -signal.SIGKILL
 
 
 async def restart(worker: Service, until: str = "ready") -> None:

@@ -45,7 +45,7 @@ def go_binary(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
 async def url(broker: Broker) -> AsyncIterator[str]:
     """The URL of a virtual host with a running service."""
     # A stall on a busy machine must not count as an outage, which would move deadlines.
-    async with Service(broker.url, {"SEATWARDEN_SETTLE_SECONDS": "60"}) as service:
+    async with Service(broker.url, {"SEATWARDEN_OUTAGE_THRESHOLD_SECONDS": "60"}) as service:
         await service.wait_for("ready")
         yield broker.url
 

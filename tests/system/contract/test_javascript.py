@@ -15,8 +15,8 @@ from actors.contract import asyncapi, examples
 from actors.contract.messages import BATCH, DEAD_LETTER, INPUTS, NAMES, OUTPUTS, full_type
 from statecharts.messages import batches
 from statecharts.messages.events import decode
-from tests.support.invalid_events import WRONG
-from tests.support.schemas import is_valid, name_of, schema_of
+from tests.support.invalid_events import INVALID_EVENTS
+from tests.support.schemas import event_name, is_valid, load_schema
 from tests.support.tools import run_tool
 
 pytestmark = pytest.mark.slow
@@ -40,11 +40,11 @@ def call(project: Path, operation: str, request: object) -> Any:
 
 def test_ajv_accepts_the_examples_and_rejects_invalid_events(project: Path) -> None:
     # A JavaScript number cannot distinguish 10**18 from the largest valid amount.
-    invalid = [event for _, event in WRONG if str(10**18) not in json.dumps(event)]
+    invalid = [event for _, event in INVALID_EVENTS if str(10**18) not in json.dumps(event)]
     request, expected = {}, {}
     for name in NAMES:
-        schema = schema_of(name)
-        rejected = [event for event in invalid if name_of(event) == name]
+        schema = load_schema(name)
+        rejected = [event for event in invalid if event_name(event) == name]
         request[name] = {"schema": schema, "messages": [*schema["examples"], *rejected]}
         expected[name] = [True] * len(schema["examples"]) + [False] * len(rejected)
     assert call(project, "schemas", request) == expected
@@ -66,8 +66,10 @@ def test_asyncapi_parser_accepts_the_document(project: Path) -> None:
 
 def test_cloudevents_sdk_writes_inputs_and_reads_outputs(project: Path) -> None:
     trace = {"traceparent": examples.TRACE, "tracestate": "vendor=1"}
-    events = [{**event, **trace} for event in examples.STORY]
-    outputs = [output.cloudevent() for group in examples.OF_OUTPUTS.values() for output in group]
+    events = [{**event, **trace} for event in examples.EVENTS]
+    outputs = [
+        output.cloudevent() for group in examples.OUTPUT_EXAMPLES.values() for output in group
+    ]
     result = call(project, "events", {"events": events, "outputs": [*map(json.dumps, outputs)]})
 
     expected = [decode(json.dumps(event).encode()) for event in events]

@@ -14,13 +14,13 @@ tests:
       - {series: 'seatwarden_shards{instance="w2", standing="standing by"}', values: 8x60}
       - {series: 'seatwarden_backlog_messages{instance="w1", shard="0"}', values: 12x60}
       - {series: 'seatwarden_unrouted_decisions_total{instance="w1"}', values: 0x60}
-      - {series: 'seatwarden_faults_total{instance="w1"}', values: 0x60}
-      - {series: 'seatwarden_given_up_messages_total{instance="w1"}', values: 0x60}
-      - {series: 'seatwarden_interruptions_total{instance="w1"}', values: 0x60}
+      - {series: 'seatwarden_internal_errors_total{instance="w1"}', values: 0x60}
+      - {series: 'seatwarden_dropped_messages_total{instance="w1"}', values: 0x60}
+      - {series: 'seatwarden_outages_total{instance="w1"}', values: 0x60}
       - {series: 'seatwarden_unreadable_ticks_total{instance="w1"}', values: 0x60}
-      - {series: 'seatwarden_disbelieved_stamps_total{instance="w1"}', values: 0x60}
+      - {series: 'seatwarden_rejected_broker_timestamps_total{instance="w1"}', values: 0x60}
       - {series: 'seatwarden_leases_lost_total{instance="w1", reason="connection"}', values: 0+8x60}
-      - {series: 'seatwarden_refusals_total{instance="w1", code="invalid"}', values: 0+1x60}
+      - {series: 'seatwarden_rejected_events_total{instance="w1", code="invalid"}', values: 0+1x60}
       - {series: 'seatwarden_decision_lateness_seconds_bucket{instance="w1", until="confirmed", le="0.01"}', values: 0+99.5x60}
       - {series: 'seatwarden_decision_lateness_seconds_bucket{instance="w1", until="confirmed", le="5"}', values: 0+100x60}
       - {series: 'seatwarden_decision_lateness_seconds_bucket{instance="w1", until="confirmed", le="+Inf"}', values: 0+100x60}
@@ -28,8 +28,8 @@ tests:
       - {series: 'rabbitmq_detailed_queue_consumers{queue="reader.decisions", vhost="seatwarden"}', values: 0x60}
       - {series: 'rabbitmq_disk_space_available_bytes{instance="b1"}', values: 80000000000x60}
       - {series: 'rabbitmq_disk_space_available_limit_bytes{instance="b1"}', values: 4000000000x60}
-      - {series: 'seatwarden_loop_delay_seconds_bucket{instance="w1", le="0.002"}', values: 0+120x60}
-      - {series: 'seatwarden_loop_delay_seconds_bucket{instance="w1", le="+Inf"}', values: 0+120x60}
+      - {series: 'seatwarden_event_loop_lag_seconds_bucket{instance="w1", le="0.002"}', values: 0+120x60}
+      - {series: 'seatwarden_event_loop_lag_seconds_bucket{instance="w1", le="+Inf"}', values: 0+120x60}
     alert_rule_test:
       - {eval_time: 20m, alertname: NobodyWorks}
       - {eval_time: 20m, alertname: WorkerNotReady}
@@ -102,19 +102,19 @@ tests:
       - {series: 'seatwarden_backlog_messages{instance="w1", shard="0"}', values: 9000x40}
       - {series: 'seatwarden_backlog_messages{instance="w1", shard="1"}', values: 4000x40}
       - {series: 'seatwarden_unrouted_decisions_total{instance="w1"}', values: 0x38 1x2}
-      - {series: 'seatwarden_faults_total{instance="w1"}', values: 0x38 1x2}
-      - {series: 'seatwarden_given_up_messages_total{instance="w1"}', values: 0x38 1x2}
-      - {series: 'seatwarden_interruptions_total{instance="w1"}', values: 0x38 1x2}
+      - {series: 'seatwarden_internal_errors_total{instance="w1"}', values: 0x38 1x2}
+      - {series: 'seatwarden_dropped_messages_total{instance="w1"}', values: 0x38 1x2}
+      - {series: 'seatwarden_outages_total{instance="w1"}', values: 0x38 1x2}
       - {series: 'seatwarden_unreadable_ticks_total{instance="w1"}', values: 0x38 1x2}
-      - {series: 'seatwarden_disbelieved_stamps_total{instance="w1"}', values: 0x38 1x2}
+      - {series: 'seatwarden_rejected_broker_timestamps_total{instance="w1"}', values: 0x38 1x2}
       - {series: 'seatwarden_leases_lost_total{instance="w1", reason="no-commits"}', values: 0+1x40}
-      - {series: 'seatwarden_refusals_total{instance="w1", code="invalid"}', values: 0+6x40}
+      - {series: 'seatwarden_rejected_events_total{instance="w1", code="invalid"}', values: 0+6x40}
       - {series: 'seatwarden_decision_lateness_seconds_bucket{instance="w1", until="confirmed", le="0.01"}', values: 0+90x40}
       - {series: 'seatwarden_decision_lateness_seconds_bucket{instance="w1", until="confirmed", le="5"}', values: 0+100x40}
       - {series: 'seatwarden_decision_lateness_seconds_bucket{instance="w1", until="confirmed", le="+Inf"}', values: 0+100x40}
-      - {series: 'seatwarden_loop_delay_seconds_bucket{instance="w1", le="0.2"}', values: 0+100x40}
-      - {series: 'seatwarden_loop_delay_seconds_bucket{instance="w1", le="0.5"}', values: 0+120x40}
-      - {series: 'seatwarden_loop_delay_seconds_bucket{instance="w1", le="+Inf"}', values: 0+120x40}
+      - {series: 'seatwarden_event_loop_lag_seconds_bucket{instance="w1", le="0.2"}', values: 0+100x40}
+      - {series: 'seatwarden_event_loop_lag_seconds_bucket{instance="w1", le="0.5"}', values: 0+120x40}
+      - {series: 'seatwarden_event_loop_lag_seconds_bucket{instance="w1", le="+Inf"}', values: 0+120x40}
     promql_expr_test:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 20m

@@ -7,7 +7,7 @@ from collections.abc import Iterable, Iterator, Mapping
 from typing import NamedTuple
 
 from tests.support.telemetry import samples, scrape
-from tests.support.workers import a_house
+from tests.support.workers import running_worker
 
 SERIES = re.compile(r"\b((?:seatwarden|process)_\w+)(?:\{([^}]*)\})?")
 MATCHER = re.compile(r"(\w+)(=~|!~|!=|=)\"([^\"]*)\"")
@@ -61,10 +61,10 @@ def faults(expressions: Iterable[str], told: Told) -> Iterator[str]:
 
 async def told_by_a_worker() -> Told:
     """What a worker on the embedded broker really tells when it has had something to do."""
-    async with a_house() as house:
-        await house.turn("u1", to_call=0, turn_seconds=1)
-        await house.turn("u2", subject="t2/1", format="tournament")
-        await house.pass_time(2)
+    async with running_worker() as house:
+        await house.start_turn("u1", to_call=0, turn_seconds=1)
+        await house.start_turn("u2", subject="t2/1", format="tournament")
+        await house.advance(2)
         page = await scrape(house.worker)
     found: dict[str, dict[str, set[str]]] = {}
     for name, labels in samples(page):

@@ -129,13 +129,16 @@ async def measure(deployed: Deployed, turns: int, tables: int) -> list[str]:
     before = {which: streams(deployed, which) for which in ("audit", "journal")}
     sent = await published(deployed, turns, tables)
     (port,) = free_ports(1)
-    settings = {"SEATWARDEN_HEALTH": f"{LOCALHOST}:{port}", "SEATWARDEN_BROKER_STAMPS": "true"}
+    settings = {
+        "SEATWARDEN_HEALTH": f"{LOCALHOST}:{port}",
+        "SEATWARDEN_TRUST_BROKER_TIMESTAMPS": "true",
+    }
     async with Service(deployed.url("seatwarden"), settings) as worker:
         await worker.wait_for("answers /live, /ready and /metrics")
         first = last = await sample(port, 1)
         while last.messages < sent:
             last = await sample(port, last.messages + 1)
-        found = await until(port, lambda found: not found["seatwarden_unsent_messages"])
+        found = await until(port, lambda found: not found["seatwarden_unconfirmed_messages"])
         assert await worker.stop() == 0
     done, took, cpu = (end - start for start, end in zip(first, last, strict=True))
     after = {which: streams(deployed, which) for which in before}

@@ -9,7 +9,7 @@ import pytest
 
 from actors.cli.console import ConsoleSettings
 from actors.cli.settings import PREFIX, Settings
-from actors.worker.health import LETS_FINISH
+from actors.worker.health import SHUTDOWN_SECONDS
 from actors.worker.worker import STOP_SECONDS
 from tests.system.deployment.files import (
     DEPLOY,
@@ -27,7 +27,7 @@ from tests.system.deployment.files import (
 SETTINGS = {
     f"{PREFIX}{name.upper()}" for name in Settings.model_fields | ConsoleSettings.model_fields
 }
-STOPPING = STOP_SECONDS + 2 * LETS_FINISH
+STOPPING = STOP_SECONDS + 2 * SHUTDOWN_SECONDS
 """Seconds that a worker may take to end."""
 DEPLOYMENTS = ("seatwarden", "seatwarden-console")
 WORKERS = ("worker-1", "worker-2")
@@ -71,7 +71,7 @@ def test_the_settings_can_be_used(
     used = Settings()
     assert used.amqp_url.startswith("amqp://seatwarden:a-secret-of-some-length@")
     assert used.amqp_url.endswith("/seatwarden")
-    assert used.broker_stamps
+    assert used.trust_broker_timestamps
     assert used.health is not None
     assert used.health.endswith(f":{HEALTH}")
 

@@ -13,7 +13,7 @@ from pamqp.commands import Basic
 
 from actors.broker.topology import (
     AUDIT,
-    DEAD,
+    DEAD_LETTER_EXCHANGE,
     DEAD_LETTERS,
     DECISIONS,
     EVENTS,
@@ -122,7 +122,15 @@ async def test_user_id_cannot_be_forged(connection: AbstractConnection) -> None:
 
 @pytest.mark.parametrize("user", BACKEND_USERS)
 async def test_backends_cannot_publish_to_other_exchanges(connection: AbstractConnection) -> None:
-    for exchange in (DECISIONS, DEAD, "", "amq.topic", "amq.fanout", "amq.direct", "amq.headers"):
+    for exchange in (
+        DECISIONS,
+        DEAD_LETTER_EXCHANGE,
+        "",
+        "amq.topic",
+        "amq.fanout",
+        "amq.direct",
+        "amq.headers",
+    ):
         async with refused(connection) as channel:
             await publish(channel, exchange, "4.engine")
 

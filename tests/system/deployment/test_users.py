@@ -97,7 +97,7 @@ async def operate(deployed: Deployed, *command: str, **settings: str) -> str:
 async def test_every_user_can_play_its_part_in_a_turn(deployed: Deployed) -> None:
     settings = {
         "SEATWARDEN_SHARDS": "2",
-        "SEATWARDEN_BROKER_STAMPS": str(deployed.node.installation.has_timestamps),
+        "SEATWARDEN_TRUST_BROKER_TIMESTAMPS": str(deployed.node.installation.has_timestamps),
     }
     start = datetime.now(UTC).isoformat()
     decisions: asyncio.Queue[Decision] = asyncio.Queue()

@@ -9,35 +9,35 @@ from pathlib import Path
 import pytest
 from rich.console import Console
 
-from actors.audit.formatting import explained, told
-from actors.audit.stream import fullest
+from actors.audit.formatting import explained, format_turn
+from actors.audit.stream import most_complete
 from actors.cli.explain import print_turns
 from statecharts.base.time import SECOND
-from statecharts.model.context import Interruption
+from statecharts.model.context import Outage
 from tests.support.histories import (
+    DECISION_APPLIED,
     DISCARD,
     FOLDED,
-    FREE,
-    PLAYED,
-    RETURN,
+    FREE_CHECK,
+    NEW_SESSION,
     SESSION,
     START,
     TURN,
-    Played,
-    Told,
+    ShardDriver,
+    TimedEvent,
     play,
 )  # fmt: skip
 
 NOTHING = "Nothing was decided for him:"
-ACTED = Told("turn.acted", 60, PLAYED)
+ACTED = TimedEvent("turn.acted", 60, DECISION_APPLIED)
 
 
-def text(played: Played) -> str:
+def text(played: ShardDriver) -> str:
     """Return the last turn, as it is told."""
-    return "\n".join(line.text for line in told(fullest(played.records)[-1]))
+    return "\n".join(line.text for line in format_turn(most_complete(played.records)[-1]))
 
 
-def answer(*events: Told) -> str:
+def answer(*events: TimedEvent) -> str:
     return text(play(*events)).splitlines()[-1]
 
 
@@ -91,12 +91,15 @@ def test_its_page_shows_what_is_told() -> None:
 def test_what_he_put_in_of_his_own_will_is_told_where_the_engine_tells_it() -> None:
     turn = {**TURN, "contributed_voluntarily": 0}
     assert "50 of his in the pot, 0 of it voluntarily, pots" in text(
-        play(Told("turn.started", 0, turn))
+        play(TimedEvent("turn.started", 0, turn))
     )
 
 
 def test_a_check_is_told() -> None:
-    assert answer(Told("turn.started", 0, FREE), Told("player.disconnected", 5, SESSION, 5.04)) == (
+    assert answer(
+        TimedEvent("turn.started", 0, FREE_CHECK),
+        TimedEvent("player.disconnected", 5, SESSION, 5.04),
+    ) == (
         "Checked at 20:15:20.000: he was away when his time was over, and a check was free. He had"
         " been away since 20:15:05.000 (the gateway's stamp; we heard it 40 ms later); no word of a"
         " return came before this was written. We made the decision 3 ms after its deadline."
@@ -104,25 +107,30 @@ def test_a_check_is_told() -> None:
 
 
 def test_who_was_away_before_his_turn_is_told_so() -> None:
-    lost = Told("player.disconnected", -30, SESSION)
+    lost = TimedEvent("player.disconnected", -30, SESSION)
     assert "He had been away since 20:14:30.000, before his turn began, and came back" in answer(
-        lost, Told("turn.started", 0, FREE), Told("player.connected", 21, RETURN), ACTED
+        lost,
+        TimedEvent("turn.started", 0, FREE_CHECK),
+        TimedEvent("player.connected", 21, NEW_SESSION),
+        ACTED,
     )
     assert "away since before his turn began, as the engine said" in answer(
-        Told("turn.started", 0, {**FREE, "connected": False})
+        TimedEvent("turn.started", 0, {**FREE_CHECK, "connected": False})
     )
 
 
 def test_who_was_connected_and_silent_is_told_so() -> None:
-    silent = answer(Told("turn.started", 0, FREE), Told("turn.acted", 21, PLAYED))
+    silent = answer(
+        TimedEvent("turn.started", 0, FREE_CHECK), TimedEvent("turn.acted", 21, DECISION_APPLIED)
+    )
     assert "his time was over, and he had not acted. For us he was connected." in silent
 
 
 def test_a_loss_that_was_heard_of_too_late_is_told() -> None:
     late = answer(
-        Told("player.connected", -9, SESSION),
-        Told("turn.started", 0, FREE),
-        Told("player.disconnected", 19, SESSION, 21.5),
+        TimedEvent("player.connected", -9, SESSION),
+        TimedEvent("turn.started", 0, FREE_CHECK),
+        TimedEvent("player.disconnected", 19, SESSION, 21.5),
         ACTED,
     )
     assert (
@@ -132,21 +140,21 @@ def test_a_loss_that_was_heard_of_too_late_is_told() -> None:
 
 
 def test_who_was_back_in_the_grace_but_silent_is_told_so() -> None:
-    back = answer(*FOLDED[:3], Told("player.connected", 30, RETURN))
+    back = answer(*FOLDED[:3], TimedEvent("player.connected", 30, NEW_SESSION))
     assert "For us he was back since 20:15:30.000." in back
 
 
 def test_an_action_that_came_too_late_is_told() -> None:
-    late = {**PLAYED, "action": "call", "by": "player"}
+    late = {**DECISION_APPLIED, "action": "call", "by": "player"}
     assert "with his own action (call): its word came 750 ms after the deadline." in answer(
-        *FOLDED[:3], Told("turn.acted", 48, late, 49)
+        *FOLDED[:3], TimedEvent("turn.acted", 48, late, 49)
     )
-    by_itself = {**PLAYED, "by": "engine"}
+    by_itself = {**DECISION_APPLIED, "by": "engine"}
     assert "The engine has closed the turn by itself (fold)" in answer(
-        *FOLDED[:3], Told("turn.acted", 49, by_itself)
+        *FOLDED[:3], TimedEvent("turn.acted", 49, by_itself)
     )
     assert "The turn was over at 20:15:50.000: the hand is over" in answer(
-        *FOLDED[:3], Told("hand.ended", 50, {"hand_id": "h77"}, subject="t1")
+        *FOLDED[:3], TimedEvent("hand.ended", 50, {"hand_id": "h77"}, subject="t1")
     )
 
 
@@ -154,43 +162,43 @@ def test_an_action_that_came_too_late_is_told() -> None:
     ("events", "expected"),
     [
         (
-            [Told("turn.acted", 3, {**PLAYED, "action": "call", "by": "player"})],
+            [TimedEvent("turn.acted", 3, {**DECISION_APPLIED, "action": "call", "by": "player"})],
             f"{NOTHING} he acted in time (call), at 20:15:03.000.",
         ),
         (
-            [Told("turn.acted", 3, {**PLAYED, "by": "engine"})],
+            [TimedEvent("turn.acted", 3, {**DECISION_APPLIED, "by": "engine"})],
             f"{NOTHING} the engine has closed the turn by itself (fold), at 20:15:03.000.",
         ),
         (
-            [Told("turn.acted", 3, PLAYED)],
+            [TimedEvent("turn.acted", 3, DECISION_APPLIED)],
             (
                 f"{NOTHING} the engine says that it has played a decision (fold), but there was"
                 " none; it closed the turn at 20:15:03.000."
             ),
         ),
         (
-            [Told("seat.vacated", 3, {"player_id": "p9"})],
+            [TimedEvent("seat.vacated", 3, {"player_id": "p9"})],
             f"{NOTHING} at 20:15:03.000, the player has left, his turn is off.",
         ),
     ],
 )
-def test_a_turn_without_a_decision_is_told(events: list[Told], expected: str) -> None:
-    assert answer(Told("turn.started", 0, TURN), *events) == expected
+def test_a_turn_without_a_decision_is_told(events: list[TimedEvent], expected: str) -> None:
+    assert answer(TimedEvent("turn.started", 0, TURN), *events) == expected
 
 
 def test_an_uncovered_turn_is_told_whether_announced_or_not() -> None:
     tournament = {**TURN, "format": "tournament"}
-    first = Told("turn.started", 0, tournament)
+    first = TimedEvent("turn.started", 0, tournament)
     assert "the policy does not cover this format" in answer(first)
-    second = Told("turn.started", 9, {**tournament, "turn_id": "h77-13"})
+    second = TimedEvent("turn.started", 9, {**tournament, "turn_id": "h77-13"})
     assert "as was told before in this hand" in answer(first, second)
 
 
 def test_an_interruption_is_told() -> None:
-    played = Played().tell(Told("turn.started", 0, FREE))
-    for shard in (played.shard, played.silent):
-        shard.interrupt(Interruption(START + 15 * SECOND, START + 40 * SECOND), START + 37 * SECOND)
-    lines = text(played.end()).splitlines()
+    played = ShardDriver().send(TimedEvent("turn.started", 0, FREE_CHECK))
+    for shard in (played.shard, played.control):
+        shard.apply_outage(Outage(START + 15 * SECOND, START + 40 * SECOND), START + 37 * SECOND)
+    lines = text(played.finish()).splitlines()
     assert (
         "  +37.000  interruption: nothing could be heard from 20:15:15.000 to 20:15:40.000; the"
         " deadline moves to 20:15:40.000" in lines
@@ -202,7 +210,7 @@ def test_an_interruption_is_told() -> None:
 
 def test_entries_left_out_are_counted() -> None:
     lost = FOLDED[2]
-    repeats = [Told(lost.name, 7, lost.data, 8 + n / 20, source="/g") for n in range(200)]
+    repeats = [TimedEvent(lost.name, 7, lost.data, 8 + n / 20, source="/g") for n in range(200)]
     assert "(146 more entries of the middle were counted and not kept)" in text(
         play(*FOLDED[:3], *repeats, *FOLDED[3:])
     )
@@ -210,7 +218,7 @@ def test_entries_left_out_are_counted() -> None:
 
 def test_a_repeated_event_is_shown_as_ignored() -> None:
     lost = FOLDED[2]
-    again = Told(lost.name, 7, lost.data, 9, id=lost.id, source=lost.source)
+    again = TimedEvent(lost.name, 7, lost.data, 9, id=lost.id, source=lost.source)
     assert "; ignored: a word as new or newer about that session is known already" in text(
         play(*FOLDED[:3], again)
     )
@@ -220,9 +228,9 @@ def test_a_repeated_event_is_shown_as_ignored() -> None:
 
 
 def test_no_card_is_told_but_the_one_that_goes_and_those_he_chose() -> None:
-    chosen = [Told("card.chosen", at, {"hand_id": "h77", "card": card})
+    chosen = [TimedEvent("card.chosen", at, {"hand_id": "h77", "card": card})
               for at, card in ((3, "As"), (4, "Kd"), (5, "Qh"))]  # fmt: skip
-    told_ = text(play(Told("turn.started", 0, DISCARD), *chosen))
+    told_ = text(play(TimedEvent("turn.started", 0, DISCARD), *chosen))
     assert "Discarded Kd at 20:15:10.000" in told_
     assert "he chose As" in told_
     assert "7c" not in told_
@@ -230,7 +238,7 @@ def test_no_card_is_told_but_the_one_that_goes_and_those_he_chose() -> None:
 
 
 def test_the_rightmost_card_is_told() -> None:
-    assert answer(Told("turn.started", 0, DISCARD)).startswith(
+    assert answer(TimedEvent("turn.started", 0, DISCARD)).startswith(
         "Discarded 7c at 20:15:10.000: his time was over with no card chosen, so the rightmost went"
     )
 
@@ -241,13 +249,15 @@ STRANGE = "[red]x[/nosuch] \x1b[31m\u202e"
 def test_what_others_have_named_acts_neither_on_the_terminal_nor_as_markup() -> None:
     player = {"player_id": STRANGE, "session_id": STRANGE}
     played = play(
-        Told("turn.started", 0, {**TURN, **player, "turn_id": STRANGE, "variant": STRANGE}),
-        Told("player.disconnected", 3, {**player, "reason": STRANGE}, id=STRANGE, source=STRANGE),
-        Told("turn.started", 4, {**TURN, "policy": STRANGE, "turn_id": "other"}),
-        Told("turn.acted", 70, {"hand_id": "h77", "turn_id": STRANGE, "action": STRANGE}),
+        TimedEvent("turn.started", 0, {**TURN, **player, "turn_id": STRANGE, "variant": STRANGE}),
+        TimedEvent(
+            "player.disconnected", 3, {**player, "reason": STRANGE}, id=STRANGE, source=STRANGE
+        ),
+        TimedEvent("turn.started", 4, {**TURN, "policy": STRANGE, "turn_id": "other"}),
+        TimedEvent("turn.acted", 70, {"hand_id": "h77", "turn_id": STRANGE, "action": STRANGE}),
     )
     out = StringIO()
-    print_turns(fullest(played.records), Console(file=out, highlight=False))
+    print_turns(most_complete(played.records), Console(file=out, highlight=False))
     assert "[red]x[/nosuch]" in out.getvalue()
     assert "\x1b" not in out.getvalue()
     assert "\u202e" not in out.getvalue()
@@ -258,7 +268,7 @@ def test_what_others_have_named_acts_neither_on_the_terminal_nor_as_markup() -> 
 
 def test_the_fuller_record_of_a_turn_is_taken_in_any_order() -> None:
     first, second = play(*FOLDED).records
-    assert fullest([first, second]) == fullest([second, first]) == [second]
+    assert most_complete([first, second]) == most_complete([second, first]) == [second]
 
 
 def test_json_has_the_answer_beside_the_record() -> None:

@@ -8,33 +8,43 @@ from typing import Any
 
 import pytest
 
-from actors.audit.answer import answer
+from actors.audit.answer import explain_outcome
 from actors.audit.formatting import format_decision, format_moved_deadline
-from actors.audit.stream import Span, TurnFilter, moved_deadlines, scan_decisions, search
+from actors.audit.stream import TimeRange, TurnFilter, moved_deadlines, scan_decisions, search
 from actors.broker.memory import MemoryBroker, MemoryTransport
-from actors.broker.streams import StreamMissing
-from actors.broker.topology import AUDIT, OUTPUTS
+from actors.broker.streams import StreamMissingError
+from actors.broker.topology import AUDIT, OUTPUTS_TYPE
 from actors.broker.transport import Message
 from actors.cli import explain
 from actors.shard.timeline import KIND
-from actors.worker.outbox import BATCH
+from actors.worker.outbox import BATCH_CONTENT_TYPE
 from statecharts.base.time import SECOND, to_rfc3339
 from statecharts.messages.outputs import DecisionMade
-from statecharts.model.context import Interruption
+from statecharts.model.context import Outage
 from tests.support.audit import audit_with
 from tests.support.cli import invoke
-from tests.support.histories import FOLDED, FREE, PLAYED, START, Played, Told, play
+from tests.support.histories import (
+    DECISION_APPLIED,
+    FOLDED,
+    FREE_CHECK,
+    START,
+    ShardDriver,
+    TimedEvent,
+    play,
+)
 
 call = partial(invoke, "explain")
 
 OTHER = (
-    Told("turn.started", 100, {**FREE, "turn_id": "h78-1", "hand_id": "h78"}, subject="t2/5"),
-    Told("hand.ended", 130, {"hand_id": "h78"}, subject="t2"),
+    TimedEvent(
+        "turn.started", 100, {**FREE_CHECK, "turn_id": "h78-1", "hand_id": "h78"}, subject="t2/5"
+    ),
+    TimedEvent("hand.ended", 130, {"hand_id": "h78"}, subject="t2"),
 )
 DEADLINE, LATER = START + 48 * SECOND + SECOND // 4, START + 120 * SECOND
 
 
-async def lines(span: Span, *messages: Played | Message) -> list[str]:
+async def lines(span: TimeRange, *messages: ShardDriver | Message) -> list[str]:
     come = await scan_decisions(await audit_with(*messages), span)
     return [format_decision(one) for one in come.decisions()]
 
@@ -53,15 +63,15 @@ CHECK = (
 @pytest.mark.parametrize(
     ("span", "expected"),
     [
-        (Span(START), [FOLD, CHECK]),
-        (Span(None, LATER), [FOLD]),
-        (Span(DEADLINE, DEADLINE + 1), [FOLD]),
-        (Span(DEADLINE + 1, LATER + 1), [CHECK]),
-        (Span(LATER + 1), []),
+        (TimeRange(START), [FOLD, CHECK]),
+        (TimeRange(None, LATER), [FOLD]),
+        (TimeRange(DEADLINE, DEADLINE + 1), [FOLD]),
+        (TimeRange(DEADLINE + 1, LATER + 1), [CHECK]),
+        (TimeRange(LATER + 1), []),
     ],
 )
 async def test_all_decisions_of_a_time_are_listed_each_once(
-    span: Span, expected: list[str]
+    span: TimeRange, expected: list[str]
 ) -> None:
     messages = [play(*OTHER), play(*FOLDED)]
     assert await lines(span, *messages, *messages) == expected
@@ -73,59 +83,59 @@ async def test_all_decisions_of_a_time_are_listed_each_once(
         ([], "no word that it was played"),
         ([FOLDED[-1]], "played, said at 20:15:49.300"),
         (
-            [Told("turn.acted", 49, {**PLAYED, "by": "engine"})],
+            [TimedEvent("turn.acted", 49, {**DECISION_APPLIED, "by": "engine"})],
             "not played: the engine closed the turn by itself, said at 20:15:49.000",
         ),
         (
-            [Told("turn.acted", 49, {**PLAYED, "action": "call", "by": "player"})],
+            [TimedEvent("turn.acted", 49, {**DECISION_APPLIED, "action": "call", "by": "player"})],
             "not played: the engine closed the turn with his own action, said at 20:15:49.000",
         ),
     ],
 )
-async def test_what_became_of_a_decision_is_told(last: list[Told], became: str) -> None:
-    [told] = await lines(Span(START), play(*FOLDED[:3], *last))
+async def test_what_became_of_a_decision_is_told(last: list[TimedEvent], became: str) -> None:
+    [told] = await lines(TimeRange(START), play(*FOLDED[:3], *last))
     assert told.endswith(f"; {became}")
 
 
 async def test_what_others_have_named_cannot_act_on_the_terminal() -> None:
-    turn = {**FREE, "player_id": "p\x1b[31m\u202e"}
-    [told] = await lines(Span(START), play(Told("turn.started", 0, turn)))
+    turn = {**FREE_CHECK, "player_id": "p\x1b[31m\u202e"}
+    [told] = await lines(TimeRange(START), play(TimedEvent("turn.started", 0, turn)))
     assert r"player p\x1b[31m\u202e, " in told
 
 
 async def test_a_strange_message_of_the_audit_is_passed_over() -> None:
     strange = [b"\xff seatwarden.decision.made.v1", b'{"type":"seatwarden.decision.made.v1"}',
                b'[{"type":"seatwarden.decision.made.v1","data":{}},7]']  # fmt: skip
-    messages = [Message("", AUDIT, one, BATCH, OUTPUTS) for one in strange]
-    assert await lines(Span(START), *messages, play(*FOLDED)) == [FOLD]
+    messages = [Message("", AUDIT, one, BATCH_CONTENT_TYPE, OUTPUTS_TYPE) for one in strange]
+    assert await lines(TimeRange(START), *messages, play(*FOLDED)) == [FOLD]
 
 
 async def test_reading_ends_an_hour_behind_the_time_asked_for() -> None:
     messages = [play(*FOLDED), play(*OTHER)]
-    come = await scan_decisions(await audit_with(*messages), Span(None, START - 4000 * SECOND))
+    come = await scan_decisions(await audit_with(*messages), TimeRange(None, START - 4000 * SECOND))
     assert come.latest == DEADLINE
-    come = await scan_decisions(await audit_with(*messages), Span(None, START))
+    come = await scan_decisions(await audit_with(*messages), TimeRange(None, START))
     assert come.latest == START + 130 * SECOND
 
 
 async def test_no_more_is_read_than_is_wanted() -> None:
     messages = [play(*FOLDED), play(*OTHER)]
-    come = await scan_decisions(await audit_with(*messages), Span(START), limit=2)
+    come = await scan_decisions(await audit_with(*messages), TimeRange(START), limit=2)
     assert [format_decision(one) for one in come.decisions()] == [FOLD]
 
 
 # -- Deadlines that moved
 
 
-def interrupted(turn: str = "h77-12") -> Played:
+def interrupted(turn: str = "h77-12") -> ShardDriver:
     """Play a turn whose deadline, at 20:15:20, an interruption moves to 20:15:40."""
-    played = Played().tell(Told("turn.started", 0, {**FREE, "turn_id": turn}))
-    for shard in (played.shard, played.silent):
-        came = shard.interrupt(
-            Interruption(START + 15 * SECOND, START + 40 * SECOND), START + 37 * SECOND
+    played = ShardDriver().send(TimedEvent("turn.started", 0, {**FREE_CHECK, "turn_id": turn}))
+    for shard in (played.shard, played.control):
+        came = shard.apply_outage(
+            Outage(START + 15 * SECOND, START + 40 * SECOND), START + 37 * SECOND
         )
     played.outputs += came
-    return played.end()
+    return played.finish()
 
 
 MOVED = (
@@ -137,14 +147,14 @@ MOVED = (
 @pytest.mark.parametrize(
     ("span", "expected"),
     [
-        (Span(START), [MOVED]),
-        (Span(START, START + 37 * SECOND), []),
-        (Span(START + 37 * SECOND, LATER), [MOVED]),
-        (Span(START + 38 * SECOND), []),
+        (TimeRange(START), [MOVED]),
+        (TimeRange(START, START + 37 * SECOND), []),
+        (TimeRange(START + 37 * SECOND, LATER), [MOVED]),
+        (TimeRange(START + 38 * SECOND), []),
     ],
 )
 async def test_the_deadlines_that_interruptions_moved_are_listed_each_once(
-    span: Span, expected: list[str]
+    span: TimeRange, expected: list[str]
 ) -> None:
     messages = [interrupted(), play(*FOLDED)]
     found = await moved_deadlines(await audit_with(*messages, *messages), span)
@@ -153,7 +163,9 @@ async def test_the_deadlines_that_interruptions_moved_are_listed_each_once(
 
 async def test_moved_deadlines_are_read_to_an_hour_behind_the_time_asked_for() -> None:
     messages = [play(*FOLDED), interrupted()]
-    assert not await moved_deadlines(await audit_with(*messages), Span(None, START - 4000 * SECOND))
+    assert not await moved_deadlines(
+        await audit_with(*messages), TimeRange(None, START - 4000 * SECOND)
+    )
 
 
 # -- Turn search
@@ -170,7 +182,7 @@ async def test_moved_deadlines_are_read_to_an_hour_behind_the_time_asked_for() -
 )
 async def test_search_filters_by_id_and_time(turns: TurnFilter, expected: list[str]) -> None:
     invalid = Message("", AUDIT, b"\xff", kind=KIND)
-    checked = play(Told("turn.started", 0, {**FREE, "turn_id": "h77-13"}))
+    checked = play(TimedEvent("turn.started", 0, {**FREE_CHECK, "turn_id": "h77-13"}))
     found = await search(await audit_with(invalid, play(*FOLDED), checked), turns)
     assert [record["data"]["turn_id"] for record in found] == expected
 
@@ -183,7 +195,7 @@ async def test_search_returns_the_most_complete_record_from_a_long_stream() -> N
 
 async def test_search_fails_without_the_stream() -> None:
     connection = await MemoryTransport(MemoryBroker()).connect()
-    with pytest.raises(StreamMissing):
+    with pytest.raises(StreamMissingError):
         await search(connection, TurnFilter(turn="h77-12"))
 
 
@@ -218,7 +230,7 @@ def test_a_time_alone_lists_its_decisions() -> None:
 def test_json_has_each_as_it_was_published(audit: list[DecisionMade]) -> None:
     result = call("--json", *SINCE)
     assert [json.loads(one) for one in result.stdout.splitlines()] == [
-        json.loads(one.encoded()) for one in audit
+        json.loads(one.encode()) for one in audit
     ]
 
 
@@ -289,7 +301,7 @@ def test_turn_is_printed_as_text_or_json() -> None:
     record = play(*FOLDED).records[-1]
     result = call("--turn", "h77-12")
     assert result.exit_code == 0
-    assert answer(record["data"]) in result.stdout
+    assert explain_outcome(record["data"]) in result.stdout
     assert json.loads(call("--table", "t1", "--json").stdout)["timeline"] == record
 
 

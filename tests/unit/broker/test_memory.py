@@ -15,12 +15,12 @@ from actors.broker.clock import VirtualClock
 from actors.broker.memory import MemoryBroker, MemoryConnection, MemoryTransport
 from actors.broker.transport import (
     Binding,
-    CannotConnect,
-    ConnectionLost,
+    ConnectError,
+    ConnectionLostError,
     Delivery,
     Exchange,
     Message,
-    Published,
+    PublishResult,
     Queue,
     Topology,
 )
@@ -59,7 +59,7 @@ def summarize(deliveries: list[Delivery]) -> list[tuple[int, bytes, bool]]:
 
 async def test_broker_timestamp_overwrites_the_header() -> None:
     clock = VirtualClock(1_700_000_000_123_456)
-    broker = MemoryBroker(clock, stamps=True)
+    broker = MemoryBroker(clock, timestamps=True)
     connection = await connected(broker)
     received: list[Delivery] = []
     await connection.consume("shard", received.append, prefetch=0)
@@ -91,10 +91,10 @@ async def test_expiry_makes_room_in_a_full_queue() -> None:
     broker = MemoryBroker(clock)
     connection = await connected(broker, Topology(queues=(Queue("narrow", max_length=1),)))
     message = Message("", "narrow", b"", expires=1.0)
-    assert await connection.publish(message) is Published.CONFIRMED
-    assert await connection.publish(message) is Published.NACKED
+    assert await connection.publish(message) is PublishResult.CONFIRMED
+    assert await connection.publish(message) is PublishResult.NACKED
     clock.advance(1_000_000)
-    assert await connection.publish(message) is Published.CONFIRMED
+    assert await connection.publish(message) is PublishResult.CONFIRMED
 
 
 async def test_stream_retention_keeps_the_newest_message() -> None:
@@ -171,7 +171,7 @@ async def test_deleting_a_queue_drops_consumers_and_bindings() -> None:
     await connection.consume("shard", lambda _: None, prefetch=1)
     broker.delete("shard")
     assert "shard" in await connection.lost
-    assert await other.publish(EVENT) is Published.RETURNED
+    assert await other.publish(EVENT) is PublishResult.RETURNED
     assert broker.connections == (other,)
 
 
@@ -184,7 +184,7 @@ async def test_usurp_redelivers_without_notifying_the_previous_consumer() -> Non
     await other.consume("shard", second.append, prefetch=3)
     await consumer.acknowledge(1)
     await run_loop()
-    broker.usurp("shard")
+    broker.force_failover("shard")
     await consumer.acknowledge(2)
     await consumer.acknowledge(4, multiple=True)
     await run_loop()
@@ -196,7 +196,7 @@ async def test_usurp_redelivers_without_notifying_the_previous_consumer() -> Non
     ]
     assert summarize(second) == [(1, b"2", True), (2, b"3", True), (3, b"4", True)]
     assert [message.body for message in broker.messages("shard")] == [b"2", b"3", b"4"]
-    assert await connection.publish(Message("", "journal", b"late")) is Published.CONFIRMED
+    assert await connection.publish(Message("", "journal", b"late")) is PublishResult.CONFIRMED
     assert broker.depth("journal") == 1
     assert not connection.lost.done()
 
@@ -208,7 +208,7 @@ async def test_usurped_consumer_becomes_a_standby() -> None:
     second: list[Delivery] = []
     await connection.consume("shard", first.append, prefetch=1)
     await other.consume("shard", second.append, prefetch=1)
-    broker.usurp("shard")
+    broker.force_failover("shard")
     await other.close()
     await run_loop()
     assert summarize(first) == [(1, b"1", False), (2, b"1", True)]
@@ -218,7 +218,7 @@ async def test_unnoticed_return_redelivers_and_revokes_tags() -> None:
     broker = MemoryBroker()
     connection, first = await filled(broker, b"1", b"2", b"3")
     consumer = await connection.consume("shard", first.append, prefetch=2)
-    broker.return_unnoticed("shard")
+    broker.requeue_unacknowledged("shard")
     await run_loop()
     assert summarize(first)[2:] == [(3, b"1", True), (4, b"2", True)]
     await consumer.acknowledge(2, multiple=True)
@@ -241,7 +241,7 @@ async def test_unnoticed_return_affects_all_competing_consumers() -> None:
     for _ in range(2):
         await connection.consume("shard", received.append, prefetch=1)
         await connection.publish(EVENT)
-    broker.return_unnoticed("shard")
+    broker.requeue_unacknowledged("shard")
     await run_loop()
     assert [item.redelivered for item in received] == [False, False, True, True]
 
@@ -273,11 +273,11 @@ async def test_message_is_stored_when_its_confirm_is_lost() -> None:
     lost = asyncio.create_task(connection.publish(EVENT))
     await run_loop(9)
     broker.release_confirms()
-    assert await connection.publish(EVENT) is Published.CONFIRMED
+    assert await connection.publish(EVENT) is PublishResult.CONFIRMED
     assert broker.depth("shard") == 2
     assert not lost.done()
     broker.cut(connection, "pulled")
-    with pytest.raises(ConnectionLost):
+    with pytest.raises(ConnectionLostError):
         await lost
 
 
@@ -293,7 +293,7 @@ async def test_blocked_broker_defers_publishes_and_acks() -> None:
     assert (connection.is_blocked, late.is_blocked) == (True, True)
     assert (len(first), broker.depth("shard"), publishing.done()) == (2, 3, False)
     broker.unblock()
-    assert await publishing is Published.CONFIRMED
+    assert await publishing is PublishResult.CONFIRMED
     assert [item.body for item in first] == [b"1", b"2", b"3"]
     assert broker.depth("shard") == 3
     assert (connection.is_blocked, late.is_blocked) == (False, False)
@@ -320,7 +320,7 @@ async def test_close_does_not_wait_for_a_blocked_broker() -> None:
     await asyncio.sleep(0)
     await connection.close()
     broker.unblock()
-    with pytest.raises(ConnectionLost):
+    with pytest.raises(ConnectionLostError):
         await publishing
     assert broker.depth("shard") == 0
 
@@ -331,7 +331,7 @@ async def test_cut_loses_a_publish_in_transit() -> None:
     publishing = asyncio.create_task(connection.publish(EVENT))
     await asyncio.sleep(0)
     broker.cut(connection, "pulled")
-    with pytest.raises(ConnectionLost, match="pulled"):
+    with pytest.raises(ConnectionLostError, match="pulled"):
         await publishing
     assert broker.depth("shard") == 0
 
@@ -343,7 +343,7 @@ async def test_cut_keeps_an_unconfirmed_message_that_arrived() -> None:
     publishing = asyncio.create_task(connection.publish(EVENT))
     await run_loop()
     broker.cut(connection, "pulled")
-    with pytest.raises(ConnectionLost, match="pulled"):
+    with pytest.raises(ConnectionLostError, match="pulled"):
         await publishing
     assert broker.messages("shard") == [EVENT]
     assert await connection.lost == "pulled"
@@ -372,7 +372,7 @@ async def test_cut_requeues_a_delivery_in_transit() -> None:
     await run_loop(2)
     broker.cut(connection, "pulled")
     broker.release_confirms()
-    assert await publishing is Published.CONFIRMED
+    assert await publishing is PublishResult.CONFIRMED
     assert received == []
     await other.consume("shard", received.append, prefetch=1)
     await run_loop()
@@ -398,7 +398,7 @@ async def test_restart_drops_connections_and_keeps_durable_messages() -> None:
     broker.stop()
     assert "stopped" in await connection.lost
     assert "stopped" in await other.lost
-    with pytest.raises(CannotConnect, match="refused"):
+    with pytest.raises(ConnectError, match="refused"):
         await MemoryTransport(broker).connect()
     assert broker.depth("shard") == 2
     with pytest.raises(KeyError):
@@ -410,7 +410,7 @@ async def test_restart_drops_connections_and_keeps_durable_messages() -> None:
     await run_loop()
     assert [delivery.body for delivery in received] == [b"event", b"next"]
     assert [delivery.redelivered for delivery in received] == [True, False]
-    assert await connection.publish(EVENT) is Published.CONFIRMED
+    assert await connection.publish(EVENT) is PublishResult.CONFIRMED
 
 
 @pytest.mark.parametrize("deliver_sent", [True, False])
@@ -424,8 +424,8 @@ async def test_broker_does_not_notice_a_severed_client(deliver_sent: bool) -> No
     publishing = asyncio.create_task(connection.publish(Message("", "shard", b"sent")))
     await asyncio.sleep(0)
     connection.sever(deliver_sent=deliver_sent)
-    for call in (publishing, connection.survey("shard"), consumer.acknowledge(1)):
-        with pytest.raises(ConnectionLost, match="severed"):
+    for call in (publishing, connection.queue_stats("shard"), consumer.acknowledge(1)):
+        with pytest.raises(ConnectionLostError, match="severed"):
             await call
     await connection.close()
     await run_loop()
@@ -509,5 +509,5 @@ async def _exchange() -> tuple[list[bytes], list[bytes]]:
 
     await reader.consume("shard", lambda item: received.append(item.body), prefetch=0)
     await asyncio.gather(*(publish(number) for number in range(30)))
-    await reader.survey("shard")  # The reply follows all deliveries.
+    await reader.queue_stats("shard")  # The reply follows all deliveries.
     return sent, received

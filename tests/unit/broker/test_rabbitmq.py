@@ -5,17 +5,17 @@ import socket
 
 import pytest
 
-from actors.broker.address import redacted
+from actors.broker.address import redact_url
 from actors.broker.rabbitmq import RabbitTransport
 from actors.broker.rabbitmq.connection import queue_arguments
 from actors.broker.transport import (
-    CannotConnect,
+    ConnectError,
     Queue,
 )
 
 
 async def _connect_error(url: str, seconds: float = 60) -> str:
-    with pytest.raises(CannotConnect) as caught:
+    with pytest.raises(ConnectError) as caught:
         await RabbitTransport(url, timeout=seconds).connect()
     message = str(caught.value)
     assert "hush" not in message + repr(caught.value.__cause__)
@@ -86,7 +86,7 @@ async def test_server_with_another_protocol() -> None:
     ],
 )
 def test_password_is_redacted(url: str, shown: str) -> None:
-    assert redacted(url) == shown
+    assert redact_url(url) == shown
     assert repr(RabbitTransport(url)) == f"RabbitTransport({shown!r})"
 
 

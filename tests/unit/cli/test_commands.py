@@ -165,16 +165,16 @@ def test_a_bad_setting_is_named_with_the_reason_and_no_secret() -> None:
     result = invoke(
         "config",
         SEATWARDEN_AMQP_URL="amqp://me:s3cret@host:port/",
-        SEATWARDEN_SETTLE_SECONDS="soon",
+        SEATWARDEN_OUTAGE_THRESHOLD_SECONDS="soon",
     )
     assert result.exit_code == 2
     assert "SEATWARDEN_AMQP_URL" in result.stderr
-    assert "SEATWARDEN_SETTLE_SECONDS" in result.stderr
+    assert "SEATWARDEN_OUTAGE_THRESHOLD_SECONDS" in result.stderr
     assert "s3cret" not in result.output
 
 
 def test_a_broker_that_cannot_be_reached_is_said_clearly_and_given_up() -> None:
-    environment = {**os.environ, "SEATWARDEN_GIVE_UP_SECONDS": "1"}
+    environment = {**os.environ, "SEATWARDEN_RECONNECT_TIMEOUT_SECONDS": "1"}
     done = subprocess.run(
         [
             Path(sys.executable).with_name("seatwarden"),

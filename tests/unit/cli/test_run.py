@@ -70,7 +70,7 @@ def digest(text: str) -> str:
 async def test_what_was_added_changed_and_removed_is_told_with_digests(tmp_path: Path) -> None:
     house, other = tmp_path / "house.yaml", tmp_path / "other.yaml"
     house.write_text(HOUSE)
-    read = partial(policies.for_service, "adda52", tmp_path)
+    read = partial(policies.load_for_service, "adda52", tmp_path)
     desk = Desk(read, read())
     other.write_text(OTHER)
     house.write_text(HOUSE.replace("10", "20"))
@@ -83,14 +83,14 @@ async def test_what_was_added_changed_and_removed_is_told_with_digests(tmp_path:
     house.unlink()
     [told] = await desk.reload()
     assert (told["added"], told["changed"], told["removed"]) == ({}, {}, {"house": now})
-    assert [one.named("house") is not None for one in desk.used] == [True, False]
+    assert [one.get("house") is not None for one in desk.used] == [True, False]
     [told] = await desk.reload()
     assert (told["added"], told["changed"], told["removed"]) == ({}, {}, {})
 
 
 async def test_with_a_fault_all_stay_and_each_fault_is_a_line(tmp_path: Path) -> None:
     (tmp_path / "house.yaml").write_text(HOUSE)
-    read = partial(policies.for_service, "house", tmp_path)
+    read = partial(policies.load_for_service, "house", tmp_path)
     desk = Desk(read, read())
     (tmp_path / "fine.yaml").write_text(OTHER)
     (tmp_path / "house.yaml").write_text("name: house\ngrace: [{seconds: -1}]\ncolour: red\n")
@@ -116,8 +116,8 @@ async def test_a_default_that_is_gone_is_a_fault_and_no_other_takes_its_place(
     by_name, by_path = (
         Desk(read, read())
         for read in (
-            partial(policies.for_service, "house", tmp_path),
-            partial(policies.for_service, str(file)),
+            partial(policies.load_for_service, "house", tmp_path),
+            partial(policies.load_for_service, str(file)),
         )
     )
     file.unlink()
@@ -130,7 +130,7 @@ async def test_a_default_that_is_gone_is_a_fault_and_no_other_takes_its_place(
 
 
 async def test_a_fault_of_ours_is_logged_and_the_next_time_it_may_work() -> None:
-    known = policies.bundled()
+    known = policies.load_bundled()
     answers: list[Exception | None] = [RuntimeError("a bug"), None]
 
     def read() -> Policies:
@@ -153,25 +153,25 @@ async def test_asked_while_reading_they_are_read_once_more(tmp_path: Path) -> No
     def read() -> Policies:
         nonlocal reads
         reads += 1
-        found = policies.for_service("adda52", tmp_path)
+        found = policies.load_for_service("adda52", tmp_path)
         if reads == 1:
             (tmp_path / "house.yaml").write_text(HOUSE)  # behind our back
             for _ in range(2):
                 loop.call_soon_threadsafe(desk.reloader.request)
         return found
 
-    desk = Desk(read, policies.bundled())
+    desk = Desk(read, policies.load_bundled())
     await desk.reload(times=2)
-    assert [one.named("house") is not None for one in desk.used] == [False, True]
+    assert [one.get("house") is not None for one in desk.used] == [False, True]
     assert reads == 2
 
 
 async def test_a_file_that_stands_for_a_bundled_policy_is_warned_of(tmp_path: Path) -> None:
-    read = partial(policies.for_service, "adda52", tmp_path)
+    read = partial(policies.load_for_service, "adda52", tmp_path)
     desk = Desk(read, read())
     (tmp_path / "ours.yaml").write_text("name: relax\ngrace: []\n")
     [told, warned] = await desk.reload()
-    was, now = (known.by_name["relax"].digest for known in (policies.bundled(), read()))
+    was, now = (known.by_name["relax"].digest for known in (policies.load_bundled(), read()))
     assert told["changed"] == {"relax": f"{was} -> {now}"}
     assert (warned["level"], warned["policy"]) == ("warning", "relax")
     assert (warned["digest"], warned["bundled"]) == (now, was)
@@ -186,15 +186,15 @@ def restore_sighup() -> Iterator[None]:
 
 @pytest.mark.usefixtures("restore_sighup")
 async def test_early_sighup_is_deferred_and_handled_once() -> None:
-    hangups.note()
+    hangups.defer()
     os.kill(os.getpid(), signal.SIGHUP)  # would end this process
     asked = asyncio.Queue[None]()
-    hangups.answer(lambda: asked.put_nowait(None))
+    hangups.set_handler(lambda: asked.put_nowait(None))
     assert asked.qsize() == 1
     asked.get_nowait()
     os.kill(os.getpid(), signal.SIGHUP)
     await asyncio.wait_for(asked.get(), 5)
-    hangups.answer(lambda: asked.put_nowait(None))
+    hangups.set_handler(lambda: asked.put_nowait(None))
     assert asked.empty()
     asyncio.get_running_loop().remove_signal_handler(signal.SIGHUP)
 

@@ -5,10 +5,10 @@ from pathlib import Path
 
 import pytest
 
-from actors.cli.settings import SettingsError, effective
-from actors.worker.permissions import Say
+from actors.cli.settings import SettingsError, load_settings
+from actors.worker.permissions import Permission
 from tests.support.cli import invoke
-from tests.support.rabbitmq.certificates import Authority, Pair
+from tests.support.rabbitmq.certificates import CertificateAuthority, KeyPair
 
 ROOT = Path(__file__).parents[3]
 URL = "amqps://seat%40warden:hush@broker.example/"
@@ -17,23 +17,23 @@ KEY_PASSWORD = "test key p4ss"  # noqa: S105 - protects a generated test key
 
 
 @pytest.fixture(scope="module")
-def authority(tmp_path_factory: pytest.TempPathFactory) -> Authority:
-    return Authority(tmp_path_factory.mktemp("tls") / "CA")
+def authority(tmp_path_factory: pytest.TempPathFactory) -> CertificateAuthority:
+    return CertificateAuthority(tmp_path_factory.mktemp("tls") / "CA")
 
 
 @pytest.fixture(scope="module")
-def pair(authority: Authority) -> Pair:
+def pair(authority: CertificateAuthority) -> KeyPair:
     return authority.sign("usual")
 
 
 @pytest.fixture(scope="module")
-def locked(authority: Authority) -> Pair:
+def locked(authority: CertificateAuthority) -> KeyPair:
     return authority.sign("shut", password=KEY_PASSWORD)
 
 
 def refused(**settings: str | Path) -> str:
     with pytest.raises(SettingsError) as caught:
-        effective(**{"amqp_url": URL, **settings})
+        load_settings(**{"amqp_url": URL, **settings})
     message = str(caught.value)
     assert "\n" not in message
     assert "hush" not in message
@@ -42,8 +42,8 @@ def refused(**settings: str | Path) -> str:
     return message
 
 
-def test_valid_tls_files(pair: Pair, authority: Authority) -> None:
-    settings = effective(
+def test_valid_tls_files(pair: KeyPair, authority: CertificateAuthority) -> None:
+    settings = load_settings(
         amqp_url=URL,
         amqp_ca_file=authority.certificate,
         amqp_cert_file=pair.certificate,
@@ -52,17 +52,17 @@ def test_valid_tls_files(pair: Pair, authority: Authority) -> None:
     assert settings.without_secrets()["amqp_url"] == "amqps://seat%40warden:***@broker.example/"
 
 
-def test_certificate_and_key_in_one_file(pair: Pair, tmp_path: Path) -> None:
+def test_certificate_and_key_in_one_file(pair: KeyPair, tmp_path: Path) -> None:
     both = tmp_path / "both.pem"
     both.write_text(pair.key.read_text() + pair.certificate.read_text())
-    assert effective(amqp_url=URL, amqp_cert_file=both).amqp_cert_file == both
+    assert load_settings(amqp_url=URL, amqp_cert_file=both).amqp_cert_file == both
 
 
 def test_empty_tls_settings_are_unset() -> None:
-    assert effective(amqp_ca_file="", amqp_cert_file="", amqp_key_file="").amqp_ca_file is None
+    assert load_settings(amqp_ca_file="", amqp_cert_file="", amqp_key_file="").amqp_ca_file is None
 
 
-def test_missing_file(tmp_path: Path, pair: Pair) -> None:
+def test_missing_file(tmp_path: Path, pair: KeyPair) -> None:
     missing = tmp_path / "none.pem"
     for name, others in (
         ("amqp_ca_file", {}),
@@ -75,7 +75,7 @@ def test_missing_file(tmp_path: Path, pair: Pair) -> None:
         )
 
 
-def test_file_with_the_wrong_content(pair: Pair) -> None:
+def test_file_with_the_wrong_content(pair: KeyPair) -> None:
     assert refused(amqp_ca_file=pair.key).startswith("SEATWARDEN_AMQP_CA_FILE: ")
     assert refused(amqp_cert_file=pair.key).startswith("SEATWARDEN_AMQP_CERT_FILE: ")
     message = refused(amqp_cert_file=pair.certificate, amqp_key_file=pair.certificate)
@@ -83,18 +83,18 @@ def test_file_with_the_wrong_content(pair: Pair) -> None:
     assert message.endswith("has no private key that can be read, in PEM")
 
 
-def test_mismatched_key(pair: Pair, authority: Authority) -> None:
+def test_mismatched_key(pair: KeyPair, authority: CertificateAuthority) -> None:
     other = authority.sign("somebody-else")
     message = refused(amqp_cert_file=pair.certificate, amqp_key_file=other.key)
     assert "is not that of the certificate" in message
 
 
-def test_key_without_a_certificate(pair: Pair) -> None:
+def test_key_without_a_certificate(pair: KeyPair) -> None:
     message = refused(amqp_key_file=pair.key)
     assert message == "SEATWARDEN_AMQP_KEY_FILE: there is no certificate for it, amqp_cert_file"
 
 
-def test_encrypted_key_needs_its_password(locked: Pair, tmp_path: Path) -> None:
+def test_encrypted_key_needs_its_password(locked: KeyPair, tmp_path: Path) -> None:
     files = {"amqp_cert_file": locked.certificate, "amqp_key_file": locked.key}
     assert refused(**files).endswith("is encrypted, and there is no amqp_key_password_file")
     password = tmp_path / "password"
@@ -107,16 +107,16 @@ def test_encrypted_key_needs_its_password(locked: Pair, tmp_path: Path) -> None:
     password.write_text("one\ntwo\n")
     assert refused(**files, amqp_key_password_file=password).endswith("one line, the password")
     password.write_text(KEY_PASSWORD + "\n")
-    assert effective(amqp_url=URL, **files, amqp_key_password_file=password)
+    assert load_settings(amqp_url=URL, **files, amqp_key_password_file=password)
 
 
 @pytest.mark.parametrize("url", ["amqp://worker:hush@broker.example/", None])
-def test_tls_files_require_amqps(url: str | None, authority: Authority) -> None:
+def test_tls_files_require_amqps(url: str | None, authority: CertificateAuthority) -> None:
     with pytest.raises(SettingsError, match="cafile is for amqps://; amqp:// is not encrypted"):
-        effective(amqp_url=url, amqp_ca_file=authority.certificate)
+        load_settings(amqp_url=url, amqp_ca_file=authority.certificate)
 
 
-def test_file_in_both_url_and_setting(authority: Authority) -> None:
+def test_file_in_both_url_and_setting(authority: CertificateAuthority) -> None:
     message = refused(amqp_url=f"{URL}?cafile=/x.pem", amqp_ca_file=authority.certificate)
     assert "names a cafile although there is amqp_ca_file" in message
 
@@ -132,15 +132,15 @@ def test_unsupported_url_options(option: str) -> None:
 
 
 def test_publisher_checks_are_off_by_default() -> None:
-    assert effective().options.publishers is None
-    assert effective(publishers="").options.publishers is None
+    assert load_settings().options.publishers is None
+    assert load_settings(publishers="").options.publishers is None
 
 
 def test_service_user_comes_from_the_url() -> None:
-    publishers = effective(publishers=PUBLISHERS, amqp_url=URL).options.publishers
+    publishers = load_settings(publishers=PUBLISHERS, amqp_url=URL).options.publishers
     assert publishers is not None
-    assert publishers.own == "seat@warden"
-    assert publishers.allowed["engine"] == {Say.TURNS}
+    assert publishers.service_user == "seat@warden"
+    assert publishers.allowed["engine"] == {Permission.TURNS}
 
 
 def test_config_shows_publishers() -> None:
@@ -159,7 +159,7 @@ def test_config_shows_publishers() -> None:
 )
 def test_invalid_publishers_prevent_start_up(text: str, message: str) -> None:
     with pytest.raises(SettingsError, match=r"^SEATWARDEN_PUBLISHERS: ") as caught:
-        effective(publishers=text, amqp_url=URL)
+        load_settings(publishers=text, amqp_url=URL)
     assert message in str(caught.value)
     assert "hush" not in str(caught.value)
     result = invoke("run", SEATWARDEN_PUBLISHERS=text, SEATWARDEN_AMQP_URL=URL)

@@ -13,7 +13,7 @@ import seatwarden_client
 from actors.broker.slots import slot_of
 from seatwarden_client import Decision, HandEnded, InputEvent, OutputEvent
 from seatwarden_client.publisher import encode, routing_key
-from statecharts.messages.errors import Refusal
+from statecharts.messages.errors import EventRejectedError
 from statecharts.messages.events import decode
 from tests.support.clients import CLIENTS
 
@@ -59,7 +59,7 @@ def client_accepts(name: str, event: dict[str, Any]) -> bool:
 def service_accepts(event: dict[str, Any]) -> bool:
     try:
         decode(json.dumps(event).encode())
-    except Refusal:
+    except EventRejectedError:
         return False
     return True
 

@@ -7,7 +7,7 @@ from collections.abc import AsyncIterator
 import pytest
 
 from tests.support.console.client import TOKEN, Client, running_console
-from tests.support.workers import House, a_house
+from tests.support.workers import WorkerHarness, running_worker
 
 
 @pytest.fixture(autouse=True)
@@ -24,24 +24,24 @@ def _short_waits(monkeypatch: pytest.MonkeyPatch) -> None:
         monkeypatch.setattr(f"actors.console.projections.{name}", 0)
     for name in ("MIN_RETRY_SECONDS", "POLL_SECONDS"):
         monkeypatch.setattr(f"actors.console.projections.monitor.{name}", 0.02)
-    monkeypatch.setattr("actors.admin.dead_letters.PATIENCE_SECONDS", 0.2)
+    monkeypatch.setattr("actors.admin.dead_letters.TIMEOUT_SECONDS", 0.2)
 
 
 @pytest.fixture
-async def house() -> AsyncIterator[House]:
-    async with a_house() as running:
+async def house() -> AsyncIterator[WorkerHarness]:
+    async with running_worker() as running:
         yield running
 
 
 @pytest.fixture
-async def console(house: House) -> AsyncIterator[Client]:
+async def console(house: WorkerHarness) -> AsyncIterator[Client]:
     """A console without a token."""
     async with running_console(house) as client:
         yield client
 
 
 @pytest.fixture
-async def secured(house: House) -> AsyncIterator[Client]:
+async def secured(house: WorkerHarness) -> AsyncIterator[Client]:
     """A console that requires a token, and a client that has not signed in."""
     origins = ("https://console.example.org",)
     async with running_console(house, token=TOKEN, origins=origins) as client:

@@ -15,7 +15,7 @@ from actors.broker.transport import Message, Queue, Topology
 from actors.console.projections import audit
 from actors.console.projections.audit import MINUTE, AuditFollower, HourlyStats, transitions_taken
 from statecharts.base.time import SECOND
-from tests.support.workers import House
+from tests.support.workers import WorkerHarness
 
 
 def decision(number: int, at: int, late_ms: int) -> dict[str, Any]:
@@ -83,7 +83,7 @@ async def minutes_read(
     monkeypatch: pytest.MonkeyPatch, budget: int, traffic: Sequence[tuple[int, int, int]]
 ) -> float:
     """Return the minutes loaded, for traffic given as (minutes ago, messages, bytes each)."""
-    house = House()
+    house = WorkerHarness()
     now = house.clock.now()
     broker = MemoryBroker(house.clock)
     connection = await MemoryTransport(broker).connect()
@@ -127,7 +127,7 @@ async def test_window_is_limited_by_volume(monkeypatch: pytest.MonkeyPatch) -> N
 
 
 async def test_follower_that_falls_behind_is_loading_again() -> None:
-    house = House()
+    house = WorkerHarness()
     follower, now = AuditFollower(house.clock), house.clock.now()
 
     class Reader:

@@ -10,15 +10,15 @@ from typing import Any
 
 import pytest
 
-from actors.admin.dead_letters import Wanted, hold
+from actors.admin.dead_letters import Filter, fetch_dead_letters
 from actors.broker.memory import MemoryTransport
 from actors.broker.topology import DEAD_LETTERS, EVENTS
 from actors.broker.transport import Binding, Message, Queue, Topology
 from actors.console import dead_letters
-from statecharts.messages.errors import Code
+from statecharts.messages.errors import RejectionCode
 from tests.support.console.client import TOKEN, Client, Response, running_console
-from tests.support.dead_letters import NOW, event, letter, start
-from tests.support.workers import House, a_house, settle
+from tests.support.dead_letters import NOW, make_dead_letter, make_event, make_turn_started
+from tests.support.workers import WorkerHarness, running_worker, settle
 
 ALLOWED = {"authorization": f"Bearer {TOKEN}", "x_seatwarden_console": "redrive"}
 
@@ -26,8 +26,8 @@ ALLOWED = {"authorization": f"Bearer {TOKEN}", "x_seatwarden_console": "redrive"
 @asynccontextmanager
 async def with_letters(
     letters: Iterable[Message], token: str | None = TOKEN
-) -> AsyncIterator[tuple[House, Client]]:
-    async with a_house() as house, running_console(house, token=token) as console:
+) -> AsyncIterator[tuple[WorkerHarness, Client]]:
+    async with running_worker() as house, running_console(house, token=token) as console:
         connection = await MemoryTransport(house.broker).connect()
         redriven = Topology(queues=(Queue("redriven"),), bindings=(Binding("redriven", EVENTS),))
         await connection.declare(redriven)
@@ -44,16 +44,16 @@ async def redrive(console: Client, body: object, **headers: str) -> Response:
     return response
 
 
-def redriven_ids(house: House) -> list[str]:
+def redriven_ids(house: WorkerHarness) -> list[str]:
     return [json.loads(item.body)["id"] for item in house.broker.messages("redriven")]
 
 
 async def test_letters_are_grouped_by_code() -> None:
     letters = [
-        letter(event(id_="e1")),
-        letter(event(id_="e2"), Code.STALE, 1),
-        letter(event(id_="e3"), seconds=2, redriven=1),
-        letter(b"\xff no JSON" + b"x" * 9_000, Code.MALFORMED, 3),
+        make_dead_letter(make_event(id_="e1")),
+        make_dead_letter(make_event(id_="e2"), RejectionCode.STALE, 1),
+        make_dead_letter(make_event(id_="e3"), seconds=2, redriven=1),
+        make_dead_letter(b"\xff no JSON" + b"x" * 9_000, RejectionCode.MALFORMED, 3),
     ]
     async with with_letters(letters) as (house, console):
         data = (await console.get("/api/letters")).json
@@ -69,7 +69,7 @@ async def test_letters_are_grouped_by_code() -> None:
             "time": "2026-03-01T20:15:00.000000Z", "refused_again": None,
             "table_id": "t1", "detail": "the detail of failed", "redriven": 0,
             "first_refused": "2026-03-01T20:15:00.000000Z",
-            "body": event(id_="e1").decode(),
+            "body": make_event(id_="e1").decode(),
         }  # fmt: skip
         assert len(malformed["letters"][0]["body"]) == 4_096
         assert house.broker.depth(DEAD_LETTERS) == 4
@@ -79,10 +79,10 @@ async def test_letters_are_grouped_by_code() -> None:
 
 async def test_repeated_rejection_is_predicted() -> None:
     letters = [
-        letter(start(NOW - 10**12), Code.STALE),
-        letter(start(NOW - 10**12, "e2"), Code.STALE, 1, redriven=1),
-        letter(event(id_="e3"), Code.FAILED),
-        letter(b"no JSON", Code.MALFORMED),
+        make_dead_letter(make_turn_started(NOW - 10**12), RejectionCode.STALE),
+        make_dead_letter(make_turn_started(NOW - 10**12, "e2"), RejectionCode.STALE, 1, redriven=1),
+        make_dead_letter(make_event(id_="e3"), RejectionCode.FAILED),
+        make_dead_letter(b"no JSON", RejectionCode.MALFORMED),
     ]
     async with with_letters(letters) as (_, console):
         codes = (await console.get("/api/letters")).json["codes"]
@@ -93,15 +93,18 @@ async def test_repeated_rejection_is_predicted() -> None:
 
 
 async def test_examples_are_limited() -> None:
-    many = [letter(event(id_=f"e{number}")) for number in range(30)]
+    many = [make_dead_letter(make_event(id_=f"e{number}")) for number in range(30)]
     async with with_letters(many) as (_, console):
         [code] = (await console.get("/api/letters")).json["codes"]
         assert (code["count"], len(code["letters"])) == (30, 20)
 
 
 async def test_long_queue_is_not_read(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(dead_letters, "MAX_LETTERS", 2)
-    async with with_letters([letter(event(id_=f"e{n}")) for n in range(3)]) as (house, console):
+    monkeypatch.setattr(dead_letters, "MAX_DEAD_LETTERS", 2)
+    async with with_letters([make_dead_letter(make_event(id_=f"e{n}")) for n in range(3)]) as (
+        house,
+        console,
+    ):
         data = (await console.get("/api/letters")).json
         assert (data["total"], data["not_looked_at"], data["codes"]) == (3, 3, [])
         assert "`seatwarden dead-letters`" in data["why"]
@@ -111,8 +114,12 @@ async def test_long_queue_is_not_read(monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 async def test_redrive_preserves_order_and_is_logged() -> None:
-    letters = [letter(event(id_=f"e{number}"), seconds=number) for number in range(5)]
-    async with with_letters([*letters, letter(event(id_="x"), Code.STALE)]) as (house, console):
+    letters = [
+        make_dead_letter(make_event(id_=f"e{number}"), seconds=number) for number in range(5)
+    ]
+    async with with_letters(
+        [*letters, make_dead_letter(make_event(id_="x"), RejectionCode.STALE)]
+    ) as (house, console):
         response = await redrive(console, {"code": "failed"})
         assert response.status == 200
         assert response.json == {"redriven": 5, "left": 1, "told": []}
@@ -125,7 +132,9 @@ async def test_redrive_preserves_order_and_is_logged() -> None:
 
 
 async def test_concurrent_requests_redrive_once() -> None:
-    letters = [letter(event(id_=f"e{number}"), seconds=number) for number in range(5)]
+    letters = [
+        make_dead_letter(make_event(id_=f"e{number}"), seconds=number) for number in range(5)
+    ]
     async with with_letters(letters) as (house, console):
         answers = await asyncio.gather(*(redrive(console, {"code": "failed"}) for _ in range(3)))
         assert sorted(item.json["redriven"] for item in answers) == [0, 0, 5]
@@ -133,7 +142,9 @@ async def test_concurrent_requests_redrive_once() -> None:
 
 
 async def test_redrive_by_id() -> None:
-    async with with_letters([letter(event(id_="a")), letter(event(id_="b"))]) as (house, console):
+    async with with_letters(
+        [make_dead_letter(make_event(id_="a")), make_dead_letter(make_event(id_="b"))]
+    ) as (house, console):
         [code] = (await console.get("/api/letters")).json["codes"]
         name = next(item["id"] for item in code["letters"] if item["event_id"] == "b")
         assert (await redrive(console, {"ids": [name]})).json["redriven"] == 1
@@ -141,7 +152,7 @@ async def test_redrive_by_id() -> None:
 
 
 async def test_previously_redriven_letter_is_skipped() -> None:
-    async with with_letters([letter(event(), redriven=1)]) as (house, console):
+    async with with_letters([make_dead_letter(make_event(), redriven=1)]) as (house, console):
         response = (await redrive(console, {"code": "failed"})).json
         assert (response["redriven"], response["left"]) == (0, 1)
         assert response["told"][0].startswith("1 skipped")
@@ -163,7 +174,7 @@ async def test_previously_redriven_letter_is_skipped() -> None:
     ],
 )
 async def test_redrive_needs_token_origin_and_header(headers: dict[str, str], status: int) -> None:
-    async with with_letters([letter(event())]) as (house, console):
+    async with with_letters([make_dead_letter(make_event())]) as (house, console):
         assert (await redrive(console, {"code": "failed"}, **headers)).status == status
         assert (await console.get("/api/letters/redrive", **ALLOWED)).status == 405
         assert redriven_ids(house) == []
@@ -171,7 +182,7 @@ async def test_redrive_needs_token_origin_and_header(headers: dict[str, str], st
 
 
 async def test_console_without_a_token_is_read_only() -> None:
-    async with with_letters([letter(event())], token=None) as (house, console):
+    async with with_letters([make_dead_letter(make_event())], token=None) as (house, console):
         me = (await console.get("/api/me")).json
         assert me["may_redrive"] is False
         assert "SEATWARDEN_CONSOLE_TOKEN" in me["why_not"]
@@ -187,16 +198,16 @@ async def test_console_without_a_token_is_read_only() -> None:
      {"code": "failed", "ids": ["a"]}, {"all": True}, {"code": "x" * 300}],
 )  # fmt: skip
 async def test_invalid_selection_is_rejected(body: Any) -> None:
-    async with with_letters([letter(event())]) as (house, console):
+    async with with_letters([make_dead_letter(make_event())]) as (house, console):
         response = await redrive(console, body)
         assert (response.status, response.json["error"]["code"]) == (422, "unusable")
         assert redriven_ids(house) == []
 
 
 async def test_queue_held_by_another_client() -> None:
-    async with with_letters([letter(event())]) as (house, console):
+    async with with_letters([make_dead_letter(make_event())]) as (house, console):
         other = await MemoryTransport(house.broker).connect()
-        async with hold(other, Wanted()):
+        async with fetch_dead_letters(other, Filter()):
             response = await console.get("/api/letters")
             assert (response.status, response.json["error"]["code"]) == (409, "not-now")
             assert (await redrive(console, {"code": "failed"})).status == 409

@@ -8,16 +8,16 @@ import time
 import pytest
 
 from actors.broker.memory import MemoryBroker, MemoryTransport
-from actors.broker.topology import AUDIT, Layout, common
+from actors.broker.topology import AUDIT, Layout, shared_topology
 from actors.broker.transport import Message, Queue, Topology
 from actors.console.projections import journal
 from actors.console.projections.journal import JournalFollower
 from actors.console.projections.reader import read_stream
 from actors.worker.journal import records
-from tests.support.workers import JOURNAL, House, settle
+from tests.support.workers import JOURNAL, WorkerHarness, settle
 
 
-async def load(house: House, offset: int) -> JournalFollower:
+async def load(house: WorkerHarness, offset: int) -> JournalFollower:
     """Read the journal from an offset. The in-memory broker cannot seek by time."""
     connection = await MemoryTransport(house.broker).connect()
     follower = JournalFollower(Layout(1, 1), 0, house.policies, house.clock)
@@ -33,21 +33,23 @@ async def load(house: House, offset: int) -> JournalFollower:
     return follower
 
 
-async def play_turns(house: House) -> None:
+async def play_turns(house: WorkerHarness) -> None:
     for number in range(12):
-        await house.turn(f"u{number}", f"t{number}/1", player_id=f"p{number}", connected=False)
-        await house.pass_time(3)
+        await house.start_turn(
+            f"u{number}", f"t{number}/1", player_id=f"p{number}", connected=False
+        )
+        await house.advance(3)
         if number % 3 == 0:
             acted = {"hand_id": "h1", "turn_id": f"u{number}"}
             await house.publish("turn.acted", acted, subject=f"t{number}/1")
 
 
-async def test_state_is_independent_of_the_starting_offset(house: House) -> None:
+async def test_state_is_independent_of_the_starting_offset(house: WorkerHarness) -> None:
     await play_turns(house)
     expected = (await load(house, 0)).state
     assert expected is not None
     counts = {state: len(seats) for state, seats in expected.by_state.items()}
-    assert counts == dict(house.worker.stations[0].seats)
+    assert counts == dict(house.worker.supervisors[0].seats)
     assert len(expected.tables) == 12
     end = len(house.broker.messages(JOURNAL))
     for offset in (1, end // 2, end - 2, end - 1, end, end + 10):
@@ -56,9 +58,9 @@ async def test_state_is_independent_of_the_starting_offset(house: House) -> None
         assert (actual.by_state, actual.tables) == (expected.by_state, expected.tables)
 
 
-async def test_truncated_journal_is_reported(house: House) -> None:
+async def test_truncated_journal_is_reported(house: WorkerHarness) -> None:
     await play_turns(house)
-    other = House()
+    other = WorkerHarness()
     small = MemoryBroker(house.clock)
     connection = await MemoryTransport(small).connect()
     newest = house.broker.messages(JOURNAL)[-4:]
@@ -73,18 +75,18 @@ async def test_truncated_journal_is_reported(house: House) -> None:
     assert "retention" in (follower.error or "")
 
 
-async def test_removed_seats_and_tables_are_dropped(house: House) -> None:
+async def test_removed_seats_and_tables_are_dropped(house: WorkerHarness) -> None:
     await play_turns(house)
     state = (await load(house, 0)).state
     assert state is not None
-    record = records.plain(house.broker.messages(JOURNAL)[-1].body)
+    record = records.parse(house.broker.messages(JOURNAL)[-1].body)
     state.apply({**record, "seats_gone": [["t1", 1], ["x", 9]], "tables_gone": ["t1", "x"]})
     assert sum(map(len, state.by_state.values())) == len(state.tables) == 11
 
 
 async def test_process_stall_is_not_mistaken_for_the_end_of_a_stream() -> None:
     connection = await MemoryTransport(MemoryBroker()).connect()
-    await connection.declare(common())
+    await connection.declare(shared_topology())
     async with read_stream(connection, AUDIT, "first", prefetch=10) as reader:
         asyncio.get_running_loop().call_soon(time.sleep, 0.2)
         publishing = asyncio.create_task(connection.publish(Message("", AUDIT, b"one")))

@@ -8,7 +8,7 @@ import json
 import pytest
 
 from actors.admin import resharding
-from actors.admin.resharding import Resharding
+from actors.admin.resharding import Resharder
 from actors.broker.memory import MemoryTransport
 from actors.broker.topology import Layout
 from actors.broker.transport import Connection, Message
@@ -18,14 +18,14 @@ from actors.console.projections.reader import StreamReader
 from actors.worker.journal.records import RECORD
 from statecharts.base.time import SECOND
 from tests.support.console.client import Client, in_state, is_loaded, running_console
-from tests.support.workers import JOURNAL, QUEUE, House, settle
+from tests.support.workers import JOURNAL, QUEUE, WorkerHarness, settle
 
 
 async def test_connects_only_while_viewed_and_never_writes(
-    house: House, console: Client, monkeypatch: pytest.MonkeyPatch
+    house: WorkerHarness, console: Client, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    await house.turn()
-    await house.pass_time(1)
+    await house.start_turn()
+    await house.advance(1)
     connections = list[Connection]()
 
     async def connect_read_only() -> Connection:
@@ -48,37 +48,37 @@ async def test_seats_remain_visible_after_failover(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     monkeypatch.setattr("actors.worker.supervisor.REBALANCE_SECONDS", 0.02)
-    house = House(shards=2)
-    await house.listen()
+    house = WorkerHarness(shards=2)
+    await house.connect_backend()
     stop = asyncio.Event()
-    workers = {name: house.another(name) for name in ("a", "b")}
+    workers = {name: house.create_worker(name) for name in ("a", "b")}
     running = {name: asyncio.create_task(worker.run(stop)) for name, worker in workers.items()}
     async with running_console(house) as console:
         await console.wait_for(
             lambda now: is_loaded(now) and {item["owner"] for item in now["shards"]} == {"a", "b"}
         )
         for table in ("t1", "t2", "t3", "t4"):
-            await house.turn(f"u-{table}", f"{table}/1", connected=False)
-        await house.pass_time(21)
+            await house.start_turn(f"u-{table}", f"{table}/1", connected=False)
+        await house.advance(21)
         data = await console.wait_for(
             lambda now: in_state("buffer", 4)(now) and now["workers"] == 2
         )
         assert {item["shard"] for item in data["seats"]} == {0, 1}
         running["a"].cancel()
         await asyncio.gather(running["a"], return_exceptions=True)
-        await house.pass_time(4)
+        await house.advance(4)
         data = await console.wait_for(in_state("disconnection_grace", 4))
         assert {item["owner"] for item in data["shards"]} == {"b"}
-        await house.pass_time(20)
+        await house.advance(20)
         await console.wait_for(lambda now: in_state("auto_action", 4)(now) and now["workers"] == 1)
         assert len(house.decisions()) == 4
         stop.set()
         await running["b"]
 
 
-async def test_fenced_records_are_ignored(house: House, console: Client) -> None:
-    await house.turn()
-    await house.pass_time(2)
+async def test_fenced_records_are_ignored(house: WorkerHarness, console: Client) -> None:
+    await house.start_turn()
+    await house.advance(2)
     await console.wait_for(in_state("acting"))
     connection = await MemoryTransport(house.broker).connect()
     last = [item for item in house.broker.messages(JOURNAL) if item.kind == RECORD][-1]
@@ -90,29 +90,29 @@ async def test_fenced_records_are_ignored(house: House, console: Client) -> None
     headers = {**last.headers, "number": number}
     body = json.dumps(forged).encode()
     await connection.publish(Message("", JOURNAL, body, kind=RECORD, headers=headers))
-    house.broker.usurp(QUEUE)
-    await house.turn("u2", "t2/1")
-    await house.pass_time(3)
+    house.broker.force_failover(QUEUE)
+    await house.start_turn("u2", "t2/1")
+    await house.advance(3)
     data = await console.wait_for(in_state("acting", 2))
     assert data["states"]["buffer"] == 0
     await connection.close()
 
 
 async def test_follows_resharding(
-    house: House, console: Client, monkeypatch: pytest.MonkeyPatch
+    house: WorkerHarness, console: Client, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(resharding, "WATCH_SECONDS", 0.1)
-    await house.turn()
-    await house.turn("u2", "t2/5")
-    await house.pass_time(1)
+    await house.start_turn()
+    await house.start_turn("u2", "t2/5")
+    await house.advance(1)
     await console.wait_for(in_state("acting", 2))
     await house.stop()
     transport = MemoryTransport(house.broker)
-    change = Resharding(transport, house.policies, house.clock, house.options, house.log)
+    change = Resharder(transport, house.policies, house.clock, house.options, house.log)
     assert await change.run(5) == Layout(2, 5)
     house.restart()
     await house.worker.ready.wait()
-    await house.pass_time(2)
+    await house.advance(2)
     data = await console.wait_for(
         lambda now: is_loaded(now) and len(now["shards"]) == 5 and now["states"]["acting"] == 2
     )
@@ -120,16 +120,16 @@ async def test_follows_resharding(
 
 
 async def test_unreadable_journal_affects_only_its_shard() -> None:
-    house = House(shards=2)
-    await house.listen()
-    house.begin()
+    house = WorkerHarness(shards=2)
+    await house.connect_backend()
+    house.start()
     await house.worker.ready.wait()
     stream = Layout(1, 2).journal(0)
     async with running_console(house) as console:
-        await house.turn("u1", "t1/1")
-        await house.turn("u2", "t2/1")
-        await house.turn("u3", "t4/1")
-        await house.pass_time(1)
+        await house.start_turn("u1", "t1/1")
+        await house.start_turn("u2", "t2/1")
+        await house.start_turn("u3", "t4/1")
+        await house.advance(1)
         await console.wait_for(in_state("acting", 3))
         connection = await MemoryTransport(house.broker).connect()
         await connection.publish(Message("", stream, b"", kind="seatwarden.marker"))
@@ -150,19 +150,19 @@ async def test_unreadable_journal_affects_only_its_shard() -> None:
     await house.kill()
 
 
-async def test_missing_journal_is_reported(house: House) -> None:
-    await house.pass_time(1)
+async def test_missing_journal_is_reported(house: WorkerHarness) -> None:
+    await house.advance(1)
     await house.stop()
     house.broker.delete(JOURNAL)
     async with running_console(house) as console:
         data = await console.wait_for(lambda now: now["shards"] and now["shards"][0]["problem"])
         assert JOURNAL in data["errors"][0]
         assert (await console.get("/api/now")).status == 200
-    house.forget()
+    house.mark_stopped()
 
 
 async def test_missing_layout_is_reported() -> None:
-    house = House()
+    house = WorkerHarness()
     async with running_console(house) as console:
         data = await console.wait_for(lambda now: now["errors"])
         assert "layout" in data["errors"][0]
@@ -170,9 +170,11 @@ async def test_missing_layout_is_reported() -> None:
         assert data["seats"] == []
 
 
-async def test_keeps_its_data_until_the_broker_returns(house: House, console: Client) -> None:
-    await house.turn()
-    await house.pass_time(1)
+async def test_keeps_its_data_until_the_broker_returns(
+    house: WorkerHarness, console: Client
+) -> None:
+    await house.start_turn()
+    await house.advance(1)
     await console.wait_for(in_state("acting"))
     house.broker.stop()
     data = await console.wait_for(lambda now: now["cut_off"])
@@ -180,13 +182,13 @@ async def test_keeps_its_data_until_the_broker_returns(house: House, console: Cl
     assert data["states"]["acting"] == 1
     house.broker.start()
     await house.worker.ready.wait()
-    await house.pass_time(1)
+    await house.advance(1)
     await console.wait_for(in_state("acting"))
 
 
-async def test_shows_the_last_state_without_workers(house: House) -> None:
-    await house.turn()
-    await house.pass_time(3)
+async def test_shows_the_last_state_without_workers(house: WorkerHarness) -> None:
+    await house.start_turn()
+    await house.advance(3)
     await house.stop()
     house.clock.advance(3_600_000_000)
     async with running_console(house) as console:
@@ -202,7 +204,7 @@ async def test_shows_the_last_state_without_workers(house: House) -> None:
 
 
 async def test_read_lag_is_not_attributed_to_the_worker(
-    house: House, console: Client, monkeypatch: pytest.MonkeyPatch
+    house: WorkerHarness, console: Client, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     await console.wait_for(is_loaded)
     monkeypatch.setattr(StreamReader, "backlog_seconds", 7.0)

@@ -10,7 +10,7 @@ import yaml
 
 from tests.support.cli import invoke
 from tests.support.console.client import running_console
-from tests.support.workers import House
+from tests.support.workers import WorkerHarness
 
 FORM: dict[str, Any] = {
     "policy": "adda52", "format": "cash", "variant": None, "kind": "betting", "to_call": "100",
@@ -25,7 +25,7 @@ YAML_BOMB = "a: &a [x, x]\nb: &b [*a, *a]\nscenarios: [*b, *b]"
 
 
 async def run_request(body: object, status: int = 200) -> Any:
-    async with running_console(House()) as console:
+    async with running_console(WorkerHarness()) as console:
         response = await console.post("/api/try", body)
         assert response.status == status, response.body
         return response.json

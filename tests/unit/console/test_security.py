@@ -10,7 +10,7 @@ from actors.console import api
 from actors.console.access import Access
 from actors.console.security import COOKIE, PAGES, SECURITY_HEADERS
 from tests.support.console.client import HOST, TOKEN, Client, Response, running_console
-from tests.support.workers import House
+from tests.support.workers import WorkerHarness
 
 PROXY = "https://console.example.org"
 SIGN_OUT = {"x-seatwarden-console": "sign-out"}
@@ -155,7 +155,7 @@ async def test_malformed_sign_in_form_is_rejected(secured: Client, body: bytes) 
 
 @pytest.mark.parametrize("host", ["evil.example", "127.0.0.1.evil.example", "10.0.0.1", ""])
 @pytest.mark.parametrize("path", ["/api/now", "/now", "/sign-in", "/static/frame.css"])
-async def test_forged_host_is_rejected(house: House, host: str, path: str) -> None:
+async def test_forged_host_is_rejected(house: WorkerHarness, host: str, path: str) -> None:
     for token in (None, TOKEN):
         async with running_console(house, token=token) as console:
             response = await console.get(path, host=host, authorization=f"Bearer {TOKEN}")

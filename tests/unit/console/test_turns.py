@@ -8,7 +8,7 @@ from urllib.parse import urlencode
 
 import pytest
 
-from actors.audit.answer import answer as explain
+from actors.audit.answer import explain_outcome as explain
 from actors.broker.memory import MemoryTransport
 from actors.broker.topology import AUDIT
 from actors.broker.transport import Message
@@ -19,20 +19,20 @@ from actors.shard.timeline import KIND
 from statecharts.chart import TABLE
 from tests.support import histories
 from tests.support.console.client import Client
-from tests.support.console.records import played_record, stub_record
-from tests.support.workers import House
+from tests.support.console.records import record_turn, stub_record
+from tests.support.workers import WorkerHarness
 
 
-async def play_decided_turn(house: House, turn_id: str = "u1", **changes: Any) -> None:
-    await house.turn(turn_id, connected=False, turn_seconds=1, to_call=0, **changes)
-    await house.pass_time(5)
+async def play_decided_turn(house: WorkerHarness, turn_id: str = "u1", **changes: Any) -> None:
+    await house.start_turn(turn_id, connected=False, turn_seconds=1, to_call=0, **changes)
+    await house.advance(5)
     hand = changes.get("hand_id", "h1")
     played = {"hand_id": hand, "turn_id": turn_id, "by": "decision", "action": "check"}
     await house.publish("turn.acted", played)
-    await house.pass_time(1)
+    await house.advance(1)
 
 
-async def write_audit(house: House, *batches: list[dict[str, Any]]) -> None:
+async def write_audit(house: WorkerHarness, *batches: list[dict[str, Any]]) -> None:
     connection = await MemoryTransport(house.broker).connect()
     for batch in batches:
         await connection.publish(Message("", AUDIT, json.dumps(batch).encode(), kind=KIND))
@@ -53,7 +53,7 @@ async def all_pages(console: Client, id_: str, limit: int) -> list[list[str]]:
 
 
 @pytest.mark.parametrize("id_", ["u1", "h1", "t1", "p1"])
-async def test_finds_a_turn_by_any_id(house: House, console: Client, id_: str) -> None:
+async def test_finds_a_turn_by_any_id(house: WorkerHarness, console: Client, id_: str) -> None:
     await play_decided_turn(house)
     result = (await console.get(f"/api/turns?q={id_}")).json
     [turn] = result["turns"]
@@ -67,27 +67,29 @@ async def test_finds_a_turn_by_any_id(house: House, console: Client, id_: str) -
 
 
 @pytest.mark.parametrize("typed", ["t1 h1", "h1  t1", "t1 u1 p1", "h1 t1 s 1"])
-async def test_finds_a_turn_by_several_ids(house: House, console: Client, typed: str) -> None:
+async def test_finds_a_turn_by_several_ids(
+    house: WorkerHarness, console: Client, typed: str
+) -> None:
     await play_decided_turn(house)
     await play_decided_turn(house, "u2", hand_id="h2")
-    await house.turn("u3", hand_id="h1")
-    await house.pass_time(1)
+    await house.start_turn("u3", hand_id="h1")
+    await house.advance(1)
     result = (await console.get(f"/api/turns?{urlencode({'q': typed})}")).json["turns"]
     expected = {"t1 h1": ["u3", "u1"], "h1  t1": ["u3", "u1"], "t1 u1 p1": ["u1"]}
     assert [item["turn_id"] for item in result] == expected.get(typed, [])
 
 
 @pytest.mark.parametrize("id_", ["u", "u11", "U1", "1", "adda52", "/engine", '"'])
-async def test_ids_must_match_exactly(house: House, console: Client, id_: str) -> None:
+async def test_ids_must_match_exactly(house: WorkerHarness, console: Client, id_: str) -> None:
     await play_decided_turn(house)
     assert (await console.get(f"/api/turns?q={id_}")).json["turns"] == []
 
 
 @pytest.mark.parametrize("id_", ["u2", "h2", "t1", "p1", "%20%09u2%20"])
-async def test_open_turns_come_first(house: House, console: Client, id_: str) -> None:
+async def test_open_turns_come_first(house: WorkerHarness, console: Client, id_: str) -> None:
     await play_decided_turn(house)
-    await house.turn("u2", hand_id="h2")
-    await house.pass_time(1)
+    await house.start_turn("u2", hand_id="h2")
+    await house.advance(1)
     result = (await console.get(f"/api/turns?q={id_}")).json
     first = result["turns"][0]
     assert (first["turn_id"], first["open"], first["rule"]) == ("u2", True, None)
@@ -96,25 +98,27 @@ async def test_open_turns_come_first(house: House, console: Client, id_: str) ->
     assert result["q"] == id_.replace("%20", "").replace("%09", "")
 
 
-async def test_closed_turn_has_an_explanation(house: House, console: Client) -> None:
+async def test_closed_turn_has_an_explanation(house: WorkerHarness, console: Client) -> None:
     await play_decided_turn(house)
     data = (await console.get("/api/turn?table=t1&turn=u1")).json
     assert data["record"]["turn_id"] == "u1"
     assert data["answer"] == explain(data["record"])
     assert (data["rule"]["action"], data["rule"]["rule"]) == ("check", "check-available")
-    assert (data["path"][0], data["path"][-1]) == ("turn-begins", "decision-played")
+    assert (data["path"][0], data["path"][-1]) == ("turn-begins", "decision-applied")
     assert set(data["path"]) <= {line.id for line in TABLE}
 
 
-async def test_open_turn_is_returned_as_its_seat(house: House, console: Client) -> None:
-    await house.turn()
-    await house.pass_time(1)
+async def test_open_turn_is_returned_as_its_seat(house: WorkerHarness, console: Client) -> None:
+    await house.start_turn()
+    await house.advance(1)
     data = (await console.get("/api/turn?table=t1&turn=u1")).json
     assert data["record"] is None
     assert (data["open"]["state"], data["open"]["turn_id"]) == ("acting", "u1")
 
 
-async def test_unknown_turn_reports_the_period_searched(house: House, console: Client) -> None:
+async def test_unknown_turn_reports_the_period_searched(
+    house: WorkerHarness, console: Client
+) -> None:
     await play_decided_turn(house)
     for ids in ("table=t1&turn=u9", "table=t9&turn=u1", "table=u1&turn=t1"):
         response = await console.get(f"/api/turn?{ids}")
@@ -124,7 +128,7 @@ async def test_unknown_turn_reports_the_period_searched(house: House, console: C
 
 
 async def test_broker_unavailable(
-    house: House, console: Client, monkeypatch: pytest.MonkeyPatch
+    house: WorkerHarness, console: Client, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(monitor, "WAIT_SECONDS", 0.05)
     house.broker.stop()
@@ -134,7 +138,7 @@ async def test_broker_unavailable(
 
 
 def test_record_description() -> None:
-    description = describe_record(played_record(*histories.FOLDED))
+    description = describe_record(record_turn(*histories.FOLDED))
     assert description["is_published"]
     assert "I.ii.B" in description["whose"]
     [session] = description["sessions"]
@@ -142,13 +146,13 @@ def test_record_description() -> None:
 
 
 def test_unsupported_record_is_returned_without_an_explanation() -> None:
-    data = played_record(*histories.FOLDED)
+    data = record_turn(*histories.FOLDED)
     del data["policy"]
     description = describe_record(data)
     assert (description["record"], description["answer"]) == (data, UNSUPPORTED_RECORD)
 
 
-async def test_most_complete_record_wins(house: House) -> None:
+async def test_most_complete_record_wins(house: WorkerHarness) -> None:
     await write_audit(
         house,
         [stub_record("u1", 3)],
@@ -163,7 +167,7 @@ async def test_most_complete_record_wins(house: House) -> None:
 
 
 async def test_search_stops_at_the_byte_limit(
-    house: House,
+    house: WorkerHarness,
     console: Client,
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
@@ -175,14 +179,16 @@ async def test_search_stops_at_the_byte_limit(
 
 
 async def test_search_stops_at_the_time_limit(
-    house: House, console: Client, monkeypatch: pytest.MonkeyPatch
+    house: WorkerHarness, console: Client, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(search, "MAX_SECONDS", 0.0)
     await write_audit(house, [stub_record("u1")])
     assert (await console.get("/api/turns?q=p1")).json["looked_back_to"] is None
 
 
-async def test_stalled_scan_is_incomplete(house: House, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_stalled_scan_is_incomplete(
+    house: WorkerHarness, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.setattr(search, "STALL_SECONDS", 0.05)
     await write_audit(house, [stub_record("u1")], [stub_record("u2")])
     connection = await MemoryTransport(house.broker).connect()
@@ -196,13 +202,13 @@ async def test_stalled_scan_is_incomplete(house: House, monkeypatch: pytest.Monk
     await connection.close()
 
 
-async def test_search_stops_with_enough_matches(house: House, console: Client) -> None:
+async def test_search_stops_with_enough_matches(house: WorkerHarness, console: Client) -> None:
     await write_audit(house, [stub_record("u1")])
     result = (await console.get("/api/turns?q=p1&limit=1")).json
     assert result["looked_back_to"] == "2026-03-01T11:50:00.000000Z"
 
 
-async def test_foreign_messages_are_skipped(house: House, console: Client) -> None:
+async def test_foreign_messages_are_skipped(house: WorkerHarness, console: Client) -> None:
     connection = await MemoryTransport(house.broker).connect()
     for kind in (KIND, "seatwarden.outputs", None):
         for body in (b"p1", b"[]", b'{"p1": 1}', b'["p1", {"type": "p1"}]'):
@@ -217,13 +223,15 @@ async def test_foreign_messages_are_skipped(house: House, console: Client) -> No
 
 
 @pytest.mark.parametrize("limit", [1, 2, 3, 7, 50])
-async def test_pages_contain_each_turn_once(house: House, console: Client, limit: int) -> None:
+async def test_pages_contain_each_turn_once(
+    house: WorkerHarness, console: Client, limit: int
+) -> None:
     await write_audit(
         house, [stub_record("u1"), stub_record("u2"), stub_record("u3")], [stub_record("u4")],
         [stub_record("u5"), stub_record("u6")],
     )  # fmt: skip
-    await house.turn("u7", hand_id="h1")
-    await house.pass_time(1)
+    await house.start_turn("u7", hand_id="h1")
+    await house.advance(1)
     pages = await all_pages(console, "h1", limit)
     assert [turn for item in pages for turn in item] == [f"u{n}" for n in range(7, 0, -1)]
     assert all(len(item) <= limit for item in pages)
@@ -231,7 +239,7 @@ async def test_pages_contain_each_turn_once(house: House, console: Client, limit
 
 
 async def test_pagination_resumes_after_the_byte_limit(
-    house: House,
+    house: WorkerHarness,
     console: Client,
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
@@ -247,7 +255,7 @@ async def test_pagination_resumes_after_the_byte_limit(
 
 
 async def test_newest_matches_are_retained(
-    house: House, console: Client, monkeypatch: pytest.MonkeyPatch
+    house: WorkerHarness, console: Client, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(search, "MAX_MATCHES", 4)
     await write_audit(house, *([stub_record(f"u{n}")] for n in range(30)))
@@ -259,7 +267,7 @@ async def test_newest_matches_are_retained(
 
 @pytest.mark.parametrize(("before", "turns"), [("0.0", 0), ("0.9", 1), ("999999999.0", 1)])
 async def test_cursor_outside_the_stream(
-    house: House, console: Client, before: str, turns: int
+    house: WorkerHarness, console: Client, before: str, turns: int
 ) -> None:
     await write_audit(house, [stub_record("u1")])
     response = await console.get(f"/api/turns?q=p1&before={before}")

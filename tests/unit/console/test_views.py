@@ -5,17 +5,17 @@ from __future__ import annotations
 from actors.broker.memory import MemoryTransport
 from actors.broker.topology import AUDIT
 from actors.console import views
-from actors.policy import DEFAULT, bundled
+from actors.policy import DEFAULT, load_bundled
 from statecharts.base.time import SECOND
-from statecharts.model.context import Interruption
+from statecharts.model.context import Outage
 from tests.support.console.client import Client, in_state, is_loaded
-from tests.support.workers import House, settle
+from tests.support.workers import WorkerHarness, settle
 
 
-async def test_forecast_matches_the_later_decision(house: House, console: Client) -> None:
-    await house.turn()
-    await house.lose()
-    await house.pass_time(21)
+async def test_forecast_matches_the_later_decision(house: WorkerHarness, console: Client) -> None:
+    await house.start_turn()
+    await house.disconnect_player()
+    await house.advance(21)
     await console.wait_for(lambda now: is_loaded(now) and now["shards"][0]["backlog"] is not None)
     data = await console.wait_for(in_state("buffer"))
     [seat] = data["seats"]
@@ -40,18 +40,20 @@ async def test_forecast_matches_the_later_decision(house: House, console: Client
         }
     ]  # fmt: skip
     assert data["shards"][0]["lag_seconds"] <= 2
-    await house.pass_time(18)
+    await house.advance(18)
     data = await console.wait_for(in_state("auto_action"))
     assert data["seats"] == []
-    [decision] = house.of_type("decision.made")
+    [decision] = house.payloads("decision.made")
     forecast = seat["next"]
     assert (decision["deadline"], decision["rule"]) == (forecast["at"], forecast["rule"])
 
 
-async def test_decisions_are_counted_by_rule_and_minute(house: House, console: Client) -> None:
-    await house.turn()
-    await house.lose()
-    await house.pass_time(40)
+async def test_decisions_are_counted_by_rule_and_minute(
+    house: WorkerHarness, console: Client
+) -> None:
+    await house.start_turn()
+    await house.disconnect_player()
+    await house.advance(40)
     data = await console.wait_for(lambda now: is_loaded(now) and now["decisions"]["total"])
     decisions = data["decisions"]
     assert decisions["by_rule"] == {"grace-expired": 1}
@@ -65,21 +67,21 @@ async def test_decisions_are_counted_by_rule_and_minute(house: House, console: C
 
 
 async def test_transitions_are_counted_once_despite_duplicate_records(
-    house: House, console: Client
+    house: WorkerHarness, console: Client
 ) -> None:
-    await house.turn()
-    await house.lose()
-    await house.pass_time(40)
+    await house.start_turn()
+    await house.disconnect_player()
+    await house.advance(40)
     await console.wait_for(lambda now: is_loaded(now) and now["decisions"]["total"])
-    lines = ("turn-begins", "presence-noted:acting:player.disconnected",
-             "away-money-in-pot:acting", "grace-begins", "grace-over")  # fmt: skip
+    lines = ("turn-begins", "presence-recorded:acting:player.disconnected",
+             "buffer-begins:acting", "grace-begins", "grace-over")  # fmt: skip
     once = {line: {"taken": 1, "late": 0} for line in lines}
     assert views.chart(console.monitor)["lines"] == once
     played = {"hand_id": "h1", "turn_id": "u1", "by": "decision", "action": "fold"}
     await house.publish("turn.acted", played)
-    await house.pass_time(1)
+    await house.advance(1)
     await console.wait_for(in_state("idle"))
-    both = {**once, "decision-played": {"taken": 1, "late": 0}}
+    both = {**once, "decision-applied": {"taken": 1, "late": 0}}
     for _ in range(2):
         await settle()
         assert views.chart(console.monitor)["lines"] == both
@@ -89,15 +91,15 @@ async def test_transitions_are_counted_once_despite_duplicate_records(
         await connection.close()
 
 
-async def test_storm_is_listed(house: House, console: Client) -> None:
+async def test_storm_is_listed(house: WorkerHarness, console: Client) -> None:
     for number in range(1, 41):
         subject, player = f"t{number}/1", f"p{number}"
-        await house.turn(f"u{number}", subject, player_id=player)
+        await house.start_turn(f"u{number}", subject, player_id=player)
     for number in range(1, 31):
         session = {"player_id": f"p{number}", "session_id": "s"}
         await house.publish("player.disconnected", session, subject=f"t{number}/1")
-    await house.pass_time(2)
-    storms = house.of_type("connection.storm")
+    await house.advance(2)
+    storms = house.payloads("connection.storm")
     data = await console.wait_for(lambda now: is_loaded(now) and now["storms"])
     assert {(item["lost"], item["open_turns"], item["gateway"]) for item in data["storms"]} == {
         (item["lost"], item["open_turns"], item["gateway"]) for item in storms
@@ -106,11 +108,13 @@ async def test_storm_is_listed(house: House, console: Client) -> None:
     assert (first["policy"], first["shard"]) == ("adda52", 0)
 
 
-async def test_seats_are_limited_to_the_earliest_deadlines(house: House, console: Client) -> None:
+async def test_seats_are_limited_to_the_earliest_deadlines(
+    house: WorkerHarness, console: Client
+) -> None:
     for number in range(1, 206):
         subject = f"t{number}/1"
-        await house.turn(f"u{number}", subject, turn_seconds=1 + number % 7, connected=False)
-    await house.pass_time(8.5)
+        await house.start_turn(f"u{number}", subject, turn_seconds=1 + number % 7, connected=False)
+    await house.advance(8.5)
     data = await console.wait_for(lambda now: is_loaded(now) and len(now["seats"]) == 200)
     assert data["seats_left_out"] == 5
     until = [item["until"] for item in data["seats"]]
@@ -120,10 +124,10 @@ async def test_seats_are_limited_to_the_earliest_deadlines(house: House, console
     assert seats["total"] == data["states"]["disconnection_grace"]
 
 
-async def test_idle_seat_has_no_turn_fields(house: House, console: Client) -> None:
-    await house.turn()
+async def test_idle_seat_has_no_turn_fields(house: WorkerHarness, console: Client) -> None:
+    await house.start_turn()
     await house.publish("turn.acted", {"hand_id": "h1", "turn_id": "u1"})
-    await house.pass_time(1)
+    await house.advance(1)
     await console.wait_for(in_state("idle"))
     [seat] = (await console.get("/api/seats?state=idle")).json["seats"]
     assert (seat["table_id"], seat["seat"], seat["state"]) == ("t1", 1, "idle")
@@ -131,46 +135,46 @@ async def test_idle_seat_has_no_turn_fields(house: House, console: Client) -> No
     assert [seat[name] for name in names] == [None] * len(names)
 
 
-async def test_paused_seat_has_no_forecast(house: House, console: Client) -> None:
-    await house.turn()
-    await house.pass_time(1)
+async def test_paused_seat_has_no_forecast(house: WorkerHarness, console: Client) -> None:
+    await house.start_turn()
+    await house.advance(1)
     await house.publish("table.paused", {}, subject="t1")
-    await house.pass_time(1)
+    await house.advance(1)
     await console.wait_for(in_state("acting"))
     [seat] = (await console.get("/api/seats?state=acting")).json["seats"]
     assert seat["paused"]
     assert (seat["until"], seat["next"]) == (None, None)
 
 
-async def test_seats_past_their_turn_time_come_first(house: House, console: Client) -> None:
-    await house.turn("u1", "t1/1", player_id="q1", turn_seconds=60, connected=False)
-    await house.turn("u2", "t2/1", player_id="q2", turn_seconds=30, connected=False)
-    await house.turn("u3", "t3/1", player_id="q3", turn_seconds=1, connected=False)
-    await house.turn("u4", "t4/1", player_id="q4", turn_seconds=60)
-    await house.turn("u5", "t5/1", player_id="q5", turn_seconds=1, connected=False)
-    await house.pass_time(2)
+async def test_seats_past_their_turn_time_come_first(house: WorkerHarness, console: Client) -> None:
+    await house.start_turn("u1", "t1/1", player_id="q1", turn_seconds=60, connected=False)
+    await house.start_turn("u2", "t2/1", player_id="q2", turn_seconds=30, connected=False)
+    await house.start_turn("u3", "t3/1", player_id="q3", turn_seconds=1, connected=False)
+    await house.start_turn("u4", "t4/1", player_id="q4", turn_seconds=60)
+    await house.start_turn("u5", "t5/1", player_id="q5", turn_seconds=1, connected=False)
+    await house.advance(2)
     await house.publish("table.paused", {}, subject="t5")
-    await house.pass_time(1)
+    await house.advance(1)
     data = await console.wait_for(lambda now: is_loaded(now) and len(now["seats"]) == 4)
     assert [item["turn_id"] for item in data["seats"]] == ["u3", "u2", "u1", "u5"]
     assert [item["connected"] for item in data["seats"]] == [False] * 4
     session = {"player_id": "q1", "session_id": "s"}
     await house.publish("player.connected", session, subject="t1/1")
-    await house.pass_time(1)
+    await house.advance(1)
     data = await console.wait_for(lambda now: len(now["seats"]) == 3)
     assert "u1" not in [item["turn_id"] for item in data["seats"]]
 
 
-async def test_outage_is_listed_for_an_hour(house: House, console: Client) -> None:
+async def test_outage_is_listed_for_an_hour(house: WorkerHarness, console: Client) -> None:
     data = await console.wait_for(lambda now: is_loaded(now) and now["workers"])
     assert data["interruptions"] == []
-    await house.turn()
-    await house.pass_time(3)
+    await house.start_turn()
+    await house.advance(3)
     await house.stop()
     house.clock.advance(38_000_000)
     house.restart()
     await house.worker.ready.wait()
-    await house.pass_time(2)
+    await house.advance(2)
     data = await console.wait_for(lambda now: is_loaded(now) and now["interruptions"])
     [item] = data["interruptions"]
     assert item["seconds"] >= 38
@@ -182,8 +186,8 @@ async def test_outage_is_listed_for_an_hour(house: House, console: Client) -> No
 
 async def test_overlapping_outages_are_merged() -> None:
     by_shard = {
-        0: [Interruption(10 * SECOND, 20 * SECOND)],
-        1: [Interruption(12 * SECOND, 25 * SECOND), Interruption(90 * SECOND, 95 * SECOND)],
+        0: [Outage(10 * SECOND, 20 * SECOND)],
+        1: [Outage(12 * SECOND, 25 * SECOND), Outage(90 * SECOND, 95 * SECOND)],
     }
     moved = {("t1", 1, "u1"): 25 * SECOND, ("t1", 2, "u2"): 20 * SECOND, ("t9", 1, "u9"): 3}
     data = views.describe_outages(by_shard, moved, 100 * SECOND)
@@ -194,7 +198,7 @@ async def test_overlapping_outages_are_merged() -> None:
 
 
 def test_only_the_unmodified_default_policy_is_cited() -> None:
-    digest = bundled().by_name[DEFAULT].digest
+    digest = load_bundled().by_name[DEFAULT].digest
     assert "I.ii.B" in views.attribution(DEFAULT, digest, "text", "I.ii.B")
     assert "I.ii.B" not in views.attribution(DEFAULT, digest, "ours", "I.ii.B")
     assert "I.ii.B" not in views.attribution(DEFAULT, "modified", "text", "I.ii.B")

@@ -8,14 +8,14 @@ from typing import Any
 import pytest
 
 from actors.broker.slots import routing_key
-from actors.broker.topology import DEAD_LETTERS, DECISIONS, EVENTS, common
+from actors.broker.topology import DEAD_LETTERS, DECISIONS, EVENTS, shared_topology
 from actors.contract import examples, files
 from actors.contract.messages import NAMES
 
 
 @pytest.fixture
 def document() -> dict[str, Any]:
-    read: dict[str, Any] = json.loads(files.read(files.DOCUMENT))
+    read: dict[str, Any] = json.loads(files.read(files.ASYNCAPI_FILE))
     return read
 
 
@@ -35,8 +35,8 @@ def test_every_reference_leads_somewhere(document: dict[str, Any]) -> None:
 
 
 def test_the_channels_are_what_is_on_the_broker(document: dict[str, Any]) -> None:
-    exchanges = {one.name: one.kind for one in common().exchanges}
-    queues = {one.name for one in common().queues}
+    exchanges = {one.name: one.kind for one in shared_topology().exchanges}
+    queues = {one.name for one in shared_topology().queues}
     named = set()
     for channel in document["channels"].values():
         bound = channel["bindings"]["amqp"]
@@ -54,7 +54,7 @@ def test_the_addresses_are_the_routing_keys(document: dict[str, Any]) -> None:
     slot, more = channels["events"]["parameters"]["slot"], channels["events"]["parameters"]["more"]
     key = channels["events"]["address"].format(slot=slot["examples"][0], more=more["examples"][0])
     assert key == routing_key("t1")
-    for name, outputs in examples.OF_OUTPUTS.items():
+    for name, outputs in examples.OUTPUT_EXAMPLES.items():
         [channel] = [one for one in channels.values() if one["address"].startswith(f"{name}.")]
         for output in outputs:
             table, seat = output.table_id or "-", output.seat or "-"

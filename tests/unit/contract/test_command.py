@@ -37,7 +37,7 @@ def test_it_prints_the_schema_of_a_message_as_it_lies_in_the_package(name: str) 
     for given in (name, f"{name}.v1", f"{name}.v1.json"):
         result = call(given)
         assert result.exit_code == 0
-        assert result.stdout_bytes == files.read(files.file_of(name))
+        assert result.stdout_bytes == files.read(files.file_name(name))
     assert json.loads(result.stdout)["$schema"].endswith("2020-12/schema")
 
 

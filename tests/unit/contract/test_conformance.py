@@ -14,9 +14,9 @@ import pytest
 from actors import policy as policies
 from actors.broker.clock import VirtualClock
 from actors.broker.memory import MemoryBroker, MemoryTransport
-from actors.broker.slots import TO_ALL, routing_key
-from actors.broker.topology import DECISIONS, EVENTS, common
-from actors.broker.transport import ConnectionLost, Delivery, Message
+from actors.broker.slots import BROADCAST_KEY, routing_key
+from actors.broker.topology import DECISIONS, EVENTS, shared_topology
+from actors.broker.transport import ConnectionLostError, Delivery, Message
 from actors.contract import conformance, examples
 from actors.contract.conformance.checker import Checker
 from actors.contract.conformance.rules import (
@@ -47,7 +47,7 @@ def delivery(body: Any, exchange: str = EVENTS, key: str = routing_key("t1")) ->
 
 def event(at: float, name: str, *, lag: float = 0, **changes: Any) -> Timed:
     """Return a valid event for turn h77-12 at t1/4, with attributes or data fields changed."""
-    body = {**examples.of_input(name)[0], "id": f"e{next(IDS)}"}
+    body = {**examples.input_examples(name)[0], "id": f"e{next(IDS)}"}
     body["time"] = to_rfc3339(START + from_seconds(at - lag))
     attributes = {key: changes.pop(key) for key in body if key in changes}
     return at, delivery({**body, "data": {**body.get("data", {}), **changes}, **attributes})
@@ -62,7 +62,7 @@ def acted(at: float, action: str = "call", by: str = "player") -> Timed:
 
 
 def output(at: float, name: str, **data: Any) -> Timed:
-    body = examples.OF_OUTPUTS[name][0].cloudevent()
+    body = examples.OUTPUT_EXAMPLES[name][0].cloudevent()
     return at, delivery({**body, "data": {**body["data"], **data}}, DECISIONS)
 
 
@@ -163,16 +163,16 @@ def test_every_rule_is_tested_and_documented() -> None:
 
 @pytest.mark.parametrize("skipped", [0, 137, 504])
 def test_demo_gives_no_findings_wherever_observation_starts(skipped: int) -> None:
-    shard, checker = Shard(policies.bundled()), Checker(Role.BOTH)
+    shard, checker = Shard(policies.load_bundled()), Checker(Role.BOTH)
     traffic = []
     for line in demo_recording().splitlines():
         decoded = decode(line)
-        now = decoded.arrival or decoded.stamp
-        key = routing_key(decoded.table_id) if decoded.table_id else TO_ALL
-        traffic += [(due.at, delivery(due.encoded(), DECISIONS)) for due in shard.fire(now)]
+        now = decoded.arrival or decoded.timestamp
+        key = routing_key(decoded.table_id) if decoded.table_id else BROADCAST_KEY
+        traffic += [(due.at, delivery(due.encode(), DECISIONS)) for due in shard.fire(now)]
         traffic.append((now, delivery(line, key=key)))
         results = shard.apply(decoded, now).outputs
-        traffic += [(now, delivery(result.encoded(), DECISIONS)) for result in results]
+        traffic += [(now, delivery(result.encode(), DECISIONS)) for result in results]
     for arrival, message in traffic[skipped:]:
         checker.observe(message, arrival)
         assert checker.report(arrival).findings == []
@@ -220,7 +220,7 @@ def test_report_is_bounded_and_escapes_control_characters() -> None:
 async def test_watcher_checks_all_queued_messages_before_stopping(trusted: bool) -> None:
     clock, checker, ready = VirtualClock(START + 9 * SECOND), Checker(Role.BOTH), asyncio.Event()
     connection = await MemoryTransport(MemoryBroker(clock)).connect()
-    await connection.declare(common())
+    await connection.declare(shared_topology())
     watcher = Watcher(checker, clock, trust_broker_timestamps=trusted)
     task = asyncio.create_task(watcher.run(connection, ready.set))
     await ready.wait()
@@ -237,7 +237,7 @@ async def test_watcher_raises_when_the_connection_is_lost() -> None:
     clock = VirtualClock(START)
     broker = MemoryBroker(clock)
     connection = await MemoryTransport(broker).connect()
-    await connection.declare(common())
+    await connection.declare(shared_topology())
     watcher = Watcher(Checker(Role.BOTH), clock, trust_broker_timestamps=False)
-    with pytest.raises(ConnectionLost, match="unplugged"):
+    with pytest.raises(ConnectionLostError, match="unplugged"):
         await watcher.run(connection, lambda: broker.cut(connection, "unplugged"))

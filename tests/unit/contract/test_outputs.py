@@ -19,7 +19,7 @@ from actors.policy import scenarios, simulate
 from actors.shard.shard import Shard
 from statecharts.messages.outputs import Output
 from tests.support.messages import BODIES
-from tests.support.schemas import closed, schema_of
+from tests.support.schemas import load_schema, strict_validator
 
 FOLDER = Path(statecharts.__file__).parent / "policies" / "scenarios"
 FILES = sorted(FOLDER.glob("*.yaml"))
@@ -43,7 +43,7 @@ def said(file: Path) -> tuple[Output, ...]:
     return tuple(
         output
         for case in cases
-        for outputs in scenarios.played(case, Shard(known))
+        for outputs in scenarios.run_events(case, Shard(known))
         for output in outputs
     )
 
@@ -52,7 +52,7 @@ def faults(outputs: Iterable[Output]) -> list[str]:
     return [
         f"{output.name}: {error.json_path}: {error.message}"
         for output in outputs
-        for error in closed(output.name).iter_errors(json.loads(output.encoded()))
+        for error in strict_validator(output.name).iter_errors(json.loads(output.encode()))
     ]
 
 
@@ -78,8 +78,8 @@ def test_all_that_is_said_in_the_scenarios_fits(file: Path) -> None:
 
 @given(bodies=st.lists(BODIES.filter(lambda body: b"\n" not in body), max_size=6))
 def test_all_that_is_said_of_any_lines_fits(bodies: list[bytes]) -> None:
-    shard = Shard(policies.bundled())
-    assert faults(simulate.outputs(bodies, shard)) == []
+    shard = Shard(policies.load_bundled())
+    assert faults(simulate.run_outputs(bodies, shard)) == []
 
 
 def test_the_scenarios_show_every_output_and_every_field(tmp_path: Path) -> None:
@@ -89,10 +89,10 @@ def test_the_scenarios_show_every_output_and_every_field(tmp_path: Path) -> None
     for file in (*FILES, one_more):
         for output in said(file):
             came[output.name] |= paths(output.cloudevent())
-    [unreadable] = simulate.outputs([b"nonsense"], Shard(policies.bundled()))
+    [unreadable] = simulate.run_outputs([b"nonsense"], Shard(policies.load_bundled()))
     came["event.refused"] |= paths(unreadable.cloudevent())
     for name in OUTPUTS:
-        shown = set.union(*map(paths, schema_of(name)["examples"]))
+        shown = set.union(*map(paths, load_schema(name)["examples"]))
         # What an example shows can come, and what comes an example shows, also as null.
         assert shown - came[name] <= NOT_IN_SCENARIOS, name
         assert came[name] - shown <= NOT_IN_EXAMPLES, name
@@ -100,7 +100,7 @@ def test_the_scenarios_show_every_output_and_every_field(tmp_path: Path) -> None
 
 def test_what_can_be_missing_is_missing_at_times() -> None:
     for name in OUTPUTS:
-        data = schema_of(name)["properties"]["data"]
+        data = load_schema(name)["properties"]["data"]
         for optional in data["properties"].keys() - set(data["required"]):
             outputs = [one for file in FILES for one in said(file) if one.name == name]
             assert any(optional in one.data() for one in outputs), optional
@@ -109,13 +109,15 @@ def test_what_can_be_missing_is_missing_at_times() -> None:
 
 @pytest.mark.parametrize("name", OUTPUTS)
 def test_a_wrong_output_would_be_seen(name: str) -> None:
-    example = schema_of(name)["examples"][0]
-    assert closed(name).is_valid(example)
-    data = schema_of(name)["properties"]["data"]
+    example = load_schema(name)["examples"][0]
+    assert strict_validator(name).is_valid(example)
+    data = load_schema(name)["properties"]["data"]
     for field in data["properties"]:
-        assert not closed(name).is_valid({**example, "data": {**example["data"], field: [0.5]}})
+        assert not strict_validator(name).is_valid(
+            {**example, "data": {**example["data"], field: [0.5]}}
+        )
     for field in data["required"]:
         left = {key: value for key, value in example["data"].items() if key != field}
-        assert not closed(name).is_valid({**example, "data": left})
-    assert not closed(name).is_valid({**example, "data": {**example["data"], "more": 1}})
-    assert not closed(name).is_valid({**example, "type": full_type("turn.timeline")})
+        assert not strict_validator(name).is_valid({**example, "data": left})
+    assert not strict_validator(name).is_valid({**example, "data": {**example["data"], "more": 1}})
+    assert not strict_validator(name).is_valid({**example, "type": full_type("turn.timeline")})

@@ -10,7 +10,7 @@ from typing import Any
 from actors.contract.messages import BATCH, NAMES, OUTPUTS, full_type
 from statecharts.messages.batches import Batch
 from statecharts.messages.events import decode
-from tests.support.schemas import closed, name_of, of_message
+from tests.support.schemas import event_name, message_validator, strict_validator
 
 PAGE = (Path(__file__).parents[3] / "deploy" / "clients" / "README.md").read_text("utf-8")
 SHOWN: list[Any] = [
@@ -22,7 +22,9 @@ OUT = {full_type(name): name for name in OUTPUTS}
 
 
 def test_inputs_a_batch_and_an_output_are_shown() -> None:
-    kinds = ["in" if name_of(one) else "batch" if isinstance(one, list) else "out" for one in SHOWN]
+    kinds = [
+        "in" if event_name(one) else "batch" if isinstance(one, list) else "out" for one in SHOWN
+    ]
     assert kinds.count("in") >= 4
     assert {"batch", "out"} <= {*kinds}
 
@@ -31,14 +33,14 @@ def test_what_is_shown_fits_and_is_taken() -> None:
     for one in SHOWN:
         body = json.dumps(one).encode()
         if isinstance(one, list):
-            assert of_message(BATCH).is_valid(one)
+            assert message_validator(BATCH).is_valid(one)
             batch = Batch(body)
             assert [batch.event(place).id for place in range(len(batch))]
-        elif name := name_of(one):
-            assert closed(name).is_valid(one)
+        elif name := event_name(one):
+            assert strict_validator(name).is_valid(one)
             assert decode(body).name == name
         else:
-            assert closed(OUT[one["type"]]).is_valid(one)
+            assert strict_validator(OUT[one["type"]]).is_valid(one)
 
 
 def test_every_message_stands_on_the_page() -> None:

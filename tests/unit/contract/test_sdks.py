@@ -30,16 +30,16 @@ TRACE = {
     "traceparent": "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01",
     "tracestate": "vendor=1,other=2",
 }
-EVENTS = [{**event, **TRACE} for event in examples.STORY]
+EVENTS = [{**event, **TRACE} for event in examples.EVENTS]
 EXTENSIONS = ("traceparent", "tracestate")
 
 
 def outputs() -> list[Output]:
     """Return all that the service says of the story, in its trace, and the other examples."""
     lines = [json.dumps(event).encode() for event in EVENTS]
-    said = [*simulate.outputs(lines, Shard(policies.bundled()))]
+    said = [*simulate.run_outputs(lines, Shard(policies.load_bundled()))]
     assert any(one.trace and one.trace.state for one in said)
-    return [*said, *(one for ones in examples.OF_OUTPUTS.values() for one in ones)]
+    return [*said, *(one for ones in examples.OUTPUT_EXAMPLES.values() for one in ones)]
 
 
 def reads(event: dict[str, Any]) -> Event:
@@ -77,7 +77,7 @@ def test_several_that_the_python_sdk_writes_are_a_batch() -> None:
 
 def test_the_python_sdk_reads_what_we_write() -> None:
     for output in outputs():
-        message = Message("", output.routing_key, output.encoded())
+        message = Message("", output.routing_key, output.encode())
         taken = RabbitMQMessage({}, message.content_type, message.body)
         event = from_structured(taken, JSONFormat(), CloudEvent)
         written = output.cloudevent()

@@ -11,9 +11,9 @@ from pokerkit import Automation, HandHistory
 
 from actors.demo import records
 from actors.demo.game import BettingTurn, DiscardTurn, Game, Turn
-from actors.demo.records import Record
+from actors.demo.records import RecordedHand
 
-RECORDS = {record.name: record for record in records.bundled()}
+RECORDS = {record.name: record for record in records.load_bundled_hands()}
 
 # Where a blind was posted short PokerKit lets the price fall; the rooms keep the whole blind.
 PRICE_OF_A_SHORT_BLIND = {
@@ -27,17 +27,17 @@ VERBS = {"raise": "cbr", "bet": "cbr", "call": "cc", "check": "cc", "fold": "f"}
 
 def turns_of(game: Game) -> Iterator[Turn]:
     """Play a hand as recorded, and yield each turn before it is played."""
-    while turns := game.next():
+    while turns := game.next_turns():
         for turn in turns:
             yield turn
-            game.play_record(turn)
+            game.play_recorded_action(turn)
 
 
-def betting(record: Record) -> list[BettingTurn]:
+def betting(record: RecordedHand) -> list[BettingTurn]:
     return [turn for turn in turns_of(Game(record)) if isinstance(turn, BettingTurn)]
 
 
-def prices_by_pokerkit(record: Record) -> list[tuple[int, Decimal]]:
+def prices_by_pokerkit(record: RecordedHand) -> list[tuple[int, Decimal]]:
     """Replay the record with PokerKit alone: whose action, and what a call had cost."""
     automations = set(record.history.automations) - {Automation.CARD_BURNING}  # shown, too
     history = replace(record.history, automations=tuple(automations))
@@ -51,11 +51,11 @@ def prices_by_pokerkit(record: Record) -> list[tuple[int, Decimal]]:
 
 
 @pytest.mark.parametrize("record", RECORDS.values(), ids=RECORDS)
-def test_the_record_is_played_as_it_was(record: Record) -> None:
+def test_the_record_is_played_as_it_was(record: RecordedHand) -> None:
     game, played = Game(record), []
-    while turns := game.next():
+    while turns := game.next_turns():
         for turn in turns:
-            action = game.play_record(turn)
+            action = game.play_recorded_action(turn)
             if isinstance(turn, BettingTurn):
                 played.append(f"p{turn.player + 1} {VERBS[action]}")
     recorded = [action.split()[:2] for action in record.history.actions]
@@ -63,7 +63,7 @@ def test_the_record_is_played_as_it_was(record: Record) -> None:
 
 
 @pytest.mark.parametrize("record", RECORDS.values(), ids=RECORDS)
-def test_prices_are_those_of_pokerkit_but_for_short_blinds(record: Record) -> None:
+def test_prices_are_those_of_pokerkit_but_for_short_blinds(record: RecordedHand) -> None:
     prices = [(turn.player, turn.to_call) for turn in betting(record)]
     by_pokerkit = prices_by_pokerkit(record)
     assert [not price for _, price in prices] == [not price for _, price in by_pokerkit]
@@ -75,7 +75,7 @@ def test_prices_are_those_of_pokerkit_but_for_short_blinds(record: Record) -> No
 
 
 @pytest.mark.parametrize("record", RECORDS.values(), ids=RECORDS)
-def test_the_pots_are_all_that_the_players_have_put_in(record: Record) -> None:
+def test_the_pots_are_all_that_the_players_have_put_in(record: RecordedHand) -> None:
     everyone = range(len(record.seats))
     for turn in betting(record):
         assert sum(turn.pots) == turn.pot
@@ -141,7 +141,7 @@ def test_who_calls_a_short_blind_puts_in_the_whole_blind() -> None:
         starting_stacks = [200, 1.20, 200, 1.50]
         actions = ["p3 cc", "p4 cc", "p1 cc", "d db 2c7dTh", "p1 cc", "p3 cc"]
     """
-    (record,) = records.parse(short_blind, "short")
+    (record,) = records.parse_hands(short_blind, "short")
     turns = betting(record)
     assert [turn.to_call for turn in turns] == [2, Decimal("1.50"), 1, 0, 0]
     assert [turn.contributed for turn in turns] == [0, 0, 1, 2, 2]
@@ -151,24 +151,24 @@ def test_who_calls_a_short_blind_puts_in_the_whole_blind() -> None:
 def test_what_was_decided_changes_the_hand_and_the_record_goes_on_where_it_can() -> None:
     game = Game(RECORDS["made 10"])  # limped to the flop, where p1 bets and both fold
     for action in ("fold", "fold"):  # both limpers are away
-        (turn,) = game.next()
-        game.decide(turn, action)
-    assert game.next() == []
+        (turn,) = game.next_turns()
+        game.apply_decision(turn, action)
+    assert game.next_turns() == []
 
 
 def test_after_a_decision_a_player_without_a_legal_record_checks_or_folds() -> None:
     game = Game(RECORDS["made 9"])
     played = []
-    (limp,) = game.next()
-    played.append(game.play_record(limp))
-    (option,) = game.next()
-    played.append(game.play_record(option))
-    (first,) = game.next()
-    game.decide(first, "check")
-    (overbet,) = game.next()
-    game.decide(overbet, "check")  # in place of the overbet to which the other folded
-    while turns := game.next():
-        played.extend(game.play_record(turn) for turn in turns)
+    (limp,) = game.next_turns()
+    played.append(game.play_recorded_action(limp))
+    (option,) = game.next_turns()
+    played.append(game.play_recorded_action(option))
+    (first,) = game.next_turns()
+    game.apply_decision(first, "check")
+    (overbet,) = game.next_turns()
+    game.apply_decision(overbet, "check")  # in place of the overbet to which the other folded
+    while turns := game.next_turns():
+        played.extend(game.play_recorded_action(turn) for turn in turns)
     assert played == ["call", "check", "check", "check", "check", "check"]
 
 
@@ -185,7 +185,7 @@ def test_crazy_pineapple_lets_all_who_are_in_discard_after_the_flop() -> None:
 
 def test_a_file_of_one_hand_is_read_too() -> None:
     text = RECORDS["made 4"].history.dumps()
-    (record,) = records.parse(text, "one")
+    (record,) = records.parse_hands(text, "one")
     assert (record.name, record.bets) == ("one 1", RECORDS["made 4"].bets)
 
 

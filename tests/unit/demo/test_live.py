@@ -11,21 +11,21 @@ from typing import Any
 import pytest
 
 from actors.broker.memory import MemoryBroker, MemoryTransport
-from actors.broker.topology import DECISIONS, EVENTS, common
-from actors.broker.transport import Binding, ConnectionLost, Exchange, Message, Queue, Topology
+from actors.broker.topology import DECISIONS, EVENTS, shared_topology
+from actors.broker.transport import Binding, ConnectionLostError, Exchange, Message, Queue, Topology
 from actors.demo import game, records, script
-from actors.demo.engine import Engine, rehearse
-from actors.demo.events import Sent
-from actors.demo.live import Live, NoWorkerError, PacedClock, Tally, embedded
+from actors.demo.engine import Engine, run_in_virtual_time
+from actors.demo.events import InputEvent
+from actors.demo.live import LiveRun, NoWorkerError, RunRecorder, ScaledClock, run_embedded_worker
 from actors.demo.runner import START
-from actors.policy import bundled
+from actors.policy import load_bundled
 from actors.shard.shard import Shard
 from statecharts.base.states import Trigger
 from statecharts.base.time import SECOND
 
-KNOWN = bundled()
-RECORDS = {record.name: record for record in records.bundled()}
-A_FEW = game.all_of(
+KNOWN = load_bundled()
+RECORDS = {record.name: record for record in records.load_bundled_hands()}
+A_FEW = game.deal_balanced(
     [RECORDS[name] for name in ("made 4", "made 9", "real 1", "crazy_pineapple 2")], 4
 )
 
@@ -36,11 +36,11 @@ def engine() -> Engine:
     )
 
 
-async def play_embedded(speed: float) -> Tally:
-    one, tally, clock = engine(), Tally(), PacedClock(START, speed)
-    clock.hold(one.next())
-    async with embedded(KNOWN, clock) as connection:
-        await Live(one, connection, clock, [tally], clock.hold).run()
+async def play_embedded(speed: float) -> RunRecorder:
+    one, tally, clock = engine(), RunRecorder(), ScaledClock(START, speed)
+    clock.hold(one.next_time())
+    async with run_embedded_worker(KNOWN, clock) as connection:
+        await LiveRun(one, connection, clock, [tally], clock.hold).run()
     return tally
 
 
@@ -54,9 +54,9 @@ def _by_table(lines: Iterable[bytes]) -> dict[str, list[bytes]]:
 
 @pytest.mark.parametrize("speed", [400, 3000])
 async def test_the_embedded_run_is_the_rehearsed_one_at_any_speed(speed: float) -> None:
-    rehearsed = Tally()
-    for each in rehearse(engine(), Shard(KNOWN)):
-        if isinstance(each, Sent):
+    rehearsed = RunRecorder()
+    for each in run_in_virtual_time(engine(), Shard(KNOWN)):
+        if isinstance(each, InputEvent):
             rehearsed.sent(each)
         else:
             rehearsed.received(each.cloudevent())
@@ -105,14 +105,14 @@ class Pretender:
         task.add_done_callback(self._tasks.discard)
 
 
-async def play_with(answer: Mapping[str, Any] | None) -> Tally:
-    one, tally, clock = engine(), Tally(), PacedClock(START, 5000)
+async def play_with(answer: Mapping[str, Any] | None) -> RunRecorder:
+    one, tally, clock = engine(), RunRecorder(), ScaledClock(START, 5000)
     broker = MemoryBroker(clock)
     pretender = Pretender(broker, answer)
     await pretender.start()
     connection = await MemoryTransport(broker).connect()
-    clock.hold(one.next())
-    await Live(one, connection, clock, [tally], clock.hold).run()
+    clock.hold(one.next_time())
+    await LiveRun(one, connection, clock, [tally], clock.hold).run()
     return tally
 
 
@@ -137,32 +137,32 @@ async def test_decisions_about_other_tables_are_let_pass() -> None:
 
 
 async def test_without_a_service_the_demo_says_what_to_run() -> None:
-    clock = PacedClock(START, 5000)
+    clock = ScaledClock(START, 5000)
     connection = await MemoryTransport(MemoryBroker(clock)).connect()
     with pytest.raises(NoWorkerError, match="seatwarden run"):
-        await Live(engine(), connection, clock, [], clock.hold).run()
+        await LiveRun(engine(), connection, clock, [], clock.hold).run()
 
 
 async def test_where_all_workers_have_stopped_it_says_the_same() -> None:
-    clock = PacedClock(START, 5000)
+    clock = ScaledClock(START, 5000)
     connection = await MemoryTransport(MemoryBroker(clock)).connect()
-    await connection.declare(common())
+    await connection.declare(shared_topology())
     with pytest.raises(NoWorkerError, match="no worker is there: run `seatwarden run`"):
-        await Live(engine(), connection, clock, [], clock.hold).run()
+        await LiveRun(engine(), connection, clock, [], clock.hold).run()
 
 
 async def test_a_lost_connection_ends_the_demo_even_while_it_waits() -> None:
-    clock = PacedClock(START, 1)
+    clock = ScaledClock(START, 1)
     broker = MemoryBroker(clock)
     await Pretender(broker, None).start()
     connection = await MemoryTransport(broker).connect()
     asyncio.get_running_loop().call_later(0.1, broker.stop)
-    with pytest.raises(ConnectionLost):
-        await Live(engine(), connection, clock, [], clock.hold).run()
+    with pytest.raises(ConnectionLostError):
+        await LiveRun(engine(), connection, clock, [], clock.hold).run()
 
 
 async def test_a_paced_clock_waits_for_what_is_held() -> None:
-    clock = PacedClock(START, 1000)
+    clock = ScaledClock(START, 1000)
     clock.hold(START + SECOND)
     await asyncio.sleep(0.01)
     for _ in range(10):
@@ -175,6 +175,6 @@ async def test_a_paced_clock_waits_for_what_is_held() -> None:
 
 
 async def test_a_paced_clock_loses_no_deadline_when_the_process_stands_still() -> None:
-    clock = PacedClock(START, 1000)
+    clock = ScaledClock(START, 1000)
     await asyncio.sleep(0.05)  # 50 s of its time, at which nobody looks
     assert clock.now() <= START + SECOND

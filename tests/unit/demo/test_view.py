@@ -16,11 +16,11 @@ from typer.testing import CliRunner
 from actors import policy as policies
 from actors.broker.clock import VirtualClock
 from actors.demo import game, records, script
-from actors.demo.engine import Engine, rehearse
-from actors.demo.events import Sent
+from actors.demo.engine import Engine, run_in_virtual_time
+from actors.demo.events import InputEvent
 from actors.demo.runner import LAST_START, START
-from actors.demo.view import RULE_SUMMARIES, PlainView, View
-from actors.policy.diff import given
+from actors.demo.view import RULE_SUMMARIES, LiveView, PlainView
+from actors.policy.diff import possible_rules
 from actors.shard.shard import Shard
 from statecharts.base.states import State
 from statecharts.base.time import SECOND
@@ -28,31 +28,31 @@ from tests.support.cli import app, invoke
 
 call = partial(invoke, "demo")
 
-KNOWN = policies.bundled()
+KNOWN = policies.load_bundled()
 
 
-def show_all(*watchers: View | PlainView, clock: VirtualClock | None = None) -> list[str]:
+def show_all(*watchers: LiveView | PlainView, clock: VirtualClock | None = None) -> list[str]:
     """Rehearse the demo before watchers; returns what a view looked like now and then."""
-    dealt = game.shuffled(records.bundled(), 6, random.Random(7))
+    dealt = game.deal_shuffled(records.load_bundled_hands(), 6, random.Random(7))
     engine = Engine(
         dealt, run="7", seed=7, pace=script.ACCELERATED, policy=KNOWN.default, start=START,
         last_start=START + LAST_START,
     )  # fmt: skip
     frames = []
-    for number, each in enumerate(rehearse(engine, Shard(KNOWN))):
+    for number, each in enumerate(run_in_virtual_time(engine, Shard(KNOWN))):
         for watcher in watchers:
-            if isinstance(each, Sent):
+            if isinstance(each, InputEvent):
                 watcher.sent(each)
             else:
                 watcher.received(each.cloudevent())
-            if clock and isinstance(watcher, View) and number % 7 == 0:
-                at = each.arrival if isinstance(each, Sent) else each.at
+            if clock and isinstance(watcher, LiveView) and number % 7 == 0:
+                at = each.arrival if isinstance(each, InputEvent) else each.at
                 clock.advance(max(0, at - clock.now()))
                 frames.append(drawn(watcher))
     return frames
 
 
-def drawn(view: View, width: int = 80, height: int = 24) -> str:
+def drawn(view: LiveView, width: int = 80, height: int = 24) -> str:
     console = Console(file=io.StringIO(), width=width, height=height, force_terminal=True,
                       color_system=None)  # fmt: skip
     with console.capture() as capture:
@@ -62,11 +62,11 @@ def drawn(view: View, width: int = 80, height: int = 24) -> str:
 
 def test_the_view_shows_each_state_each_rule_and_fits_the_terminal() -> None:
     clock = VirtualClock(START)
-    frames = show_all(View("seed 7", clock, 564), clock=clock)
+    frames = show_all(LiveView("seed 7", clock, 564), clock=clock)
     shown = "".join(frames)
     for state in set(State) - {State.IDLE, State.AUTO_ACTION}:
         assert f" {state} " in shown
-    for rule in given(KNOWN.default):
+    for rule in possible_rules(KNOWN.default):
         assert rule in shown
         assert RULE_SUMMARIES[rule] in shown
     for frame in frames:
@@ -77,35 +77,35 @@ def test_the_view_shows_each_state_each_rule_and_fits_the_terminal() -> None:
 
 def test_a_countdown_runs_down() -> None:
     clock = VirtualClock(START)
-    view = View("seed 7", clock, 1)
+    view = LiveView("seed 7", clock, 1)
     show = Engine(
-        [[game.Deal(records.bundled()[0])]], run="7", seed=7, pace=script.ACCELERATED,
+        [[game.Deal(records.load_bundled_hands()[0])]], run="7", seed=7, pace=script.ACCELERATED,
         policy=KNOWN.default, start=START,
     )  # fmt: skip
-    while not (sent := show.move()) or sent.name != "turn.started":
+    while not (sent := show.advance()) or sent.trigger != "turn.started":
         if sent:
             view.sent(sent)
     view.sent(sent)
-    seconds = sent.event["data"]["turn_seconds"]
+    seconds = sent.cloud_event["data"]["turn_seconds"]
     clock.advance(sent.arrival - START + 3 * SECOND)
     assert f"{seconds - 3:.1f} s" in drawn(view)
 
 
 def test_a_wide_terminal_is_shown_game_and_board() -> None:
-    view = View("seed 7", VirtualClock(START), 1)
+    view = LiveView("seed 7", VirtualClock(START), 1)
     assert "board" not in drawn(view)
     show_all(view)
     assert "because" in drawn(view, 130, 40)
 
 
 def test_many_tables_leave_room_for_the_decisions() -> None:
-    view = View("every turn", VirtualClock(START), 1)
+    view = LiveView("every turn", VirtualClock(START), 1)
     engine = Engine(
-        game.all_of(records.bundled(), 60), run="7", seed=7, pace=script.REAL,
+        game.deal_balanced(records.load_bundled_hands(), 60), run="7", seed=7, pace=script.REAL_TIME,
         policy=KNOWN.default, start=START,
     )  # fmt: skip
     for _ in range(300):
-        if sent := engine.move():
+        if sent := engine.advance():
             view.sent(sent)
     assert len(drawn(view).splitlines()) < 24
 
@@ -123,7 +123,7 @@ def test_the_demo_ends_with_decisions_of_every_rule_and_none_that_differs(tmp_pa
     result = call("--speed", "1000", "--record", str(file))
     assert result.exit_code == 0, result.output
     assert "0 differ from what `seatwarden simulate` decides" in result.output
-    for rule in given(KNOWN.default):
+    for rule in possible_rules(KNOWN.default):
         assert f"\n{rule} " in result.output
     assert "\x1b" not in result.output
     simulated = CliRunner().invoke(app, ["simulate", str(file)])
@@ -134,7 +134,7 @@ def test_the_demo_ends_with_decisions_of_every_rule_and_none_that_differs(tmp_pa
 
 def test_other_hands_can_be_played_all_of_them(tmp_path: Path) -> None:
     file = tmp_path / "mine.phh"
-    (record,) = (one for one in records.bundled() if one.name == "made 4")
+    (record,) = (one for one in records.load_bundled_hands() if one.name == "made 4")
     file.write_text(record.history.dumps())
     result = call("--hands", str(file), "--speed", "3000")
     assert result.exit_code == 0

@@ -11,13 +11,13 @@ from typer.testing import CliRunner
 
 from actors import policy as policies
 from actors.policy import validation
-from actors.policy.descriptions import HEADINGS, explained, under
-from actors.policy.diff import CONCERNS, differences
+from actors.policy.descriptions import HEADINGS, describe_policy, describe_section
+from actors.policy.diff import KEY_IMPACT, diff_policies
 from statecharts.policies.policy import Policy
 from statecharts.policies.rules import Rule
 from tests.support.cli import app
 
-KNOWN = policies.bundled().by_name
+KNOWN = policies.load_bundled().by_name
 
 
 def call(*arguments: str, status: int = 0) -> str:
@@ -35,7 +35,7 @@ def test_the_list_has_every_bundled_policy_with_formats_and_source() -> None:
 @pytest.mark.parametrize("name", KNOWN)
 def test_what_is_shown_is_the_same_policy(name: str) -> None:
     shown = call("show", name)
-    policy, faults = validation.read(shown)
+    policy, faults = validation.validate_text(shown)
     assert faults == ()
     assert policy == KNOWN[name]
     assert list(yaml.safe_load(shown)) == list(Policy.model_fields)
@@ -175,16 +175,16 @@ def test_a_policy_is_told_in_sentences_with_its_numbers_and_what_is_ours_apart(n
 
 def test_every_assumed_key_that_says_anything_is_told_apart() -> None:
     """Whatever is changed in a file: the sentences of a key that it leaves out are assumed."""
-    policy, _ = validation.read("name: house\ngrace: [{seconds: 10}]\nbuffer_seconds: 1\n")
+    policy, _ = validation.validate_text("name: house\ngrace: [{seconds: 10}]\nbuffer_seconds: 1\n")
     assert policy is not None
     assert {"grace", "buffer_seconds"}.isdisjoint(policy.assumed)
-    told = dict(explained(policy, assumed=False))
+    told = dict(describe_policy(policy, assumed=False))
     assert told == {
         "Extra time": "10 seconds whatever the pot.",
         "Buffer": "1 second between turn time and extra time.",
     }
-    both = {*told, *dict(explained(policy, assumed=True))}
-    assert both == {heading for heading in HEADINGS if under(heading, policy) != "-"}
+    both = {*told, *dict(describe_policy(policy, assumed=True))}
+    assert both == {heading for heading in HEADINGS if describe_section(heading, policy) != "-"}
 
 
 def test_what_stands_in_a_file_and_is_named_as_assumed_is_so_its_parts_too() -> None:
@@ -192,11 +192,11 @@ def test_what_stands_in_a_file_and_is_named_as_assumed_is_so_its_parts_too() -> 
         "name: house\ngrace: [{seconds: 10}]\nbuffer_seconds: 0\n"
         "budget: {seconds: 60, per: table}\nassumed: [budget.per]\n"
     )
-    policy, _ = validation.read(text)
+    policy, _ = validation.validate_text(text)
     assert policy is not None
-    assert "60 seconds" in dict(explained(policy, assumed=False))["Budget"]
-    assert "for one table" in dict(explained(policy, assumed=True))["Budget"]
-    assert "for one table, also if he leaves it and comes back (assumed)." in under(
+    assert "60 seconds" in dict(describe_policy(policy, assumed=False))["Budget"]
+    assert "for one table" in dict(describe_policy(policy, assumed=True))["Budget"]
+    assert "for one table, also if he leaves it and comes back (assumed)." in describe_section(
         "Budget", policy
     )
 
@@ -274,16 +274,16 @@ def test_a_file_that_may_not_be_read_is_told_in_a_line(
 
 
 def test_every_key_has_a_heading_and_rules_that_it_concerns() -> None:
-    assert CONCERNS.keys() == Policy.model_fields.keys() - {"name", "source", "assumed"}
-    assert {heading for heading, _ in CONCERNS.values()} == HEADINGS.keys()
-    told = {rule for _, rules in CONCERNS.values() for rule in rules}
+    assert KEY_IMPACT.keys() == Policy.model_fields.keys() - {"name", "source", "assumed"}
+    assert {heading for heading, _ in KEY_IMPACT.values()} == HEADINGS.keys()
+    told = {rule for _, rules in KEY_IMPACT.values() for rule in rules}
     assert told == set(Rule)
 
 
 @pytest.mark.parametrize("one", KNOWN)
 @pytest.mark.parametrize("other", KNOWN)
 def test_policies_that_differ_differ_under_a_heading(one: str, other: str) -> None:
-    found = [*differences(KNOWN[one], KNOWN[other])]
+    found = [*diff_policies(KNOWN[one], KNOWN[other])]
     assert bool(found) == (one != other)
     assert all(each.rules or each.keys in (("advice",), ("storm",)) for each in found)
 

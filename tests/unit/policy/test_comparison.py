@@ -21,7 +21,7 @@ from statecharts.policies.policy import Policy
 from tests.support.cli import app
 from tests.support.recordings import demo_recording
 
-KNOWN = policies.bundled().by_name
+KNOWN = policies.load_bundled().by_name
 START = from_rfc3339("2026-03-01T20:00:00Z")
 LONGER = Policy.model_validate({"name": "longer", "grace": [{"seconds": 60}]})
 
@@ -189,7 +189,7 @@ def test_vacating_the_seat_cancels_the_turn() -> None:
 
 def test_connected_timeout_can_be_left_to_the_engine() -> None:
     lenient = Policy.model_validate(
-        {"name": "lenient", "grace": [{"seconds": 15}], "connected_but_silent": "engine"}
+        {"name": "lenient", "grace": [{"seconds": 15}], "on_connected_timeout": "engine"}
     )
     events: list[EventSpec] = [*FOLDED[:2], (60, "turn.acted", {"by": "engine"})]
     comparison = compared(events, "adda52", lenient)
@@ -257,7 +257,7 @@ def test_replay_of_the_demo_agrees_with_simulate() -> None:
     assert len(replayed) > 20
     assert replayed == {
         (output.table_id, output.turn_id): (output.action, output.rule, output.at)
-        for output in simulate.outputs(events, Shard(policies.bundled()))
+        for output in simulate.run_outputs(events, Shard(policies.load_bundled()))
         if isinstance(output, DecisionMade)
     }
 

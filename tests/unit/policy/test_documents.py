@@ -23,7 +23,7 @@ BOMB = (
 
 
 def told(text: str) -> list[tuple[int, str, str]]:
-    policy, faults = validation.read(text)
+    policy, faults = validation.validate_text(text)
     assert policy is None
     return [(fault.line, fault.key, fault.reason) for fault in faults]
 
@@ -39,7 +39,7 @@ def test_a_pipe_is_no_file_and_nobody_waits_for_it(tmp_path: Path) -> None:
     with pytest.raises(ScenarioError, match="a pipe, a socket or a device"):
         scenarios.load(pipe)
     with pytest.raises(PolicyError, match="a pipe, a socket or a device"):
-        policies.for_service(str(pipe))
+        policies.load_for_service(str(pipe))
 
 
 def test_a_folder_is_no_file(tmp_path: Path) -> None:
@@ -77,7 +77,7 @@ def test_a_short_text_that_stands_for_a_huge_one_is_refused_at_once(tmp_path: Pa
     )
     with pytest.raises(ScenarioError, match=r"bomb\.yaml:1: .*anchors and aliases"):
         scenarios.load(file)
-    assert registry.read_folder(tmp_path).faults == (fault,)
+    assert registry.read_folder(tmp_path).problems == (fault,)
 
 
 def test_merged_keys_are_refused_with_their_line() -> None:
@@ -187,7 +187,7 @@ def test_everything_is_a_fault_of_its_line() -> None:
         "  seconds: 30\n"
         "  per: hand\n"
         "  refill_every_hands: 3\n"
-        "grace_counts_from: loss\n"
+        "grace_starts_at: loss\n"
     )
     assert [(line, key) for line, key, _ in faults] == [
         (3, "grace, number 1"),
@@ -240,7 +240,7 @@ def test_what_can_have_no_effect_is_refused(line: str, key: str) -> None:
     ],
 )
 def test_what_may_have_an_effect_is_not(line: str) -> None:
-    policy, faults = validation.read(f"name: x\ngrace: [{{seconds: 15}}]\n{line}\n")
+    policy, faults = validation.validate_text(f"name: x\ngrace: [{{seconds: 15}}]\n{line}\n")
     assert faults == ()
     assert policy is not None
 
@@ -262,15 +262,17 @@ def test_a_policy_that_a_journal_has_kept_is_read_whatever_files_may_say_since()
         "max_seconds_after_return": 9000,
         "covers_formats": ["cash", "cash"],
     }
-    policy = Policy.kept(keys)
-    assert policy.grace_for(1, 1, 0) == 7_200_000_000
+    policy = Policy.from_journal(keys)
+    assert policy.grace_period(1, 1, 0) == 7_200_000_000
     with pytest.raises(ValueError, match="5 validation errors"):
         Policy.model_validate(keys)
 
 
 def test_what_is_assumed_changes_no_digest() -> None:
     text = "name: x\ngrace: [{seconds: 20}]\n"
-    plain, marked = (validation.read(text + more)[0] for more in ("", "assumed: [grace]\n"))
+    plain, marked = (
+        validation.validate_text(text + more)[0] for more in ("", "assumed: [grace]\n")
+    )
     assert plain is not None
     assert marked is not None
     assert plain.digest == marked.digest

@@ -14,7 +14,7 @@ from tests.support.cli import app
 
 HOUSE = "name: house\ngrace: [{seconds: 10}]\n"
 SLOW = "name: adda52\ngrace: [{seconds: 100}]\n"
-BUNDLED = policies.bundled().by_name
+BUNDLED = policies.load_bundled().by_name
 TURN = (
     '{"specversion": "1.0", "id": "1", "source": "/e", "type": "seatwarden.turn.started.v1",'
     ' "time": "2026-01-01T00:00:00Z", "subject": "t1/1", "data": {"hand_id": "h", "turn_id": "u",'
@@ -32,7 +32,7 @@ def call(*arguments: str, given: str = "", folder: Path | str | None = None) -> 
 
 def faults(folder: Path, default: str = "adda52") -> list[str]:
     with pytest.raises(PolicyError) as error:
-        policies.for_service(default, folder)
+        policies.load_for_service(default, folder)
     return str(error.value).splitlines()
 
 
@@ -43,10 +43,10 @@ def taken_by(file: Path) -> str:
 def test_the_files_of_a_folder_are_at_hand_beside_the_bundled_ones(tmp_path: Path) -> None:
     (tmp_path / "one.yaml").write_text(HOUSE)
     (tmp_path / "two.yml").write_text("name: another\ngrace: []\n")
-    known = policies.for_service("adda52", tmp_path)
+    known = policies.load_for_service("adda52", tmp_path)
     assert known.by_name.keys() == {*BUNDLED, "house", "another"}
     assert known.default is BUNDLED["adda52"]
-    assert policies.for_service("house", tmp_path).default.name == "house"
+    assert policies.load_for_service("house", tmp_path).default.name == "house"
 
 
 def test_what_is_no_policy_file_of_the_folder_is_left_alone(tmp_path: Path) -> None:
@@ -54,12 +54,12 @@ def test_what_is_no_policy_file_of_the_folder_is_left_alone(tmp_path: Path) -> N
         (tmp_path / name).write_text("nonsense: [")
     (tmp_path / "scenarios").mkdir()
     (tmp_path / "scenarios" / "house.yaml").write_text("scenarios: []")
-    assert policies.for_service("adda52", tmp_path).by_name == BUNDLED
+    assert policies.load_for_service("adda52", tmp_path).by_name == BUNDLED
 
 
 def test_a_file_of_a_bundled_name_stands_for_the_bundled_policy(tmp_path: Path) -> None:
     (tmp_path / "ours.yaml").write_text(SLOW)
-    known = policies.for_service("adda52", tmp_path)
+    known = policies.load_for_service("adda52", tmp_path)
     assert known.by_name.keys() == BUNDLED.keys()
     assert known.default.grace[0].seconds == 100
 
@@ -110,7 +110,7 @@ def test_a_default_file_may_stand_in_the_folder_and_may_not_take_a_name_of_it(
     (tmp_path / "link.yaml").symlink_to(folder / "house.yaml")
     (tmp_path / "draft.yaml").write_text(f"source: here\n{HOUSE}")
     for same in (folder / "house.yaml", tmp_path / "link.yaml"):
-        assert policies.for_service(str(same), folder).default.name == "house"
+        assert policies.load_for_service(str(same), folder).default.name == "house"
     assert faults(folder, str(tmp_path / "draft.yaml")) == [
         f"{tmp_path}/draft.yaml:2: name: {taken_by(folder / 'house.yaml')}"
     ]

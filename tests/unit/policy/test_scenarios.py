@@ -22,7 +22,7 @@ CASES = [
 
 @pytest.mark.parametrize(("known", "case"), CASES)
 def test_all_comes_as_expected(known: Policies, case: Scenario) -> None:
-    assert scenarios.play(case, known) == []
+    assert scenarios.run_scenario(case, known) == []
 
 
 ONE = """
@@ -56,7 +56,7 @@ def test_a_wrong_expectation_fails(tmp_path: Path, wrong: str) -> None:
     file = tmp_path / "one.yaml"
     file.write_text(ONE.format(wrong))
     known, [case] = scenarios.load(file)
-    assert [difference.what for difference in scenarios.play(case, known)] == [
+    assert [difference.kind for difference in scenarios.run_scenario(case, known)] == [
         wrong.partition(":")[0]
     ]
 
@@ -75,7 +75,7 @@ def test_a_right_expectation_passes(tmp_path: Path, right: str) -> None:
     file = tmp_path / "one.yaml"
     file.write_text(ONE.format(right if right[0] != "{" else right[1:-1].replace("], ", "]\n    ")))
     known, [case] = scenarios.load(file)
-    assert scenarios.play(case, known) == []
+    assert scenarios.run_scenario(case, known) == []
 
 
 @pytest.mark.parametrize(
@@ -143,4 +143,4 @@ def test_a_policy_may_stand_in_the_file_or_beside_it(tmp_path: Path) -> None:
             "    decisions: [[23, fold, {rule: grace-expired}]]\n"
         )
         known, [case] = scenarios.load(file)
-        assert scenarios.play(case, known) == []
+        assert scenarios.run_scenario(case, known) == []

@@ -10,7 +10,7 @@ import yaml
 import statecharts
 from actors import policy as policies
 from actors.policy import PolicyError, validation
-from statecharts.policies.fields import GraceStep
+from statecharts.policies.fields import GraceTier
 from statecharts.policies.policy import Policy
 
 MALFORMED = [
@@ -123,7 +123,7 @@ MALFORMED = [
 def test_a_malformed_file_is_told_with_line_key_and_reason(
     text: str, fault: tuple[int, str, str]
 ) -> None:
-    policy, faults = validation.read(text)
+    policy, faults = validation.validate_text(text)
     assert policy is None
     assert faults == (fault,)
 
@@ -131,17 +131,17 @@ def test_a_malformed_file_is_told_with_line_key_and_reason(
 CONTRADICTIONS = [
     ("grace: []", "buffer_seconds: 3", "the buffer stands before the grace"),
     ("grace: []", "free_check: after_grace", "use at_turn_end or never"),
-    ("grace: []", "time_bank_while_away: in_grace_branch", "use always, never or"),
-    ("grace: []", "grace_needs: nothing", "has no effect"),
-    ("grace: []", "pot_that_counts: main", "has no effect"),
+    ("grace: []", "time_bank_while_disconnected: if_grace_eligible", "use always, never or"),
+    ("grace: []", "grace_eligibility: nothing", "has no effect"),
+    ("grace: []", "grace_pot_basis: main", "has no effect"),
     ("grace: []", "buffer_for: away", "has no effect"),
     ("grace: []", "max_seconds_after_return: 10", "has no effect"),
-    ("grace: []", "away_before_turn: no_grace", "has no effect"),
-    ("grace: []", "grace_counts_from: loss", "has no effect"),
+    ("grace: []", "disconnected_before_turn: no_grace", "has no effect"),
+    ("grace: []", "grace_starts_at: loss", "has no effect"),
     ("grace: []", "grace_uses_per_turn: 1", "has no effect"),
     ("grace: []", "grace_uses_per_hand: 1", "has no effect"),
     ("grace: []", "budget: {seconds: 9, per: hand}", "has no effect"),
-    ("grace: [{seconds: 15}]", "grace_counts_from: loss", "set buffer_seconds to 0"),
+    ("grace: [{seconds: 15}]", "grace_starts_at: loss", "set buffer_seconds to 0"),
     (
         "{grace: [{seconds: 15}], buffer_seconds: 0",
         "budget: {seconds: 9, per: hand, refill_every_hands: 2}",
@@ -162,7 +162,7 @@ CONTRADICTIONS = [
         "advice: [{advise: vacate, after_hands: 2}, {advise: vacate, after_hands: 2}]",
         "has no effect",
     ),
-    ("grace: [{seconds: 15}]", "pot_that_counts: main", "the size of the pot decides nothing"),
+    ("grace: [{seconds: 15}]", "grace_pot_basis: main", "the size of the pot decides nothing"),
     ("{grace: [{seconds: 15}], buffer_seconds: 0", "buffer_for: away", "there is no buffer"),
 ]
 
@@ -173,18 +173,18 @@ def test_what_contradicts_itself_is_refused_with_key_and_reason(
 ) -> None:
     lines = ["name: x", *grace.removeprefix("{").split(", buffer_"), key]
     lines = [f"buffer_{line}" if line.startswith("seconds") else line for line in lines]
-    _, [fault] = validation.read("\n".join(lines))
+    _, [fault] = validation.validate_text("\n".join(lines))
     assert (fault.line, fault.key.partition(",")[0]) == (len(lines), key.partition(":")[0])
     assert reason in fault.reason
 
 
 def test_every_fault_of_a_file_is_told_in_order_of_lines() -> None:
     text = "name: X\ngrace: []\ncolour: red\ngrace_needs: nothing\nbuffer_seconds: 3\nfree_check: 1"
-    _, faults = validation.read(text)
+    _, faults = validation.validate_text(text)
     assert [(fault.line, fault.key) for fault in faults] == [
         (1, "name"),
         (3, "colour"),
-        (4, "grace_needs"),
+        (4, "grace_eligibility"),
         (5, "buffer_seconds"),
         (6, "free_check"),
     ]
@@ -198,34 +198,34 @@ def test_a_file_that_the_service_is_to_use_is_refused_with_the_lines(tmp_path: P
 
 
 def test_without_a_grace_the_keys_that_belong_to_it_need_not_be_given() -> None:
-    policy, _ = validation.read("name: x\ngrace: []\n")
+    policy, _ = validation.validate_text("name: x\ngrace: []\n")
     assert policy is not None
-    assert (policy.buffer_seconds, policy.time_bank_while_away) == (0, "never")
+    assert (policy.buffer_seconds, policy.time_bank_while_disconnected) == (0, "never")
     kept = policy.model_dump(mode="json", exclude_defaults=True)  # as the journal keeps it
     assert Policy.model_validate(kept).digest == policy.digest
 
 
-@pytest.mark.parametrize("name", policies.bundled().by_name)
+@pytest.mark.parametrize("name", policies.load_bundled().by_name)
 def test_a_bundled_policy_says_where_it_comes_from_and_has_its_scenarios(name: str) -> None:
     folder = Path(statecharts.__file__).parent / "policies"
-    assert policies.bundled().by_name[name].source
+    assert policies.load_bundled().by_name[name].source
     file = yaml.safe_load((folder / "scenarios" / f"{name}.yaml").read_text())
     assert file["policy"] == name
 
 
 def test_adda52_is_all_defaults() -> None:
-    adda52 = policies.bundled().default
+    adda52 = policies.load_bundled().default
     given = adda52.model_dump(exclude_defaults=True, exclude={"name", "source", "assumed", "grace"})
     assert given == {}
 
 
 def test_steps_are_for_pots_below_or_up_to_their_bound() -> None:
     ladder = (
-        GraceStep(pot_below_big_blinds=5, seconds=10),
-        GraceStep(pot_at_most_big_blinds=5, seconds=20),
-        GraceStep(pot_at_most_big_blinds=100, turn_time_factor=1.5),
-        GraceStep(turn_time_factor=3),
+        GraceTier(pot_below_big_blinds=5, seconds=10),
+        GraceTier(pot_at_most_big_blinds=5, seconds=20),
+        GraceTier(pot_at_most_big_blinds=100, turn_time_factor=1.5),
+        GraceTier(turn_time_factor=3),
     )
     policy = Policy(name="x", grace=ladder)
-    given = [policy.grace_for(pot, 100, 20_000_000) for pot in (499, 500, 501, 10_000, 10_001)]
+    given = [policy.grace_period(pot, 100, 20_000_000) for pot in (499, 500, 501, 10_000, 10_001)]
     assert [one / 1_000_000 for one in given] == [10, 20, 30, 30, 60]

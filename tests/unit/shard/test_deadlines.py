@@ -6,7 +6,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from actors.shard.snapshots import SeatKey
-from actors.shard.store import Deadlines
+from actors.shard.store import DeadlineQueue
 
 
 @given(
@@ -20,7 +20,7 @@ def test_deadlines_come_in_order_of_instant_table_and_seat(
     changes: list[tuple[str, int, int | None]],
 ) -> None:
     running: dict[SeatKey, int] = {}
-    deadlines = Deadlines(running.get)
+    deadlines = DeadlineQueue(running.get)
 
     def move(key: SeatKey, instant: int | None) -> None:
         before = running.pop(key, None)
@@ -41,7 +41,7 @@ def test_deadlines_come_in_order_of_instant_table_and_seat(
 
 def test_the_heap_stays_bounded_however_often_a_deadline_moves() -> None:
     running: dict[SeatKey, int] = {}
-    deadlines = Deadlines(running.get)
+    deadlines = DeadlineQueue(running.get)
     for instant in range(10_000):
         before = running.get(("t1", 1))
         running["t1", 1] = instant

@@ -14,12 +14,12 @@ from actors.shard.shard import Shard, Verdict
 from statecharts.base.time import SECOND, from_rfc3339, to_rfc3339
 from statecharts.messages.events import decode
 from statecharts.messages.outputs import DecisionMade, Output, SeatChanged
-from statecharts.messages.traces import Trace
-from statecharts.model.context import Interruption
+from statecharts.messages.traces import TraceContext
+from statecharts.model.context import Outage
 from statecharts.model.seat import Seat
 from statecharts.policies.policy import Policies, Policy
 
-KNOWN = policies.bundled()
+KNOWN = policies.load_bundled()
 BEGAN = from_rfc3339("2026-03-01T12:00:00Z")
 FOR_EVER = 1 << 62
 START = "00-" + "a" * 32 + "-" + "1" * 16 + "-01"
@@ -35,7 +35,7 @@ def unchanged(shard: Shard) -> Shard:
 
 def restarted(shard: Shard) -> Shard:
     """A shard of another worker, who has nothing but the journal's JSON."""
-    plain = json.loads(json.dumps(pictures.dump(shard.picture())))
+    plain = json.loads(json.dumps(pictures.dump(shard.snapshot())))
     other = Shard(KNOWN)
     other.restore(pictures.load(plain, KNOWN.by_digest))
     return other
@@ -89,12 +89,12 @@ class Played:
 
     def finish(self) -> list[Output]:
         self.told += self.shard.fire(FOR_EVER)
-        assert self.shard.faults == []
+        assert self.shard.internal_errors == []
         return self.told
 
     @property
     def seat(self) -> Seat:
-        [known] = self.shard.picture().seats.values()
+        [known] = self.shard.snapshot().seats.values()
         assert known is not None
         return known.value
 
@@ -114,8 +114,8 @@ def whole(restart: Restart, state: str = "a=1") -> Played:
 def test_a_decision_goes_on_in_the_trace_of_its_turn() -> None:
     told = whole(unchanged).told
     [decision] = [one for one in told if isinstance(one, DecisionMade)]
-    assert decision.trace == Trace(START, "a=1").through(decision.id()[:16])
-    event = json.loads(decision.encoded())
+    assert decision.trace == TraceContext(START, "a=1").with_span(decision.id()[:16])
+    event = json.loads(decision.encode())
     assert event["traceparent"] == f"00-{'a' * 32}-{decision.id()[:16]}-01"
     assert event["tracestate"] == "a=1"
     changes = [one for one in told if isinstance(one, SeatChanged)]
@@ -141,8 +141,8 @@ def test_the_seat_keeps_the_span_of_the_start_and_the_loss() -> None:
 
 
 def test_after_any_restart_the_bytes_are_the_same() -> None:
-    assert [one.encoded() for one in whole(restarted).told] == [
-        one.encoded() for one in whole(unchanged).told
+    assert [one.encode() for one in whole(restarted).told] == [
+        one.encode() for one in whole(unchanged).told
     ]
 
 
@@ -152,7 +152,7 @@ def test_without_a_trace_nothing_is_said_of_one() -> None:
     played.lose(5)
     for output in played.finish():
         assert output.trace is None
-        assert not {"traceparent", "tracestate"} & json.loads(output.encoded()).keys()
+        assert not {"traceparent", "tracestate"} & json.loads(output.encode()).keys()
 
 
 def test_traces_change_nothing_else() -> None:
@@ -228,10 +228,10 @@ def test_a_refusal_and_an_uncovered_turn_are_told_in_their_trace() -> None:
     tournament = {**data, "format": "tournament", **betting}
     played.tell(0, "turn.started", tournament, traceparent=START)
     empty = {**data, "turn_id": "u2", "format": "cash", **betting, "stack": 0}
-    assert played.tell(1, "turn.started", empty, traceparent=LOSS) is Verdict.REFUSED
+    assert played.tell(1, "turn.started", empty, traceparent=LOSS) is Verdict.REJECTED
     uncovered, refusal = played.told
-    assert uncovered.trace == Trace(START).through(uncovered.span_id)
-    assert refusal.trace == Trace(LOSS).through(refusal.span_id)
+    assert uncovered.trace == TraceContext(START).with_span(uncovered.span_id)
+    assert refusal.trace == TraceContext(LOSS).with_span(refusal.span_id)
 
 
 def test_a_storm_is_told_in_the_trace_of_the_loss_that_made_it() -> None:
@@ -243,12 +243,12 @@ def test_a_storm_is_told_in_the_trace_of_the_loss_that_made_it() -> None:
     told = [one for one in played.told if one.name == "connection.storm"]
     assert told
     for one in told:
-        assert one.trace == Trace(LOSS).through(one.span_id)
+        assert one.trace == TraceContext(LOSS).with_span(one.span_id)
 
 
 def test_an_interruption_is_told_in_the_trace_of_the_turn() -> None:
     played = Played()
     played.turn(0, traceparent=START)
-    moved = played.shard.interrupt(Interruption(BEGAN, BEGAN + 30 * SECOND), BEGAN + 27 * SECOND)
+    moved = played.shard.apply_outage(Outage(BEGAN, BEGAN + 30 * SECOND), BEGAN + 27 * SECOND)
     [one] = moved
-    assert one.trace == Trace(START).through(one.span_id)
+    assert one.trace == TraceContext(START).with_span(one.span_id)

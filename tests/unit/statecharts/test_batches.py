@@ -6,7 +6,7 @@ import pytest
 
 from statecharts.messages import events
 from statecharts.messages.batches import MAX_BYTES, MAX_EVENTS, Batch, is_batch, split
-from statecharts.messages.errors import Code, Refusal
+from statecharts.messages.errors import EventRejectedError, RejectionCode
 from tests.support.messages import batch, event
 
 
@@ -17,16 +17,16 @@ def told(body: bytes) -> list[str]:
     for place in range(len(opened)):
         try:
             found.append(opened.event(place).id)
-        except Refusal as refusal:
+        except EventRejectedError as refusal:
             found.append(refusal.code.value)
     return found
 
 
-def refusal_of(body: bytes, place: int | None = None) -> Refusal:
+def refusal_of(body: bytes, place: int | None = None) -> EventRejectedError:
     try:
         opened = Batch(body)
         told = None if place is None else opened.event(place)
-    except Refusal as refusal:
+    except EventRejectedError as refusal:
         return refusal
     pytest.fail(f"taken: {told}")
 
@@ -78,7 +78,7 @@ def test_an_element_is_refused_alone_and_as_it_would_be_by_itself(
     body = batch(event("before"), element, event("after"))
     assert told(body) == ["before", code, "after"]
     assert Batch(body).element(1) == element
-    with pytest.raises(Refusal) as alone:
+    with pytest.raises(EventRejectedError) as alone:
         events.decode(element)
     refused = refusal_of(body, 1)
     assert refused.code is alone.value.code
@@ -107,15 +107,15 @@ def test_an_element_is_refused_alone_and_as_it_would_be_by_itself(
 )
 def test_what_cannot_be_told_apart_is_malformed_as_a_whole(body: bytes) -> None:
     refused = refusal_of(body)
-    assert refused.code is Code.MALFORMED
+    assert refused.code is RejectionCode.MALFORMED
     assert "where one ends" in refused.detail
-    with pytest.raises(Refusal, match="where one ends"):
+    with pytest.raises(EventRejectedError, match="where one ends"):
         split(body)
 
 
 @pytest.mark.parametrize("body", [b"[]", b" [\n] "])
 def test_a_batch_without_events_is_malformed(body: bytes) -> None:
-    assert refusal_of(body).code is Code.MALFORMED
+    assert refusal_of(body).code is RejectionCode.MALFORMED
     assert "without events" in refusal_of(body).detail
 
 
@@ -123,13 +123,13 @@ def test_a_batch_has_limits_of_its_own() -> None:
     for element in (b"{}", b"NaN"):
         assert len(Batch(batch(*[element] * MAX_EVENTS))) == MAX_EVENTS
         refused = refusal_of(batch(*[element] * (MAX_EVENTS + 1)))
-        assert (refused.code, "more than 256" in refused.detail) == (Code.TOO_LARGE, True)
+        assert (refused.code, "more than 256" in refused.detail) == (RejectionCode.TOO_LARGE, True)
     filled = batch(event(), event("e2"))
     filled += b" " * (MAX_BYTES - len(filled))
     assert told(filled) == ["e1", "e2"]
     refused = refusal_of(filled + b" ")
-    assert (refused.code, str(MAX_BYTES) in refused.detail) == (Code.TOO_LARGE, True)
-    with pytest.raises(Refusal, match=str(MAX_BYTES)):
+    assert (refused.code, str(MAX_BYTES) in refused.detail) == (RejectionCode.TOO_LARGE, True)
+    with pytest.raises(EventRejectedError, match=str(MAX_BYTES)):
         split(filled + b" ")
 
 

@@ -13,7 +13,7 @@ from typer.testing import CliRunner
 
 from actors.cli import diagram as diagrams
 from statecharts.base.states import State
-from statecharts.chart import CONNECTION_STATES, OPEN, ROWS, TABLE
+from statecharts.chart import CONNECTION_STATES, OPEN_STATES, TABLE, TRANSITIONS
 from statecharts.diagrams import Format, html, render, stamp
 from statecharts.diagrams.gather import gather
 from statecharts.diagrams.layout import PLACES, ROUTES
@@ -21,20 +21,20 @@ from statecharts.diagrams.picture import OPEN_TURN, Kind, picture
 from statecharts.diagrams.scxml import NAMESPACE
 from statecharts.diagrams.sections import Section
 from statecharts.guards import QUESTIONS
-from statecharts.model.transitions import Line, Row
+from statecharts.model.transitions import TableEntry, Transition
 from statecharts.policies.rules import Action, Rule
 
 needs_graphviz = pytest.mark.skipif(shutil.which("dot") is None, reason="needs Graphviz's dot")
 
 PICTURES = (Format.MERMAID, Format.DOT)
-STEPS = {(row.source.value, row.target.value) for row in ROWS if row.target}
+STEPS = {(row.source.value, row.target.value) for row in TRANSITIONS if row.target}
 
 
-def base(line: Line) -> str:
+def base(line: TableEntry) -> str:
     return line.id.partition(":")[0]
 
 
-def changed(name: str, source: State, **what: object) -> tuple[Line, ...]:
+def changed(name: str, source: State, **what: object) -> tuple[TableEntry, ...]:
     """Give the table with one line changed, where it is for that state."""
     before = next(line for line in TABLE if base(line) == name and line.source is source)
     return tuple(replace(line, **what) if line is before else line for line in TABLE)  # type: ignore[arg-type]
@@ -63,14 +63,14 @@ def test_gathered_lines_have_exactly_the_cells_of_the_table() -> None:
 
 def test_a_cell_that_differs_is_gathered_apart() -> None:
     parts = [entry for entry in gather(OTHER_REASON) if entry.name == "acted-again"]
-    assert [(len(part.states), part.line.why) for part in parts] == [
+    assert [(len(part.states), part.line.description) for part in parts] == [
         (1, "for another reason"),
         (7, "the turn is closed"),
     ]
 
 
 def states_of(cell: str) -> set[str]:
-    words = {"every state": [*State], "every open turn": [*OPEN]}
+    words = {"every state": [*State], "every open turn": [*OPEN_STATES]}
     return {str(state) for part in cell.split(", ") for state in words.get(part, [part])}
 
 
@@ -88,7 +88,7 @@ ROWS_OF_TABLE = markdown_rows()
 
 
 @pytest.mark.parametrize("line", TABLE, ids=lambda line: f"{line.source}-{line.id}")
-def test_every_line_stands_in_the_markdown(line: Line) -> None:
+def test_every_line_stands_in_the_markdown(line: TableEntry) -> None:
     found = [
         cells
         for title, cells in ROWS_OF_TABLE
@@ -96,27 +96,27 @@ def test_every_line_stands_in_the_markdown(line: Line) -> None:
         and cells[-1] == base(line)
         and line.source in states_of(cells[0])
     ]
-    assert [cells[3] for cells in found] == [line.why]
+    assert [cells[3] for cells in found] == [line.description]
 
 
 SCXML = ET.fromstring(render(Format.SCXML))  # noqa: S314 - we have made it
-TRANSITIONS = {
+SCXML_TRANSITIONS = {
     state.attrib["id"]: state.findall(f"{{{NAMESPACE}}}transition")
     for state in SCXML.iter(f"{{{NAMESPACE}}}state")
 }
 
 
 @pytest.mark.parametrize("line", TABLE, ids=lambda line: f"{line.source}-{line.id}")
-def test_every_line_stands_in_the_scxml(line: Line) -> None:
-    around = [OPEN_TURN] if line.source in OPEN else []
+def test_every_line_stands_in_the_scxml(line: TableEntry) -> None:
+    around = [OPEN_TURN] if line.source in OPEN_STATES else []
     found = [
         transition
         for state in ("turn", *around, line.source)
-        for transition in TRANSITIONS[state]
+        for transition in SCXML_TRANSITIONS[state]
         if line.trigger in transition.attrib["event"].split()
-        and transition[0].attrib == {"label": base(line), "expr": repr(line.why)}
+        and transition[0].attrib == {"label": base(line), "expr": repr(line.description)}
     ]
-    target = line.target if isinstance(line, Row) else None
+    target = line.target if isinstance(line, Transition) else None
     assert [transition.get("target") for transition in found] == [target]
 
 
@@ -160,7 +160,7 @@ def drawn_steps(format_: Format) -> set[tuple[str, str]]:
     boxed = [
         (source, target)
         for named, target in edges
-        for source in (OPEN if named == OPEN_TURN else (named,))
+        for source in (OPEN_STATES if named == OPEN_TURN else (named,))
     ]
     passed = [
         (source, target)
@@ -186,7 +186,7 @@ def test_a_picture_has_every_state(format_: Format, state: str) -> None:
 
 @pytest.mark.parametrize("format_", PICTURES)
 def test_a_picture_names_every_decision(format_: Format) -> None:
-    for row in ROWS:
+    for row in TRANSITIONS:
         if row.decision:
             assert f"<b>{' · '.join(row.decision)}</b>" in render(format_)
 
@@ -245,13 +245,13 @@ def test_the_drawing_marks_each_state_and_each_line_that_changes_it() -> None:
     assert sorted(re.findall(r'data-state="(\w+)"', svg)) == sorted(State)
     marked = [mark.split() for mark in re.findall(r'data-lines="([^"]+)"', svg)]
     drawn = {line for lines in marked for line in lines}
-    assert drawn == {row.id for row in ROWS if row.target is not None}
+    assert drawn == {row.id for row in TRANSITIONS if row.target is not None}
 
 
-@pytest.mark.parametrize("row", [row for row in ROWS if row.target], ids=lambda row: row.id)
-def test_the_edges_that_are_marked_with_a_line_lead_where_it_leads(row: Row) -> None:
+@pytest.mark.parametrize("row", [row for row in TRANSITIONS if row.target], ids=lambda row: row.id)
+def test_the_edges_that_are_marked_with_a_line_lead_where_it_leads(row: Transition) -> None:
     edges = [edge for edge in picture().turn.edges if row.id in edge.lines]
-    sources = [OPEN if edge.source == OPEN_TURN else (edge.source,) for edge in edges]
+    sources = [OPEN_STATES if edge.source == OPEN_TURN else (edge.source,) for edge in edges]
     assert row.source in sources[0]
     assert edges[-1].target == row.target
     if len(edges) > 1:

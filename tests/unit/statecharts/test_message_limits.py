@@ -10,13 +10,13 @@ import pytest
 
 from statecharts.messages import batches, events
 from statecharts.messages.batches import Batch
-from statecharts.messages.errors import Code, Refusal
+from statecharts.messages.errors import EventRejectedError, RejectionCode
 from statecharts.messages.events import MAX_DIGITS, decode
 from tests.support.messages import batch, event
 
 
-def code_of(body: bytes) -> tuple[Code, str]:
-    with pytest.raises(Refusal) as caught:
+def code_of(body: bytes) -> tuple[RejectionCode, str]:
+    with pytest.raises(EventRejectedError) as caught:
         decode(body)
     return caught.value.code, caught.value.detail
 
@@ -26,11 +26,11 @@ def test_rejection_identifies_the_event() -> None:
     deep = event(more=json.loads("[" * 20 + "]" * 20))
     opened = Batch(batch(long, deep, event("i" * 257)))
     for index, id_ in enumerate(("e1", "e1", None)):
-        with pytest.raises(Refusal) as refused:
+        with pytest.raises(EventRejectedError) as refused:
             opened.event(index)
         identity = refused.value.identity
         assert (refused.value.code, identity.id, identity.source) == (
-            Code.TOO_LARGE,
+            RejectionCode.TOO_LARGE,
             id_,
             "/engine",
         )
@@ -47,14 +47,14 @@ def test_number_with_too_many_digits(sign: str) -> None:
     assert decode(with_number(sign + "9" * MAX_DIGITS)).id == "e1"
     for many in (MAX_DIGITS + 1, 60_000):
         code, detail = code_of(with_number(sign + "9" * many))
-        assert (code, detail) == (Code.TOO_LARGE, "a number of more than 4300 digits")
+        assert (code, detail) == (RejectionCode.TOO_LARGE, "a number of more than 4300 digits")
 
 
 def test_oversized_number_rejects_only_its_own_event() -> None:
     opened = Batch(batch(with_number("9" * 5000), event("e2")))
-    with pytest.raises(Refusal) as caught:
+    with pytest.raises(EventRejectedError) as caught:
         opened.event(0)
-    assert caught.value.code is Code.TOO_LARGE
+    assert caught.value.code is RejectionCode.TOO_LARGE
     assert opened.event(1).id == "e2"
 
 
@@ -73,7 +73,7 @@ def test_oversized_number_rejects_only_its_own_event() -> None:
 )
 def test_compressed_bodies_are_rejected(name: str, body: bytes) -> None:
     code, detail = code_of(body)
-    assert code is Code.MALFORMED
+    assert code is RejectionCode.MALFORMED
     assert detail == f"compressed ({name}): nothing is decompressed here, send plain JSON in UTF-8"
 
 
@@ -105,11 +105,11 @@ def test_pathological_batches_are_rejected(name: str) -> None:
     assert len(body) <= batches.MAX_BYTES
     try:
         opened = Batch(body)
-    except Refusal as refusal:
-        assert refusal.code in {Code.MALFORMED, Code.TOO_LARGE}  # noqa: PT017 - the batch may also open
+    except EventRejectedError as refusal:
+        assert refusal.code in {RejectionCode.MALFORMED, RejectionCode.TOO_LARGE}  # noqa: PT017 - the batch may also open
     else:
         for index in range(len(opened)):
-            with pytest.raises(Refusal):
+            with pytest.raises(EventRejectedError):
                 opened.event(index)
             assert opened.element(index)
 
@@ -120,7 +120,7 @@ def test_pathological_batches_are_rejected(name: str) -> None:
     ids=["arrays", "objects", "mixed"],
 )
 def test_deep_nesting_is_rejected(body: bytes) -> None:
-    assert code_of(body)[0] is Code.TOO_LARGE
+    assert code_of(body)[0] is RejectionCode.TOO_LARGE
 
 
 def test_oversized_message_is_not_parsed(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -128,8 +128,8 @@ def test_oversized_message_is_not_parsed(monkeypatch: pytest.MonkeyPatch) -> Non
         raise AssertionError("it was parsed")
 
     monkeypatch.setattr("pydantic_core.from_json", never)
-    assert code_of(b"{" + b" " * events.MAX_BYTES)[0] is Code.TOO_LARGE
-    with pytest.raises(Refusal, match="too-large"):
+    assert code_of(b"{" + b" " * events.MAX_BYTES)[0] is RejectionCode.TOO_LARGE
+    with pytest.raises(EventRejectedError, match="too-large"):
         Batch(b"[" + b" " * batches.MAX_BYTES)
 
 

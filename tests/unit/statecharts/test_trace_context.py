@@ -10,9 +10,9 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from statecharts.messages import traces
-from statecharts.messages.errors import Code, Refusal
+from statecharts.messages.errors import EventRejectedError, RejectionCode
 from statecharts.messages.events import decode
-from statecharts.messages.traces import Trace
+from statecharts.messages.traces import TraceContext
 
 TRACE, SPAN = "4bf92f3577b34da6a3ce929d0e0e4736", "00f067aa0ba902b7"
 PARENT = f"00-{TRACE}-{SPAN}-01"
@@ -30,7 +30,7 @@ PARENT = f"00-{TRACE}-{SPAN}-01"
     ],
 )
 def test_a_traceparent_is_passed_on_as_one_of_version_00(told: str, passed_on: str) -> None:
-    assert traces.read(told) == Trace(passed_on)
+    assert traces.parse_trace_context(told) == TraceContext(passed_on)
 
 
 @pytest.mark.parametrize(
@@ -61,7 +61,7 @@ def test_a_traceparent_is_passed_on_as_one_of_version_00(told: str, passed_on: s
     ],
 )
 def test_what_is_no_traceparent_is_left_out(told: object) -> None:
-    assert traces.read(told, "a=1") is None
+    assert traces.parse_trace_context(told, "a=1") is None
 
 
 @pytest.mark.parametrize(
@@ -92,24 +92,24 @@ def test_what_is_no_traceparent_is_left_out(told: object) -> None:
     ],
 )
 def test_a_tracestate_is_passed_on_or_left_out_as_a_whole(told: object, passed_on: str) -> None:
-    assert traces.read(PARENT, told) == Trace(PARENT, passed_on)
+    assert traces.parse_trace_context(PARENT, told) == TraceContext(PARENT, passed_on)
 
 
 @given(st.text(), st.text())
 def test_whatever_text_comes_nothing_but_a_trace_context_goes_on(parent: str, state: str) -> None:
-    found = traces.read(parent, state)
-    assert found is None or traces.read(found.parent, found.state) == found
-    kept = traces.read(PARENT, state)
+    found = traces.parse_trace_context(parent, state)
+    assert found is None or traces.parse_trace_context(found.parent, found.state) == found
+    kept = traces.parse_trace_context(PARENT, state)
     assert kept is not None
-    assert traces.read(PARENT, kept.state) == kept
+    assert traces.parse_trace_context(PARENT, kept.state) == kept
 
 
 def test_a_message_goes_on_in_its_trace_by_another_span() -> None:
-    onward = Trace(PARENT, "a=1").through("b" * 16)
+    onward = TraceContext(PARENT, "a=1").with_span("b" * 16)
     assert (onward.trace_id, onward.span_id, onward.state) == (TRACE, "b" * 16, "a=1")
-    assert traces.read(onward.parent, onward.state) == onward
+    assert traces.parse_trace_context(onward.parent, onward.state) == onward
     assert onward.is_sampled
-    assert not Trace(f"00-{TRACE}-{SPAN}-02").is_sampled
+    assert not TraceContext(f"00-{TRACE}-{SPAN}-02").is_sampled
 
 
 def message(**attributes: Any) -> bytes:
@@ -126,19 +126,21 @@ def message(**attributes: Any) -> bytes:
 def test_an_event_is_taken_whatever_it_calls_its_trace(told: object) -> None:
     assert decode(message(traceparent=told)).trace is None
     assert decode(message(tracestate=told)).trace is None
-    assert decode(message(traceparent=PARENT, tracestate=told)).trace == Trace(PARENT)
+    assert decode(message(traceparent=PARENT, tracestate=told)).trace == TraceContext(PARENT)
 
 
 def test_a_tracestate_may_be_longer_than_other_strings() -> None:
     state = "a=" + "v" * 200 + ",b=" + "v" * 200
-    assert decode(message(traceparent=PARENT, tracestate=state)).trace == Trace(PARENT, state)
-    with pytest.raises(Refusal) as refused:
+    assert decode(message(traceparent=PARENT, tracestate=state)).trace == TraceContext(
+        PARENT, state
+    )
+    with pytest.raises(EventRejectedError) as refused:
         decode(message(another=state))
-    assert refused.value.code is Code.TOO_LARGE
-    assert decode(message(traceparent=PARENT)).identity.trace == Trace(PARENT)
+    assert refused.value.code is RejectionCode.TOO_LARGE
+    assert decode(message(traceparent=PARENT)).identity.trace == TraceContext(PARENT)
 
 
 def test_who_is_refused_unread_is_told_in_his_trace() -> None:
-    with pytest.raises(Refusal) as refused:
+    with pytest.raises(EventRejectedError) as refused:
         decode(message(traceparent=PARENT, tracestate="a=1", type="seatwarden.no.such.v1"))
-    assert refused.value.identity.trace == Trace(PARENT, "a=1")
+    assert refused.value.identity.trace == TraceContext(PARENT, "a=1")

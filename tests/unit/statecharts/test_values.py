@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from actors import policy as policies
-from actors.broker.slots import is_addressed_right, routing_key, slot_of
+from actors.broker.slots import is_routed_correctly, routing_key, slot_of
 from actors.policy import PolicyError
 from statecharts.base import money
 from statecharts.base.money import in_big_blinds
@@ -61,27 +61,27 @@ def test_a_pot_counts_in_big_blinds_exactly() -> None:
 )
 def test_what_is_no_amount_is_refused(amount: object) -> None:
     with pytest.raises(ValueError, match=r"must"):
-        money.check(amount)
+        money.validate_amount(amount)
 
 
 @pytest.mark.parametrize("amount", [10**18, "1" * 19, "0." + "1" * 19])
 def test_more_than_18_significant_digits_are_refused(amount: object) -> None:
     with pytest.raises(ValueError, match="18"):
-        money.check(amount)
+        money.validate_amount(amount)
 
 
 @pytest.mark.parametrize("amount", [10**18 - 1, "0" * 40 + "1" * 18, "0." + "0" * 30 + "1" * 17])
 def test_up_to_18_significant_digits_are_taken(amount: object) -> None:
-    assert money.check(amount) == amount
+    assert money.validate_amount(amount) == amount
 
 
 def test_one_table_has_one_slot() -> None:
     assert (slot_of("table-7"), slot_of("t1")) == (4, 55)
     assert routing_key("a.b").count(".") == 1
-    assert is_addressed_right(routing_key("t1"), "t1")
-    assert is_addressed_right("all", "")
-    assert not is_addressed_right("all", "t1")
-    assert not is_addressed_right("55.x", "")
+    assert is_routed_correctly(routing_key("t1"), "t1")
+    assert is_routed_correctly("all", "")
+    assert not is_routed_correctly("all", "t1")
+    assert not is_routed_correctly("55.x", "")
 
 
 @pytest.mark.parametrize(
@@ -100,7 +100,10 @@ def test_one_table_has_one_slot() -> None:
             ),
             "must grow",
         ),
-        ("{name: x, grace: [{seconds: 1}], away_before_turn: maybe}", "away_before_turn"),
+        (
+            "{name: x, grace: [{seconds: 1}], disconnected_before_turn: maybe}",
+            "disconnected_before_turn",
+        ),
         ("{name: x, grace: [{seconds: 1}], buffer_seconds: .nan}", "buffer_seconds"),
         ("a: [", "not YAML"),
     ],
@@ -121,7 +124,7 @@ def test_an_unknown_policy_is_answered_with_the_names_there_are() -> None:
 
 
 def test_a_policys_digest_tells_its_rules_apart() -> None:
-    policy = policies.bundled().default
+    policy = policies.load_bundled().default
     keys = policy.model_dump()
     slower = Policy.model_validate({**keys, "buffer_seconds": 4.0})
     same = Policy.model_validate({**keys, "source": "elsewhere"})

@@ -15,63 +15,67 @@ from typing import Any, NamedTuple
 
 from actors import policy as policies
 from statecharts import machine
-from statecharts.base.digests import short
+from statecharts.base.digests import digest64
 from statecharts.base.states import State, Trigger
 from statecharts.base.time import SECOND
 from statecharts.chart import TABLE
 from statecharts.guards import QUESTIONS
 from statecharts.machine import Outcome
-from statecharts.messages.errors import Refusal
+from statecharts.messages.errors import EventRejectedError
 from statecharts.messages.events import Event
-from statecharts.messages.payloads import OF_A_TABLE, PAYLOADS, TURNS, Data
-from statecharts.model.context import ANY_GATEWAY, Interruption, Storm, Surroundings
-from statecharts.model.presence import Reset
+from statecharts.messages.payloads import OF_A_TABLE, PAYLOADS, TURN_MODELS, Payload
+from statecharts.model.context import ANY_GATEWAY, Outage, ShardContext, Storm
+from statecharts.model.presence import SessionReset
 from statecharts.model.seat import Seat
-from statecharts.model.step import Interrupted, Step, WakeUp
-from statecharts.model.table import learned
-from statecharts.model.transitions import Line
-from statecharts.policies.policy import WITHOUT_GRACE, Policy
+from statecharts.model.step import OutageDetected, Step, TimerFired
+from statecharts.model.table import apply_table_event
+from statecharts.model.transitions import TableEntry
+from statecharts.policies.policy import NO_GRACE_DEFAULTS, Policy
 
-ADDA52 = policies.bundled().default
+ADDA52 = policies.load_bundled().default
 POLICIES = tuple(
     Policy.model_validate({**ADDA52.model_dump(), **keys})
     for keys in (
         {},
-        {"away_before_turn": "no_grace", "buffer_for": "away"},
-        {"time_bank_while_away": "always", "min_seconds_after_return": 10},
+        {"disconnected_before_turn": "no_grace", "buffer_for": "away"},
+        {"time_bank_while_disconnected": "always", "min_seconds_after_return": 10},
         {
-            "grace_needs": "voluntary_chip",
-            "pot_that_counts": "main",
+            "grace_eligibility": "voluntary_chip",
+            "grace_pot_basis": "main",
             "buffer_seconds": 0,
             "covers_formats": ["cash", "tournament"],
         },
         {
             "grace": [{"pot_at_most_big_blinds": 5, "turn_time_factor": 2}, {"seconds": 25}],
-            "grace_needs": "nothing",
+            "grace_eligibility": "nothing",
             "free_check": "after_grace",
-            "time_bank_while_away": "with_money_in_pot",
-            "connected_but_silent": "engine",
-        },
-        {"free_check": "never", "max_seconds_after_return": 10, "time_bank_while_away": "never"},
-        {
-            "grace": [],
-            **WITHOUT_GRACE,
-            "time_bank_while_away": "always",
-            "covers_discards": [],
-            "connected_but_silent": "engine",
+            "time_bank_while_disconnected": "with_money_in_pot",
+            "on_connected_timeout": "engine",
         },
         {
-            "grace": [],
-            **WITHOUT_GRACE,
             "free_check": "never",
-            "time_bank_while_away": "always",
+            "max_seconds_after_return": 10,
+            "time_bank_while_disconnected": "never",
+        },
+        {
+            "grace": [],
+            **NO_GRACE_DEFAULTS,
+            "time_bank_while_disconnected": "always",
+            "covers_discards": [],
+            "on_connected_timeout": "engine",
+        },
+        {
+            "grace": [],
+            **NO_GRACE_DEFAULTS,
+            "free_check": "never",
+            "time_bank_while_disconnected": "always",
             "covers_bring_ins": True,
             "covers_draws": True,
         },
-        {"covers_bring_ins": True, "covers_draws": True, "connected_but_silent": "engine"},
+        {"covers_bring_ins": True, "covers_draws": True, "on_connected_timeout": "engine"},
         {
             "budget": {"seconds": 30, "per": "table"},
-            "grace_counts_from": "loss",
+            "grace_starts_at": "loss",
             "buffer_seconds": 0,
             "grace_uses_per_turn": 1,
             "free_check": "after_grace",
@@ -81,7 +85,7 @@ POLICIES = tuple(
         },
         {
             "grace_uses_per_hand": 1,
-            "grace_needs": "nothing",
+            "grace_eligibility": "nothing",
             "free_check": "never",
             "all_in_protection": {"uses": 1},
             "away_status": "check_else_fold",
@@ -91,15 +95,15 @@ POLICIES = tuple(
         },
         {
             "grace": [],
-            **WITHOUT_GRACE,
-            "time_bank_while_away": "always",
+            **NO_GRACE_DEFAULTS,
+            "time_bank_while_disconnected": "always",
             "all_in_protection": {"uses": 2},
             "storm": {"hold_seconds": 5},
         },
         {
             "grace": [{"seconds": 1}],
-            "grace_counts_from": "loss",
-            "grace_needs": "nothing",
+            "grace_starts_at": "loss",
+            "grace_eligibility": "nothing",
             "buffer_seconds": 0,
             "free_check": "never",
         },
@@ -119,12 +123,12 @@ class Met:
     """The arguments of a step in which a line applied, and what it gave."""
 
     seat: Seat
-    event: Event | WakeUp | Interrupted
+    event: Event | TimerFired | OutageDetected
     at: int
     reference: int
     policy: Policy
-    around: Surroundings
-    result: Outcome | Refusal
+    around: ShardContext
+    result: Outcome | EventRejectedError
 
     def again(self) -> Outcome:
         """Take the same step once more."""
@@ -137,7 +141,7 @@ class Place(NamedTuple):
     """Where a walk has been, and another can go on."""
 
     seat: Seat
-    around: Surroundings
+    around: ShardContext
     now: int
     policy: Policy
     heard: tuple[Event, ...] = ()
@@ -164,7 +168,7 @@ ASKED = (
 )
 PRECURSORS = {
     Trigger.TURN_STARTED: (Trigger.SEAT_VACATED, Trigger.HAND_ENDED),
-    Trigger.ANSWER: (Trigger.PLAYER_AWAY,),
+    Trigger.AWAY_TIMER: (Trigger.PLAYER_AWAY,),
     Trigger.PLAYER_BACK: (Trigger.PLAYER_AWAY,),
     Trigger.DEADLINE: (Trigger.PLAYER_CONNECTED, Trigger.PLAYER_DISCONNECTED),
 }
@@ -183,7 +187,7 @@ def met() -> dict[str, Met]:
             break
         chance = random.Random(number)
         aim = chance.choice(missing)
-        place = Place(Seat("t1", 1), Surroundings(), START, chance.choice(POLICIES))
+        place = Place(Seat("t1", 1), ShardContext(), START, chance.choice(POLICIES))
         state = aim.source if number % 3 else chance.choice([State.IDLE, State.ACTING])
         if number % 8 and state in places:  # go on from where another walk has been
             candidates = chance.choices([*places[state]], k=chance.choice([1, 30]))
@@ -193,7 +197,7 @@ def met() -> dict[str, Met]:
     return found
 
 
-def _distance(line: Line, answers: tuple[str, ...]) -> int:
+def _distance(line: TableEntry, answers: tuple[str, ...]) -> int:
     """Count the conditions of a line that a place does not meet."""
     known = dict(zip(ASKED, answers, strict=False))
     return sum(
@@ -208,8 +212,8 @@ def _answers(place: Place) -> tuple[str, ...]:
     if seat.turn is None:
         return ("account",) if around.table.accounts else ()
     due = seat.turn.deadline or place.now
-    draft = Step(seat, WakeUp(due, due), due, due, place.policy, around, around.table)
-    still_arrive = bool(seat.turn.at_end) and place.now < (seat.turn.buffer_end or due)
+    draft = Step(seat, TimerFired(due, due), due, due, place.policy, around, around.table)
+    still_arrive = bool(seat.turn.end_snapshots) and place.now < (seat.turn.buffer_end or due)
     return (
         *(QUESTIONS[asked].ask(draft) for asked in ASKED),
         str(still_arrive),
@@ -248,44 +252,47 @@ class _Walk:
             kind = self.chance.random()
             if kind < self.wakes and deadline is not None:
                 self.now = max(self.now, deadline)
-                self.step(WakeUp(deadline, self.now, self.seat.wakes_for), deadline)
+                self.step(TimerFired(deadline, self.now, self.seat.timer_trigger), deadline)
             elif kind < self.wakes + 0.03:
-                wrong = self.chance.choice([Trigger.DEADLINE, Trigger.ANSWER])
-                self.step(WakeUp(self.now - 1, self.now, wrong), self.now)
+                wrong = self.chance.choice([Trigger.DEADLINE, Trigger.AWAY_TIMER])
+                self.step(TimerFired(self.now - 1, self.now, wrong), self.now)
             elif kind < self.wakes + 0.05:
-                storm = Storm.of(self.policy, ANY_GATEWAY, self.now)
+                storm = Storm.begin(self.policy, ANY_GATEWAY, self.now)
                 self.around = self.around._replace(storms=(*self.around.storms, storm)[-4:])
             elif kind < self.wakes + 0.1:
                 start = self.now - self.chance.choice([1, 30]) * SECOND
-                interruption = Interruption(start, self.now + self.chance.choice([0, 30]) * SECOND)
-                self.step(Interrupted(interruption), self.now)
+                interruption = Outage(start, self.now + self.chance.choice([0, 30]) * SECOND)
+                self.step(OutageDetected(interruption), self.now)
             else:
                 self.now += int(self.chance.choice([0, 0.2, 1, 4]) * self.pace * SECOND)
                 while self.seat.deadline is not None and self.seat.deadline < self.now:
                     due = self.seat.deadline
-                    self.step(WakeUp(due, self.now, self.seat.wakes_for), due)
+                    self.step(TimerFired(due, self.now, self.seat.timer_trigger), due)
                 self.step(self.event(), self.now)
 
-    def step(self, event: Event | WakeUp | Interrupted, at: int) -> None:
-        reference = min(at, event.stamp) if isinstance(event, Event) else at
+    def step(self, event: Event | TimerFired | OutageDetected, at: int) -> None:
+        reference = min(at, event.timestamp) if isinstance(event, Event) else at
         if isinstance(event, Event):
             self.learn(event, reference)
         before, around, result = self.seat, self.around, None
         try:
             result = machine.step(before, event, at, reference, self.policy, self.around)
-        except Refusal as refusal:
-            lines: tuple[Line, ...] = tuple(
+        except EventRejectedError as refusal:
+            lines: tuple[TableEntry, ...] = tuple(
                 one
                 for one in TABLE
-                if (one.source, one.trigger, one.why) == (before.state, event.name, refusal.detail)
+                if (one.source, one.trigger, one.description)
+                == (before.state, event.name, refusal.detail)
             )
-            result_or_refusal: Outcome | Refusal = refusal
+            result_or_refusal: Outcome | EventRejectedError = refusal
         else:
-            lines, result_or_refusal = result.lines, result
+            lines, result_or_refusal = result.entries, result
             if result.table is not None:
                 self.around = self.around._replace(table=result.table)
             changed = result.seat.state is not before.state
-            if changed or (result.seat.turn and result.seat.turn.at_end):  # a moved end is rare
+            if changed or (
+                result.seat.turn and result.seat.turn.end_snapshots
+            ):  # a moved end is rare
                 place = Place(result.seat, self.around, self.now, self.policy, self.heard)
                 of_its_state = self.places.setdefault(result.seat.state, {})
                 known = of_its_state.setdefault(_answers(place), [])
@@ -298,10 +305,10 @@ class _Walk:
     def learn(self, event: Event, reference: int) -> None:
         """Note what the shard would note around the seat."""
         if event.seat is None:
-            table = learned(self.around.table, event, reference, self.now)
+            table = apply_table_event(self.around.table, event, reference, self.now)
             self.around = self.around._replace(table=table)
         if event.name is Trigger.GATEWAY_RESET:
-            reset = Reset(short(event.data.gateway), event.stamp, reference)
+            reset = SessionReset(digest64(event.data.gateway), event.timestamp, reference)
             self.around = self.around._replace(resets={reset.source: (reset,)})
 
     def event(self) -> Event:
@@ -319,13 +326,13 @@ class _Walk:
             id="e",
             source=self.chance.choice(["/engine", "/gateway"]),
             name=trigger,
-            stamp=self.now - int(self.chance.choice(self.lags) * SECOND),
+            timestamp=self.now - int(self.chance.choice(self.lags) * SECOND),
             table_id="t1",
             seat=None if of_table else 1,
             data=self.data(trigger),
         )
 
-    def data(self, trigger: Trigger) -> Data:
+    def data(self, trigger: Trigger) -> Payload:
         one_of = self.chance.choice
         hand_id, player_id = (
             one_of(["h1", "h2", f"h{next(self.turns)}"]),
@@ -361,7 +368,7 @@ class _Walk:
                 "format": one_of(["cash", "cash", "cash", "tournament"]),
                 "connected": one_of([None, True, False]),
             }
-            return TURNS[data["kind"]].model_validate(data)
+            return TURN_MODELS[data["kind"]].model_validate(data)
         data = {
             **ids,
             "seconds": one_of([1, 30]),

@@ -16,26 +16,26 @@ from actors import policy as policies
 from actors.broker import streams
 from actors.broker.memory import MemoryBroker, MemoryTransport
 from actors.broker.transport import Connection, Delivery, Message, Queue, Topology
-from actors.shard.snapshots import Known, Picture, SeatKey
+from actors.shard.snapshots import SeatKey, ShardSnapshot, SnapshotEntry
 from actors.worker.journal import (
     Journal,
     JournalError,
-    LeaseLost,
-    Outgoing,
+    LeaseLostError,
+    OutboxEntry,
     Record,
-    begin,
+    initialize_journal,
     reader,
     records,
 )
-from actors.worker.journal.reader import Counting, collector
+from actors.worker.journal.reader import FencingFilter, garbage_collector
 from actors.worker.journal.records import MARKER, RECORD, Entry
-from statecharts.model.context import Interruption
+from statecharts.model.context import Outage
 from statecharts.model.seat import Seat
 from statecharts.model.table import Table
 
 STREAM = "journal"
-KNOWN = policies.bundled()
-EMPTY = Record(Picture({}, {}), sign_of_life=7)
+KNOWN = policies.load_bundled()
+EMPTY = Record(ShardSnapshot({}, {}), last_heartbeat=7)
 
 
 async def connected(broker: MemoryBroker | None = None) -> tuple[MemoryBroker, Connection]:
@@ -45,14 +45,15 @@ async def connected(broker: MemoryBroker | None = None) -> tuple[MemoryBroker, C
     return broker, connection
 
 
-def picture(seats: Iterable[tuple[str, int, int]], gone: Iterable[SeatKey] = ()) -> Picture:
+def picture(seats: Iterable[tuple[str, int, int]], gone: Iterable[SeatKey] = ()) -> ShardSnapshot:
     """Return seats by table, number and `seq`, each with its table."""
-    found: dict[SeatKey, Known[Seat] | None] = {
-        (table, number): Known(Seat(table, number, seq=seq), seq) for table, number, seq in seats
+    found: dict[SeatKey, SnapshotEntry[Seat] | None] = {
+        (table, number): SnapshotEntry(Seat(table, number, seq=seq), seq)
+        for table, number, seq in seats
     }
-    return Picture(
+    return ShardSnapshot(
         {**found, **dict.fromkeys(gone)},
-        {table: Known(Table((seq,)), seq) for table, _, seq in seats},
+        {table: SnapshotEntry(Table((seq,)), seq) for table, _, seq in seats},
     )
 
 
@@ -60,10 +61,10 @@ class Shard:
     """What a shard knows, in a test: it gives changes and looks entries up."""
 
     def __init__(self) -> None:
-        self.seats: dict[SeatKey, Known[Seat] | None] = {}
-        self.tables: dict[str, Known[Table] | None] = {}
+        self.seats: dict[SeatKey, SnapshotEntry[Seat] | None] = {}
+        self.tables: dict[str, SnapshotEntry[Table] | None] = {}
 
-    def take(self, changes: Picture) -> None:
+    def take(self, changes: ShardSnapshot) -> None:
         for key, known in changes.seats.items():
             if known is None:
                 self.seats.pop(key, None)
@@ -71,8 +72,8 @@ class Shard:
                 self.seats[key] = known
         self.tables.update(changes.tables)
 
-    def entries(self, keys: Iterable[Entry]) -> Picture:
-        return Picture(
+    def entries(self, keys: Iterable[Entry]) -> ShardSnapshot:
+        return ShardSnapshot(
             {key: self.seats.get(key) for key in keys if isinstance(key, tuple)},
             {key: self.tables.get(key) for key in keys if isinstance(key, str)},
         )
@@ -80,36 +81,36 @@ class Shard:
 
 async def test_what_is_committed_is_what_the_next_owner_finds() -> None:
     _, connection = await connected()
-    await begin(connection, STREAM, EMPTY)
+    await initialize_journal(connection, STREAM, EMPTY)
     first = Journal(connection, STREAM, "first")
-    assert (await first.open(KNOWN)).sign_of_life == 7
-    outgoing = Outgoing(1, Message("x", "k", b"\xff\x00{", headers={"n": 1, "s": "t"}, id="i"))
+    assert (await first.open(KNOWN)).last_heartbeat == 7
+    outgoing = OutboxEntry(1, Message("x", "k", b"\xff\x00{", headers={"n": 1, "s": "t"}, id="i"))
     record = Record(
-        replace(picture([("t", 1, 5)]), interruptions=(Interruption(1, 2),), mark=9),
+        replace(picture([("t", 1, 5)]), outages=(Outage(1, 2),), watermark=9),
         (outgoing,), 0, ("a", "b"), 10, 8, {"c": 2},
     )  # fmt: skip
     await first.commit(record)
     second = Journal(connection, STREAM, "second")
     found = await second.open(KNOWN)
     assert found.changes == record.changes
-    assert (found.outbox, found.covered, found.trying) == ((outgoing,), ("a", "b"), {"c": 2})
-    assert (found.sign_of_life, found.keep) == (8, 10)
+    assert (found.outbox, found.dedup_keys, found.attempts) == ((outgoing,), ("a", "b"), {"c": 2})
+    assert (found.last_heartbeat, found.dedup_window) == (8, 10)
 
 
 async def test_who_reads_a_later_marker_has_lost_the_shard_and_what_he_wrote_is_void() -> None:
     broker, connection = await connected()
-    await begin(connection, STREAM, EMPTY)
+    await initialize_journal(connection, STREAM, EMPTY)
     first, second = Journal(connection, STREAM, "first"), Journal(connection, STREAM, "second")
     await first.open(KNOWN)
     await first.commit(Record(picture([("t", 1, 1)])))
     await second.open(KNOWN)
     written = len(broker.messages(STREAM))
-    with pytest.raises(LeaseLost):
+    with pytest.raises(LeaseLostError):
         await first.commit(Record(picture([("t", 1, 2)])))
     # What a sleeper had on its way is confirmed all the same, behind the marker; it does not count.
     assert first.epoch is not None
-    body = records.encoded(Record(picture([("t", 1, 3)])), None, all_keys=True)
-    for message in records.messages(STREAM, body, first.epoch, 2):
+    body = records.encode(Record(picture([("t", 1, 3)])), None, all_keys=True)
+    for message in records.to_messages(STREAM, body, first.epoch, 2):
         await connection.publish(message)
     assert len(broker.messages(STREAM)) > written
     third = Journal(connection, STREAM, "third")
@@ -121,24 +122,24 @@ async def test_who_reads_a_later_marker_has_lost_the_shard_and_what_he_wrote_is_
 
 async def test_a_confirm_is_no_commit() -> None:
     broker, connection = await connected()
-    await begin(connection, STREAM, EMPTY)
+    await initialize_journal(connection, STREAM, EMPTY)
     journal = Journal(connection, STREAM, "one")
     await journal.open(KNOWN)
     other = await MemoryTransport(broker).connect()
     marker = Message("", STREAM, b"", kind=MARKER, headers={"nonce": "another"})
     publishing = asyncio.ensure_future(other.publish(marker))
-    with pytest.raises(LeaseLost):
+    with pytest.raises(LeaseLostError):
         await journal.commit(Record(picture([("t", 1, 1)])))
     await publishing
 
 
-@pytest.mark.parametrize("size", [10, 3 * records.PART])
+@pytest.mark.parametrize("size", [10, 3 * records.MAX_PART_BYTES])
 async def test_records_of_any_size_are_read_back_as_a_whole(size: int) -> None:
     _, connection = await connected()
-    await begin(connection, STREAM, EMPTY)
+    await initialize_journal(connection, STREAM, EMPTY)
     journal = Journal(connection, STREAM, "one")
     await journal.open(KNOWN)
-    outgoing = Outgoing(1, Message("x", "k", random.Random(1).randbytes(size)))
+    outgoing = OutboxEntry(1, Message("x", "k", random.Random(1).randbytes(size)))
     await journal.commit(Record(picture([]), (outgoing,)))
     await journal.commit(Record(picture([("t", 1, 1)])))
     found = await Journal(connection, STREAM, "two").open(KNOWN)
@@ -169,7 +170,7 @@ async def test_a_missing_journal_and_one_without_a_first_record_are_refused() ->
 )
 async def test_a_record_that_cannot_be_read_is_refused_and_says_why(body: bytes, told: str) -> None:
     _, connection = await connected()
-    await begin(connection, STREAM, EMPTY)
+    await initialize_journal(connection, STREAM, EMPTY)
     journal = Journal(connection, STREAM, "one")
     await journal.open(KNOWN)
     assert journal.epoch is not None
@@ -184,12 +185,12 @@ async def test_a_journal_that_has_lost_what_is_needed_is_refused() -> None:
     connection = await MemoryTransport(broker).connect()
     small = Queue(STREAM, "stream", max_bytes=40_000)
     await connection.declare(Topology(queues=(small,)))
-    await begin(connection, STREAM, EMPTY)
+    await initialize_journal(connection, STREAM, EMPTY)
     journal = Journal(connection, STREAM, "one")
     await journal.open(KNOWN)
     await journal.commit(Record(picture([(f"t{n}", 1, 1) for n in range(50)])))
     for number in range(30):  # the old entries are not carried on, as `with_oldest` would do
-        await journal.commit(Record(picture([(f"u{number}", 1, 1)]), covered=("x" * 1000,)))
+        await journal.commit(Record(picture([(f"u{number}", 1, 1)]), dedup_keys=("x" * 1000,)))
     with pytest.raises(JournalError, match="retention is too small"):
         await Journal(connection, STREAM, "two").open(KNOWN)
 
@@ -210,7 +211,7 @@ def test_whatever_changes_the_next_owner_finds_all_of_it_and_reads_little(
 async def follow(groups: list[list[tuple[str, int, bool]]], chance: random.Random) -> None:
     """Commit groups of changes, with changes of owner, and compare what the last one finds."""
     _, connection = await connected()
-    await begin(connection, STREAM, EMPTY)
+    await initialize_journal(connection, STREAM, EMPTY)
     shard, keys, numbers, sent = Shard(), [""], 0, 0
     journal = Journal(connection, STREAM, "0")
     await journal.open(KNOWN)
@@ -220,13 +221,13 @@ async def follow(groups: list[list[tuple[str, int, bool]]], chance: random.Rando
         changes = picture([(table, seat, number) for table, seat in sorted(stays)], gone)
         shard.take(changes)
         outbox = tuple(
-            Outgoing(numbers + more, Message("x", "k", b"")) for more in range(1, len(group) + 1)
+            OutboxEntry(numbers + more, Message("x", "k", b"")) for more in range(1, len(group) + 1)
         )
         numbers += len(group)
         sent = chance.randint(sent, numbers)
         keys.append(f"k{number}")
         record = Record(changes, outbox, sent, (keys[-1],), 20, number)
-        await journal.commit(journal.with_oldest(record, shard.entries))
+        await journal.commit(journal.with_checkpoint(record, shard.entries))
         if chance.random() < 0.1:
             await journal.close()
             journal = Journal(connection, STREAM, f"{number}")
@@ -235,13 +236,13 @@ async def follow(groups: list[list[tuple[str, int, bool]]], chance: random.Rando
     assert found.changes.seats == shard.seats
     assert found.changes.tables == shard.tables
     if groups:
-        assert list(found.covered) == keys[1:][-20:]
+        assert list(found.dedup_keys) == keys[1:][-20:]
         assert [one.number for one in found.outbox] == list(range(sent + 1, numbers + 1))
-        last = await reader.last_counting(
-            connection, STREAM, await streams.end_of(connection, STREAM)
+        last = await reader.find_last_record(
+            connection, STREAM, await streams.find_end_offset(connection, STREAM)
         )
         assert last is not None
-        since = records.plain(last.body)["complete_from"]
+        since = records.parse(last.body)["complete_from"]
         entries = len(shard.seats) + len(shard.tables)
         assert since is None or last.first - since <= 64 + entries + 2 * len(groups) or sent == 0
 
@@ -263,8 +264,8 @@ def stream(*told: str | tuple[int, int, int, int]) -> list[Delivery]:
 
 
 def counted(deliveries: list[Delivery], *, proven: bool) -> list[int]:
-    counting = Counting(proven=proven)
-    return [found.last for delivery in deliveries for found in counting.hear(delivery)]
+    counting = FencingFilter(proven=proven)
+    return [found.last for delivery in deliveries for found in counting.feed(delivery)]
 
 
 def test_numbers_must_follow_one_another_within_the_newest_epoch() -> None:
@@ -299,7 +300,7 @@ def test_an_unfinished_record_does_not_count() -> None:
 
 
 def test_the_collector_rests_until_the_last_has_done() -> None:
-    first, second = collector.rests(), collector.rests()
+    first, second = garbage_collector.paused(), garbage_collector.paused()
     with first:
         second.__enter__()
     assert not gc.isenabled()

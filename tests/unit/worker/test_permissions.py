@@ -11,31 +11,38 @@ import structlog
 
 from actors import policy as policies
 from actors.admin import resharding
-from actors.admin.dead_letters import Wanted, hold, planned, redrive
-from actors.admin.resharding import Resharding
+from actors.admin.dead_letters import Filter, fetch_dead_letters, plan_redrive, redrive
+from actors.admin.resharding import Resharder
 from actors.broker.memory import MemoryTransport
-from actors.broker.slots import TO_ALL, routing_key
+from actors.broker.slots import BROADCAST_KEY, routing_key
 from actors.broker.topology import DEAD_LETTERS, EVENTS
-from actors.broker.transport import PASSED_ON_FOR, Delivery, Message, Published
+from actors.broker.transport import ORIGINAL_PUBLISHER_HEADER, Delivery, Message, PublishResult
 from actors.shard.shard import Shard
-from actors.shard.snapshots import Picture
+from actors.shard.snapshots import ShardSnapshot
 from actors.worker.journal import Record
-from actors.worker.messages import MOVED
+from actors.worker.messages import REROUTED
 from actors.worker.options import Options
-from actors.worker.permissions import publishers_in
-from actors.worker.processor import Intake, key_of
-from actors.worker.telemetry.metrics import Figures
+from actors.worker.permissions import parse_publishers
+from actors.worker.processor import DeliveryProcessor, dedup_key
+from actors.worker.telemetry.metrics import Metrics
 from statecharts.base.states import Trigger
-from statecharts.messages.errors import Code, Refusal
+from statecharts.messages.errors import EventRejectedError, RejectionCode
 from statecharts.messages.events import decode
 from statecharts.messages.payloads import PAYLOADS
 from tests.support.telemetry import counts
-from tests.support.workers import START, House, a_house, encode_event, settle, turn_started
+from tests.support.workers import (
+    START,
+    WorkerHarness,
+    encode_event,
+    running_worker,
+    settle,
+    turn_started,
+)
 
 LIST = "engine:turns,gateway:sessions,operator:relays"
 OURS = "guest"
 """The user of the worker of a house."""
-OPTIONS = Options(publishers=publishers_in(LIST, OURS))
+OPTIONS = Options(publishers=parse_publishers(LIST, OURS))
 KEY = routing_key("t1")
 
 
@@ -43,7 +50,7 @@ LOST = encode_event("player.disconnected", "e-lost", {"player_id": "p1", "sessio
 
 
 async def say(
-    house: House,
+    house: WorkerHarness,
     user: str,
     body: bytes,
     key: str = KEY,
@@ -53,22 +60,22 @@ async def say(
 ) -> None:
     """Publish as one of the broker's users, with his name in `user_id` if `signed`."""
     connection = await MemoryTransport(house.broker, user=user).connect()
-    headers = {MOVED: 1} if moved else {}
+    headers = {REROUTED: 1} if moved else {}
     message = Message(EVENTS, key, body, headers=headers, user=user if signed else None)
-    assert await connection.publish(message) is Published.CONFIRMED
+    assert await connection.publish(message) is PublishResult.CONFIRMED
     await settle()
     await connection.close()
 
 
-def letters(house: House) -> list[tuple[bytes, object, object]]:
+def letters(house: WorkerHarness) -> list[tuple[bytes, object, object]]:
     return [
         (one.body, one.headers["code"], one.headers.get("publisher"))
         for one in house.dead_letters()
     ]
 
 
-async def decided(house: House) -> set[str]:
-    await house.pass_time(45)
+async def decided(house: WorkerHarness) -> set[str]:
+    await house.advance(45)
     return {turn for turn, *_ in house.decisions()}
 
 
@@ -76,41 +83,41 @@ async def decided(house: House) -> set[str]:
 
 
 async def test_each_says_what_is_his_to_say() -> None:
-    async with a_house(OPTIONS) as house:
+    async with running_worker(OPTIONS) as house:
         await say(house, "engine", turn_started(to_call=0))
         await say(house, "gateway", LOST)
         assert house.dead_letters() == []
-        await house.pass_time(20.2)
+        await house.advance(20.2)
         assert [(turn, rule) for turn, _, rule, _ in house.decisions()] == [
             ("u1", "check-available")
         ]
 
 
 async def test_what_is_not_his_to_say_is_a_dead_letter_and_changes_nothing() -> None:
-    async with a_house(OPTIONS) as house:
+    async with running_worker(OPTIONS) as house:
         await say(house, "gateway", turn_started())
         assert letters(house) == [(turn_started(), "forbidden-publisher", "gateway")]
-        [told] = house.of_type("event.refused")
+        [told] = house.payloads("event.refused")
         assert (told["code"], told["refused_id"]) == ("forbidden-publisher", "u1")
         assert told["detail"] == (
             "user 'gateway' is for sessions alone; turn.started may be said by users for turns"
         )
         await say(house, "engine", turn_started("u2", "t1/2"))
         assert await decided(house) == {"u2"}
-        assert counts(house.worker.figures.refusals) == {"forbidden-publisher": 1}
-        assert counts(house.worker.figures.events)["turn.started", "refused"] == 1
+        assert counts(house.worker.metrics.rejections) == {"forbidden-publisher": 1}
+        assert counts(house.worker.metrics.events)["turn.started", "refused"] == 1
 
 
 async def test_who_does_not_say_who_he_is_is_refused() -> None:
-    async with a_house(OPTIONS) as house:
+    async with running_worker(OPTIONS) as house:
         await say(house, "engine", turn_started(), signed=False)
         assert letters(house) == [(turn_started(), "forbidden-publisher", None)]
-        assert "the message has no user_id" in house.of_type("event.refused")[0]["detail"]
+        assert "the message has no user_id" in house.payloads("event.refused")[0]["detail"]
         assert await decided(house) == set()
 
 
 async def test_who_is_not_in_the_list_is_refused() -> None:
-    async with a_house(OPTIONS) as house:
+    async with running_worker(OPTIONS) as house:
         for user in ("stranger", OURS, "operator"):
             await say(house, user, turn_started())
         assert [publisher for *_, publisher in letters(house)] == ["stranger", OURS, "operator"]
@@ -118,7 +125,7 @@ async def test_who_is_not_in_the_list_is_refused() -> None:
 
 
 async def test_without_the_setting_anybody_may_say_anything() -> None:
-    async with a_house(Options()) as house:
+    async with running_worker(Options()) as house:
         await say(house, "gateway", turn_started())
         await say(house, "stranger", LOST, signed=False)
         assert house.dead_letters() == []
@@ -126,7 +133,7 @@ async def test_without_the_setting_anybody_may_say_anything() -> None:
 
 
 async def test_one_bad_event_of_a_batch_does_not_sink_the_others() -> None:
-    async with a_house(OPTIONS) as house:
+    async with running_worker(OPTIONS) as house:
         whole = b"[" + b",".join([turn_started(), LOST, turn_started("u2", "t1/2")]) + b"]"
         await say(house, "engine", whole)
         assert letters(house) == [(LOST, "forbidden-publisher", "engine")]
@@ -134,14 +141,14 @@ async def test_one_bad_event_of_a_batch_does_not_sink_the_others() -> None:
 
 
 async def test_a_whole_gateway_is_reset_by_gateways_alone() -> None:
-    async with a_house(OPTIONS) as house:
+    async with running_worker(OPTIONS) as house:
         reset = encode_event("gateway.reset", "r", {"gateway": "/engine"}, "-")
         session = {"player_id": "p1", "session_id": "s1"}
         await say(house, "gateway", encode_event("player.connected", "c", session))
         await say(house, "engine", turn_started())
-        await say(house, "engine", reset, TO_ALL)
+        await say(house, "engine", reset, BROADCAST_KEY)
         assert [code for _, code, _ in letters(house)] == ["forbidden-publisher"]
-        await say(house, "gateway", reset.replace(b'"r"', b'"r2"'), TO_ALL)
+        await say(house, "gateway", reset.replace(b'"r"', b'"r2"'), BROADCAST_KEY)
         assert len(letters(house)) == 1
 
 
@@ -149,7 +156,7 @@ async def test_a_whole_gateway_is_reset_by_gateways_alone() -> None:
 
 
 async def test_an_event_of_another_slot_keeps_its_publisher() -> None:
-    async with a_house(OPTIONS) as house:
+    async with running_worker(OPTIONS) as house:
         await say(house, "engine", turn_started(), routing_key("another"))
         await say(house, "gateway", turn_started("u2", "t1/2"), routing_key("another"))
         assert house.worker.counts["moved"] == 1
@@ -159,21 +166,23 @@ async def test_an_event_of_another_slot_keeps_its_publisher() -> None:
 
 @pytest.mark.parametrize("user", ["gateway", "stranger"])
 async def test_who_may_not_pass_on_says_it_himself_whatever_the_header_says(user: str) -> None:
-    async with a_house(OPTIONS) as house:
+    async with running_worker(OPTIONS) as house:
         await say(house, user, turn_started(), moved=True)
         connection = await MemoryTransport(house.broker, user=user).connect()
-        forged = Message(EVENTS, KEY, turn_started("u2", "t1/2"), headers={PASSED_ON_FOR: "engine"})
-        assert await connection.publish(forged) is Published.CONFIRMED
+        forged = Message(
+            EVENTS, KEY, turn_started("u2", "t1/2"), headers={ORIGINAL_PUBLISHER_HEADER: "engine"}
+        )
+        assert await connection.publish(forged) is PublishResult.CONFIRMED
         await settle()
         assert [publisher for *_, publisher in letters(house)] == [user, user]
         assert await decided(house) == set()
 
 
-async def redriven(house: House, user: str = "operator") -> int:
+async def redriven(house: WorkerHarness, user: str = "operator") -> int:
     connection = await MemoryTransport(house.broker, user=user).connect()
-    wanted = Wanted(codes=tuple(Code))
-    async with hold(connection, wanted) as held:
-        plan = planned(held.letters, wanted, house.clock.now(), again=True)
+    wanted = Filter(codes=tuple(RejectionCode))
+    async with fetch_dead_letters(connection, wanted) as held:
+        plan = plan_redrive(held.letters, wanted, house.clock.now(), include_redriven=True)
         done = await redrive(connection, held.consumer, plan.to_send)
     await connection.close()
     await settle()
@@ -181,7 +190,7 @@ async def redriven(house: House, user: str = "operator") -> int:
 
 
 async def test_a_letter_that_is_redriven_gains_no_authority() -> None:
-    async with a_house(OPTIONS) as house:
+    async with running_worker(OPTIONS) as house:
         await say(house, "gateway", turn_started())
         await say(house, "engine", LOST, signed=False)
         for _ in range(2):
@@ -193,7 +202,7 @@ async def test_a_letter_that_is_redriven_gains_no_authority() -> None:
 async def test_a_letter_that_is_redriven_loses_no_authority(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    async with a_house(OPTIONS) as house:
+    async with running_worker(OPTIONS) as house:
         with monkeypatch.context() as broken:
             broken.setattr(Shard, "apply", lambda *_: 1 / 0)
             await say(house, "engine", turn_started())
@@ -205,10 +214,10 @@ async def test_a_letter_that_is_redriven_loses_no_authority(
 
 
 async def test_who_may_by_now_is_let_through_when_his_letter_is_redriven() -> None:
-    async with a_house(OPTIONS) as house:
+    async with running_worker(OPTIONS) as house:
         await say(house, "backend", turn_started())
         await house.stop()
-        more = publishers_in(f"{LIST},backend:turns+sessions", OURS)
+        more = parse_publishers(f"{LIST},backend:turns+sessions", OURS)
         house.options = replace(house.options, publishers=more)
         house.restart()
         await house.worker.ready.wait()
@@ -217,7 +226,7 @@ async def test_who_may_by_now_is_let_through_when_his_letter_is_redriven() -> No
 
 
 async def test_what_an_operator_redrives_who_may_not_is_refused() -> None:
-    async with a_house(OPTIONS) as house:
+    async with running_worker(OPTIONS) as house:
         await say(house, "gateway", turn_started())
         assert await redriven(house, "stranger") == 1
         assert [publisher for *_, publisher in letters(house)] == ["stranger"]
@@ -227,20 +236,20 @@ async def test_what_an_operator_redrives_who_may_not_is_refused() -> None:
 async def test_resharding_keeps_each_publisher(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(resharding, "WATCH_SECONDS", 0.1)
     forbidden = turn_started("u3", "t3/1")
-    work_off = Resharding._work_off  # noqa: SLF001 - the moment after it is what is tested
+    work_off = Resharder._work_off  # noqa: SLF001 - the moment after it is what is tested
 
-    async def then_more_comes(self: Resharding, *arguments: Any) -> None:
+    async def then_more_comes(self: Resharder, *arguments: Any) -> None:
         await work_off(self, *arguments)
         await say(house, "engine", turn_started("u2", "t2/5"), routing_key("t2"))
         await say(house, "gateway", forbidden, routing_key("t3"))
 
-    monkeypatch.setattr(Resharding, "_work_off", then_more_comes)
-    async with a_house(OPTIONS) as house:
+    monkeypatch.setattr(Resharder, "_work_off", then_more_comes)
+    async with running_worker(OPTIONS) as house:
         await say(house, "engine", turn_started())
-        await house.pass_time(1)
+        await house.advance(1)
         await house.stop()
-        change = Resharding(
-            MemoryTransport(house.broker, user="operator"), policies.bundled(), house.clock,
+        change = Resharder(
+            MemoryTransport(house.broker, user="operator"), policies.load_bundled(), house.clock,
             house.options, house.log,
         )  # fmt: skip
         await change.run(3)
@@ -251,26 +260,28 @@ async def test_resharding_keeps_each_publisher(monkeypatch: pytest.MonkeyPatch) 
         assert await decided(house) == {"u1", "u2"}
 
 
-def an_intake(options: Options = OPTIONS) -> Intake:
+def an_intake(options: Options = OPTIONS) -> DeliveryProcessor:
     log = structlog.wrap_logger(structlog.ReturnLogger())
-    shard, record = Shard(policies.bundled()), Record(Picture({}, {}))
-    return Intake(shard, options, log, Figures(), record, START)
+    shard, record = Shard(policies.load_bundled()), Record(ShardSnapshot({}, {}))
+    return DeliveryProcessor(shard, options, log, Metrics(), record, START)
 
 
 def test_a_batch_that_is_taken_apart_keeps_its_publisher() -> None:
     whole = Delivery(1, EVENTS, KEY, b"[1, 2]", user="gateway")
-    assert [one.headers for one in an_intake().take_apart(whole, START)] == [
-        {PASSED_ON_FOR: "gateway"}
+    assert [one.headers for one in an_intake().split_poison_batch(whole, START)] == [
+        {ORIGINAL_PUBLISHER_HEADER: "gateway"}
     ] * 2
-    ours = replace(whole, user=OURS, headers={PASSED_ON_FOR: "engine"})
-    assert [one.headers for one in an_intake().take_apart(ours, START)] == [
-        {PASSED_ON_FOR: "engine"}
+    ours = replace(whole, user=OURS, headers={ORIGINAL_PUBLISHER_HEADER: "engine"})
+    assert [one.headers for one in an_intake().split_poison_batch(ours, START)] == [
+        {ORIGINAL_PUBLISHER_HEADER: "engine"}
     ] * 2
-    assert all(one.headers == {} for one in an_intake(Options()).take_apart(whole, START))
+    assert all(one.headers == {} for one in an_intake(Options()).split_poison_batch(whole, START))
 
 
 def test_a_parked_message_keeps_its_publisher() -> None:
-    *_, letter = an_intake().park(Delivery(1, EVENTS, KEY, b"{}", user="gateway"), START)
+    *_, letter = an_intake().dead_letter_poison(
+        Delivery(1, EVENTS, KEY, b"{}", user="gateway"), START
+    )
     assert (letter.headers["code"], letter.headers["publisher"]) == ("failed", "gateway")
 
 
@@ -279,10 +290,10 @@ def test_a_parked_message_keeps_its_publisher() -> None:
 
 async def test_a_verdict_that_is_in_the_journal_stays() -> None:
     """Whoever takes over with another list: what was judged is not judged again."""
-    async with a_house(OPTIONS) as house:
+    async with running_worker(OPTIONS) as house:
         await say(house, "gateway", turn_started())
         await house.kill()
-        anybody = publishers_in("engine:turns,gateway:turns+sessions", OURS)
+        anybody = parse_publishers("engine:turns,gateway:turns+sessions", OURS)
         house.options = replace(house.options, publishers=anybody)
         house.restart()
         await house.worker.ready.wait()
@@ -297,10 +308,10 @@ def test_a_copy_of_what_somebody_was_forbidden_is_not_known() -> None:
     allowed = replace(forbidden, tag=2, user="engine", redelivered=True)
     publishers = options.publishers
     assert publishers is not None
-    assert key_of(forbidden, publishers.speaker(forbidden)) != key_of(
-        allowed, publishers.speaker(allowed)
+    assert dedup_key(forbidden, publishers.principal(forbidden)) != dedup_key(
+        allowed, publishers.principal(allowed)
     )
-    assert key_of(forbidden) == key_of(allowed)
+    assert dedup_key(forbidden) == dedup_key(allowed)
 
 
 # -- The list
@@ -313,10 +324,10 @@ OF_SESSIONS = {"player.connected", "player.disconnected", "gateway.reset"}
 @pytest.mark.parametrize("name", [Trigger.TURN_STARTED, *PAYLOADS])
 def test_every_type_is_somebodys(name: Trigger) -> None:
     told = replace(decode(turn_started()), name=name)
-    publishers = publishers_in(LIST, OURS)
+    publishers = parse_publishers(LIST, OURS)
     may = set()
     for user in ("engine", "gateway", "operator", OURS):
-        with suppress(Refusal):
+        with suppress(EventRejectedError):
             publishers.check(told, Delivery(1, EVENTS, KEY, b"", user=user))
             may.add(user)
     both, sessions = {"engine", "gateway"}, {"gateway"}
@@ -340,10 +351,10 @@ def test_every_type_is_somebodys(name: Trigger) -> None:
 )
 def test_a_list_that_cannot_be_meant_is_refused(text: str, told: str) -> None:
     with pytest.raises(ValueError, match=r".") as caught:
-        publishers_in(text, "seatwarden")
+        parse_publishers(text, "seatwarden")
     assert told in str(caught.value)
 
 
 def test_names_may_have_colons_and_spaces_may_stand_around() -> None:
-    known = publishers_in(" a:b:turns , gw : sessions,seatwarden:relays", "seatwarden")
+    known = parse_publishers(" a:b:turns , gw : sessions,seatwarden:relays", "seatwarden")
     assert set(known.allowed) == {"a:b", "gw", "seatwarden"}

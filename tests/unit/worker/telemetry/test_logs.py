@@ -7,7 +7,7 @@ from typing import Literal
 
 import pytest
 
-from actors.worker.telemetry.logs import make_log
+from actors.worker.telemetry.logs import create_logger
 
 STRANGE = "p\x1b[31m\x00\u202e\u2066\x9b7"
 ESCAPED = r"'p\x1b[31m\x00\u202e\u2066\x9b7'"
@@ -16,7 +16,7 @@ ESCAPED = r"'p\x1b[31m\x00\u202e\u2066\x9b7'"
 def logged(
     capsys: pytest.CaptureFixture[str], form: Literal["console", "json"], **values: object
 ) -> str:
-    make_log(form, "info").warning("a word of others", **values)
+    create_logger(form, "info").warning("a word of others", **values)
     return capsys.readouterr().err
 
 
@@ -39,7 +39,7 @@ def test_plain_ids_are_printed_as_they_are(capsys: pytest.CaptureFixture[str]) -
 
 
 def test_what_a_library_says_is_escaped_too(capsys: pytest.CaptureFixture[str]) -> None:
-    make_log("console", "info").warning(STRANGE)
+    create_logger("console", "info").warning(STRANGE)
     assert "\x1b" not in (told := capsys.readouterr().err)
     assert r"p\x1b[31m" in told
 

@@ -18,13 +18,18 @@ from opentelemetry.sdk.trace.export import SpanExporter, SpanExportResult
 from opentelemetry.sdk.trace.export.in_memory_span_exporter import InMemorySpanExporter
 from opentelemetry.trace import SpanKind
 
-from actors.cli.settings import SettingsError, effective
+from actors.cli.settings import SettingsError, load_settings
 from actors.shard.spans import Commit
 from actors.worker.telemetry import TracingError, tracing
-from actors.worker.telemetry.tracing import Otlp, Troubles, Watched, exporting
+from actors.worker.telemetry.tracing import (
+    ExportWarningHandler,
+    MonitoredExporter,
+    OtlpExporter,
+    export_traces,
+)
 from tests.support.cli import invoke
-from tests.support.otlp import PLANTED, collecting, spans_of
-from tests.support.workers import House, a_house
+from tests.support.otlp import SECRET, otlp_collector, spans_of
+from tests.support.workers import WorkerHarness, running_worker
 
 START = "00-" + "a" * 32 + "-" + "1" * 16 + "-01"
 LOSS = "00-" + "b" * 32 + "-" + "2" * 16 + "-01"
@@ -47,7 +52,7 @@ class Collector:
 
     def __init__(self) -> None:
         self._memory = InMemorySpanExporter()
-        self.exporter = Otlp(self._memory, "worker-1", SILENT)
+        self.exporter = OtlpExporter(self._memory, "worker-1", SILENT)
 
     async def spans(self) -> tuple[ReadableSpan, ...]:
         await self.exporter.stop()
@@ -92,17 +97,17 @@ def links(span: ReadableSpan) -> list[tuple[str, str]]:
     return [(f"{one.context.trace_id:032x}", f"{one.context.span_id:016x}") for one in span.links]
 
 
-async def a_fold(house: House) -> None:
-    await house.turn(trace=START)
-    await house.pass_time(5)
-    await house.lose(trace=LOSS)
-    await house.pass_time(40)
+async def a_fold(house: WorkerHarness) -> None:
+    await house.start_turn(trace=START)
+    await house.advance(5)
+    await house.disconnect_player(trace=LOSS)
+    await house.advance(40)
     assert [one[2] for one in house.decisions()] == ["grace-expired"]
 
 
 async def test_each_step_has_a_span_whose_id_the_messages_name() -> None:
     collector = Collector()
-    async with a_house(exporter=collector.exporter) as house:
+    async with running_worker(exporter=collector.exporter) as house:
         await a_fold(house)
     spans = await collector.named()
     start = spans["step turn.started"]
@@ -128,14 +133,14 @@ async def test_each_step_has_a_span_whose_id_the_messages_name() -> None:
     assert decided["late_ms"] >= 0
     lasted = ((due[-1].end_time or 0) - (due[-1].start_time or 0)) // 1_000_000
     assert lasted == decided["late_ms"]
-    [decision] = [one for one in house.told if "decision" in one["type"]]
+    [decision] = [one for one in house.outputs if "decision" in one["type"]]
     assert decision["traceparent"] == f"00-{'-'.join(ids(due[-1]))}-01"
     assert decision["id"].startswith(ids(due[-1])[1])
 
 
 async def test_each_commit_has_a_span_with_links_to_its_steps() -> None:
     collector = Collector()
-    async with a_house(exporter=collector.exporter) as house:
+    async with running_worker(exporter=collector.exporter) as house:
         await a_fold(house)
     spans = await collector.spans()
     commits = [span for span in spans if span.name == "commit"]
@@ -150,13 +155,13 @@ async def test_each_commit_has_a_span_with_links_to_its_steps() -> None:
 
 async def test_nothing_is_told_of_what_nobody_traces() -> None:
     collector = Collector()
-    async with a_house(exporter=collector.exporter) as house:
-        await house.turn("u1")
-        await house.turn("u2", subject="t2/1", trace=UNSAMPLED)
-        await house.pass_time(45)
+    async with running_worker(exporter=collector.exporter) as house:
+        await house.start_turn("u1")
+        await house.start_turn("u2", subject="t2/1", trace=UNSAMPLED)
+        await house.advance(45)
         assert len(house.decisions()) == 2
     assert await collector.spans() == ()
-    traced = {one["data"]["turn_id"]: str(one.get("traceparent")) for one in house.told}
+    traced = {one["data"]["turn_id"]: str(one.get("traceparent")) for one in house.outputs}
     assert traced["u1"] == "None"
     assert traced["u2"].startswith(f"00-{'c' * 32}-")
     assert traced["u2"].endswith("-00")
@@ -164,15 +169,15 @@ async def test_nothing_is_told_of_what_nobody_traces() -> None:
 
 async def test_a_successor_goes_on_in_the_trace() -> None:
     first, second = Collector(), Collector()
-    async with a_house(exporter=first.exporter) as house:
-        await house.turn(trace=START)
-        await house.lose(trace=LOSS)
-        await house.pass_time(10)
+    async with running_worker(exporter=first.exporter) as house:
+        await house.start_turn(trace=START)
+        await house.disconnect_player(trace=LOSS)
+        await house.advance(10)
         house.exporter = second.exporter
         await house.kill()
-        house.begin()
+        house.start()
         await house.worker.ready.wait()
-        await house.pass_time(45)
+        await house.advance(45)
     start = (await first.named())["step turn.started"]
     due = [span for span in await second.spans() if span.name == "due deadline"]
     assert [(ids(span)[0], parent(span)) for span in due] == [ids(start)] * 3
@@ -182,13 +187,13 @@ async def test_a_successor_goes_on_in_the_trace() -> None:
 async def test_what_never_came_to_a_seat_has_a_span_too() -> None:
     collector = Collector()
     within = {"traceparent": START}
-    async with a_house(exporter=collector.exporter) as house:
+    async with running_worker(exporter=collector.exporter) as house:
         hand = {"hand_id": "h9"}
         await house.publish("hand.ended", hand, subject="t9", attributes=within)
         await house.publish("hand.ended", hand, subject="t9", attributes=within)
         await house.publish("no.such", {}, attributes=within)
-        await house.turn(trace=START, stack=0)
-        refusals = [one for one in house.told if "refused" in one["type"]]
+        await house.start_turn(trace=START, stack=0)
+        refusals = [one for one in house.outputs if "refused" in one["type"]]
     steps = [span for span in await collector.spans() if span.name != "commit"]
     assert [(span.name, told(span)["verdict"]) for span in steps] == [
         ("step hand.ended", "applied"),
@@ -202,25 +207,25 @@ async def test_what_never_came_to_a_seat_has_a_span_too() -> None:
 
 
 async def test_no_secret_is_in_a_span(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(sys, "argv", ["seatwarden", "run", "--amqp", f"amqp://u:{PLANTED}@h/"])
-    monkeypatch.setenv("SEATWARDEN_AMQP_URL", f"amqp://u:{PLANTED}@h/")
-    monkeypatch.setenv("OTEL_EXPORTER_OTLP_HEADERS", f"authorization=Bearer%20{PLANTED}")
+    monkeypatch.setattr(sys, "argv", ["seatwarden", "run", "--amqp", f"amqp://u:{SECRET}@h/"])
+    monkeypatch.setenv("SEATWARDEN_AMQP_URL", f"amqp://u:{SECRET}@h/")
+    monkeypatch.setenv("OTEL_EXPORTER_OTLP_HEADERS", f"authorization=Bearer%20{SECRET}")
     monkeypatch.setenv("OTEL_EXPERIMENTAL_RESOURCE_DETECTORS", "process,os")
     collector = Collector()
     within = {"traceparent": START}
-    async with a_house(exporter=collector.exporter) as house:
-        await house.turn(trace=START, variant=PLANTED, street=PLANTED, secret=PLANTED)
-        cards = {"kind": "discard", "cards": [PLANTED[:5], "As"]}
-        await house.turn("u2", subject="t2/1", trace=START, **cards)
-        data = {"player_id": f"p-{PLANTED}", "session_id": PLANTED, "reason": PLANTED}
+    async with running_worker(exporter=collector.exporter) as house:
+        await house.start_turn(trace=START, variant=SECRET, street=SECRET, secret=SECRET)
+        cards = {"kind": "discard", "cards": [SECRET[:5], "As"]}
+        await house.start_turn("u2", subject="t2/1", trace=START, **cards)
+        data = {"player_id": f"p-{SECRET}", "session_id": SECRET, "reason": SECRET}
         await house.publish("player.disconnected", data, attributes=within)
-        await house.turn("u3", subject="t3/1", trace=START, policy=PLANTED, format=PLANTED)
-        await house.pass_time(45)
+        await house.start_turn("u3", subject="t3/1", trace=START, policy=SECRET, format=SECRET)
+        await house.advance(45)
     spans = await collector.spans()
     assert any(told(span)["verdict"] == "refused" for span in spans if span.name != "commit")
     for span in spans:
-        assert PLANTED not in span.to_json()
-        assert PLANTED[:5] not in span.to_json()
+        assert SECRET not in span.to_json()
+        assert SECRET[:5] not in span.to_json()
         assert "process.command_args" not in span.resource.attributes
         assert span.resource.attributes["service.name"] == "seatwarden"
         assert span.resource.attributes["service.instance.id"] == "worker-1"
@@ -247,13 +252,13 @@ async def test_a_collector_that_hangs_holds_nobody_up(monkeypatch: pytest.Monkey
     monkeypatch.setenv("OTEL_BSP_MAX_EXPORT_BATCH_SIZE", "1")
     monkeypatch.setattr(tracing, "STOP_SECONDS", 0.05)
     hanging, log = Hanging(), Log()
-    with library_told(Troubles(log.logger)):
-        exporter = Otlp(hanging, "worker-1", log.logger)
-        async with a_house(exporter=exporter) as house:
+    with library_told(ExportWarningHandler(log.logger)):
+        exporter = OtlpExporter(hanging, "worker-1", log.logger)
+        async with running_worker(exporter=exporter) as house:
             await a_fold(house)
             assert await asyncio.to_thread(hanging.asked.wait, 10)
-            await house.turn("u2", trace=START)
-            await house.pass_time(45)
+            await house.start_turn("u2", trace=START)
+            await house.advance(45)
             assert len(house.decisions()) == 2
         await exporter.stop()
         hanging.let_go.set()
@@ -264,7 +269,7 @@ async def test_a_collector_that_hangs_holds_nobody_up(monkeypatch: pytest.Monkey
 
 
 @contextmanager
-def library_told(troubles: Troubles) -> Iterator[None]:
+def library_told(troubles: ExportWarningHandler) -> Iterator[None]:
     library = logging.getLogger("opentelemetry")
     library.propagate = False
     library.addHandler(troubles)
@@ -294,22 +299,22 @@ class Failing(SpanExporter):
 
 def test_trouble_is_told_once_until_spans_get_through_and_without_passwords() -> None:
     log, failing = Log(), Failing()
-    troubles = Troubles(log.logger)
-    watched = Watched(failing, troubles)
+    troubles = ExportWarningHandler(log.logger)
+    watched = MonitoredExporter(failing, troubles)
     bad, good = SpanExportResult.FAILURE, SpanExportResult.SUCCESS
     with library_told(troubles):
         for result, count in ((bad, 1), (bad, 1), (good, 1), (bad, 2), (bad, 2)):
             failing.results = [result]
             watched.export([])
             assert len(log.calls) == count
-        logging.getLogger("opentelemetry.util.re").warning("Header invalid: %s", PLANTED)
-    assert PLANTED not in str(log.calls)
+        logging.getLogger("opentelemetry.util.re").warning("Header invalid: %s", SECRET)
+    assert SECRET not in str(log.calls)
     assert "http://***@collector" in str(log.calls)
 
 
 def test_a_fault_in_making_a_span_costs_spans_alone() -> None:
     log = Log()
-    exporter = Otlp(InMemorySpanExporter(), "worker-1", log.logger)
+    exporter = OtlpExporter(InMemorySpanExporter(), "worker-1", log.logger)
 
     def broken() -> Any:
         raise ZeroDivisionError
@@ -326,13 +331,13 @@ def test_a_fault_in_making_a_span_costs_spans_alone() -> None:
 @pytest.mark.parametrize("text", ["yes", "OTLP", "zipkin", "1"])
 def test_only_otlp_is_known(text: str) -> None:
     with pytest.raises(SettingsError, match=r"SEATWARDEN_TRACES: .*'otlp'"):
-        effective(traces=text)
+        load_settings(traces=text)
 
 
 def test_it_is_off_unless_asked_for() -> None:
-    assert effective().traces is None
-    assert effective(traces="").traces is None
-    assert effective(traces="otlp").traces == "otlp"
+    assert load_settings().traces is None
+    assert load_settings(traces="").traces is None
+    assert load_settings(traces="otlp").traces == "otlp"
 
 
 def test_the_extra_that_is_missing_is_told(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -356,22 +361,22 @@ def test_nothing_of_the_library_is_imported_unless_asked() -> None:
 async def test_what_the_library_cannot_use_is_told(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("OTEL_BSP_MAX_QUEUE_SIZE", "0")
     with pytest.raises(TracingError, match="SEATWARDEN_TRACES: cannot be exported: "):
-        async with exporting("worker-1", SILENT):
+        async with export_traces("worker-1", SILENT):
             pass
 
 
 async def test_a_collector_gets_the_spans_by_the_librarys_own_variables() -> None:
     log = Log()
-    with collecting() as received:
+    with otlp_collector() as received:
         async with (
-            exporting("worker-1", log.logger) as exporter,
-            a_house(exporter=exporter) as house,
+            export_traces("worker-1", log.logger) as exporter,
+            running_worker(exporter=exporter) as house,
         ):
             await a_fold(house)
-    assert {(path, header) for path, header, _ in received} == {("/v1/traces", f"Bearer {PLANTED}")}
+    assert {(path, header) for path, header, _ in received} == {("/v1/traces", f"Bearer {SECRET}")}
     spans = spans_of(received)
     assert {"step turn.started", "due deadline", "commit"} <= {span.name for span in spans}
-    assert PLANTED not in str(spans)
+    assert SECRET not in str(spans)
     assert log.calls == []
 
 
@@ -383,14 +388,14 @@ async def test_a_collector_that_refuses_is_told_of_once_and_the_work_goes_on(
     monkeypatch.setenv("OTEL_EXPORTER_OTLP_TIMEOUT", "1")
     monkeypatch.setattr(tracing, "STOP_SECONDS", 0.2)
     log = Log()
-    with collecting(status) as received:
+    with otlp_collector(status) as received:
         async with (
-            exporting("worker-1", log.logger) as exporter,
-            a_house(exporter=exporter) as house,
+            export_traces("worker-1", log.logger) as exporter,
+            running_worker(exporter=exporter) as house,
         ):
             await a_fold(house)
             assert await asyncio.to_thread(log.is_first.wait, 10)
         assert received
     told = [call for call in log.calls if "told once" in call["event"]]
     assert len(told) == 1
-    assert PLANTED not in str(told)
+    assert SECRET not in str(told)
