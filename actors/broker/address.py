@@ -1,33 +1,32 @@
-"""Addresses of brokers, and how to speak of them without giving the password away."""
+"""Validate and edit broker URLs, and redact their passwords."""
 
 from collections.abc import Mapping
 from urllib.parse import parse_qsl, quote, unquote, urlencode, urlsplit
 
 _SCHEMES = ("amqp", "amqps")
-_UNVERIFIED = "no_verify_ssl"
-"""An option of the client library, with which it would trust anybody who answers."""
-_NOT_TAKEN = ("capath", "cadata")
-"""Other options of the client library."""
-_GUEST = "guest"
-"""Whom the client library takes where an address names nobody."""
+_NO_VERIFY = "no_verify_ssl"
+"""The aiormq option that disables certificate verification."""
+_UNSUPPORTED_OPTIONS = ("capath", "cadata")
+_DEFAULT_USER = "guest"
+"""aiormq logs in as this user if the URL has none."""
 TLS_FILES = ("cafile", "certfile", "keyfile", "keypasswordfile")
-"""Options of an address that name files, in PEM, for TLS."""
-_UNREADABLE = "(an address that cannot be read)"
+"""The URL options that name files for TLS."""
+_INVALID_URL = "(invalid URL)"
 
 
 def redact_url(url: str) -> str:
-    """Return an address without password and options, for messages and logs.
+    """Return a URL with its password masked and its options removed, for errors and logs.
 
-    >>> redacted("amqp://worker:secret@broker:5672/poker?heartbeat=5")
+    >>> redact_url("amqp://worker:secret@broker:5672/poker?heartbeat=5")
     'amqp://worker:***@broker:5672/poker'
 
-    What cannot be read is not shown at all, as any part of it may be the password's.
+    An invalid URL is hidden entirely, because any part of it may belong to the password.
 
-    >>> redacted("amqp://worker:12/3@broker/")
-    '(an address that cannot be read)'
+    >>> redact_url("amqp://worker:12/3@broker/")
+    '(invalid URL)'
     """
     if find_url_error(url):
-        return _UNREADABLE
+        return _INVALID_URL
     parts = urlsplit(url)
     host = parts.netloc.rpartition("@")[2]
     user = f"{parts.username or ''}:***@" if "@" in parts.netloc else ""
@@ -35,55 +34,55 @@ def redact_url(url: str) -> str:
 
 
 def find_url_error(url: str) -> str | None:
-    """Say what is wrong with an address, without quoting it; None if nothing is.
+    """Return what is wrong with a URL, without quoting it, or None if it is valid.
 
-    >>> fault_in("amqps://broker/poker")
-    >>> fault_in("http://broker/")
+    >>> find_url_error("amqps://broker/poker")
+    >>> find_url_error("http://broker/")
     'it does not begin with amqp:// or amqps://'
-    >>> fault_in("amqp://broker/" + chr(0xDCFF))  # as Python has a byte that is no character
-    'it holds bytes that are not UTF-8'
+    >>> find_url_error("amqp://broker/" + chr(0xDCFF))  # An undecodable byte in os.environ.
+    'it contains bytes that are not UTF-8'
     """
     if any("\ud800" <= character <= "\udfff" for character in url):
-        return "it holds bytes that are not UTF-8"
+        return "it contains bytes that are not UTF-8"
     try:
         parts = urlsplit(url)
         options = dict(parse_qsl(parts.query, keep_blank_values=True))
-        _ = parts.port, (parts.hostname or "").encode("idna")  # which are read only now
+        _ = parts.port, (parts.hostname or "").encode("idna")  # urlsplit does not validate these.
     except ValueError:
-        return "its host or port cannot be read"
+        return "its host or port is invalid"
     if parts.scheme not in _SCHEMES:
         return "it does not begin with amqp:// or amqps://"
     if not parts.hostname:
         return "it has no host"
     if "@" in parts.path + parts.query + parts.fragment:
         return "characters such as / ? # @ in its password must be written as %2F %3F %23 %40"
-    return _fault_in_options(parts.scheme, options)
+    return _find_option_error(parts.scheme, options)
 
 
-def _fault_in_options(scheme: str, options: Mapping[str, str]) -> str | None:
-    if _UNVERIFIED in options:
+def _find_option_error(scheme: str, options: Mapping[str, str]) -> str | None:
+    if _NO_VERIFY in options:
         return (
-            f"{_UNVERIFIED} is not taken: whoever answers could read the password. A broker's own"
-            " certificate is trusted by SEATWARDEN_AMQP_CA_FILE, or ?cafile="
+            f"{_NO_VERIFY} is not supported, because an impostor could steal the password."
+            " To trust a private CA, set SEATWARDEN_AMQP_CA_FILE or ?cafile="
         )
-    if other := next((name for name in _NOT_TAKEN if name in options), None):
-        return f"{other} is not taken: put the certificates into one file, ?cafile="
+    if option := next((name for name in _UNSUPPORTED_OPTIONS if name in options), None):
+        return f"{option} is not supported; put the certificates in one file and use ?cafile="
     if scheme == "amqp" and (file := next((name for name in TLS_FILES if name in options), None)):
-        return f"{file} is for amqps://; amqp:// is not encrypted"
+        return f"{file} requires amqps://; amqp:// is not encrypted"
     return None
 
 
 def url_user(url: str) -> str:
-    """Return the user with whom an address is used.
+    """Return the user name that a URL logs in with.
 
-    >>> user_of("amqps://a%40b:secret@broker/"), user_of("amqp://broker/")
+    >>> url_user("amqps://a%40b:secret@broker/"), url_user("amqp://broker/")
     ('a@b', 'guest')
     """
-    return unquote(urlsplit(url).username or "") or _GUEST
+    return unquote(urlsplit(url).username or "") or _DEFAULT_USER
 
 
 def tls_files(url: str) -> dict[str, str]:
-    """Return the files that an address names, by the names of `TLS_FILES`.
+    """Return the TLS file paths in a URL, keyed by option name.
 
     >>> tls_files("amqps://broker/poker?cafile=%2Fetc%2Fca.pem&heartbeat=5")
     {'cafile': '/etc/ca.pem'}
@@ -93,7 +92,7 @@ def tls_files(url: str) -> dict[str, str]:
 
 
 def with_options(url: str, **options: int | str) -> str:
-    """Return an address with options of the client library set in its query.
+    """Return a URL with these query options added or replaced.
 
     >>> with_options("amqp://broker/poker?heartbeat=60&cafile=a.pem", heartbeat=5)
     'amqp://broker/poker?heartbeat=5&cafile=a.pem'
@@ -104,7 +103,10 @@ def with_options(url: str, **options: int | str) -> str:
 
 
 def with_password(url: str, password: str) -> str:
-    """Return an address that names a user, with his password; raises ValueError.
+    """Return a URL with a password inserted.
+
+    Raises:
+        ValueError: If the URL has no user name or already has a password.
 
     >>> with_password("amqps://worker@broker/poker", "a/b")
     'amqps://worker:a%2Fb@broker/poker'
@@ -112,7 +114,7 @@ def with_password(url: str, password: str) -> str:
     parts = urlsplit(url)
     user, at, host = parts.netloc.rpartition("@")
     if not user:
-        raise ValueError("with a password file it must name the user: amqp://user@host:5672/")
+        raise ValueError("must name the user when a password file is set: amqp://user@host:5672/")
     if ":" in user:
-        raise ValueError("has a password although there is a password file: leave one of them out")
+        raise ValueError("has a password, but a password file is also set; remove one of them")
     return parts._replace(netloc=f"{user}:{quote(password, safe='')}{at}{host}").geturl()

@@ -1,7 +1,7 @@
-"""The clocks of the runtime: UTC in whole microseconds to speak with, and a way to wait.
+"""Real and virtual clocks. Times are in microseconds since the Unix epoch.
 
-The system's clock is read once and then advanced by the monotonic one, so that a stepped clock or
-daylight saving moves no deadline.  Tests drive time by hand.
+`SystemClock` reads the wall clock once and then advances with the monotonic clock, so adjusting
+the system time does not move deadlines.
 """
 
 from __future__ import annotations
@@ -12,26 +12,26 @@ from typing import Protocol
 
 
 class Clock(Protocol):
-    """What the runtime needs of time."""
+    """A source of time that tasks can wait on."""
 
     def now(self) -> int:
-        """Microseconds since 1970, UTC; never runs backwards."""
+        """Return the current time. It never decreases."""
 
     async def wait(self, woken: asyncio.Event, until: int | None) -> None:
-        """Return when `woken` is set, or at the instant `until` at the latest if there is one."""
+        """Wait until `woken` is set or the time `until` is reached. None means no time limit."""
 
 
 class SystemClock:
-    """Real time, or `speed` times as fast."""
+    """A real-time clock, optionally accelerated by the factor `speed`."""
 
     def __init__(self, speed: float = 1.0) -> None:
-        """Anchor the clock to the system's UTC, now."""
         self._speed = speed
-        self._anchor = time.time_ns() // 1_000
-        self._since = time.monotonic_ns()
+        self._wall_start = time.time_ns() // 1_000
+        self._monotonic_start = time.monotonic_ns()
 
     def now(self) -> int:
-        return self._anchor + int((time.monotonic_ns() - self._since) * self._speed) // 1_000
+        elapsed_ns = time.monotonic_ns() - self._monotonic_start
+        return self._wall_start + int(elapsed_ns * self._speed) // 1_000
 
     async def wait(self, woken: asyncio.Event, until: int | None) -> None:
         if until is None:
@@ -46,10 +46,9 @@ class SystemClock:
 
 
 class VirtualClock:
-    """Time that stands still until it is advanced."""
+    """A clock that moves only when `advance` is called."""
 
     def __init__(self, now: int = 0) -> None:
-        """Begin at an instant, in microseconds since 1970."""
         self._now = now
         self._moved = asyncio.Event()
 
@@ -57,7 +56,7 @@ class VirtualClock:
         return self._now
 
     def advance(self, microseconds: int) -> None:
-        """Let time pass; waiters whose instant has come go on at the loop's next turn."""
+        """Move the clock forward and wake the tasks whose time has been reached."""
         self._now += microseconds
         self._moved.set()
         self._moved = asyncio.Event()

@@ -1,4 +1,8 @@
-"""Slots: 256 fixed shares of all tables, by which publishers address shards unknown to them."""
+"""Hash slots and routing keys.
+
+Each table hashes to one of 256 slots, and each shard owns a range of slots. Publishers route by
+slot, so they do not need to know how many shards there are.
+"""
 
 from __future__ import annotations
 
@@ -6,7 +10,7 @@ from zlib import crc32
 
 SLOTS = 256
 BROADCAST_KEY = "all"
-"""The routing key of what concerns every shard."""
+"""The routing key that reaches every shard."""
 
 
 def slot_of(table_id: str) -> int:
@@ -19,11 +23,11 @@ def slot_of(table_id: str) -> int:
 
 
 def routing_key(table_id: str) -> str:
-    """Return a routing key for an event of a table."""
+    """Return the routing key for a table's events."""
     return f"{slot_of(table_id)}.{table_id.replace('.', '-')}"
 
 
 def is_routed_correctly(key: str, table_id: str) -> bool:
-    """Say whether a message stands in the right slot; `table_id` is "" for what goes to all."""
-    first = key.partition(".")[0]
-    return first == (str(slot_of(table_id)) if table_id else BROADCAST_KEY)
+    """Return whether a routing key has the table's slot. An empty `table_id` means a broadcast."""
+    prefix = key.partition(".")[0]
+    return prefix == (str(slot_of(table_id)) if table_id else BROADCAST_KEY)

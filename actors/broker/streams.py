@@ -22,7 +22,7 @@ if TYPE_CHECKING:
     from collections.abc import AsyncIterator
 
 PREFETCH = 500
-END_MARKER_TYPE = "seatwarden.look"
+END_MARKER_TYPE = "seatwarden.end-marker"
 """The type of the marker message that a reader publishes to find the end of a stream."""
 READ_TIMEOUT_SECONDS = 10.0
 """The read timeout in seconds. RabbitMQ may silently drop a reader when it moves a stream."""
@@ -40,20 +40,20 @@ async def find_end_offset(connection: Connection, stream: str) -> int:
     """Publish a marker and return its offset, which is after every message confirmed so far.
 
     Raises:
-        StreamMissing: If the marker cannot be published.
+        StreamMissingError: If the marker cannot be published.
         TransportError: If reading times out or the connection is lost.
     """
     if await connection.queue_stats(stream) is None:
         raise StreamMissingError(f"the stream {stream} is missing")
     nonce = uuid4().hex
-    arrived: asyncio.Queue[Delivery] = asyncio.Queue()
-    reader = await connection.read(stream, arrived.put_nowait, since="next", prefetch=PREFETCH)
+    deliveries: asyncio.Queue[Delivery] = asyncio.Queue()
+    reader = await connection.read(stream, deliveries.put_nowait, since="next", prefetch=PREFETCH)
     try:
         marker = Message("", stream, nonce.encode(), "text/plain", END_MARKER_TYPE)
         if await connection.publish(marker) is not PublishResult.CONFIRMED:
-            raise StreamMissingError(f"the stream {stream} takes no messages")
+            raise StreamMissingError(f"the stream {stream} does not accept messages")
         while True:
-            delivery = await _next(connection, stream, arrived)
+            delivery = await _next_delivery(connection, stream, deliveries)
             if delivery.kind == END_MARKER_TYPE and delivery.body == marker.body:
                 return delivery.offset or 0
             await reader.acknowledge(delivery.tag)
@@ -67,17 +67,17 @@ async def read_range(
 ) -> AsyncIterator[AsyncIterator[Delivery]]:
     """Provide an iterator over a stream from `since` up to, but excluding, offset `until`.
 
-    A message must exist at or after `until`; see `end_of`.
+    A message must exist at or after `until`; see `find_end_offset`.
 
     Raises:
         TransportError: If reading times out or the connection is lost.
     """
-    arrived: asyncio.Queue[Delivery] = asyncio.Queue()
-    reader = await connection.read(stream, arrived.put_nowait, since=since, prefetch=PREFETCH)
+    deliveries: asyncio.Queue[Delivery] = asyncio.Queue()
+    reader = await connection.read(stream, deliveries.put_nowait, since=since, prefetch=PREFETCH)
 
     async def read() -> AsyncIterator[Delivery]:
         while True:
-            delivery = await _next(connection, stream, arrived)
+            delivery = await _next_delivery(connection, stream, deliveries)
             if (delivery.offset or 0) >= until:
                 return
             yield delivery
@@ -90,20 +90,23 @@ async def read_range(
         await close_consumer(reader)
 
 
-async def _next(connection: Connection, stream: str, arrived: asyncio.Queue[Delivery]) -> Delivery:
-    if not arrived.empty():
-        return arrived.get_nowait()
-    get = asyncio.ensure_future(arrived.get())
+async def _next_delivery(
+    connection: Connection, stream: str, deliveries: asyncio.Queue[Delivery]
+) -> Delivery:
+    if not deliveries.empty():
+        return deliveries.get_nowait()
+    get = asyncio.ensure_future(deliveries.get())
     try:
-        ends: set[asyncio.Future[Any]] = {get, connection.lost}
-        await asyncio.wait(ends, timeout=READ_TIMEOUT_SECONDS, return_when=asyncio.FIRST_COMPLETED)
+        futures: set[asyncio.Future[Any]] = {get, connection.lost}
+        await asyncio.wait(
+            futures, timeout=READ_TIMEOUT_SECONDS, return_when=asyncio.FIRST_COMPLETED
+        )
         if get.done():
             return get.result()
         if connection.lost.done():
             raise ConnectionLostError(connection.lost.result())
         raise StreamTimeoutError(
-            f"the broker has given nothing of the stream {stream} for {READ_TIMEOUT_SECONDS:g} s, though there"
-            " is more"
+            f"timed out reading the stream {stream}: no message for {READ_TIMEOUT_SECONDS:g} s"
         )
     finally:
         get.cancel()

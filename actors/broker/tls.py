@@ -1,6 +1,6 @@
-"""TLS to the broker: whom we trust, and by which certificate we are known.
+"""TLS configuration for broker connections.
 
-There is no way to leave out the check of the broker's certificate or of its host name.
+The broker's certificate and host name are always verified; there is no option to disable that.
 """
 
 from __future__ import annotations
@@ -17,68 +17,71 @@ SETTINGS: Mapping[str, str] = {
     "keyfile": "amqp_key_file",
     "keypasswordfile": "amqp_key_password_file",
 }
-"""The setting behind each option of an address."""
+"""The setting that corresponds to each URL option."""
 
 
 class TlsError(ValueError):
-    """A file for TLS cannot be used; the message begins with its setting, and quotes none of it."""
+    """A TLS file is unusable. The message names the setting and never quotes file contents."""
 
 
 def create_context(url: str) -> ssl.SSLContext:
-    """Return what a connection to an amqps address needs; raises TlsError.
+    """Create the TLS context for a connection.
 
-    The files are read anew each time, so that a renewed certificate counts from the next connection
-    on.  Without `cafile` those are trusted whom the system trusts.
+    The files are read on every call, so a renewed certificate is used for the next connection.
+
+    Args:
+        url: An `amqps://` URL. Without its `cafile` option, the system's CAs are trusted.
+
+    Raises:
+        TlsError: If a certificate, key or password file cannot be used.
     """
     files = tls_files(url)
     for option in files:
         _check_readable(option, files[option])
-    made = _trusting(files.get("cafile"))
-    made.minimum_version = ssl.TLSVersion.TLSv1_2
+    context = _create_verifying_context(files.get("cafile"))
+    context.minimum_version = ssl.TLSVersion.TLSv1_2
     if "certfile" in files:
-        _load(made, files)
-    elif alone := [one for one in files if one.startswith("key")]:
-        option = alone[0]
-        raise TlsError(f"{SETTINGS[option]}: there is no certificate for it, amqp_cert_file")
-    return made
+        _load_client_certificate(context, files)
+    elif key_options := [name for name in files if name.startswith("key")]:
+        option = key_options[0]
+        raise TlsError(f"{SETTINGS[option]}: requires a client certificate; set amqp_cert_file")
+    return context
 
 
-def _trusting(cafile: str | None) -> ssl.SSLContext:
+def _create_verifying_context(cafile: str | None) -> ssl.SSLContext:
     try:
         return ssl.create_default_context(ssl.Purpose.SERVER_AUTH, cafile=cafile)
     except (ssl.SSLError, OSError):
-        raise TlsError(
-            f"amqp_ca_file: {cafile} has no certificate that can be read, in PEM"
-        ) from None
+        raise TlsError(f"amqp_ca_file: {cafile} contains no valid PEM certificate") from None
 
 
-def _load(made: ssl.SSLContext, files: Mapping[str, str]) -> None:
-    """Have a context show a certificate; raises TlsError."""
+def _load_client_certificate(context: ssl.SSLContext, files: Mapping[str, str]) -> None:
+    """Load the client certificate and key, or raise a `TlsError` that names the faulty file."""
     certificate, key = files["certfile"], files.get("keyfile")
-    password = _password(files["keypasswordfile"]) if "keypasswordfile" in files else None
-    asked = False
+    password = _read_password(files["keypasswordfile"]) if "keypasswordfile" in files else None
+    is_encrypted = False
 
-    def tell() -> str:
-        nonlocal asked
-        asked = True
-        return password or ""  # else OpenSSL would ask on the terminal
+    def get_password() -> str:
+        nonlocal is_encrypted
+        is_encrypted = True
+        return password or ""  # Without this callback, OpenSSL would prompt on the terminal.
 
     try:
-        made.load_cert_chain(certificate, key, tell)
+        context.load_cert_chain(certificate, key, get_password)
     except (ssl.SSLError, OSError, ValueError) as error:
-        setting, which = ("amqp_key_file", key) if key else ("amqp_cert_file", certificate)
+        setting, key_path = ("amqp_key_file", key) if key else ("amqp_cert_file", certificate)
         reason = getattr(error, "reason", None)
-        if asked and password is None:
-            told = f"{setting}: the key in {which} is encrypted, and there is no"
-            raise TlsError(f"{told} amqp_key_password_file") from None
-        if asked:
-            told = f"amqp_key_password_file: its password does not open the key in {which}"
-            raise TlsError(told) from None
+        if is_encrypted and password is None:
+            detail = f"{setting}: the key in {key_path} is encrypted; set amqp_key_password_file"
+            raise TlsError(detail) from None
+        if is_encrypted:
+            detail = f"amqp_key_password_file: wrong password for the key in {key_path}"
+            raise TlsError(detail) from None
         if reason == "KEY_VALUES_MISMATCH":
-            told = f"{setting}: the key in {which} is not that of the certificate in {certificate}"
-            raise TlsError(told) from None
+            detail = f"{setting}: the key in {key_path} does not match {certificate}"
+            raise TlsError(detail) from None
         _check_certificate(certificate)
-        raise TlsError(f"{setting}: {which} has no private key that can be read, in PEM") from None
+        raise TlsError(f"{setting}: {key_path} contains no valid PEM private key") from None
 
 
 def _check_certificate(file: str) -> None:
@@ -86,8 +89,8 @@ def _check_certificate(file: str) -> None:
     try:
         ssl.create_default_context(cafile=file)
     except (ssl.SSLError, OSError):
-        told = f"amqp_cert_file: {file} has no certificate that can be read, in PEM"
-        raise TlsError(told) from None
+        detail = f"amqp_cert_file: {file} contains no valid PEM certificate"
+        raise TlsError(detail) from None
 
 
 def _check_readable(option: str, file: str) -> None:
@@ -95,15 +98,17 @@ def _check_readable(option: str, file: str) -> None:
         with Path(file).open("rb"):
             pass
     except (OSError, ValueError) as error:
-        told = error.strerror if isinstance(error, OSError) else "that is no path"
-        raise TlsError(f"{SETTINGS[option]}: {file} cannot be read: {told}") from None
+        detail = error.strerror if isinstance(error, OSError) else "invalid path"
+        raise TlsError(f"{SETTINGS[option]}: {file} cannot be read: {detail}") from None
 
 
-def _password(file: str) -> str:
+def _read_password(file: str) -> str:
     try:
         lines = Path(file).read_text().splitlines()
     except UnicodeDecodeError:
-        raise TlsError(f"amqp_key_password_file: {file} is no text") from None
+        raise TlsError(f"amqp_key_password_file: {file} is not a text file") from None
     if len(lines) != 1 or not lines[0]:
-        raise TlsError(f"amqp_key_password_file: {file} must have one line, the password")
+        raise TlsError(
+            f"amqp_key_password_file: {file} must contain only the password, on one line"
+        )
     return lines[0]

@@ -1,4 +1,4 @@
-"""What has to exist on the broker, and the names of it."""
+"""The exchanges, queues, streams and bindings that the service needs on the broker."""
 
 from __future__ import annotations
 
@@ -12,19 +12,20 @@ DECISIONS = "seatwarden.decisions"
 DEAD_LETTER_EXCHANGE = "seatwarden.dead"
 DEAD_LETTERS = "seatwarden.dead-letters"
 AUDIT = "seatwarden.audit"
-"""A stream of what was said and why: see `audit`."""
+"""The stream of turn histories and published outputs, which `actors.audit` reads."""
 OUTPUTS_TYPE = "seatwarden.outputs"
 """AMQP type of the audit messages that hold copies of published outputs."""
 LAYOUT = "seatwarden.layout"
+"""The stream that records the active `Layout`."""
 WORKERS = "seatwarden.workers"
-"""A queue without messages: its consumers are the workers."""
+"""An empty queue to which every worker subscribes. Its consumer count is the number of workers."""
 
 GIB = 1 << 30
 SEGMENT_BYTES = 32 << 20
 
 
 class Retention(NamedTuple):
-    """How much the audit stream keeps: until the first of both bounds."""
+    """The audit stream's maximum age and size. Old records are dropped when either is exceeded."""
 
     days: int = 1825
     gib: int = 64
@@ -34,10 +35,10 @@ DEFAULT_RETENTION = Retention()
 
 
 class Layout(NamedTuple):
-    """How many shards there are, and the generation of their queues.
+    """The number of shards and the generation of their queues.
 
-    The generation counts up when they are made anew, since neither the number of queues nor their
-    arguments can be changed.
+    Queue arguments cannot be changed in place, so resharding creates a new set of queues and
+    journals under the next generation number.
     """
 
     generation: int
@@ -69,7 +70,7 @@ class Layout(NamedTuple):
         )
 
     def bindings(self) -> Topology:
-        """Return what brings each slot's events to its shard."""
+        """Return the bindings that route each slot, and all broadcasts, to the shards."""
         return Topology(
             bindings=tuple(
                 Binding(self.queue(shard), EVENTS, key)
@@ -79,7 +80,7 @@ class Layout(NamedTuple):
         )
 
     def journals(self) -> Topology:
-        """Return the shards' journals: kept by size, far above what is needed, never by age."""
+        """Return the journal streams. They are limited by size only, so idle state never expires."""
         return Topology(
             queues=tuple(
                 Queue(self.journal(shard), "stream", max_bytes=GIB, segment_bytes=SEGMENT_BYTES)
@@ -89,9 +90,11 @@ class Layout(NamedTuple):
 
 
 def shared_topology(audit: Retention = DEFAULT_RETENTION) -> Topology:
-    """Return what there is once, whatever the layout.
+    """Return the part of the topology that does not depend on the number of shards.
 
-    The audit is bounded in bytes too: a full disk stops all who publish.
+    Args:
+        audit: The audit stream's retention. It always has a size limit, because a full disk makes
+            the broker block all publishers.
     """
     return Topology(
         exchanges=(Exchange(EVENTS), Exchange(DECISIONS), Exchange(DEAD_LETTER_EXCHANGE)),

@@ -178,7 +178,7 @@ class Consumer(Protocol):
         Returns once the acknowledgement is sent. An unknown tag closes the connection.
 
         Raises:
-            ConnectionLost: If the consumer or its connection is closed.
+            ConnectionLostError: If the consumer or its connection is closed.
         """
 
     async def close(self) -> None:
@@ -189,7 +189,7 @@ class Connection(Protocol):
     """A connection to the broker.
 
     A connection fails as a whole and never reconnects. Pending and later calls, except `close`,
-    then raise `ConnectionLost`. The broker redelivers unacknowledged messages, and the caller must
+    then raise `ConnectionLostError`. The broker redelivers unacknowledged messages, and the caller must
     publish unconfirmed messages again.
     """
 
@@ -212,7 +212,7 @@ class Connection(Protocol):
         """Create the missing parts of a topology. A rejection leaves the connection usable.
 
         Raises:
-            TopologyConflict: If a queue or exchange exists with other properties.
+            TopologyConflictError: If a queue or exchange exists with other properties.
             TransportError: If the broker rejects a declaration for another reason.
         """
 
@@ -238,7 +238,7 @@ class Connection(Protocol):
         Streams are never deleted, because RabbitMQ does not reliably report them as empty.
 
         Raises:
-            TransportError: As for `survey`.
+            TransportError: As for `queue_stats`.
         """
 
     async def consume(
@@ -292,7 +292,7 @@ class Transport(Protocol):
         """Open a connection, without retrying.
 
         Raises:
-            CannotConnect: If the attempt fails.
+            ConnectError: If the attempt fails.
         """
 
 
@@ -300,7 +300,7 @@ async def close_consumer(consumer: Consumer) -> None:
     """Close a consumer with a timeout, because a blocked broker never replies.
 
     Raises:
-        ConnectionLost: On timeout, unless the calling task is already being cancelled.
+        ConnectionLostError: On timeout, unless the calling task is already being cancelled.
     """
     try:
         async with asyncio.timeout(_CLOSE_TIMEOUT_SECONDS):
@@ -309,5 +309,5 @@ async def close_consumer(consumer: Consumer) -> None:
         task = asyncio.current_task()
         if task is None or not task.cancelling():
             raise ConnectionLostError(
-                "the broker does not answer when a channel is closed"
+                "timed out waiting for the broker to close a channel"
             ) from None

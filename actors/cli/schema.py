@@ -1,4 +1,4 @@
-"""The command `seatwarden schema`.  Exit status: 0 fine, 1 files differ, 2 no such message."""
+"""The `seatwarden schema` command."""
 
 from __future__ import annotations
 
@@ -10,29 +10,33 @@ import typer
 
 from actors.cli.common import EXIT_FAILURE, exit_with_error
 from actors.contract import files
-from actors.contract.messages import INPUTS, NAMES, OUTPUTS, full_type
+from actors.contract.messages import NAMES, OUTPUTS
+from statecharts.messages.payloads import EVENT_TYPES, full_type
 
 
 def schema(
     type_: Annotated[
         str | None,
-        typer.Argument(metavar="[TYPE]", help="A message, such as turn.started; none lists them."),
+        typer.Argument(metavar="[TYPE]", help="A message type, such as turn.started."),
     ] = None,
     *,
     asyncapi: Annotated[
-        bool, typer.Option("--asyncapi", help="Print the AsyncAPI 3.0 document of all of them.")
+        bool, typer.Option("--asyncapi", help="Print the AsyncAPI 3.0 document.")
     ] = False,
     check: Annotated[
-        bool, typer.Option("--check", help="Compare the files in the package with the models.")
+        bool, typer.Option("--check", help="Check that the bundled schema files are up to date.")
     ] = False,
     write: Annotated[
-        bool, typer.Option("--write", help="Make the files in the package again.")
+        bool, typer.Option("--write", help="Regenerate the bundled schema files.")
     ] = False,
 ) -> None:
-    """Print the JSON Schema (2020-12) of a message, or list the messages."""
-    wanted = [type_ is not None, asyncapi, check, write]
-    if sum(wanted) > 1:
-        exit_with_error("give one of: a message, --asyncapi, --check, --write")
+    """List the message types, or print the JSON Schema of one.
+
+    Exit status: 0 success, 1 files are out of date (--check), 2 invalid arguments.
+    """
+    modes = [type_ is not None, asyncapi, check, write]
+    if sum(modes) > 1:
+        exit_with_error("use only one of TYPE, --asyncapi, --check and --write")
     if write:
         files.write()
     elif check:
@@ -42,32 +46,34 @@ def schema(
     elif type_ is None:
         _list()
     else:
-        _print(files.read(files.file_name(_name_of(type_))))
+        _print(files.read(files.file_name(_resolve_name(type_))))
 
 
 def _list() -> None:
     width = max(map(len, NAMES))
     for name in NAMES:
-        told = json.loads(files.read(files.file_name(name)))["description"].partition(". ")[0]
-        way = "out" if name in OUTPUTS else "in" if name in INPUTS or name == "batch" else ""
-        typer.echo(f"{name:<{width}}  {way:<3}  {told.removesuffix('.')}")
+        summary = json.loads(files.read(files.file_name(name)))["description"].partition(". ")[0]
+        direction = (
+            "out" if name in OUTPUTS else "in" if name in EVENT_TYPES or name == "batch" else ""
+        )
+        typer.echo(f"{name:<{width}}  {direction:<3}  {summary.removesuffix('.')}")
 
 
-def _name_of(given: str) -> str:
-    """Return the message that is meant, by its name or by its whole type."""
+def _resolve_name(argument: str) -> str:
+    """Resolve a short name, CloudEvents type or file name to the short name."""
     for name in NAMES:
-        if given in (name, f"{name}.v1", full_type(name), files.file_name(name)):
+        if argument in (name, f"{name}.v1", full_type(name), files.file_name(name)):
             return name
-    return exit_with_error(f"there is no message {given!r}; there are {', '.join(NAMES)}")
+    return exit_with_error(f"unknown message type {argument!r}; choose from {', '.join(NAMES)}")
 
 
 def _check() -> None:
-    differing = files.check()
-    if not differing:
-        typer.echo(f"all {len(NAMES)} schemas and the AsyncAPI document agree with the models")
+    outdated = files.check()
+    if not outdated:
+        typer.echo(f"all {len(NAMES)} schemas and the AsyncAPI document are up to date")
         return
-    for name in differing:
-        typer.echo(f"{name} differs from what the models give", err=True)
+    for name in outdated:
+        typer.echo(f"{name} is out of date", err=True)
     typer.echo("run seatwarden schema --write", err=True)
     raise typer.Exit(EXIT_FAILURE)
 

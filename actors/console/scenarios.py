@@ -6,7 +6,7 @@ import asyncio
 from typing import Annotated, Any, Literal
 
 import yaml
-from pydantic import BaseModel, ConfigDict, Field, ValidationError
+from pydantic import AfterValidator, BaseModel, ConfigDict, Field, ValidationError
 
 from actors.console.errors import ApiError
 from actors.console.turns import NO_RECORD, describe_record
@@ -19,6 +19,7 @@ from statecharts.base.states import Trigger
 from statecharts.base.time import SECOND
 from statecharts.messages.errors import format_errors
 from statecharts.messages.outputs import DecisionMade, EventRefused, Output
+from statecharts.messages.payloads import EVENT_TYPES
 from statecharts.policies.policy import Policies, Policy
 
 MAX_TEXT_LENGTH = 16_000
@@ -48,15 +49,19 @@ class _Model(BaseModel):
     model_config = ConfigDict(extra="forbid", allow_inf_nan=False)
 
 
+def _validate_step_event(name: str) -> str:
+    """Accept any event type except `turn.started`, which the form itself describes."""
+    allowed = [event for event in EVENT_TYPES if event != Trigger.TURN_STARTED]
+    if name not in allowed:
+        raise ValueError(f"must be one of {', '.join(allowed)}")
+    return name
+
+
 class FormStep(_Model):
     """An event that occurs `at` seconds after the turn starts."""
 
     at: float = Field(ge=-3_600, le=3_600)
-    say: Literal[
-        "turn.acted", "turn.cancelled", "turn.extended", "card.chosen", "player.connected",
-        "player.disconnected", "player.away", "player.back", "gateway.reset", "seat.vacated",
-        "hand.ended", "table.paused", "table.resumed", "protection.reset", "table.closed",
-    ]  # fmt: skip
+    say: Annotated[str, AfterValidator(_validate_step_event)]
     data: dict[Name, Any] = Field(default_factory=dict, max_length=16)
 
 

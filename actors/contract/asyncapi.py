@@ -1,4 +1,4 @@
-"""The AsyncAPI 3.0 document: who says what where on the broker, as the service sees it."""
+"""Generate the AsyncAPI 3.0 document. `send` and `receive` are from the service's viewpoint."""
 
 from __future__ import annotations
 
@@ -7,28 +7,21 @@ from typing import Any
 from actors.broker.slots import BROADCAST_KEY, SLOTS
 from actors.broker.topology import DEAD_LETTERS, DECISIONS, EVENTS
 from actors.contract import examples, schemas
-from actors.contract.messages import (
-    BATCH,
-    DEAD_LETTER,
-    INPUTS,
-    OUTPUTS,
-    Schema,
-    describe_model,
-    full_type,
-)
+from actors.contract.messages import BATCH, DEAD_LETTER, OUTPUTS, Schema, describe_model
 from statecharts.messages import batches, events
 from statecharts.messages.outputs import Output, TurnOutput
+from statecharts.messages.payloads import EVENT_TYPES, Scope, full_type
 
-BINDING = "0.3.0"
+BINDING_VERSION = "0.3.0"
 """The version of AsyncAPI's binding for AMQP 0-9-1."""
 PERSISTENT = 2
-_SLOT: Schema = {
+_SLOT_PARAMETER: Schema = {
     "description": f"`crc32(utf8(table_id)) % {SLOTS}` in decimal: 4 for `table-7`, 55 for `t1`.",
     "examples": ["55"],
 }
-_WHOM: Schema = {
-    "table": {"description": "The table_id, dots in it replaced by `-`.", "examples": ["t1"]},
-    "seat": {"description": "The seat, from 1.", "examples": ["4"]},
+_SEAT_PARAMETERS: Schema = {
+    "table": {"description": "The table id, with dots replaced by `-`.", "examples": ["t1"]},
+    "seat": {"description": "The seat number, starting at 1.", "examples": ["4"]},
 }
 
 
@@ -39,11 +32,11 @@ def document() -> Schema:
         "info": {
             "title": "seatwarden",
             "version": "1",
-            "description": "Decides, by a published policy, what happens to a poker player who "
-            "loses his connection on his turn. Every message is a CloudEvent 1.0 in structured "
-            "JSON mode. Fields and messages are added and never taken away: ignore what you do not "
-            "know. A message may be refused although it is valid, for what these schemas cannot "
-            f"say: {'; '.join(schemas.EXTRA_CONSTRAINTS)}.",
+            "description": "Applies a poker room's disconnection policy to players who disconnect "
+            "during their turn. Every message is a CloudEvent 1.0 in structured JSON mode. Later "
+            "versions may add fields and message types, so ignore unknown ones. The service also "
+            "enforces these rules, which the schemas cannot "
+            f"express: {'; '.join(schemas.EXTRA_CONSTRAINTS)}.",
             "license": {"name": "MIT"},
         },
         "defaultContentType": events.CONTENT_TYPE,
@@ -52,7 +45,7 @@ def document() -> Schema:
                 "host": "localhost:5672",
                 "protocol": "amqp",
                 "protocolVersion": "0-9-1",
-                "description": "Your RabbitMQ, 3.10 to 4.x.",
+                "description": "RabbitMQ 3.10 to 4.x.",
             }
         },
         "channels": _channels(),
@@ -61,10 +54,10 @@ def document() -> Schema:
     }
 
 
-def _named(name: str) -> str:
-    """Return a message's name as the document's keys have it.
+def _camel_case(name: str) -> str:
+    """Convert a message name to a document key.
 
-    >>> _named("turn.started"), _named("dead-letter")
+    >>> _camel_case("turn.started"), _camel_case("dead-letter")
     ('turnStarted', 'deadLetter')
     """
     first, *rest = name.replace("-", ".").split(".")
@@ -73,42 +66,44 @@ def _named(name: str) -> str:
 
 def _exchange(name: str) -> Schema:
     exchange = {"name": name, "type": "topic", "durable": True, "autoDelete": False, "vhost": "/"}
-    return {"amqp": {"is": "routingKey", "exchange": exchange, "bindingVersion": BINDING}}
+    return {"amqp": {"is": "routingKey", "exchange": exchange, "bindingVersion": BINDING_VERSION}}
 
 
-def _messages_of(*names: str) -> Schema:
-    return {_named(name): {"$ref": f"#/components/messages/{_named(name)}"} for name in names}
+def _message_references(*names: str) -> Schema:
+    return {
+        _camel_case(name): {"$ref": f"#/components/messages/{_camel_case(name)}"} for name in names
+    }
 
 
 def _channels() -> Schema:
-    of_slots = [name for name, one in INPUTS.items() if one.about != "all"]
-    of_all = [name for name, one in INPUTS.items() if one.about == "all"]
+    global_events = [name for name in EVENT_TYPES if EVENT_TYPES[name].scope is Scope.GLOBAL]
+    table_events = [name for name in EVENT_TYPES if name not in global_events]
     return {
         "events": {
-            "address": "{slot}.{more}",
-            "title": "Events of a table",
-            "description": f"Publish to the exchange {EVENTS}: persistent, mandatory, with "
-            "confirms, and again (the same bytes) until confirmed and not returned.",
+            "address": "{slot}.{suffix}",
+            "title": "Seat and table events",
+            "description": f"Publish to the exchange {EVENTS} as persistent and mandatory, with "
+            "publisher confirms. Resend the same bytes until they are confirmed and not returned.",
             "parameters": {
-                "slot": _SLOT,
-                "more": {"description": "Anything, such as the table.", "examples": ["t1"]},
+                "slot": _SLOT_PARAMETER,
+                "suffix": {"description": "Any text, such as the table id.", "examples": ["t1"]},
             },
-            "messages": _messages_of(*of_slots, BATCH),
+            "messages": _message_references(*table_events, BATCH),
             "bindings": _exchange(EVENTS),
         },
         "eventsForAll": {
             "address": BROADCAST_KEY,
             "title": "Events for all tables",
             "description": f"Publish to the exchange {EVENTS}, with this routing key.",
-            "messages": _messages_of(*of_all, BATCH),
+            "messages": _message_references(*global_events, BATCH),
             "bindings": _exchange(EVENTS),
         },
-        **{_named(name): _decisions(output) for name, output in OUTPUTS.items()},
+        **{_camel_case(name): _output_channel(output) for name, output in OUTPUTS.items()},
         "deadLetters": {
             "address": DEAD_LETTERS,
             "title": "Dead letters",
-            "description": "Refused messages, for operators: read with `seatwarden dead-letters`.",
-            "messages": _messages_of(DEAD_LETTER),
+            "description": "Rejected messages. Inspect them with `seatwarden dead-letters`.",
+            "messages": _message_references(DEAD_LETTER),
             "bindings": {
                 "amqp": {
                     "is": "queue",
@@ -119,36 +114,35 @@ def _channels() -> Schema:
                         "autoDelete": False,
                         "vhost": "/",
                     },
-                    "bindingVersion": BINDING,
+                    "bindingVersion": BINDING_VERSION,
                 }
             },
         },
     }
 
 
-def _decisions(output: type[Output]) -> Schema:
-    """Return the channel of an output: bind a durable queue of your own to its exchange."""
-    is_of_a_seat = issubclass(output, TurnOutput)
-    known = "" if is_of_a_seat else " What is not known is `-`."
+def _output_channel(output: type[Output]) -> Schema:
+    always_has_seat = issubclass(output, TurnOutput)
+    note = "" if always_has_seat else " An unknown table or seat is `-`."
     return {
         "address": f"{output.name}.{{table}}.{{seat}}",
         "title": describe_model(output),
         "description": f"Bind a durable queue of your own to the exchange {DECISIONS} before the "
-        f"first event, with the key `{output.name}.#`.{known}",
-        "parameters": _WHOM,
-        "messages": _messages_of(output.name),
+        f"first event, with the key `{output.name}.#`.{note}",
+        "parameters": _SEAT_PARAMETERS,
+        "messages": _message_references(output.name),
         "bindings": _exchange(DECISIONS),
     }
 
 
 def _operations() -> Schema:
-    receives = {"bindings": {"amqp": {"ack": True, "bindingVersion": BINDING}}}
+    receives = {"bindings": {"amqp": {"ack": True, "bindingVersion": BINDING_VERSION}}}
     sends = {
         "bindings": {
             "amqp": {
                 "deliveryMode": PERSISTENT,
                 "mandatory": True,
-                "bindingVersion": BINDING,
+                "bindingVersion": BINDING_VERSION,
             }
         }
     }
@@ -156,19 +150,19 @@ def _operations() -> Schema:
         "receiveEvents": {
             "action": "receive",
             "channel": {"$ref": "#/channels/events"},
-            "summary": "Gateways and engines say what happens at a table.",
+            "summary": "Receive seat and table events from engines and gateways.",
             **receives,
         },
         "receiveEventsForAll": {
             "action": "receive",
             "channel": {"$ref": "#/channels/eventsForAll"},
-            "summary": "A gateway says that all it has said of sessions is void.",
+            "summary": "Receive events that apply to all tables, such as a gateway reset.",
             **receives,
         },
         **{
-            _named(f"send.{name}"): {
+            _camel_case(f"send.{name}"): {
                 "action": "send",
-                "channel": {"$ref": f"#/channels/{_named(name)}"},
+                "channel": {"$ref": f"#/channels/{_camel_case(name)}"},
                 "summary": describe_model(output),
                 **sends,
             }
@@ -177,62 +171,66 @@ def _operations() -> Schema:
         "sendDeadLetter": {
             "action": "send",
             "channel": {"$ref": "#/channels/deadLetters"},
-            "summary": "A refused message is kept, with the reason in its headers.",
+            "summary": "Store a rejected message, with the reason in its headers.",
             **sends,
         },
     }
 
 
 def _messages() -> Schema:
-    found = {}
-    for name in (*INPUTS, *OUTPUTS):
+    components = {}
+    for name in (*EVENT_TYPES, *OUTPUTS):
         schema = _schema(name)
-        found[_named(name)] = {
+        components[_camel_case(name)] = {
             "name": full_type(name),
             "title": name,
             "summary": schema["description"],
             "contentType": events.CONTENT_TYPE,
-            "payload": {"$ref": f"#/components/schemas/{_named(name)}"},
-            "examples": [{"payload": one} for one in schema["examples"]],
+            "payload": {"$ref": f"#/components/schemas/{_camel_case(name)}"},
+            "examples": [{"payload": example} for example in schema["examples"]],
         }
-    found[_named(BATCH)] = {
+    components[_camel_case(BATCH)] = {
         "name": BATCH,
         "title": BATCH,
         "summary": schemas.batch_schema()["description"],
         "contentType": batches.CONTENT_TYPE,
-        "payload": {"$ref": f"#/components/schemas/{_named(BATCH)}"},
+        "payload": {"$ref": f"#/components/schemas/{_camel_case(BATCH)}"},
         "examples": [{"payload": examples.BATCH}],
     }
-    letter = schemas.dead_letter_schema()
-    found[_named(DEAD_LETTER)] = {
+    dead_letter = schemas.dead_letter_schema()
+    components[_camel_case(DEAD_LETTER)] = {
         "name": DEAD_LETTER,
         "title": DEAD_LETTER,
-        "summary": letter["description"],
-        "headers": {"$ref": f"#/components/schemas/{_named(DEAD_LETTER)}"},
-        "payload": {"description": "The bytes that came, whatever they are."},
-        "examples": [{"headers": examples.DEAD_LETTER, "payload": _refused_payload()}],
+        "summary": dead_letter["description"],
+        "headers": {"$ref": f"#/components/schemas/{_camel_case(DEAD_LETTER)}"},
+        "payload": {"description": "The original message body, which may not be valid JSON."},
+        "examples": [{"headers": examples.DEAD_LETTER, "payload": _rejected_payload()}],
     }
-    return found
+    return components
 
 
 def _schema(name: str) -> Schema:
-    return schemas.input_schema(name) if name in INPUTS else schemas.output_schema(name)
+    return schemas.input_schema(name) if name in EVENT_TYPES else schemas.output_schema(name)
 
 
 def _schemas() -> Schema:
-    """Return the schemas, in the dialect of the document (which knows all their keywords)."""
-    found: dict[str, Any] = {_named(name): _schema(name) for name in (*INPUTS, *OUTPUTS)}
-    found[_named(BATCH)] = {
-        **schemas.batch_schema(),
-        "items": {"oneOf": [{"$ref": f"#/components/schemas/{_named(name)}"} for name in INPUTS]},
+    """Return the schemas without `$schema`: AsyncAPI's own dialect supports all their keywords."""
+    components: dict[str, Any] = {
+        _camel_case(name): _schema(name) for name in (*EVENT_TYPES, *OUTPUTS)
     }
-    found[_named(DEAD_LETTER)] = schemas.dead_letter_schema()
-    for schema in found.values():
+    components[_camel_case(BATCH)] = {
+        **schemas.batch_schema(),
+        "items": {
+            "oneOf": [{"$ref": f"#/components/schemas/{_camel_case(name)}"} for name in EVENT_TYPES]
+        },
+    }
+    components[_camel_case(DEAD_LETTER)] = schemas.dead_letter_schema()
+    for schema in components.values():
         del schema["$schema"], schema["examples"]
-    return found
+    return components
 
 
-def _refused_payload() -> Schema:
-    """Return a message that was refused for what the example's headers say."""
+def _rejected_payload() -> Schema:
+    """Return the invalid event that matches the example dead letter's headers."""
     (turn, *_) = examples.input_examples("turn.started")
     return {**turn, "id": "9f2c-0", "data": {**turn["data"], "to_call": 0.5}}

@@ -1,4 +1,4 @@
-"""The schemas and the document as files, in the package: written, read, and compared."""
+"""Read, regenerate and check the bundled JSON Schemas and AsyncAPI document."""
 
 from __future__ import annotations
 
@@ -7,7 +7,8 @@ from collections.abc import Iterator
 from pathlib import Path
 
 from actors.contract import asyncapi, schemas
-from actors.contract.messages import BATCH, DEAD_LETTER, INPUTS, OUTPUTS, Schema
+from actors.contract.messages import BATCH, DEAD_LETTER, OUTPUTS, Schema
+from statecharts.messages.payloads import EVENT_TYPES
 
 FOLDER = Path(__file__).parent / "files"
 ASYNCAPI_FILE = "asyncapi.json"
@@ -16,43 +17,43 @@ ASYNCAPI_FILE = "asyncapi.json"
 def file_name(name: str) -> str:
     """Return the name of a message's file.
 
-    >>> file_of("turn.started"), file_of("dead-letter")
+    >>> file_name("turn.started"), file_name("dead-letter")
     ('turn.started.v1.json', 'dead-letter.v1.json')
     """
     return f"{name}.v1.json"
 
 
 def read(file: str) -> bytes:
-    """Return a file of the package."""
+    """Return the contents of a bundled file."""
     return (FOLDER / file).read_bytes()
 
 
 def generate() -> dict[str, bytes]:
-    """Return all files as the models give them."""
-    return {name: _written(schema) for name, schema in _schemas()}
+    """Generate the contents of every file from the message models, keyed by file name."""
+    return {name: _encode(schema) for name, schema in _schemas()}
 
 
 def write(folder: Path = FOLDER) -> None:
-    """Write all files, and remove those of messages that are no more."""
-    wanted = generate()
+    """Regenerate the files in `folder`, and delete any other JSON files there."""
+    expected = generate()
     for file in folder.glob("*.json"):
-        if file.name not in wanted:
+        if file.name not in expected:
             file.unlink()
-    for name, content in wanted.items():
+    for name, content in expected.items():
         (folder / name).write_bytes(content)
 
 
 def check(folder: Path = FOLDER) -> list[str]:
-    """Return the names of files that are missing, that differ, or that are of no message."""
-    wanted = generate()
-    there = {file.name: file.read_bytes() for file in folder.glob("*.json")}
+    """Return the names of the files in `folder` that are missing, out of date or obsolete."""
+    expected = generate()
+    actual = {file.name: file.read_bytes() for file in folder.glob("*.json")}
     return sorted(
-        name for name in wanted.keys() | there.keys() if wanted.get(name) != there.get(name)
+        name for name in expected.keys() | actual.keys() if expected.get(name) != actual.get(name)
     )
 
 
 def _schemas() -> Iterator[tuple[str, Schema]]:
-    for name in INPUTS:
+    for name in EVENT_TYPES:
         yield file_name(name), schemas.input_schema(name)
     yield file_name(BATCH), schemas.batch_schema()
     for name in OUTPUTS:
@@ -61,5 +62,5 @@ def _schemas() -> Iterator[tuple[str, Schema]]:
     yield ASYNCAPI_FILE, asyncapi.document()
 
 
-def _written(schema: Schema) -> bytes:
+def _encode(schema: Schema) -> bytes:
     return json.dumps(schema, indent=2, ensure_ascii=False).encode() + b"\n"

@@ -1,12 +1,10 @@
-"""Which messages there are, and what each is for."""
+"""The names of all messages in the contract. Inputs are declared in `EVENT_TYPES`."""
 
 from __future__ import annotations
 
-import inspect
 from collections.abc import Mapping
-from typing import Any, Literal, NamedTuple
+from typing import Any
 
-from statecharts.base.states import Trigger
 from statecharts.messages.outputs import (
     ConnectionStorm,
     DecisionMade,
@@ -16,30 +14,10 @@ from statecharts.messages.outputs import (
     SeatChanged,
     TurnUncovered,
 )
-from statecharts.messages.payloads import OF_A_TABLE, PAYLOADS, Payload, TurnStarted
+from statecharts.messages.payloads import EVENT_TYPES
 
 Schema = dict[str, Any]
-About = Literal["seat", "table", "all"]
 
-
-class Input(NamedTuple):
-    """A message that gateways and engines publish."""
-
-    name: str
-    model: type[Payload]
-    about: About
-    """What its subject names."""
-
-
-_MODELS: Mapping[Trigger, type[Payload]] = {Trigger.TURN_STARTED: TurnStarted, **PAYLOADS}
-INPUTS: Mapping[str, Input] = {
-    name.value: Input(
-        name.value,
-        model,
-        "all" if name is Trigger.GATEWAY_RESET else "table" if name in OF_A_TABLE else "seat",
-    )
-    for name, model in _MODELS.items()
-}
 OUTPUTS: Mapping[str, type[Output]] = {
     output.name: output
     for output in (
@@ -52,21 +30,12 @@ OUTPUTS: Mapping[str, type[Output]] = {
     )
 }
 BATCH = "batch"
-"""Many inputs in one message."""
+"""An array of input events in one message."""
 DEAD_LETTER = "dead-letter"
-"""The headers of a refused message."""
-NAMES = (*INPUTS, BATCH, *OUTPUTS, DEAD_LETTER)
+"""The headers of a rejected message."""
+NAMES = (*EVENT_TYPES, BATCH, *OUTPUTS, DEAD_LETTER)
 
 
-def full_type(name: str) -> str:
-    """Return the `type` of the CloudEvent.
-
-    >>> full_type("turn.started")
-    'seatwarden.turn.started.v1'
-    """
-    return f"seatwarden.{name}.v1"
-
-
-def describe_model(thing: type) -> str:
-    """Return a class's docstring as one line of text."""
-    return " ".join(inspect.cleandoc(thing.__doc__ or "").split())
+def describe_model(model: type) -> str:
+    """Return a class's docstring as a single line."""
+    return " ".join((model.__doc__ or "").split())

@@ -12,54 +12,57 @@ from typing import Any
 from pydantic import TypeAdapter
 
 from actors.contract import examples
-from actors.contract.messages import (
-    BATCH,
-    DEAD_LETTER,
-    INPUTS,
-    OUTPUTS,
-    About,
-    Input,
-    Schema,
-    describe_model,
-    full_type,
-)
-from statecharts.base import time as instants
-from statecharts.base.states import Trigger
+from actors.contract.messages import BATCH, DEAD_LETTER, OUTPUTS, Schema, describe_model
+from statecharts.base.time import RFC3339_PATTERN, SECOND
 from statecharts.messages.batches import MAX_EVENTS
-from statecharts.messages.errors import RejectionCode
+from statecharts.messages.errors import STALE_AFTER, RejectionCode
 from statecharts.messages.events import MAX_BYTES, MAX_DEPTH, TABLE_ID_PATTERN
 from statecharts.messages.outputs import SOURCE, ConnectionStorm, EventRefused, Output, TurnOutput
-from statecharts.messages.payloads import MAX_STRING_LENGTH, TURN_MODELS
+from statecharts.messages.payloads import (
+    EVENT_TYPES,
+    MAX_STRING_LENGTH,
+    TURN_MODELS,
+    EventType,
+    Scope,
+    TurnStarted,
+    full_type,
+)
 
 _DIALECT = "https://json-schema.org/draft/2020-12/schema"
 
 _SPECVERSION: Schema = {"const": "1.0", "description": "The version of CloudEvents."}
 EXTRA_CONSTRAINTS = (
-    f"the bounds of a message ({MAX_BYTES // 1024} KiB, {MAX_DEPTH} levels)",
-    f"that names and unknown strings in it have at most {MAX_STRING_LENGTH} characters",
-    "that a stamp is a time that there is, in the years 1970 to 8999, and no leap second",
-    "that an integer is not written as 100.0 or 1e2",
-    "that `contributed` is not above the sum of `pots`",
-    "what depends on what was heard before (`unknown-card`, `stale`)",
-    "that a betting turn has chips (`no-decision-to-make`), and that its policy is known",
+    f"an event has at most {MAX_BYTES // 1024} KiB and {MAX_DEPTH} levels of nesting",
+    f"keys and strings have at most {MAX_STRING_LENGTH} characters, even in unknown fields",
+    "a timestamp is a valid date and time in the years 1970 to 8999, with no leap second",
+    "an integer is not written as 100.0 or 1e2",
+    "`contributed` does not exceed the sum of `pots`",
+    "a chosen card is one that the player holds (`unknown-card`)",
+    f"`turn.started` arrives within {STALE_AFTER // SECOND} seconds of its `time` (`stale`)",
+    "the player in a betting turn has chips (`no-decision-to-make`)",
+    "`policy` names a loaded policy",
 )
-"""Reasons for refusing an event that JSON Schema cannot express."""
+"""Rules for input events that JSON Schema cannot express."""
 
 _INPUT_TIME: Schema = {
     "type": "string",
     "format": "date-time",
-    "pattern": f"^{instants.RFC3339_PATTERN}$",
+    "pattern": f"^{RFC3339_PATTERN}$",
 }
 
 _TEXT: Schema = {"type": "string", "minLength": 1, "maxLength": MAX_STRING_LENGTH}
 
-_SUBJECTS: dict[About, Schema] = {
-    "seat": {
+_SUBJECTS: dict[Scope, Schema] = {
+    Scope.SEAT: {
         "type": "string",
         "pattern": f"^{TABLE_ID_PATTERN}/(10|[1-9])$",
         "description": "`<table_id>/<seat>`, seats 1 to 10.",
     },
-    "table": {"type": "string", "pattern": f"^{TABLE_ID_PATTERN}$", "description": "`<table_id>`."},
+    Scope.TABLE: {
+        "type": "string",
+        "pattern": f"^{TABLE_ID_PATTERN}$",
+        "description": "`<table_id>`.",
+    },
 }
 
 _OUTPUT_TIME: Schema = {
@@ -67,7 +70,7 @@ _OUTPUT_TIME: Schema = {
     "format": "date-time",
     "pattern": r"^[0-9]{4}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}\.[0-9]{6}Z$",
 }
-"""In UTC, always with six digits."""
+"""In UTC, always with six fractional digits."""
 
 _MODEL_FIELDS = {"from": "from_", "deadline": "at"}
 """Wire field names that differ from the model attribute."""
@@ -77,7 +80,7 @@ _OUTPUT_ENVELOPE: Schema = {
     "id": {
         "type": "string",
         "minLength": 1,
-        "description": "The same for the same message, published again: drop repeats by it.",
+        "description": "Identical each time the message is published. Use it to discard duplicates.",
     },
     "source": {"const": SOURCE, "description": "The service."},
 }
@@ -86,37 +89,37 @@ _TRACE: Schema = {
     "traceparent": {
         "type": "string",
         "pattern": "^00-[0-9a-f]{32}-[0-9a-f]{16}-[0-9a-f]{2}$",
-        "description": "W3C Trace Context of the event, or the turn, that has led to it.",
+        "description": "W3C Trace Context of the event or turn that caused this message.",
     },
-    "tracestate": {"type": "string", "description": "W3C Trace Context, as it came."},
+    "tracestate": {"type": "string", "description": "W3C Trace Context vendor data."},
 }
 
 
 def input_schema(name: str) -> Schema:
     """Return the CloudEvent schema of an input event, such as `turn.started`."""
-    message = INPUTS[name]
-    data, needs_data = _input_data(message)
-    subject = _SUBJECTS.get(message.about)
+    event_type = EVENT_TYPES[name]
+    data, needs_data = _input_data(event_type)
+    subject = _SUBJECTS.get(event_type.scope)
     properties: Schema = {
         "specversion": _SPECVERSION,
-        "id": {**_TEXT, "description": "Unique per `source`; the same when it is published again."},
+        "id": {**_TEXT, "description": "Unique per `source`. A retry must use the same id."},
         "source": {
             **_TEXT,
-            "description": "Who says it: a URI reference such as `/engines/ring-3`.",
+            "description": "The publisher, as a URI reference such as `/engines/ring-3`.",
         },
         "type": _type_attribute(full_type(name)),
         "time": {
             **_INPUT_TIME,
-            "description": "When it happened, by the source's clock: RFC 3339 with an offset.",
+            "description": "When the event occurred, in RFC 3339 format with a UTC offset.",
         },
         **({} if subject is None else {"subject": subject}),
         "traceparent": {
-            "description": "W3C Trace Context, passed on; what is none is left out, never refused."
+            "description": "W3C Trace Context, propagated to outputs. Ignored if invalid."
         },
-        "tracestate": {"description": "W3C Trace Context, passed on."},
+        "tracestate": {"description": "W3C Trace Context vendor data, propagated to outputs."},
         "arrival": {
             **_INPUT_TIME,
-            "description": "For `seatwarden simulate` alone: when it arrives, if not at `time`.",
+            "description": "The arrival time in simulations (default: `time`). Workers ignore it.",
         },
         "data": data,
     }
@@ -125,7 +128,7 @@ def input_schema(name: str) -> Schema:
     required += ["data"] if needs_data else []
     return _object_schema(
         full_type(name),
-        describe_model(message.model),
+        describe_model(event_type.model),
         properties,
         required,
         examples.input_examples(name),
@@ -134,14 +137,14 @@ def input_schema(name: str) -> Schema:
 
 def batch_schema() -> Schema:
     """Return the schema of a batch of input events."""
-    schemas = [input_schema(name) for name in INPUTS]
+    schemas = [input_schema(name) for name in EVENT_TYPES]
     for schema in schemas:
         del schema["$schema"], schema["examples"]
     return {
         "$schema": _DIALECT,
         "title": BATCH,
-        "description": "Many events of one slot in one message, taken in their order. Each has its "
-        "own verdict: one that is refused leaves the others as they are.",
+        "description": "An array of events for one routing slot. They are processed in order, and "
+        "rejecting one does not affect the others.",
         "type": "array",
         "minItems": 1,
         "maxItems": MAX_EVENTS,
@@ -157,10 +160,10 @@ def output_schema(name: str) -> Schema:
     properties: Schema = {
         **_OUTPUT_ENVELOPE,
         "type": _type_attribute(full_type(name)),
-        "time": {**_OUTPUT_TIME, "description": "When it was due."},
+        "time": {**_OUTPUT_TIME, "description": "When the message took effect."},
         **_output_subject(output),
         **_TRACE,
-        "datacontenttype": {"const": "application/json", "description": "Of `data`."},
+        "datacontenttype": {"const": "application/json", "description": "The format of `data`."},
         "data": _output_data(output),
     }
     if issubclass(output, TurnOutput):
@@ -174,15 +177,15 @@ def dead_letter_schema() -> Schema:
     code = _simplify(TypeAdapter(RejectionCode).json_schema())
     return _object_schema(
         DEAD_LETTER,
-        "The headers of a message that was refused; its body is the bytes that came.",
+        "The headers of a rejected message. Its body is the original message body.",
         {
-            "code": {**code, "description": "Why, for programs."},
-            "detail": {"type": "string", "description": "What is wrong, in words."},
-            "received": {**_OUTPUT_TIME, "description": "When it was refused."},
+            "code": {**code, "description": "The machine-readable reason."},
+            "detail": {"type": "string", "description": "A description of the problem."},
+            "received": {**_OUTPUT_TIME, "description": "When the message was rejected."},
             "seatwarden-redriven": {
                 "type": "integer",
                 "minimum": 1,
-                "description": "How often it has been redriven from here.",
+                "description": "How many times it was redriven from the dead-letter queue.",
             },
         },
         ["code", "detail", "received"],
@@ -190,12 +193,12 @@ def dead_letter_schema() -> Schema:
     )
 
 
-def _input_data(message: Input) -> tuple[Schema, bool]:
+def _input_data(event_type: EventType) -> tuple[Schema, bool]:
     """Return the payload schema and whether the payload is required."""
-    if message.name == Trigger.TURN_STARTED:
+    if event_type.model is TurnStarted:
         kinds = [_simplify(model.model_json_schema()) for model in TURN_MODELS.values()]
-        return {"description": "By its `kind`.", "oneOf": kinds}, True
-    data = _simplify(message.model.model_json_schema())
+        return {"description": "The fields depend on `kind`.", "oneOf": kinds}, True
+    data = _simplify(event_type.model.model_json_schema())
     del data["description"]  # The envelope already has it.
     if data.get("required"):
         return data, True
@@ -206,7 +209,7 @@ def _output_subject(output: type[Output]) -> Schema:
     if issubclass(output, ConnectionStorm):
         return {}
     if issubclass(output, EventRefused):
-        description = "`<table_id>/<seat>` of the refused message, as much of it as could be read."
+        description = "The rejected event's subject, if it was readable."
         return {"subject": {"type": "string", "description": description}}
     pattern = f"^{TABLE_ID_PATTERN}/(10|[1-9])$"
     return {
@@ -251,7 +254,7 @@ def _non_nullable(schema: Schema) -> Schema:
 
 def _type_attribute(name: str) -> Schema:
     """Return the schema of the attribute `type`."""
-    return {"const": name, "description": "Which message it is."}
+    return {"const": name, "description": "The message type."}
 
 
 def _simplify(schema: Mapping[str, Any]) -> Schema:

@@ -83,8 +83,8 @@ class Comparison:
         b: Counter[tuple[str, str]] = Counter()
         for item in self.turns:
             event = item.turn.event
-            hand = (event.table_id, event.data.hand_id)
-            timer_end = item.turn.started + from_seconds(event.data.turn_seconds)
+            hand = (event.table_id, item.turn.data.hand_id)
+            timer_end = item.turn.started + from_seconds(item.turn.data.turn_seconds)
             for totals, ending in ((a, item.a), (b, item.b)):
                 totals[hand] += max(0, ending.at - timer_end) if item.is_covered else 0
         return {"a": [*a.values()], "b": [*b.values()], "added": [b[hand] - a[hand] for hand in a]}

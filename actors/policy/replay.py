@@ -22,7 +22,7 @@ from statecharts.base.states import State, Trigger
 from statecharts.messages.errors import EventRejectedError
 from statecharts.messages.events import Event, decode
 from statecharts.messages.outputs import DecisionMade, Output, SeatChanged
-from statecharts.messages.payloads import TurnActed
+from statecharts.messages.payloads import TurnActed, TurnStarted
 from statecharts.model.presence import is_connected
 from statecharts.policies.policy import Policies, Policy
 
@@ -94,9 +94,14 @@ class Turn:
     presence: list[tuple[int, bool]] = field(default_factory=list)
 
     @property
+    def data(self) -> TurnStarted:
+        """The payload of the turn's `turn.started` event."""
+        return self.event.payload(TurnStarted)
+
+    @property
     def key(self) -> TurnKey:
         """The table id and turn id."""
-        return self.event.table_id, self.event.data.turn_id
+        return self.event.table_id, self.data.turn_id
 
     @property
     def seat(self) -> SeatKey:
@@ -216,7 +221,7 @@ class _Replayer:
         return self._result
 
     def _start(self, event: Event) -> None:
-        turn, data = Turn(event, min(event.timestamp, self._now)), event.data
+        turn, data = Turn(event, min(event.timestamp, self._now)), event.payload(TurnStarted)
         if turn.key in self._result.turns:
             return  # The turn id was reused; only its first turn is compared.
         self._result.turns[turn.key] = turn
@@ -277,7 +282,7 @@ class _DetachedTurn:
         if self._acts_at is not None and self._acts_at < now:
             at, self._acts_at = self._acts_at, None
             start = self.turn.event
-            data = TurnActed(hand_id=start.data.hand_id, turn_id=start.data.turn_id)
+            data = TurnActed(hand_id=self.turn.data.hand_id, turn_id=self.turn.data.turn_id)
             acted = replace(
                 start, id=f"{start.id}/acted", name=Trigger.TURN_ACTED, timestamp=at, data=data
             )
@@ -290,7 +295,9 @@ class _DetachedTurn:
     def apply(self, item: RecordedEvent) -> Iterator[Output]:
         """Apply an event for this seat, unless it may result from the original decision."""
         event = item.event
-        is_action = _is_player_action(event) and event.data.turn_id == self.turn.event.data.turn_id
+        is_action = (
+            _is_player_action(event) and event.payload(TurnActed).turn_id == self.turn.data.turn_id
+        )
         if is_action or event.name in (*_PLAYER_EVENTS, Trigger.GATEWAY_RESET):
             yield from self._shard.apply(event, item.arrival).outputs
             if self.turn.update_presence(self._shard, item.arrival):
@@ -314,7 +321,7 @@ def _affected_seats(event: Event, seats: Iterable[SeatKey]) -> list[SeatKey]:
 
 
 def _is_player_action(event: Event) -> bool:
-    return event.name is Trigger.TURN_ACTED and event.data.by == "player"
+    return isinstance(event.data, TurnActed) and event.data.by == "player"
 
 
 def _undecided_outcome(trigger: Trigger, cause: Event | None) -> Outcome | None:

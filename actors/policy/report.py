@@ -90,8 +90,8 @@ def _turn_json(item: ComparedTurn) -> dict[str, Any]:
     return {
         "table_id": event.table_id,
         "seat": event.seat,
-        "hand_id": event.data.hand_id,
-        "turn_id": event.data.turn_id,
+        "hand_id": item.turn.data.hand_id,
+        "turn_id": item.turn.data.turn_id,
         "started": to_rfc3339(started),
         "presence": [
             {"at": _seconds(at - started), "connected": connected}
@@ -123,7 +123,7 @@ def _overview(comparison: Comparison) -> Iterator[str]:
 
 
 def _describe_turn(item: ComparedTurn) -> str:
-    data, started = item.turn.event.data, item.turn.started
+    data, started = item.turn.data, item.turn.started
     parts = [f"turn {data.turn_id}, {data.turn_seconds:g} s to act"]
     if isinstance(data, BettingTurn):
         amounts = data.scaled_amounts()

@@ -33,7 +33,7 @@ from statecharts.messages.outputs import (
     SeatChanged,
     TurnUncovered,
 )
-from statecharts.messages.payloads import OF_A_TABLE
+from statecharts.messages.payloads import EVENT_TYPES, Scope
 from statecharts.policies.policy import Policies, Policy
 
 START = from_rfc3339("2026-01-01T00:00:00Z")
@@ -237,41 +237,36 @@ def encode_event(id_: str, stamp: int, name: str, given: Mapping[str, Any]) -> b
     """Write an event as the CloudEvent that a publisher would send, what was left out filled in."""
     data = {key: value for key, value in given.items() if key not in ("arrives", "source")}
     table, seat = data.pop("table", "t1"), data.pop("seat", 1)
+    is_table_event = name in EVENT_TYPES and EVENT_TYPES[name].scope is Scope.TABLE
     envelope = {
         "specversion": "1.0",
         "id": id_,
         "source": given.get("source", "/scenario"),
         "type": f"seatwarden.{name}.v1",
         "time": to_rfc3339(stamp),
-        "subject": f"{table}" if name in OF_A_TABLE else f"{table}/{seat}",
+        "subject": f"{table}" if is_table_event else f"{table}/{seat}",
         "data": {**_left_out(name, data, seat), **data},
     }
     return json.dumps(envelope).encode()
 
 
 def _left_out(name: str, data: Mapping[str, Any], seat: object) -> dict[str, Any]:
-    hand = data.get("hand_id", "h1")
-    turn = {"hand_id": hand, "turn_id": f"{hand}-1"}
-    player = {"player_id": f"p{seat}"}
-    if name == Trigger.TURN_STARTED:
-        amounts = {"to_call": 0, "contributed": 0, "pots": [0], "big_blind": 100}
-        betting = data.get("kind", "betting") == "betting"
-        defaults = {"turn_seconds": 20, "format": "cash", **(amounts if betting else {})}
-        return {**turn, **player, **defaults}
-    others: dict[str, dict[str, Any]] = {
-        Trigger.TURN_ACTED: turn,
-        Trigger.TURN_CANCELLED: turn,
-        Trigger.TURN_EXTENDED: turn,
-        Trigger.CARD_CHOSEN: {"hand_id": hand},
-        Trigger.HAND_ENDED: {"hand_id": hand},
-        Trigger.PLAYER_CONNECTED: {**player, "session_id": "s1"},
-        Trigger.PLAYER_DISCONNECTED: {**player, "session_id": "s1"},
-        Trigger.PLAYER_AWAY: player,
-        Trigger.PLAYER_BACK: player,
-        Trigger.SEAT_VACATED: player,
-        Trigger.PROTECTION_RESET: player,
+    """Return defaults for the payload fields that a scenario may omit."""
+    fields = EVENT_TYPES[name].model.model_fields if name in EVENT_TYPES else {}
+    hand_id = data.get("hand_id", "h1")
+    defaults = {
+        "hand_id": hand_id,
+        "player_id": f"p{seat}",
+        "session_id": "s1",
+        "turn_seconds": 20,
+        "format": "cash",
     }
-    return others.get(name, {})
+    defaults = {field: value for field, value in defaults.items() if field in fields}
+    if "turn_id" in fields and fields["turn_id"].is_required():
+        defaults["turn_id"] = f"{hand_id}-1"
+    if name == Trigger.TURN_STARTED and data.get("kind", "betting") == "betting":
+        defaults |= {"to_call": 0, "contributed": 0, "pots": [0], "big_blind": 100}
+    return defaults
 
 
 # Each kind of output, as entries of a file: places in order, then attributes by name.

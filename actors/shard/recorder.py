@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator
 from contextlib import contextmanager
 from typing import Any, NamedTuple
 
@@ -27,6 +27,7 @@ from statecharts.machine import Outcome
 from statecharts.messages.errors import EventRejectedError, RejectionCode
 from statecharts.messages.events import Event
 from statecharts.messages.outputs import DecisionMade, SeatAdvice, SeatChanged, TurnUncovered
+from statecharts.messages.payloads import CardChosen, TurnStarted
 from statecharts.model.context import Outage
 from statecharts.model.presence import is_connected
 from statecharts.model.seat import Seat, Turn
@@ -38,29 +39,6 @@ OPENING = ("open_turn", "tell_uncovered")
 """The effects that start a new history."""
 
 
-_FACTS: Mapping[Trigger, tuple[str, ...]] = {
-    Trigger.TURN_STARTED: (
-        "hand_id", "turn_id", "player_id", "turn_seconds", "format", "kind", "variant", "street",
-        "policy", "connected", "to_call", "contributed", "contributed_voluntarily", "pots",
-        "big_blind", "stack", "time_bank_seconds", "chosen", "protection_left",
-    ),
-    Trigger.TURN_ACTED: ("turn_id", "action", "by"),
-    Trigger.TURN_CANCELLED: ("turn_id",),
-    Trigger.TURN_EXTENDED: ("turn_id", "seconds"),
-    Trigger.CARD_CHOSEN: ("hand_id", "turn_id"),
-    Trigger.PLAYER_CONNECTED: ("player_id", "session_id", "sole"),
-    Trigger.PLAYER_DISCONNECTED: ("player_id", "session_id", "reason"),
-    Trigger.PLAYER_AWAY: ("player_id",),
-    Trigger.PLAYER_BACK: ("player_id",),
-    Trigger.SEAT_VACATED: ("player_id",),
-    Trigger.HAND_ENDED: ("hand_id",),
-    Trigger.TABLE_CLOSED: (),
-    Trigger.TABLE_PAUSED: (),
-    Trigger.TABLE_RESUMED: (),
-    Trigger.PROTECTION_RESET: ("player_id",),
-    Trigger.GATEWAY_RESET: ("gateway",),
-}  # fmt: skip
-"""The payload fields recorded for each event type. A player's hand is never recorded."""
 _ID_FIELDS = ("hand_id", "turn_id", "player_id")
 _OTHER_TURN_FIELDS = ("hand_id", "turn_id")
 """The fields recorded for a `turn.started` other than the one that opened the turn."""
@@ -201,7 +179,7 @@ class HistoryRecorder:
 
 def _new_history(event: Event, policy: Policy, seat: Seat) -> TurnHistory:
     """Return an empty history for a new turn, with the player's known sessions."""
-    data = event.data
+    data = event.payload(TurnStarted)
     player = digest64(data.player_id)
     sessions = tuple(
         InitialSession(item.id, item.timestamp, item.since, int(item.status))
@@ -258,15 +236,15 @@ def _undecoded_entry(refusal: EventRejectedError, received: int) -> EventEntry:
 
 def _facts(event: Event, history: TurnHistory, turn: Turn | None) -> Payload:
     """Return the payload fields to record, including a chosen card only if the player holds it."""
-    data, name = event.data, event.name
-    names, fields = _FACTS[name], vars(data)
-    if name is Trigger.TURN_STARTED and (history.entries or data.turn_id != history.turn_id):
+    data = event.data
+    names, fields = event.type.audit_fields, vars(data)
+    if isinstance(data, TurnStarted) and (history.entries or data.turn_id != history.turn_id):
         names = _OTHER_TURN_FIELDS
     facts: dict[str, Any] = {
         field: value for field in names if (value := fields.get(field)) is not None
     }
     if (
-        name is Trigger.CARD_CHOSEN
+        isinstance(data, CardChosen)
         and turn is not None
         and data.hand_id == history.hand_id
         and data.turn_id in (None, history.turn_id)

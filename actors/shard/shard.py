@@ -25,6 +25,7 @@ from statecharts.machine import Outcome
 from statecharts.messages.errors import EventRejectedError, RejectionCode
 from statecharts.messages.events import Event
 from statecharts.messages.outputs import EventRefused, Output
+from statecharts.messages.payloads import GatewayReset, TurnStarted
 from statecharts.model.context import Outage, ShardContext
 from statecharts.model.presence import SessionReset
 from statecharts.model.step import OutageDetected, TimerFired
@@ -213,7 +214,7 @@ class Shard:
     def _check_unique(self, event: Event) -> None:
         """Refuse a start whose turn stands in another seat: who decides it would be chance."""
         for number, actor in self._store.tables[event.table_id].seats.items():
-            if number != event.seat and actor.has_turn(event.data.turn_id):
+            if number != event.seat and actor.has_turn(event.payload(TurnStarted).turn_id):
                 detail = f"data.turn_id: stands in seat {number}; a turn_id is unique at its table"
                 raise EventRejectedError(RejectionCode.INVALID, detail, event.identity)
 
@@ -225,7 +226,7 @@ class Shard:
             if facts is known:
                 return False
             self._store.update_table(event.table_id, facts)
-        elif event.name is Trigger.GATEWAY_RESET:
+        elif isinstance(event.data, GatewayReset):
             reset = SessionReset(digest64(event.data.gateway), event.timestamp, reference)
             told = self._resets.pop(reset.source, ())
             others = (one for one in told if one.timestamp != reset.timestamp)
@@ -236,7 +237,7 @@ class Shard:
         return True
 
     def _policy(self, event: Event) -> Policy:
-        name = event.data.policy if event.name is Trigger.TURN_STARTED else None
+        name = event.data.policy if isinstance(event.data, TurnStarted) else None
         policy = self.policies.get(name)
         if policy is None and self._knows_turn(event):
             policy = self.policies.default  # not looked at: a repeated start opens nothing
@@ -249,8 +250,8 @@ class Shard:
     def _knows_turn(self, event: Event) -> bool:
         """Say whether a start repeats one that was taken before its policy was removed."""
         return any(
-            actor.has_turn(event.data.turn_id)
-            or digest64(event.data.turn_id) in actor.seat.closed_turns
+            actor.has_turn(event.payload(TurnStarted).turn_id)
+            or digest64(event.payload(TurnStarted).turn_id) in actor.seat.closed_turns
             for actor in self._seats_of(event)
         )
 

@@ -11,10 +11,11 @@ from dataclasses import dataclass
 from actors.shard.seat_actor import SeatActor
 from actors.shard.snapshots import SeatKey, ShardSnapshot, SnapshotEntry
 from statecharts.base.digests import digest64
-from statecharts.base.states import State, Trigger
+from statecharts.base.states import State
 from statecharts.base.time import SECOND
 from statecharts.chart import OPEN_STATES
 from statecharts.messages.events import Event
+from statecharts.messages.payloads import GatewayReset, Scope
 from statecharts.model.seat import Seat
 from statecharts.model.table import Table
 
@@ -69,7 +70,7 @@ class SeatStore:
 
     def affected_actors(self, event: Event) -> list[SeatActor]:
         """Return the existing actors that an event affects, ordered by table and seat."""
-        if event.name is Trigger.GATEWAY_RESET:
+        if isinstance(event.data, GatewayReset):
             gateway = digest64(event.data.gateway)
             return [
                 actor
@@ -87,7 +88,7 @@ class SeatStore:
 
     def register_arrival(self, event: Event, arrival: int) -> list[SeatActor]:
         """Record an arrival and return the affected actors, creating a new seat or table."""
-        if event.name is Trigger.GATEWAY_RESET:
+        if event.type.scope is Scope.GLOBAL:
             actors = self.affected_actors(event)
             for table_id in dict.fromkeys(one.seat.table_id for one in actors):
                 self.tables[table_id].last_arrival = arrival

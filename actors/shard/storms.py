@@ -18,6 +18,7 @@ from statecharts.base.states import Trigger
 from statecharts.base.time import from_seconds
 from statecharts.messages.events import Event
 from statecharts.messages.outputs import ConnectionStorm, PolicyRef
+from statecharts.messages.payloads import GatewayReset
 from statecharts.model.context import ANY_GATEWAY, Storm
 from statecharts.model.presence import is_connected, last_disconnected_session, latest_session
 from statecharts.model.seat import Seat
@@ -90,7 +91,7 @@ class StormDetector:
 
     def detect(self, event: Event, at: int) -> Iterator[ConnectionStorm]:
         """Yield the storms that begin with a loss that arrived at an instant; see `may_come`."""
-        gateway = event.source if event.name is Trigger.PLAYER_DISCONNECTED else event.data.gateway
+        gateway = event.data.gateway if isinstance(event.data, GatewayReset) else event.source
         for digest, weather in self._weather.items():
             policy = weather.policy
             for whose in (ANY_GATEWAY, digest64(gateway)):

@@ -15,9 +15,9 @@ from dataclasses import dataclass
 from enum import StrEnum
 
 from actors.broker.transport import ORIGINAL_PUBLISHER_HEADER, Delivery
-from statecharts.base.states import Trigger
 from statecharts.messages.errors import EventRejectedError, RejectionCode
 from statecharts.messages.events import Event
+from statecharts.messages.payloads import Producer
 
 LIKE = "like engine:turns,gateway:sessions,operator:relays"
 
@@ -33,11 +33,8 @@ class Permission(StrEnum):
     """To pass on what others have said, as `dead-letters redrive` and `reshard` do."""
 
 
-_PLAYERS_WORDS = frozenset({Trigger.PLAYER_AWAY, Trigger.PLAYER_BACK, Trigger.CARD_CHOSEN})
-"""What a player has said: by whichever way, a gateway or an engine passes it on."""
-_SESSIONS = frozenset(
-    {Trigger.PLAYER_CONNECTED, Trigger.PLAYER_DISCONNECTED, Trigger.GATEWAY_RESET}
-)
+_PERMISSIONS = {Producer.ENGINE: Permission.TURNS, Producer.GATEWAY: Permission.SESSIONS}
+"""The permission needed to publish each producer's events."""
 
 
 @dataclass(frozen=True)
@@ -61,7 +58,7 @@ class Publishers:
     def check(self, event: Event, delivery: Delivery) -> None:
         """Raise Refusal for an event that its publisher may not say."""
         speaker = self.principal(delivery)
-        needed = _needed(event.name)
+        needed = {_PERMISSIONS[producer] for producer in event.type.producers}
         if speaker is not None and needed & self.allowed.get(speaker, frozenset()):
             return
         what = f"{event.name} may be said by users for {' or '.join(sorted(needed))}"
@@ -113,10 +110,3 @@ def _say(user: str, word: str) -> Permission:
     except ValueError:
         known = ", ".join(Permission)
         raise ValueError(f"user {user!r} is for {word.strip()!r}; there are: {known}") from None
-
-
-def _needed(name: Trigger) -> frozenset[Permission]:
-    """Return what a publisher must be for, one of these, to say something."""
-    if name in _PLAYERS_WORDS:
-        return frozenset({Permission.TURNS, Permission.SESSIONS})
-    return frozenset({Permission.SESSIONS if name in _SESSIONS else Permission.TURNS})

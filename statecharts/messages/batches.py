@@ -1,8 +1,8 @@
-"""Batches: many events in one message, as a JSON array (CloudEvents 1.0, JSON batch format).
+"""Decode batches: JSON arrays of events (the CloudEvents 1.0 JSON batch format).
 
-Each element stands for itself, as if it had come alone: one that is no event, too large, or not
-even JSON leaves the others as they are.  Only where it cannot be told where one ends and the next
-begins, or the limits of the whole are exceeded, the batch is refused as a whole.
+Elements are validated independently, so one that is invalid, too large or not even JSON does not
+affect the others. The whole batch is rejected only if it is empty, exceeds a batch limit or cannot
+be split into elements.
 """
 
 from __future__ import annotations
@@ -19,34 +19,34 @@ from statecharts.messages.events import Event
 CONTENT_TYPE = "application/cloudevents-batch+json"
 MAX_BYTES = 1024 * 1024
 MAX_EVENTS = 256
-"""As many as a group has, unless it is set otherwise: nothing else is done while they are taken."""
+"""A worker processes a batch without yielding, so this bounds the delay to its other work."""
 MAX_SCANNED_TOKENS = 50_000
-"""Of what is no JSON, no more commas, brackets and texts are looked at: some 50 ms."""
+"""Bounds the time spent on splitting a batch that is not valid JSON."""
 
 _ARRAY = re.compile(rb"[ \t\n\r]*\[")
 _STRING = rb'"(?>[^"\\]++|\\.)*+"'
 
 
-def _whole(levels: int) -> bytes:
-    """Return the pattern of what stands within brackets, with so many levels of others in it."""
-    inner = rb'[^"\[\]{}]++|' + _STRING + (b"|" + _whole(levels - 1) if levels else b"")
-    # Nothing is tried twice: a batch that is cut off costs no more than a whole one.
+def _container_pattern(levels: int) -> bytes:
+    """Return a pattern for an object or array with at most `levels` further levels of nesting."""
+    inner = rb'[^"\[\]{}]++|' + _STRING + (b"|" + _container_pattern(levels - 1) if levels else b"")
+    # Atomic groups and possessive quantifiers prevent backtracking on a truncated batch.
     return rb"\{(?>" + inner + rb")*+\}|\[(?>" + inner + rb")*+\]"
 
 
-_TOKEN = re.compile(_whole(3) + b"|" + _STRING + rb'|[\[\]{},"]', re.DOTALL)
-"""What tells elements apart: commas and brackets, of which most events are skipped as a whole.
+_TOKEN = re.compile(_container_pattern(3) + b"|" + _STRING + rb'|[\[\]{},"]', re.DOTALL)
+"""Matches a shallow object or array, a string, or a single delimiter.
 
-A quote alone is a string without end.
+Most events match as one token. A lone quote means an unterminated string.
 """
 _CLOSED_BY = {b"[": b"]", b"{": b"}"}
 _SPACE = b" \t\n\r"
 
 
 def is_batch(body: bytes) -> bool:
-    """Say whether a message is a batch: by its body alone, whatever its content type says.
+    """Return whether a message body starts like a JSON array.
 
-    A JSON array can be nothing else, and not everybody who publishes can set a content type.
+    The content type is ignored, because some publishers cannot set it.
 
     >>> is_batch(b' [{"specversion": "1.0"}]'), is_batch(b'{"specversion": "1.0"}')
     (True, False)
@@ -55,48 +55,58 @@ def is_batch(body: bytes) -> bool:
 
 
 class Batch:
-    """The elements of one batch, by their places, from 0."""
+    """A batch whose elements are decoded on demand, by zero-based index."""
 
     def __init__(self, body: bytes) -> None:
-        """Open a batch; raises Refusal for what is refused as a whole."""
+        """Parse a batch.
+
+        Raises:
+            EventRejectedError: If it is empty, too large or cannot be split into elements.
+        """
         _check_size(body)
         self._body = body
         self._elements: list[bytes] | None = None
         self._values: list[Any] = []
-        """Of all elements; empty if one of them cannot be read."""
+        """The parsed elements. Empty if any element is not valid JSON."""
         try:
             self._values = pydantic_core.from_json(body, allow_inf_nan=False)
         except ValueError:
-            self._elements = _split(body, MAX_SCANNED_TOKENS)  # then each is read alone
+            self._elements = _split(body, MAX_SCANNED_TOKENS)  # Each is then parsed separately.
         self._length = len(self._values) or len(self._elements or ())
         _check_length(self._length)
 
     def __len__(self) -> int:
-        """The number of its elements, from 1 to MAX_EVENTS."""
         return self._length
 
-    def event(self, place: int) -> Event:
-        """Read one element; raises Refusal.  To be asked once for each."""
+    def event(self, index: int) -> Event:
+        """Decode one element. Call this once per index: a second call loses the trace context.
+
+        Raises:
+            EventRejectedError: If the element is not a valid event.
+        """
         try:
             if not self._values:
-                return events.decode(self.element(place))
-            if len(self._body) > events.MAX_BYTES:  # else none of them can be too large
-                events.check_size(self.element(place))
-            return events.from_json_value(self._values[place])
-        except EventRejectedError as refusal:
-            if refusal.identity.id is None:
-                refusal.detail = f"element {place} of the batch (from 0): {refusal.detail}"
+                return events.decode(self.element(index))
+            if len(self._body) > events.MAX_BYTES:  # Otherwise no element can be too large.
+                events.check_size(self.element(index))
+            return events.from_json_value(self._values[index])
+        except EventRejectedError as rejection:
+            if rejection.identity.id is None:
+                rejection.detail = f"batch element at index {index}: {rejection.detail}"
             raise
 
-    def element(self, place: int) -> bytes:
-        """Return the bytes of one element, as they were sent."""
+    def element(self, index: int) -> bytes:
+        """Return the original bytes of one element."""
         if self._elements is None:
             self._elements = _split(self._body)
-        return self._elements[place]
+        return self._elements[index]
 
 
 def split(body: bytes) -> list[bytes]:
-    """Return the elements of a batch as they were sent, unread; raises Refusal.
+    """Return the original bytes of each element, without decoding them.
+
+    Raises:
+        EventRejectedError: If the batch is empty, too large or cannot be split into elements.
 
     >>> split(b'[{"id": "1"}, {"id": "[2"} ]')
     [b'{"id": "1"}', b'{"id": "[2"}']
@@ -109,61 +119,62 @@ def split(body: bytes) -> list[bytes]:
 
 def _check_size(body: bytes) -> None:
     if len(body) > MAX_BYTES:
-        told = f"a batch of {len(body)} bytes, at most {MAX_BYTES} are taken"
-        raise EventRejectedError(RejectionCode.TOO_LARGE, told)
+        detail = f"the batch has {len(body)} bytes; the limit is {MAX_BYTES}"
+        raise EventRejectedError(RejectionCode.TOO_LARGE, detail)
 
 
 def _check_length(length: int) -> None:
     if not length:
         raise EventRejectedError(
-            RejectionCode.MALFORMED, "a batch without events: a JSON array of one or more is one"
+            RejectionCode.MALFORMED, "the batch is empty; send at least one event"
         )
     if length > MAX_EVENTS:
         raise EventRejectedError(
-            RejectionCode.TOO_LARGE, f"a batch of more than {MAX_EVENTS} events"
+            RejectionCode.TOO_LARGE, f"the batch has more than {MAX_EVENTS} events"
         )
 
 
-def _split(body: bytes, most: int = MAX_BYTES) -> list[bytes]:
-    """Cut a JSON array between its elements, whether these are JSON or not; raises Refusal.
-
-    It gives up after so many marks.
-    """
+def _split(body: bytes, max_tokens: int = MAX_BYTES) -> list[bytes]:
+    """Split an array at its top-level commas, even if the elements are not valid JSON."""
     opening = _ARRAY.match(body)
     if opening is None:
-        raise _cut_off()
+        raise _split_error()
     elements: list[bytes] = []
     closing = [b"]"]
-    begin = opening.end()
-    for place, token in enumerate(_TOKEN.finditer(body, begin)):
-        if place > most:
+    start = opening.end()
+    for index, token in enumerate(_TOKEN.finditer(body, start)):
+        if index > max_tokens:
             break
         if token.end() - token.start() > 1:
             continue
-        mark = token[0]
-        if mark in _CLOSED_BY:
-            closing.append(_CLOSED_BY[mark])
-        elif mark == b"," and len(closing) == 1:
-            elements.append(body[begin : token.start()].strip(_SPACE))
+        delimiter = token[0]
+        if delimiter in _CLOSED_BY:
+            closing.append(_CLOSED_BY[delimiter])
+        elif delimiter == b"," and len(closing) == 1:
+            elements.append(body[start : token.start()].strip(_SPACE))
             _check_length(len(elements))
-            begin = token.end()
-        elif mark == b'"' or (mark != b"," and closing.pop() != mark):
+            start = token.end()
+        elif delimiter == b'"' or (delimiter != b"," and closing.pop() != delimiter):
             break
         elif not closing:
-            return _ended(body, elements, begin, token)
-    raise _cut_off()
+            return _finish_split(body, elements, start, token)
+    raise _split_error()
 
 
-def _ended(body: bytes, elements: list[bytes], begin: int, last: re.Match[bytes]) -> list[bytes]:
-    """Return the elements, the last of which ends with the array."""
-    element = body[begin : last.start()].strip(_SPACE)
+def _finish_split(
+    body: bytes, elements: list[bytes], start: int, last: re.Match[bytes]
+) -> list[bytes]:
+    """Append the last element, and reject empty elements or data after the closing bracket."""
+    element = body[start : last.start()].strip(_SPACE)
     if element or elements:
         elements.append(element)
     if body[last.end() :].strip(_SPACE) or not all(elements):
-        raise _cut_off()
+        raise _split_error()
     return elements
 
 
-def _cut_off() -> EventRejectedError:
-    told = "not a JSON array of events: it cannot be told where one ends and the next begins"
-    return EventRejectedError(RejectionCode.MALFORMED, told)
+def _split_error() -> EventRejectedError:
+    detail = (
+        "not a JSON array of events: check for truncation, stray commas and unbalanced brackets"
+    )
+    return EventRejectedError(RejectionCode.MALFORMED, detail)

@@ -17,21 +17,21 @@ STALE_AFTER = 600 * SECOND
 
 
 _MESSAGES = {
-    "model_type": "must be an object: names with values",
-    "dict_type": "must be an object: names with values",
+    "model_type": "must be an object",
+    "dict_type": "must be an object",
     "tuple_type": "must be a list",
     "list_type": "must be a list",
-    "string_type": "must be text",
+    "string_type": "must be a string",
     "missing": "is missing",
-    "extra_forbidden": "there is no such key",
-    "too_short": "must have at least {min_length}, and has {actual_length}",
-    "too_long": "must have at most {max_length}, and has {actual_length}",
+    "extra_forbidden": "unknown key",
+    "too_short": "must have at least {min_length} item(s), but has {actual_length}",
+    "too_long": "must have at most {max_length} item(s), but has {actual_length}",
 }
 """Replacements for pydantic messages that name Python types."""
 
 
 class RejectionCode(StrEnum):
-    """The refusal codes; `deploy/clients/README.md` says what to do about each."""
+    """Why an event was rejected. `deploy/clients/README.md` gives the fix for each code."""
 
     MALFORMED = "malformed"
     UNKNOWN_TYPE = "unknown-type"
@@ -46,7 +46,7 @@ class RejectionCode(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class EventIdentity:
-    """As much of a message's identity as could be read."""
+    """The ids of an event. An id is None if it is absent or unreadable."""
 
     source: str | None = None
     id: str | None = None
@@ -60,7 +60,13 @@ class EventIdentity:
 
 @dataclass(slots=True)
 class EventRejectedError(Exception):
-    """A message was rejected and had no effect."""
+    """An event was rejected.
+
+    Attributes:
+        code: The machine-readable reason.
+        detail: A description of the problem, for the publisher.
+        identity: The ids of the event.
+    """
 
     code: RejectionCode
     detail: str
@@ -83,19 +89,19 @@ def format_errors(error: ValidationError, root: str) -> list[str]:
 def format_errors_with_paths(
     error: ValidationError, root: str
 ) -> list[tuple[tuple[str | int, ...], str]]:
-    """Return the messages of `faults`, each paired with its path."""
+    """Return the messages of `format_errors`, each paired with its path."""
     details = error.errors(include_url=False, include_input=False)
     paths = [detail["loc"] for detail in details]
     return [
-        (path, f"{'.'.join(map(str, path)) or root}: {_message(detail)}")
+        (path, f"{'.'.join(map(str, path)) or root}: {_format_message(detail)}")
         for path, detail in zip(paths, details, strict=True)
-        # A list whose entries are wrong counts as empty: that is not what is wrong with it.
+        # pydantic also reports a list of invalid items as too short, which is misleading.
         if detail["type"] != "too_short"
         or not any(other != path and other[: len(path)] == path for other in paths)
     ]
 
 
-def _message(detail: Mapping[str, Any]) -> str:
+def _format_message(detail: Mapping[str, Any]) -> str:
     """Return the text of one error without pydantic's prefix."""
     context, message = detail.get("ctx", {}), str(detail["msg"])
     template = _MESSAGES.get(detail["type"])

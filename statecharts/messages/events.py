@@ -1,9 +1,4 @@
-"""What gateways and engines publish: CloudEvents 1.0 in structured JSON mode.
-
-`decode` takes the bytes of one message to an `Event`, or raises a `Refusal` with its
-code: `too-large` for a limit, `malformed` for what is no CloudEvent, `unknown-type`, and `invalid`
-for an attribute or field that is missing or of the wrong type.  Unknown ones are ignored.
-"""
+"""Decode and validate input events: CloudEvents 1.0 in structured JSON mode."""
 
 from __future__ import annotations
 
@@ -25,20 +20,24 @@ from statecharts.messages.errors import (
     format_errors,
 )
 from statecharts.messages.payloads import (
+    EVENT_TYPES,
     MAX_STRING_LENGTH,
-    OF_A_TABLE,
-    PAYLOADS,
     TURN_MODELS,
+    EventType,
     Payload,
+    PayloadT,
+    Scope,
+    TurnStarted,
+    full_type,
 )
 from statecharts.messages.traces import TraceContext
 
 MAX_BYTES = 64 * 1024
 MAX_DEPTH = 16
 MAX_DIGITS = 4300
-"""Of a number; the parser's own limit, and Python's."""
+"""The JSON parser's limit on the digits in a number."""
 MAX_REPORTED_ERRORS = 3
-_COMPRESSED = (
+_COMPRESSION_MAGIC = (
     (b"\x1f\x8b", "gzip"),
     (b"\x28\xb5\x2f\xfd", "zstd"),
     (b"BZh", "bzip2"),
@@ -50,37 +49,59 @@ _COMPRESSED = (
     (b"\x78\xda", "deflate"),
     (b"PK\x03\x04", "zip"),
 )
-"""How what people compress with begins; JSON begins with none of these."""
+"""Magic bytes of common compression formats, used only to improve the error message."""
 CONTENT_TYPE = "application/cloudevents+json"
 
 TABLE_ID_PATTERN = r"[A-Za-z0-9_.:-]{1,64}"
-"""What a table_id may be."""
 _SUBJECT_SEAT = re.compile(rf"({TABLE_ID_PATTERN})/(10|[1-9])", re.ASCII)
 _SUBJECT_TABLE = re.compile(rf"({TABLE_ID_PATTERN})", re.ASCII)
+_BY_FULL_TYPE = {full_type(name): event_type for name, event_type in EVENT_TYPES.items()}
 
 
 @dataclass(frozen=True, slots=True)
 class Event:
-    """One event: its envelope, read, and its payload (of `payloads`)."""
+    """A decoded event. Times are in microseconds since the Unix epoch.
+
+    Attributes:
+        id: The event id, unique per source.
+        source: The engine or gateway that published the event.
+        name: The event's name, which is also its statechart trigger.
+        timestamp: The `time` attribute, according to the source's clock.
+        table_id: The table, or an empty string if the event applies to all tables.
+        seat: The seat number, or None if the event does not apply to a single seat.
+        data: The payload. Use `payload` to narrow its type.
+        arrival: The `arrival` extension attribute. Only simulations use it; workers ignore it.
+        trace: The `traceparent` and `tracestate` extension attributes.
+    """
 
     id: str
     source: str
     name: Trigger
     timestamp: int
-    """`time`, in microseconds since 1970, by the source's clock."""
     table_id: str
-    """Empty for `gateway.reset`."""
     seat: int | None
-    """None for what concerns a whole table or more."""
-    data: Any
+    data: Payload
     arrival: int | None = None
-    """The extension attribute `arrival`, which only the simulator believes."""
     trace: TraceContext | None = None
-    """The extension attributes `traceparent` and `tracestate`."""
+
+    def payload(self, model: type[PayloadT]) -> PayloadT:
+        """Return the payload, typed as `model`.
+
+        Raises:
+            TypeError: If the payload is not an instance of `model`.
+        """
+        if not isinstance(self.data, model):
+            raise TypeError(f"the payload of {self.name} is not a {model.__name__}")
+        return self.data
+
+    @property
+    def type(self) -> EventType:
+        """The declaration of this event's type."""
+        return EVENT_TYPES[self.name]
 
     @property
     def identity(self) -> EventIdentity:
-        """Whom the event concerns."""
+        """The ids that identify this event in logs and rejections."""
         names = ("hand_id", "turn_id", "player_id")
         ids = {name: getattr(self.data, name, None) for name in names}
         return EventIdentity(
@@ -89,45 +110,61 @@ class Event:
 
 
 def decode(body: bytes) -> Event:
-    """Read one message; raises Refusal."""
+    """Decode one event. Unknown attributes and fields are ignored.
+
+    Args:
+        body: A JSON object in UTF-8.
+
+    Returns:
+        The validated event.
+
+    Raises:
+        EventRejectedError: With the code `too-large` if a limit is exceeded, `malformed` if the
+            body is not a CloudEvent, `unknown-type` if its type is not declared, or `invalid` if
+            an attribute or field is missing or has a wrong value.
+    """
     check_size(body)
     try:
         raw = pydantic_core.from_json(body, allow_inf_nan=False)
     except ValueError as error:
-        raise _not_json(body, str(error)) from None
+        raise _json_error(body, str(error)) from None
     return from_json_value(raw)
 
 
 def check_size(body: bytes) -> None:
-    """Raise Refusal for an event of too many bytes."""
+    """Raise `EventRejectedError` if an event is larger than `MAX_BYTES`."""
     if len(body) > MAX_BYTES:
         raise EventRejectedError(
-            RejectionCode.TOO_LARGE, f"{len(body)} bytes, at most {MAX_BYTES} are taken"
+            RejectionCode.TOO_LARGE, f"the event has {len(body)} bytes; the limit is {MAX_BYTES}"
         )
 
 
 def from_json_value(raw: object) -> Event:
-    """Read the JSON of one event, which is used up by that; raises Refusal."""
+    """Decode an event from parsed JSON. This removes the trace attributes from `raw`.
+
+    Raises:
+        EventRejectedError: As for `decode`.
+    """
     if not isinstance(raw, dict):
         raise EventRejectedError(
-            RejectionCode.MALFORMED, "not a JSON object: a CloudEvent in structured mode is one"
+            RejectionCode.MALFORMED, "not a JSON object; send a CloudEvent in structured mode"
         )
-    trace = _trace(raw)
+    trace = _pop_trace(raw)
     try:
         _check_limits(raw, 1)
-        return _event(raw, trace)
-    except EventRejectedError as refusal:
-        refusal.identity = _identity(raw, trace)
+        return _parse_event(raw, trace)
+    except EventRejectedError as rejection:
+        rejection.identity = _extract_identity(raw, trace)
         raise
 
 
-def _trace(raw: dict[str, Any]) -> TraceContext | None:
-    """Take out what the tracing extension says: no limit of ours is for it."""
+def _pop_trace(raw: dict[str, Any]) -> TraceContext | None:
+    """Remove and parse the trace attributes, which are exempt from the string and depth limits."""
     traceparent, tracestate = raw.pop("traceparent", None), raw.pop("tracestate", None)
     return None if traceparent is None else traces.parse_trace_context(traceparent, tracestate)
 
 
-def _event(raw: dict[str, Any], trace: TraceContext | None) -> Event:
+def _parse_event(raw: dict[str, Any], trace: TraceContext | None) -> Event:
     if raw.get("specversion") != "1.0":
         raise EventRejectedError(
             RejectionCode.MALFORMED, 'specversion: must be "1.0" (CloudEvents)'
@@ -135,45 +172,47 @@ def _event(raw: dict[str, Any], trace: TraceContext | None) -> Event:
     for attribute in ("id", "source", "type"):
         if not isinstance(raw.get(attribute), str) or not raw[attribute]:
             raise EventRejectedError(
-                RejectionCode.MALFORMED, f"{attribute}: must be a string, not empty"
+                RejectionCode.MALFORMED, f"{attribute}: must be a non-empty string"
             )
-    name = _NAMES.get(raw["type"])
-    if name is None:
-        raise EventRejectedError(
-            RejectionCode.UNKNOWN_TYPE, f"type {raw['type']!r}: known are {', '.join(_NAMES)}"
-        )
-    table_id, seat = _subject(raw, name)
+    event_type = _BY_FULL_TYPE.get(raw["type"])
+    if event_type is None:
+        detail = f"type {raw['type']!r}: must be one of {', '.join(_BY_FULL_TYPE)}"
+        raise EventRejectedError(RejectionCode.UNKNOWN_TYPE, detail)
+    table_id, seat = _parse_subject(raw, event_type)
     return Event(
         id=raw["id"],
         source=raw["source"],
-        name=name,
-        timestamp=_stamp(raw, "time"),
+        name=event_type.name,
+        timestamp=_parse_time(raw, "time"),
         table_id=table_id,
         seat=seat,
-        data=_payload(raw, name),
-        arrival=_stamp(raw, "arrival") if "arrival" in raw else None,
+        data=_parse_payload(raw, event_type.model),
+        arrival=_parse_time(raw, "arrival") if "arrival" in raw else None,
         trace=trace,
     )
 
 
-def _subject(raw: dict[str, Any], name: Trigger) -> tuple[str, int | None]:
-    if name is Trigger.GATEWAY_RESET:
+def _parse_subject(raw: dict[str, Any], event_type: EventType) -> tuple[str, int | None]:
+    if event_type.scope is Scope.GLOBAL:
         return "", None
     subject = raw.get("subject")
     text = subject if isinstance(subject, str) else ""
-    if name in OF_A_TABLE:
+    if event_type.scope is Scope.TABLE:
         if match := _SUBJECT_TABLE.fullmatch(text):
             return match[1], None
-        wanted = "<table_id>"
+        expected = "<table_id>"
     else:
         if match := _SUBJECT_SEAT.fullmatch(text):
             return match[1], int(match[2])
-        wanted = "<table_id>/<seat>, seats 1 to 10"
-    detail = f"subject: {name} wants {wanted}; a table_id has 1 to 64 of letters, digits, _ . : -"
+        expected = "<table_id>/<seat> with a seat from 1 to 10"
+    detail = (
+        f"subject: {event_type.name} requires {expected}; a table_id has 1 to 64 letters, digits"
+        " or characters from _ . : -"
+    )
     raise EventRejectedError(RejectionCode.INVALID, detail)
 
 
-def _stamp(raw: dict[str, Any], attribute: str) -> int:
+def _parse_time(raw: dict[str, Any], attribute: str) -> int:
     text = raw.get(attribute)
     try:
         return from_rfc3339(text if isinstance(text, str) else "")
@@ -181,87 +220,82 @@ def _stamp(raw: dict[str, Any], attribute: str) -> int:
         raise EventRejectedError(RejectionCode.INVALID, f"{attribute}: {error}") from None
 
 
-def _payload(raw: dict[str, Any], name: Trigger) -> Payload:
+def _parse_payload(raw: dict[str, Any], model: type[Payload]) -> Payload:
     data = raw.get("data")
-    if data is None:  # optional in CloudEvents; what is required is told field by field
+    if data is None:  # `data` is optional in CloudEvents. Missing fields are reported below.
         data = {}
     if not isinstance(data, dict):
         raise EventRejectedError(RejectionCode.INVALID, "data: must be a JSON object")
-    kind = data.get("kind", "betting")
-    if name is Trigger.TURN_STARTED and (not isinstance(kind, str) or kind not in TURN_MODELS):
-        raise EventRejectedError(
-            RejectionCode.INVALID, f"data.kind: must be one of {', '.join(TURN_MODELS)}"
-        )
-    model: type[Payload] = TURN_MODELS[kind] if name is Trigger.TURN_STARTED else PAYLOADS[name]
+    if model is TurnStarted:
+        kind = data.get("kind", "betting")
+        if not isinstance(kind, str) or kind not in TURN_MODELS:
+            detail = f"data.kind: must be one of {', '.join(TURN_MODELS)}"
+            raise EventRejectedError(RejectionCode.INVALID, detail)
+        model = TURN_MODELS[kind]
     try:
         return model.model_validate(data)
     except ValidationError as error:
-        raise EventRejectedError(RejectionCode.INVALID, _told(error)) from None
+        raise EventRejectedError(RejectionCode.INVALID, _describe_errors(error)) from None
 
 
-def _told(error: ValidationError) -> str:
-    """Say which fields are wrong and how: the first few."""
-    found = format_errors(error, "amounts")
-    told = "; ".join(f"data.{fault}" for fault in found[:MAX_REPORTED_ERRORS])
-    more = len(found) - MAX_REPORTED_ERRORS
-    return f"{told}; and {more} more" if more > 0 else told
+def _describe_errors(error: ValidationError) -> str:
+    """Describe the first few invalid fields."""
+    problems = format_errors(error, "amounts")
+    description = "; ".join(f"data.{problem}" for problem in problems[:MAX_REPORTED_ERRORS])
+    omitted = len(problems) - MAX_REPORTED_ERRORS
+    return f"{description}; and {omitted} more" if omitted > 0 else description
 
 
-def _identity(raw: Mapping[str, Any], trace: TraceContext | None) -> EventIdentity:
-    """Read what can be read of a message that may be refused."""
+def _extract_identity(raw: Mapping[str, Any], trace: TraceContext | None) -> EventIdentity:
+    """Extract whichever ids are readable in an invalid event."""
     data = raw.get("data")
     fields: Mapping[str, Any] = data if isinstance(data, dict) else {}
     subject = raw.get("subject")
     match = _SUBJECT_SEAT.fullmatch(subject) if isinstance(subject, str) else None
     table = _SUBJECT_TABLE.fullmatch(subject) if isinstance(subject, str) else None
     return EventIdentity(
-        source=_text(raw.get("source")),
-        id=_text(raw.get("id")),
+        source=_valid_id(raw.get("source")),
+        id=_valid_id(raw.get("id")),
         table_id=match[1] if match else table[1] if table else None,
         seat=int(match[2]) if match else None,
-        hand_id=_text(fields.get("hand_id")),
-        turn_id=_text(fields.get("turn_id")),
-        player_id=_text(fields.get("player_id")),
+        hand_id=_valid_id(fields.get("hand_id")),
+        turn_id=_valid_id(fields.get("turn_id")),
+        player_id=_valid_id(fields.get("player_id")),
         trace=trace,
     )
 
 
-def _text(value: object) -> str | None:
+def _valid_id(value: object) -> str | None:
     return value if isinstance(value, str) and 0 < len(value) <= MAX_STRING_LENGTH else None
 
 
 def _check_limits(value: dict[str, Any] | list[Any], depth: int) -> None:
     """Reject JSON that is nested too deeply or contains an overlong key or string."""
     if depth > MAX_DEPTH:
-        raise _too_deep()
+        raise _depth_error()
     for item in (*value, *value.values()) if isinstance(value, dict) else value:
         if isinstance(item, str):
             if len(item) > MAX_STRING_LENGTH:
-                detail = (
-                    f"a string of {len(item)} characters, at most {MAX_STRING_LENGTH} are taken"
-                )
+                detail = f"a string has {len(item)} characters; the limit is {MAX_STRING_LENGTH}"
                 raise EventRejectedError(RejectionCode.TOO_LARGE, detail)
         elif isinstance(item, dict | list):
             _check_limits(item, depth + 1)
 
 
-def _not_json(body: bytes, told: str) -> EventRejectedError:
-    """Return the refusal of what the parser has not taken; its own limits bound what that costs."""
-    if "recursion limit" in told:
-        return _too_deep()
-    if "number out of range" in told:
+def _json_error(body: bytes, description: str) -> EventRejectedError:
+    """Translate a JSON parser error into a rejection."""
+    if "recursion limit" in description:
+        return _depth_error()
+    if "number out of range" in description:
         return EventRejectedError(
-            RejectionCode.TOO_LARGE, f"a number of more than {MAX_DIGITS} digits"
+            RejectionCode.TOO_LARGE, f"a number has more than {MAX_DIGITS} digits"
         )
-    for beginning, name in _COMPRESSED:
-        if body.startswith(beginning):
-            detail = f"compressed ({name}): nothing is decompressed here, send plain JSON in UTF-8"
+    for magic, name in _COMPRESSION_MAGIC:
+        if body.startswith(magic):
+            detail = f"compressed ({name}): compression is not supported; send plain JSON in UTF-8"
             return EventRejectedError(RejectionCode.MALFORMED, detail)
-    return EventRejectedError(RejectionCode.MALFORMED, f"not JSON in UTF-8: {told}")
+    return EventRejectedError(RejectionCode.MALFORMED, f"not JSON in UTF-8: {description}")
 
 
-def _too_deep() -> EventRejectedError:
+def _depth_error() -> EventRejectedError:
     return EventRejectedError(RejectionCode.TOO_LARGE, f"nested deeper than {MAX_DEPTH} levels")
-
-
-_NAMES = {f"seatwarden.{name}.v1": name for name in (Trigger.TURN_STARTED, *PAYLOADS)}

@@ -1,9 +1,7 @@
-"""What the service publishes: decisions, changes of state and notices.
+"""The messages that the service publishes: decisions, state changes and notices.
 
-Each is one CloudEvent whose id and bytes depend only on what it says: published twice, it is the
-same.
-
-The docstrings of fields are their descriptions in the JSON Schemas (`actors.contract`).
+Each is a CloudEvent whose id and bytes depend only on its content, so consumers can detect
+duplicates. Class and field docstrings become the descriptions in the JSON Schemas.
 """
 
 from __future__ import annotations
@@ -18,6 +16,7 @@ from statecharts.base.digests import digest128
 from statecharts.base.states import State, Trigger
 from statecharts.base.time import to_rfc3339
 from statecharts.messages.errors import RejectionCode
+from statecharts.messages.payloads import full_type
 from statecharts.messages.traces import TraceContext
 from statecharts.policies.rules import Action, Basis, Rule
 
@@ -28,7 +27,7 @@ SeatNumber = Annotated[int, WithJsonSchema({"type": "integer", "minimum": 1, "ma
 
 
 class PolicyRef(BaseModel):
-    """The policy that was applied, and the fingerprint of its rules."""
+    """Identifies one version of a policy."""
 
     model_config = ConfigDict(frozen=True, use_attribute_docstrings=True)
 
@@ -36,66 +35,69 @@ class PolicyRef(BaseModel):
     """The policy's name."""
 
     digest: str
-    """The fingerprint of its rules: another one, other rules."""
+    """A hash of the policy's rules. It changes whenever they do."""
 
 
 class Output(BaseModel):
-    """Anything published.  Instants are microseconds since 1970; `at` is the event's `time`."""
+    """The base class of published messages. Times are in microseconds since the Unix epoch."""
 
     model_config = ConfigDict(frozen=True, use_attribute_docstrings=True)
     name: ClassVar[str]
 
     at: int
-    """When it was due."""
+    """The time at which the message took effect. For a decision, this is the deadline."""
 
     table_id: str | None
-    """The table."""
+    """The table's id."""
 
     seat: SeatNumber | None
-    """The seat, from 1."""
+    """The seat number, starting at 1."""
 
     trace: TraceContext | None = None
-    """In which trace it is published, and by which span of it."""
+    """The trace context to publish with the message."""
 
     @property
     def subject(self) -> str | None:
-        """`<table_id>/<seat>`, or as much of it as is known."""
+        """The CloudEvents subject: `<table_id>/<seat>`, without any part that is unknown."""
         return (
             "/".join(str(part) for part in (self.table_id, self.seat) if part is not None) or None
         )
 
     @property
     def routing_key(self) -> str:
-        """`<name>.<table_id>.<seat>`, dots of the table id replaced; `-` for what is not known."""
+        """The routing key: `<name>.<table_id>.<seat>`.
+
+        An unknown table or seat, and any dot in the table id, is replaced with `-`.
+        """
         table = (self.table_id or "-").replace(".", "-")
         return f"{self.name}.{table}.{'-' if self.seat is None else self.seat}"
 
     @property
     def span_id(self) -> str:
-        """Of the span that publishes it, and all that comes of the same step after it."""
+        """A deterministic span id. A step's outputs all use the span id of the first."""
         return self.id()[:16]
 
     def with_trace(self, trace: TraceContext | None) -> Self:
-        """Return it as published in a trace by a span of its own."""
+        """Return this message with a span of its own in `trace`, or unchanged if that is None."""
         if trace is None:
             return self
         return self.model_copy(update={"trace": trace.with_span(self.span_id)})
 
     def id(self) -> str:
-        """The same for the same output, for ever; different for any other."""
+        """Return the CloudEvents id, which is the same each time this message is published."""
         raise NotImplementedError
 
     def data(self) -> dict[str, Any]:
-        """The payload, as JSON types."""
+        """Return the payload as JSON types."""
         raise NotImplementedError
 
     def cloudevent(self) -> dict[str, Any]:
-        """The whole message, in the order in which it is written."""
+        """Return the complete CloudEvent as JSON types."""
         envelope = {
             "specversion": "1.0",
             "id": self.id(),
             "source": SOURCE,
-            "type": f"seatwarden.{self.name}.v1",
+            "type": full_type(self.name),
             "time": to_rfc3339(self.at),
         }
         if self.subject:
@@ -105,30 +107,30 @@ class Output(BaseModel):
         return {**envelope, "datacontenttype": "application/json", "data": self.data()}
 
     def encode(self) -> bytes:
-        """The bytes of the message: one line of JSON in UTF-8."""
+        """Return the message body: one line of JSON in UTF-8."""
         return pydantic_core.to_json(self.cloudevent())
 
 
 class TurnOutput(Output):
-    """What concerns one turn of one seat."""
+    """The base class of messages about one turn."""
 
     table_id: str
-    """The table."""
+    """The table's id."""
 
     seat: SeatNumber
-    """The seat, from 1."""
+    """The seat number, starting at 1."""
 
     hand_id: str
-    """The hand, as the turn's start has named it."""
+    """The `hand_id` from `turn.started`."""
 
     turn_id: str
-    """The turn, as its start has named it."""
+    """The `turn_id` from `turn.started`."""
 
     player_id: str
-    """Whose turn it is."""
+    """The `player_id` from `turn.started`."""
 
     seq: Count
-    """Counts up with each message about the seat: by it they can be put in order."""
+    """A sequence number that increases with each message about the seat. Use it for ordering."""
 
     def id(self) -> str:
         return digest128(self.name, self.table_id, self.seat, self.turn_id, self.seq)
@@ -144,52 +146,55 @@ class TurnOutput(Output):
         }
 
 
-def _told(**optional: float | None) -> dict[str, float]:
-    """Return what there is to tell."""
+def _omit_none(**optional: float | None) -> dict[str, float]:
     return {name: value for name, value in optional.items() if value is not None}
 
 
 class DecisionMade(TurnOutput):
-    """A decision for the player, at most one per turn; its `time` is the deadline."""
+    """The service decided on an action for the player.
+
+    There is at most one decision per turn. Its `time` is the deadline that expired.
+    """
 
     name = "decision.made"
 
     action: Action
-    """What is done for the player; the engine plays it, unless it has closed the turn already."""
+    """The action that the engine must apply, unless it has already closed the turn."""
 
     card: str | None
-    """The card that goes, as the turn's start has named it; of a discard alone."""
+    """The card to discard, as named in `turn.started`. Present only for a discard."""
 
     rule: Rule
-    """The rule of the policy that a complaint can be answered with."""
+    """The policy rule that produced the decision."""
 
     basis: Basis
-    """Whether the room's published text says so, or our reading of what it leaves open."""
+    """`text` if the rule is stated in the poker room's published policy; `ours` if it is an
+    assumption about a case that the published policy leaves open.
+    """
 
     policy: PolicyRef
-    """By which policy it was decided."""
+    """The policy that was applied."""
 
     connected: bool
-    """Whether he was connected."""
+    """Whether the player was connected at the deadline."""
 
     to_call: Annotated[int | str | None, WithJsonSchema(money.NULLABLE_SCHEMA)]
-    """The amount that it was based on, in the unit of the turn's start; null where there is none,
-    as for a discard."""
+    """The `to_call` from `turn.started`, or null if this was not a betting turn."""
 
     time_bank_used_ms: Count
-    """How much of his time bank the turn took, in milliseconds."""
+    """The time bank used during the turn, in milliseconds."""
 
     late_ms: Count
     """How long after its deadline the decision was made, in milliseconds."""
 
     budget_left_ms: Count | None = None
-    """What is left of his disconnection time, in milliseconds; under a policy that has a budget."""
+    """The player's remaining budget of grace time, in milliseconds, if the policy has a budget."""
 
     protection_left: Count | None = None
-    """How often all-in protection is left; under a policy that has it."""
+    """The player's remaining uses of all-in protection, if the policy offers it."""
 
     def id(self) -> str:
-        """One decision per turn: the id of a turn's decision needs no more than the turn."""
+        """Return an id derived from the turn alone, because a turn has at most one decision."""
         return digest128(self.name, self.table_id, self.turn_id)
 
     def data(self) -> dict[str, Any]:
@@ -205,41 +210,48 @@ class DecisionMade(TurnOutput):
             "to_call": self.to_call,
             "time_bank_used_ms": self.time_bank_used_ms,
             "late_ms": self.late_ms,
-            **_told(budget_left_ms=self.budget_left_ms, protection_left=self.protection_left),
+            **_omit_none(budget_left_ms=self.budget_left_ms, protection_left=self.protection_left),
         }
 
 
 class SeatChanged(TurnOutput):
-    """A change of state; `until` is the new state's end, if it has one."""
+    """A seat's state or deadline changed."""
 
     name = "seat.changed"
 
     from_: State
-    """The state before; the same as `to` where only the time has moved."""
+    """The previous state. It equals `to` if only the deadline changed."""
 
     to: State
-    """The state now."""
+    """The new state."""
 
     trigger: Trigger
-    """What has brought it: an event, the seat's own deadline or answer, or an interruption."""
+    """The cause: an input event, `deadline` (a timer expired), `answer` (the automatic action for a
+    player who is marked away) or `interruption` (a service outage).
+    """
 
     until: int | None
-    """The new state's end, for a countdown; null if it has none, or while the table is paused."""
+    """The new state's deadline, for a countdown. Null if there is none or the table is paused."""
 
     connected: bool
     """Whether the player is connected."""
 
     time_bank_used_ms: Count | None = None
-    """How much of his time bank the turn took, in milliseconds; on the change that closes the turn,
-    from an open state to `auto_action` or `idle`."""
+    """The time bank used during the turn, in milliseconds. Present only on the change that decides
+    or closes an undecided turn.
+    """
 
     budget_left_ms: Count | None = None
-    """What is left of his disconnection time, in milliseconds; on the same change, under a policy
-    that has a budget."""
+    """The player's remaining budget of grace time, in milliseconds. Present together with
+    `time_bank_used_ms`, if the policy has a budget.
+    """
 
     starts_late: bool = False
-    """Of a turn that begins: it ends later than its start says, which came late.  Not written, but
-    it makes a change that is worth telling of one that most turns have."""
+    """Whether the turn timer started later than the `time` of `turn.started`.
+
+    This is not serialized. It makes the worker publish the change, so that the engine receives the
+    later deadline.
+    """
 
     def data(self) -> dict[str, Any]:
         return {
@@ -249,51 +261,57 @@ class SeatChanged(TurnOutput):
             "trigger": self.trigger.value,
             "until": None if self.until is None else to_rfc3339(self.until),
             "connected": self.connected,
-            **_told(time_bank_used_ms=self.time_bank_used_ms, budget_left_ms=self.budget_left_ms),
+            **_omit_none(
+                time_bank_used_ms=self.time_bank_used_ms, budget_left_ms=self.budget_left_ms
+            ),
         }
 
 
 class TurnUncovered(TurnOutput):
-    """The policy does not cover a turn: nothing will be decided; once per hand and seat."""
+    """The service will not decide this turn.
+
+    The engine must handle its timeout. For turns that the policy does not cover, this is sent once
+    per hand and seat.
+    """
 
     name = "turn.uncovered"
 
     policy: PolicyRef
-    """The policy that the turn would be under."""
+    """The policy that was selected for the turn."""
 
     reason: Literal["format", "kind", "variant", "failed"]
-    """What of the turn it does not cover; `failed`: an error of ours keeps us from deciding."""
+    """The field of `turn.started` whose value the policy does not cover, or `failed` after an
+    internal error.
+    """
 
     def data(self) -> dict[str, Any]:
         return {**super().data(), "policy": self.policy.model_dump(), "reason": self.reason}
 
 
 class SeatAdvice(TurnOutput):
-    """What the policy would have the backend do with a seat whose player does not come back.
-
-    `decisions` and `hands` count what was decided while he was away, since he last acted himself.
-    """
+    """The policy recommends sitting out or removing an absent player."""
 
     name = "seat.advice"
 
     policy: PolicyRef
-    """The policy that says so."""
+    """The policy that makes the recommendation."""
 
     advice: Literal["sit_out", "vacate"]
-    """To have him sit out, or to give his seat to others."""
+    """Whether to sit the player out or to vacate their seat."""
 
     when: Literal["at_once", "hand_end"]
-    """When to follow it."""
+    """When the engine should follow the advice."""
 
     decisions: Count
-    """How many decisions were made for him while he was away, since he last acted himself."""
+    """The number of decisions made in the player's absence since their last own action."""
 
     hands: Count
-    """In how many hands."""
+    """The number of hands in which those decisions were made."""
 
     at_most_seconds: float | None
-    """For how long he may sit out before his seat is given to others, in seconds; left out where
-    the policy does not say."""
+    """How long the player may sit out before losing the seat, in seconds. Omitted if the policy
+    sets no limit.
+    """
 
     def data(self) -> dict[str, Any]:
         return {
@@ -303,39 +321,42 @@ class SeatAdvice(TurnOutput):
             "when": self.when,
             "decisions": self.decisions,
             "hands": self.hands,
-            **_told(at_most_seconds=self.at_most_seconds),
+            **_omit_none(at_most_seconds=self.at_most_seconds),
         }
 
 
 class ConnectionStorm(Output):
-    """Many players of one policy have lost their connection at once, in one shard.
+    """Many players disconnected during their turns at about the same time.
 
-    `lost` of `open_turns` players on turn, decided or not until the engine closes it, of all
-    gateways or of `gateway` alone; where the policy holds decisions, until `held_until`.
+    Such a disconnect storm is detected per shard and policy, both for each gateway and overall.
     """
 
     name = "connection.storm"
 
     policy: PolicyRef
-    """The policy of their turns."""
+    """The policy of the affected turns."""
 
     gateway: str | None
-    """The `source` of the gateway that has lost them; null for all gateways together."""
+    """The `source` of the affected gateway, or null if the counts cover all gateways."""
 
     lost: Count
-    """How many players on turn are lost."""
+    """The number of players with an open turn who disconnected."""
 
     open_turns: Count
-    """How many are on turn in the shard, decided or not, until the engine closes the turn."""
+    """The number of open turns. A decided turn counts until the engine closes it."""
 
     within_seconds: float
-    """Within how many seconds they were lost."""
+    """The length of the detection window, in seconds."""
 
     held_until: int | None
-    """Until when decisions for them are held; null where the policy holds none."""
+    """The time until which the players' decisions are postponed, or null if the policy does not
+    postpone them.
+    """
 
     one_of_them: str
-    """The table and seat of one who was lost: no two shards have the same."""
+    """The `<table_id>/<seat>` of one affected player. It distinguishes the reports of different
+    shards.
+    """
 
     def id(self) -> str:
         return digest128(
@@ -355,36 +376,39 @@ class ConnectionStorm(Output):
 
 
 class EventRefused(Output):
-    """A message was refused; its original bytes are in the dead letters."""
+    """The service rejected an event.
+
+    The original message is kept in the dead-letter queue.
+    """
 
     name = "event.refused"
 
     refused_source: str | None
-    """The `source` of the message; null if it could not be read."""
+    """The rejected event's `source`, or null if it was unreadable."""
 
     refused_id: str | None
-    """The `id` of the message; null if it could not be read."""
+    """The rejected event's `id`, or null if it was unreadable."""
 
     hand_id: str | None
-    """The hand, where it could be read."""
+    """The hand's id, if it was readable."""
 
     turn_id: str | None
-    """The turn, where it could be read."""
+    """The turn's id, if it was readable."""
 
     player_id: str | None
-    """The player, where he could be read."""
+    """The player's id, if it was readable."""
 
     code: RejectionCode
-    """Why, for programs."""
+    """The machine-readable reason."""
 
     detail: str
-    """What is wrong, in words: which attribute or field, and what it must be."""
+    """A human-readable description of the problem."""
 
     body_digest: str
-    """Digest of the refused bytes: what makes the id of an unreadable message its own."""
+    """A hash of the rejected bytes, which gives rejections of unreadable messages distinct ids."""
 
     def id(self) -> str:
-        # A message that comes twice is refused twice, and each refusal has a time of its own.
+        # Include the time: an event that is sent twice is rejected twice.
         return digest128(
             self.name, self.refused_source, self.refused_id, self.code, self.body_digest, self.at
         )

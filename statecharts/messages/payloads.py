@@ -1,22 +1,26 @@
-"""The payloads of the events that gateways and engines publish.
+"""The event types that game engines and gateways publish, and their payloads.
 
-Unknown fields are ignored, since a sender may be newer than we are; missing and ill-typed ones are
-refused.  Nothing is coerced: `true` is no amount and `"5"` no number.
+Each type is declared once, with `event_type`. Its decoding, JSON Schema, AsyncAPI entry, routing,
+publisher permissions and audit record are all derived from that declaration.
 
-The docstrings of fields are their descriptions in the JSON Schemas (`actors.contract`): they are
-written for those who publish, and give the unit.
+Unknown fields are ignored, because a publisher may be newer than the service. Values are never
+coerced: `true` is not an amount and `"5"` is not a number. Class and field docstrings become the
+descriptions in the JSON Schemas, so write them for backend developers and state the unit.
 """
 
 from __future__ import annotations
 
-from collections.abc import Mapping
-from typing import Annotated, Any, Literal, NamedTuple, Self
+from collections.abc import Callable, Iterable, Mapping
+from dataclasses import dataclass
+from enum import Enum, auto
+from typing import Annotated, Any, Literal, NamedTuple, Self, TypeVar
 
 from pydantic import (
     AfterValidator,
     BaseModel,
     ConfigDict,
     Field,
+    JsonValue,
     PlainValidator,
     WithJsonSchema,
     model_validator,
@@ -26,129 +30,254 @@ from statecharts.base import money
 from statecharts.base.states import Trigger
 
 MAX_STRING_LENGTH = 256
-
 MAX_TURN_SECONDS = 600
 
 Id = Annotated[str, Field(min_length=1, max_length=MAX_STRING_LENGTH)]
 Amount = Annotated[int | str, PlainValidator(money.validate_amount), WithJsonSchema(money.SCHEMA)]
-Blind = Annotated[Amount, WithJsonSchema(money.POSITIVE_SCHEMA)]
+PositiveAmount = Annotated[Amount, WithJsonSchema(money.POSITIVE_SCHEMA)]
 Card = Annotated[str, Field(min_length=1, max_length=8)]
 Seconds = Annotated[float, Field(gt=0, le=MAX_TURN_SECONDS, allow_inf_nan=False)]
-Bank = Annotated[float, Field(ge=0, le=10**9, allow_inf_nan=False)]
 
 
 class Payload(BaseModel):
-    """A payload.  `hand_id`, `turn_id` and `player_id` identify it in answers and logs."""
+    """The validated `data` attribute of an event."""
 
     model_config = ConfigDict(
         strict=True, frozen=True, extra="ignore", use_attribute_docstrings=True
     )
 
 
-class TurnStarted(Payload):
-    """A seat has to act: `turn_seconds` (seconds) from the event's reference time."""
+PayloadT = TypeVar("PayloadT", bound=Payload)
+
+
+class Scope(Enum):
+    """What an event applies to, which determines its `subject` and its routing."""
+
+    SEAT = auto()
+    """One seat. The subject is `<table_id>/<seat>`."""
+    TABLE = auto()
+    """Every seat at a table. The subject is `<table_id>`."""
+    GLOBAL = auto()
+    """All tables. The event has no subject and is routed to every shard."""
+
+
+class Producer(Enum):
+    """A part of the poker backend that publishes events."""
+
+    ENGINE = "engine"
+    """Runs the game."""
+    GATEWAY = "gateway"
+    """Holds the players' network connections."""
+
+
+@dataclass(frozen=True, slots=True)
+class EventType:
+    """The declaration of an event type. See `event_type` for its attributes."""
+
+    name: Trigger
+    model: type[Payload]
+    scope: Scope
+    producers: frozenset[Producer]
+    audit_fields: tuple[str, ...]
+    example: Mapping[str, JsonValue]
+
+    @property
+    def summary(self) -> str:
+        """The first line of the payload's docstring."""
+        return (self.model.__doc__ or self.name).partition("\n")[0]
+
+
+EVENT_TYPES: dict[str, EventType] = {}
+"""Every event type by name, in order of declaration."""
+
+
+def event_type(
+    name: Trigger,
+    *,
+    scope: Scope,
+    producers: Iterable[Producer],
+    audit_fields: tuple[str, ...],
+    example: Mapping[str, JsonValue],
+) -> Callable[[type[PayloadT]], type[PayloadT]]:
+    """Declare an event type whose payload is the decorated class.
+
+    Args:
+        name: The statechart trigger. The CloudEvents type is `seatwarden.<name>.v1`.
+        scope: Whether the event applies to a seat, a table or all tables.
+        producers: The parts of the backend that are allowed to publish it.
+        audit_fields: The payload fields to copy into the turn history. Never list a field that
+            reveals a player's hand.
+        example: A valid payload, shown in the JSON Schema and the AsyncAPI document.
+
+    Returns:
+        A class decorator that adds the type to `EVENT_TYPES`.
+    """
+
+    def register(model: type[PayloadT]) -> type[PayloadT]:
+        EVENT_TYPES[name] = EventType(
+            name, model, scope, frozenset(producers), audit_fields, example
+        )
+        return model
+
+    return register
+
+
+def full_type(name: str) -> str:
+    """Return the CloudEvents `type` attribute for the name of an input or output.
+
+    >>> full_type("turn.started")
+    'seatwarden.turn.started.v1'
+    """
+    return f"seatwarden.{name}.v1"
+
+
+# Fields that several payloads share
+
+
+class HandPayload(Payload):
+    """A payload that refers to a hand."""
 
     hand_id: Id
-    """The hand."""
+    """The hand's id."""
+
+
+class TurnPayload(Payload):
+    """A payload that refers to a turn."""
 
     turn_id: Id
-    """The turn: unique per table, and never used again."""
+    """The turn's id. It must be unique within the table and never reused."""
+
+
+class PlayerPayload(Payload):
+    """A payload that refers to a player."""
 
     player_id: Id
-    """Whose turn it is."""
+    """The player's id."""
+
+
+class SessionPayload(PlayerPayload):
+    """A payload that refers to one of a player's connections."""
+
+    session_id: Id
+    """The connection's id. Use a new id for every connection."""
+
+
+# Turn events
+
+
+@event_type(
+    Trigger.TURN_STARTED,
+    scope=Scope.SEAT,
+    producers={Producer.ENGINE},
+    audit_fields=(
+        "hand_id", "turn_id", "player_id", "turn_seconds", "format", "kind", "variant", "street",
+        "policy", "connected", "to_call", "contributed", "contributed_voluntarily", "pots",
+        "big_blind", "stack", "time_bank_seconds", "chosen", "protection_left",
+    ),
+    example={
+        "hand_id": "h77", "turn_id": "h77-12", "player_id": "p9", "turn_seconds": 20,
+        "format": "cash", "to_call": 100, "contributed": 50, "pots": [450, 120], "big_blind": 100,
+    },
+)  # fmt: skip
+class TurnStarted(PlayerPayload, TurnPayload, HandPayload):
+    """A player's turn started."""
 
     turn_seconds: Seconds
-    """How long he has to act, in seconds."""
+    """The time to act, in seconds. It normally runs from the event's `time`."""
 
     format: Literal["cash", "tournament"]
-    """The kind of game."""
+    """The game format."""
 
     kind: Literal["betting", "discard", "bring_in", "draw"] = "betting"
-    """What he has to do; left out, it is `betting`."""
+    """The kind of turn."""
 
     variant: Id | None = None
-    """The game, such as `Crazy Pineapple`, however spelt."""
+    """The poker variant, such as `Crazy Pineapple`. Case and word separators are ignored."""
 
     street: Id | None = None
-    """Where in the hand, such as `flop`."""
+    """The betting round, such as `flop`."""
 
     policy: Id | None = None
-    """The name of the policy for this turn; left out, it is the service's default."""
+    """The name of the policy for this turn. If omitted, the service's default policy applies."""
 
     connected: bool | None = None
-    """The engine's own view of his connection; counts while no session of his is known."""
+    """Whether the engine considers the player connected. Used only while no gateway has reported
+    a session for the player."""
 
     stack: Amount | None = None
-    """What he has left to bet with.  A betting turn with 0 has nothing to decide and is refused."""
+    """The player's remaining chips. A betting turn with a stack of 0 is rejected."""
+
+
+class TimeBankTurn(TurnStarted):
+    """A turn in which the player can use a time bank."""
+
+    time_bank_seconds: Annotated[float, Field(ge=0, le=10**9, allow_inf_nan=False)] = 0
+    """The player's remaining time bank, in seconds."""
 
 
 class Amounts(NamedTuple):
-    """The money of a turn, as integers of the finest unit given."""
+    """The amounts of a betting turn, as integers on a common scale."""
 
     to_call: int
     contributed: int
     pot: int
+    """The main pot plus all side pots."""
     main_pot: int
     big_blind: int
     contributed_voluntarily: int | None
-    """Of `contributed`, without forced bets; None where the engine does not tell it."""
+    """None if the engine did not report it."""
 
 
-class BettingTurn(TurnStarted):
-    """A bet is his to answer.
+class BettingTurn(TimeBankTurn):
+    """The player must check, fold, call, bet or raise.
 
-    Amounts are of one unit: all integers in minor units, or all decimal strings.
+    Amounts must be either all integers in minor units (such as cents) or all decimal strings.
     """
 
     model_config = ConfigDict(json_schema_extra=money.add_same_unit_constraint)
 
     kind: Literal["betting"] = "betting"
-    """What he has to do: check or fold, call or raise."""
+    """The kind of turn. If omitted, it is `betting`."""
 
     to_call: Amount
-    """What a call would cost him, at most his stack; 0 where a check is free."""
+    """The amount needed to call, capped at the player's stack. 0 if the player can check."""
 
     contributed: Amount
-    """All that he has put in during this hand: blinds, straddle, antes, bets in front of him."""
+    """The player's total contribution to this hand: blinds, straddle, antes and bets, including
+    those of the current betting round."""
 
     pots: Annotated[tuple[Amount, ...], Field(min_length=1, strict=False)]
-    """All that everybody has put in, main pot first, bets of this street included; their sum is
-    at least `contributed`."""
+    """The main pot followed by any side pots, including the bets of the current betting round.
+    Their sum must be at least `contributed`."""
 
-    big_blind: Blind
-    """The big blind, above 0."""
+    big_blind: PositiveAmount
+    """The table's big blind. It must be greater than 0."""
 
     contributed_voluntarily: Amount | None = None
-    """Of `contributed`, what was not forced; left out, all of it counts where a policy asks."""
-
-    time_bank_seconds: Bank = 0
-    """What is left of his time bank, in seconds."""
+    """`contributed` without forced bets. If omitted, all of `contributed` counts as voluntary."""
 
     protection_left: Annotated[int, Field(ge=0, le=1_000_000)] | None = None
-    """How often he has all-in protection left; left out, the service counts itself."""
+    """The player's remaining uses of all-in protection. If omitted, the service keeps count."""
 
     @model_validator(mode="after")
-    def _amounts_agree(self) -> Self:
+    def _validate_amounts(self) -> Self:
         optional = (self.stack, self.contributed_voluntarily)
         amounts = [self.to_call, self.contributed, *self.pots, self.big_blind]
         amounts += [amount for amount in optional if amount is not None]
         money.validate_same_unit(amounts)
         scale = money.common_scale(amounts)
         if money.to_integer(self.big_blind, scale) == 0:
-            msg = "big_blind must be above 0"
-            raise ValueError(msg)
-        if money.to_integer(self.contributed, scale) > sum(
-            money.to_integer(pot, scale) for pot in self.pots
-        ):
-            msg = "contributed is above the sum of pots, which holds everything that was put in"
-            raise ValueError(msg)
+            raise ValueError("big_blind must be above 0")
+        total = sum(money.to_integer(pot, scale) for pot in self.pots)
+        if money.to_integer(self.contributed, scale) > total:
+            raise ValueError("contributed is above the sum of pots; include every bet in pots")
         return self
 
     def scaled_amounts(self) -> Amounts:
-        """Return the money as integers of the finest unit given."""
-        of_his_own = self.contributed_voluntarily
-        told = [self.to_call, self.contributed, *self.pots, self.big_blind]
-        scale = money.common_scale(told if of_his_own is None else [*told, of_his_own])
+        """Return the amounts as integers, scaled to the amount with the most decimal places."""
+        voluntary = self.contributed_voluntarily
+        amounts = [self.to_call, self.contributed, *self.pots, self.big_blind]
+        scale = money.common_scale(amounts if voluntary is None else [*amounts, voluntary])
         pots = [money.to_integer(pot, scale) for pot in self.pots]
         return Amounts(
             to_call=money.to_integer(self.to_call, scale),
@@ -156,205 +285,61 @@ class BettingTurn(TurnStarted):
             pot=sum(pots),
             main_pot=pots[0],
             big_blind=money.to_integer(self.big_blind, scale),
-            contributed_voluntarily=None
-            if of_his_own is None
-            else money.to_integer(of_his_own, scale),
+            contributed_voluntarily=(
+                None if voluntary is None else money.to_integer(voluntary, scale)
+            ),
         )
 
 
-def _named(schema: dict[str, Any]) -> None:
-    """Have a schema ask for the kind: left out of a message, it is `betting`.
-
-    Who makes the payload in Python has said it by the name of the class.
-    """
+def _require_kind(schema: dict[str, Any]) -> None:
+    """Make `kind` required in a schema, because a message without it is a betting turn."""
     properties, required = schema["properties"], schema["required"]
     del properties["kind"]["default"]
     schema["required"] = [name for name in properties if name == "kind" or name in required]
 
 
-def _distinct(cards: tuple[str, ...]) -> tuple[str, ...]:
+def _validate_distinct(cards: tuple[str, ...]) -> tuple[str, ...]:
     if len(set(cards)) < len(cards):
-        msg = "must be distinct"
-        raise ValueError(msg)
+        raise ValueError("must be distinct")
     return cards
 
 
 class DiscardTurn(TurnStarted):
-    """A card is his to discard.  Cards stand left to right as he sees them."""
+    """The player must discard one card, as in Crazy Pineapple."""
 
-    model_config = ConfigDict(json_schema_extra=_named)
+    model_config = ConfigDict(json_schema_extra=_require_kind)
 
     kind: Literal["discard"] = "discard"
-    """What he has to do: discard one of his cards."""
+    """The kind of turn."""
 
     cards: Annotated[
         tuple[Card, ...],
         Field(min_length=2, max_length=5, strict=False, json_schema_extra={"uniqueItems": True}),
-        AfterValidator(_distinct),
+        AfterValidator(_validate_distinct),
     ]
-    """His cards, left to right as he sees them: `As`, or labels such as `#1`."""
+    """The player's cards from left to right on their screen. Use names such as `As`, or labels
+    such as `#1` to keep the cards secret."""
 
     chosen: Card | None = None
-    """The one that he has chosen already."""
+    """The card that the player has already chosen to discard."""
 
 
-class BringInTurn(TurnStarted):
-    """The bring-in is his to post; there is nothing to choose but the amount."""
+class BringInTurn(TimeBankTurn):
+    """The player must post the bring-in, the forced opening bet in stud games."""
 
-    model_config = ConfigDict(json_schema_extra=_named)
+    model_config = ConfigDict(json_schema_extra=_require_kind)
 
     kind: Literal["bring_in"] = "bring_in"
-    """What he has to do: post the bring-in."""
-
-    time_bank_seconds: Bank = 0
-    """What is left of his time bank, in seconds."""
+    """The kind of turn."""
 
 
-class DrawTurn(TurnStarted):
-    """He may draw cards, or stand pat."""
+class DrawTurn(TimeBankTurn):
+    """The player must draw cards or stand pat (keep their hand)."""
 
-    model_config = ConfigDict(json_schema_extra=_named)
+    model_config = ConfigDict(json_schema_extra=_require_kind)
 
     kind: Literal["draw"] = "draw"
-    """What he has to do: draw cards, or stand pat."""
-
-    time_bank_seconds: Bank = 0
-    """What is left of his time bank, in seconds."""
-
-
-class TurnActed(Payload):
-    """The engine has closed the turn."""
-
-    hand_id: Id
-    """The hand."""
-
-    turn_id: Id
-    """The turn that is closed."""
-
-    action: Id | None = None
-    """What was done, in the engine's words."""
-
-    by: Literal["player", "decision", "engine"] = "player"
-    """Who has done it: the player himself, a decision of ours that was played, or the engine."""
-
-
-class TurnCancelled(Payload):
-    """The engine has called the turn off; nothing is to be done."""
-
-    turn_id: Id
-    """The turn that is called off."""
-
-    hand_id: Id | None = None
-    """Its hand."""
-
-
-class TurnExtended(Payload):
-    """The turn lasts `seconds` longer, such as when the player has started his time bank."""
-
-    turn_id: Id
-    """The turn."""
-
-    seconds: Seconds
-    """How much longer it lasts, in seconds."""
-
-    hand_id: Id | None = None
-    """Its hand."""
-
-
-class CardChosen(Payload):
-    """A card to discard, chosen ahead or on time; null withdraws."""
-
-    hand_id: Id
-    """The hand."""
-
-    card: Card | None
-    """The card, as it stands among those of the discard; null withdraws."""
-
-    turn_id: Id | None = None
-    """The discard, where it is open already."""
-
-
-class PlayerConnected(Payload):
-    """A socket is up.  `sole`: every other session of this player in this seat is dead."""
-
-    player_id: Id
-    """The player."""
-
-    session_id: Id
-    """The socket: a new one for each."""
-
-    sole: bool = False
-    """Whether every other session of this player in this seat is dead."""
-
-
-class PlayerDisconnected(Payload):
-    """A socket is lost; the event's `time` is that of its last sign of life."""
-
-    player_id: Id
-    """The player."""
-
-    session_id: Id
-    """The socket that is lost."""
-
-    reason: Id | None = None
-    """Why: `closed`, `ping-timeout`, `background`, `kicked`; others are taken for a loss too."""
-
-
-class PlayerAway(Payload):
-    """The player has said that he is away: he will not act."""
-
-    player_id: Id
-    """The player."""
-
-
-class PlayerBack(Payload):
-    """He is there again."""
-
-    player_id: Id
-    """The player."""
-
-
-class SeatVacated(Payload):
-    """The player has left the seat."""
-
-    player_id: Id
-    """The player."""
-
-
-class HandEnded(Payload):
-    """Every open turn of the hand is off."""
-
-    hand_id: Id
-    """The hand."""
-
-    players: Annotated[tuple[Id, ...], Field(strict=False)] | None = None
-    """Who has played it: for them it counts where hands earn a budget again."""
-
-
-class TableClosed(Payload):
-    """Every open turn of the table is off."""
-
-
-class TablePaused(Payload):
-    """The clocks of the table's open turns stand still."""
-
-
-class TableResumed(Payload):
-    """They go on where they stood."""
-
-
-class ProtectionReset(Payload):
-    """The player's all-in protection is whole again; without a player, everybody's at the table."""
-
-    player_id: Id | None = None
-    """The player; left out, everybody at the table."""
-
-
-class GatewayReset(Payload):
-    """Every session of that source whose last word is older than this event is dead."""
-
-    gateway: Id
-    """The `source` under which it publishes what it says of sessions."""
+    """The kind of turn."""
 
 
 TURN_MODELS: Mapping[str, type[TurnStarted]] = {
@@ -363,31 +348,237 @@ TURN_MODELS: Mapping[str, type[TurnStarted]] = {
     "bring_in": BringInTurn,
     "draw": DrawTurn,
 }
-"""The payload of `turn.started` by its `kind`."""
+"""The payload class of `turn.started` for each `kind`."""
 
-PAYLOADS: Mapping[Trigger, type[Payload]] = {
-    Trigger.TURN_ACTED: TurnActed,
-    Trigger.TURN_CANCELLED: TurnCancelled,
-    Trigger.TURN_EXTENDED: TurnExtended,
-    Trigger.CARD_CHOSEN: CardChosen,
-    Trigger.PLAYER_CONNECTED: PlayerConnected,
-    Trigger.PLAYER_DISCONNECTED: PlayerDisconnected,
-    Trigger.PLAYER_AWAY: PlayerAway,
-    Trigger.PLAYER_BACK: PlayerBack,
-    Trigger.SEAT_VACATED: SeatVacated,
-    Trigger.HAND_ENDED: HandEnded,
-    Trigger.TABLE_CLOSED: TableClosed,
-    Trigger.TABLE_PAUSED: TablePaused,
-    Trigger.TABLE_RESUMED: TableResumed,
-    Trigger.PROTECTION_RESET: ProtectionReset,
-    Trigger.GATEWAY_RESET: GatewayReset,
-}
 
-OF_A_TABLE = (
-    Trigger.HAND_ENDED,
-    Trigger.TABLE_CLOSED,
-    Trigger.TABLE_PAUSED,
-    Trigger.TABLE_RESUMED,
-    Trigger.PROTECTION_RESET,
+@event_type(
+    Trigger.TURN_ACTED,
+    scope=Scope.SEAT,
+    producers={Producer.ENGINE},
+    audit_fields=("turn_id", "action", "by"),
+    example={"hand_id": "h77", "turn_id": "h77-12", "action": "fold", "by": "decision"},
 )
-"""Events whose subject is a table."""
+class TurnActed(TurnPayload, HandPayload):
+    """The engine applied an action and closed the turn."""
+
+    action: Id | None = None
+    """The engine's name for the action."""
+
+    by: Literal["player", "decision", "engine"] = "player"
+    """The origin of the action: the player, a `decision.made` message or the engine itself."""
+
+
+@event_type(
+    Trigger.TURN_CANCELLED,
+    scope=Scope.SEAT,
+    producers={Producer.ENGINE},
+    audit_fields=("turn_id",),
+    example={"turn_id": "h77-13", "hand_id": "h77"},
+)
+class TurnCancelled(TurnPayload):
+    """The engine closed the turn without an action."""
+
+    hand_id: Id | None = None
+    """The hand's id."""
+
+
+@event_type(
+    Trigger.TURN_EXTENDED,
+    scope=Scope.SEAT,
+    producers={Producer.ENGINE},
+    audit_fields=("turn_id", "seconds"),
+    example={"turn_id": "h77-13", "seconds": 30, "hand_id": "h77"},
+)
+class TurnExtended(TurnPayload):
+    """The engine added time to the turn.
+
+    For example, the player activated a time bank that the engine manages.
+    """
+
+    seconds: Seconds
+    """The additional time, in seconds."""
+
+    hand_id: Id | None = None
+    """The hand's id."""
+
+
+@event_type(
+    Trigger.CARD_CHOSEN,
+    scope=Scope.SEAT,
+    producers={Producer.ENGINE, Producer.GATEWAY},
+    audit_fields=("hand_id", "turn_id"),
+    example={"hand_id": "h78", "card": "7d", "turn_id": "h78-3"},
+)
+class CardChosen(HandPayload):
+    """The player chose a card to discard.
+
+    The choice can be made before or during the discard turn.
+    """
+
+    card: Card | None
+    """One of the discard turn's `cards`, or null to withdraw an earlier choice."""
+
+    turn_id: Id | None = None
+    """The id of the discard turn, if it has started."""
+
+
+# Player events
+
+
+@event_type(
+    Trigger.PLAYER_CONNECTED,
+    scope=Scope.SEAT,
+    producers={Producer.GATEWAY},
+    audit_fields=("player_id", "session_id", "sole"),
+    example={"player_id": "p9", "session_id": "s-31", "sole": True},
+)
+class PlayerConnected(SessionPayload):
+    """The player opened a connection."""
+
+    sole: bool = False
+    """Whether this session replaces all of the player's other sessions in this seat."""
+
+
+@event_type(
+    Trigger.PLAYER_DISCONNECTED,
+    scope=Scope.SEAT,
+    producers={Producer.GATEWAY},
+    audit_fields=("player_id", "session_id", "reason"),
+    example={"player_id": "p9", "session_id": "s-31", "reason": "ping-timeout"},
+)
+class PlayerDisconnected(SessionPayload):
+    """The player lost a connection.
+
+    Set the event's `time` to the last activity on that connection.
+    """
+
+    reason: Id | None = None
+    """The cause: `closed`, `ping-timeout`, `background` or `kicked`. Any other value is treated as
+    an ordinary disconnect."""
+
+
+@event_type(
+    Trigger.PLAYER_AWAY,
+    scope=Scope.SEAT,
+    producers={Producer.ENGINE, Producer.GATEWAY},
+    audit_fields=("player_id",),
+    example={"player_id": "p2"},
+)
+class PlayerAway(PlayerPayload):
+    """The player marked themselves as away."""
+
+
+@event_type(
+    Trigger.PLAYER_BACK,
+    scope=Scope.SEAT,
+    producers={Producer.ENGINE, Producer.GATEWAY},
+    audit_fields=("player_id",),
+    example={"player_id": "p2"},
+)
+class PlayerBack(PlayerPayload):
+    """The player cleared their away status."""
+
+
+@event_type(
+    Trigger.SEAT_VACATED,
+    scope=Scope.SEAT,
+    producers={Producer.ENGINE},
+    audit_fields=("player_id",),
+    example={"player_id": "p9"},
+)
+class SeatVacated(PlayerPayload):
+    """The player left the seat."""
+
+
+# Table and gateway events
+
+
+@event_type(
+    Trigger.HAND_ENDED,
+    scope=Scope.TABLE,
+    producers={Producer.ENGINE},
+    audit_fields=("hand_id",),
+    example={"hand_id": "h77", "players": ["p9", "p2"]},
+)
+class HandEnded(HandPayload):
+    """The hand ended.
+
+    Its open turns are cancelled.
+    """
+
+    players: Annotated[tuple[Id, ...], Field(strict=False)] | None = None
+    """The ids of the players in the hand. Used by policies that refill a player's budget of grace
+    time after a number of hands."""
+
+
+@event_type(
+    Trigger.TABLE_CLOSED,
+    scope=Scope.TABLE,
+    producers={Producer.ENGINE},
+    audit_fields=(),
+    example={},
+)
+class TableClosed(Payload):
+    """The table closed.
+
+    Its open turns are cancelled.
+    """
+
+
+@event_type(
+    Trigger.TABLE_PAUSED,
+    scope=Scope.TABLE,
+    producers={Producer.ENGINE},
+    audit_fields=(),
+    example={},
+)
+class TablePaused(Payload):
+    """The table was paused.
+
+    Its timers stop until `table.resumed`.
+    """
+
+
+@event_type(
+    Trigger.TABLE_RESUMED,
+    scope=Scope.TABLE,
+    producers={Producer.ENGINE},
+    audit_fields=(),
+    example={},
+)
+class TableResumed(Payload):
+    """The table was resumed.
+
+    Its timers continue with the time that they had left.
+    """
+
+
+@event_type(
+    Trigger.PROTECTION_RESET,
+    scope=Scope.TABLE,
+    producers={Producer.ENGINE},
+    audit_fields=("player_id",),
+    example={"player_id": "p2"},
+)
+class ProtectionReset(Payload):
+    """The all-in protection allowance was reset."""
+
+    player_id: Id | None = None
+    """The player's id. If omitted, the reset applies to every player at the table."""
+
+
+@event_type(
+    Trigger.GATEWAY_RESET,
+    scope=Scope.GLOBAL,
+    producers={Producer.GATEWAY},
+    audit_fields=("gateway",),
+    example={"gateway": "/gateways/eu-1"},
+)
+class GatewayReset(Payload):
+    """A gateway lost all its connections.
+
+    Every session that it last reported before this event's `time` counts as disconnected.
+    """
+
+    gateway: Id
+    """The `source` attribute of that gateway's events."""

@@ -1,7 +1,6 @@
-"""The trace in which a message stands: W3C Trace Context, as attributes of a CloudEvent.
+"""W3C Trace Context in the CloudEvents attributes `traceparent` and `tracestate`.
 
-Passed on as text.  What is no trace context is left out, never refused: it says nothing about the
-game.  (CloudEvents, Distributed Tracing extension: `traceparent`, `tracestate`.)
+An invalid trace context is dropped. It never causes an event to be rejected.
 """
 
 from __future__ import annotations
@@ -10,7 +9,7 @@ import re
 from typing import NamedTuple
 
 MAX_STATE_LENGTH = 512
-"""Characters of a `tracestate` that is passed on; a longer one is left out."""
+"""A `tracestate` with more characters than this is dropped."""
 MAX_MEMBERS = 32
 
 _PARENT = re.compile(
@@ -22,72 +21,72 @@ _VALUE = r"[\x20-\x2b\x2d-\x3c\x3e-\x7e]{0,255}[\x21-\x2b\x2d-\x3c\x3e-\x7e]"
 _MEMBER = re.compile(rf"({_KEY})=({_VALUE})", re.ASCII)
 _SAMPLED, _RANDOM = 1, 2
 _TRACE, _SPAN = slice(3, 35), slice(36, 52)
-"""Where a `traceparent` has the trace's id and the span's."""
+"""The positions of the trace id and span id within a `traceparent`."""
 
 
 class TraceContext(NamedTuple):
-    """Where a message stands: the span that sent it, and in which trace."""
+    """The trace that a message belongs to, and the span that sent it."""
 
     parent: str
-    """`traceparent` of version 00, whatever came: `00-<trace>-<span>-<flags>`."""
+    """The `traceparent`, normalized to version 00: `00-<trace id>-<span id>-<flags>`."""
     state: str = ""
-    """`tracestate`, "" for none."""
+    """The `tracestate`, or an empty string."""
 
     @property
     def trace_id(self) -> str:
-        """32 digits of hex."""
+        """The trace id, as 32 hexadecimal digits."""
         return self.parent[_TRACE]
 
     @property
     def span_id(self) -> str:
-        """16 digits of hex."""
+        """The span id, as 16 hexadecimal digits."""
         return self.parent[_SPAN]
 
     @property
     def is_sampled(self) -> bool:
-        """Whether who has sent it records the trace."""
+        """Whether the sender set the sampled flag."""
         return bool(int(self.parent[-2:], 16) & _SAMPLED)
 
     def with_span(self, span_id: str) -> TraceContext:
-        """Return where a message stands that another span of the same trace sends.
+        """Return the context of another span in the same trace.
 
-        >>> Trace("00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01").through("f" * 16)
-        Trace(parent='00-4bf92f3577b34da6a3ce929d0e0e4736-ffffffffffffffff-01', state='')
+        >>> context = TraceContext("00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01")
+        >>> context.with_span("f" * 16).parent
+        '00-4bf92f3577b34da6a3ce929d0e0e4736-ffffffffffffffff-01'
         """
         return TraceContext(f"{self.parent[:36]}{span_id}{self.parent[52:]}", self.state)
 
     def attributes(self) -> dict[str, str]:
-        """Return the attributes of a CloudEvent that say it."""
+        """Return this context as CloudEvents attributes."""
         parent = {"traceparent": self.parent}
         return {**parent, "tracestate": self.state} if self.state else parent
 
 
 def parse_trace_context(traceparent: object, tracestate: object = None) -> TraceContext | None:
-    """Return what two attributes say; None if the first is no `traceparent`.
+    """Parse the trace attributes of an event.
 
-    Of a version that is newer than ours, what ours knows of it; a `tracestate` that is none is left
-    out.
+    Args:
+        traceparent: Versions after 00 are read as version 00.
+        tracestate: Dropped if it is invalid.
 
-    >>> read("00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01", "a=1").state
-    'a=1'
-    >>> read("00-4BF92F3577B34DA6A3CE929D0E0E4736-00f067aa0ba902b7-01") is None
-    True
+    Returns:
+        The context, or None if `traceparent` is invalid.
     """
     match = _PARENT.fullmatch(traceparent) if isinstance(traceparent, str) else None
     if match is None:
         return None
-    version, trace, span, flags, more = match.groups()
-    if version == "00" and more is not None:
+    version, trace, span, flags, extra = match.groups()
+    if version == "00" and extra is not None:
         return None
-    known = int(flags, 16) & (_SAMPLED | _RANDOM)
-    return TraceContext(f"00-{trace}-{span}-{known:02x}", _state(tracestate))
+    known_flags = int(flags, 16) & (_SAMPLED | _RANDOM)
+    return TraceContext(f"00-{trace}-{span}-{known_flags:02x}", _parse_state(tracestate))
 
 
-def _state(text: object) -> str:
+def _parse_state(text: object) -> str:
     if not isinstance(text, str) or len(text) > MAX_STATE_LENGTH:
         return ""
-    members = [member for one in text.split(",") if (member := one.strip(" \t"))]
+    members = [member for part in text.split(",") if (member := part.strip(" \t"))]
     matches = [_MEMBER.fullmatch(member) for member in members]
     keys = {match[1] for match in matches if match}
-    # One key twice, or a member that is none: nothing of it can be relied upon.
+    # A duplicate key or an invalid member invalidates the whole list.
     return ",".join(members) if len(keys) == len(members) <= MAX_MEMBERS else ""

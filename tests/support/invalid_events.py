@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from typing import Any
 
 from actors.contract import examples
-from actors.contract.messages import INPUTS
+from statecharts.messages.payloads import EVENT_TYPES
 from tests.support.schemas import message_validator
 
 Event = dict[str, Any]
@@ -126,7 +126,7 @@ def _words() -> Iterator[Named]:
 
 def _payloads() -> Iterator[Named]:
     """Of each message no data, and data without a field that it needs."""
-    for name in INPUTS:
+    for name in EVENT_TYPES:
         none: tuple[Any, ...] = ([], "x", 1, True)
         for data in none:
             yield f"{name} with the data {data!r}", {**with_data(name), "data": data}

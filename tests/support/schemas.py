@@ -12,12 +12,12 @@ from jsonschema import Draft202012Validator, ValidationError
 from jsonschema.validators import extend
 
 from actors.contract import files
-from actors.contract.messages import INPUTS, full_type
 from statecharts.messages.errors import EventRejectedError
 from statecharts.messages.events import decode
+from statecharts.messages.payloads import EVENT_TYPES, full_type
 
 Schema = Mapping[str, Any]
-NAMES_BY_TYPE = {full_type(name): name for name in INPUTS}
+NAMES_BY_TYPE = {full_type(name): name for name in EVENT_TYPES}
 
 
 def _pattern(_: Any, pattern: str, instance: Any, __: Any) -> Iterator[ValidationError]:

@@ -46,7 +46,7 @@ class MemoryBroker:
 
         Args:
             clock: The clock for expiry and timestamps. The default is real time.
-            stamps: Overwrite each message's `timestamp_in_ms` header, as RabbitMQ's
+            timestamps: Overwrite each message's `timestamp_in_ms` header, as RabbitMQ's
                 `set_header_timestamp` interceptor does.
         """
         self._clock = clock or SystemClock()
@@ -88,7 +88,7 @@ class MemoryBroker:
         """Drop all connections and refuse new ones. Durable queues keep their messages."""
         self._running = False
         for connection in self.connections:
-            self.cut(connection, "the broker in memory was stopped")
+            self.cut(connection, "the in-memory broker was stopped")
 
     def start(self) -> None:
         """Accept connections again."""
@@ -172,7 +172,7 @@ class MemoryBroker:
         self._directory.unbind(bindings)
 
     def queue_stats(self, connection: Peer, queue: str) -> QueueStats | None:
-        """Handle `Connection.survey`."""
+        """Handle `Connection.queue_stats`."""
         return self._directory.queue_stats(connection, queue)
 
     def remove(self, connection: Peer, queue: str) -> bool:
@@ -255,8 +255,8 @@ class MemoryBroker:
 
     def _put(self, message: Message, targets: Iterable[Store]) -> PublishResult:
         if self._timestamps:
-            stamp = self._clock.now() // 1_000
-            message = replace(message, headers={**message.headers, "timestamp_in_ms": stamp})
+            timestamp = self._clock.now() // 1_000
+            message = replace(message, headers={**message.headers, "timestamp_in_ms": timestamp})
         outcome = PublishResult.RETURNED
         for store in targets:
             if store.is_full:

@@ -103,7 +103,7 @@ class MemoryTransport:
     async def connect(self) -> MemoryConnection:
         await asyncio.sleep(self._latency() if self._latency else 0)
         if not self._broker.is_running:
-            raise ConnectError("connection refused: the broker in memory is stopped")
+            raise ConnectError("connection refused: the in-memory broker is stopped")
         return MemoryConnection(self._broker, self._latency, self._user)
 
 
@@ -206,7 +206,7 @@ class MemoryConnection:
         self.receive(partial(self._set_blocked, blocked=False))
 
     def check(self) -> None:
-        """Raise `ConnectionLost` if the connection has ended."""
+        """Raise `ConnectionLostError` if the connection has ended."""
         if self._reason is not None:
             raise ConnectionLostError(self._reason)
 

@@ -144,24 +144,24 @@ class Directory:
 
     def differences(self, connection: object, topology: Topology) -> list[str]:
         """Implement `Connection.differences`."""
-        found = []
+        differences = []
         for exchange in topology.exchanges:
             label = f"exchange '{exchange.name}'"
             if exchange.name not in self._routers:
-                found.append(f"{label}: missing")
+                differences.append(f"{label}: missing")
             try:
                 self._check_exchange(exchange)
             except TopologyConflictError as conflict:
-                found.append(f"{label}: {_strip_reply_code(conflict)}")
+                differences.append(f"{label}: {_strip_reply_code(conflict)}")
         for queue in topology.queues:
             label = f"queue '{queue.name}'"
             if queue.name not in self._stores:
-                found.append(f"{label}: missing")
+                differences.append(f"{label}: missing")
             try:
                 self._check_queue(connection, queue)
             except TopologyConflictError as conflict:
-                found.append(f"{label}: {_strip_reply_code(conflict)}")
-        return found
+                differences.append(f"{label}: {_strip_reply_code(conflict)}")
+        return differences
 
     def unbind(self, bindings: Iterable[Binding]) -> None:
         """Implement `Connection.unbind`."""
@@ -170,7 +170,7 @@ class Directory:
                 router.unbind(binding.queue, binding.key)
 
     def queue_stats(self, connection: object, name: str) -> QueueStats | None:
-        """Implement `Connection.survey`."""
+        """Implement `Connection.queue_stats`."""
         store = self._stores.get(name)
         if store is None:
             return None
@@ -180,8 +180,8 @@ class Directory:
 
     def delete(self, connection: object, name: str) -> bool:
         """Implement `Connection.delete`."""
-        found = self.queue_stats(connection, name)
-        if found and (found.messages or found.consumers or isinstance(self[name], Stream)):
+        stats = self.queue_stats(connection, name)
+        if stats and (stats.messages or stats.consumers or isinstance(self[name], Stream)):
             return False
         self.remove(name)
         return True

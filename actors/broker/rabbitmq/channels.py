@@ -115,7 +115,7 @@ class RabbitConsumer:
         """Open the channel and subscribe. If cancelled, close the channel in the background.
 
         Raises:
-            ConnectionLost: If the connection is lost or the broker rejects the subscription.
+            ConnectionLostError: If the connection is lost or the broker rejects the subscription.
         """
         try:
             await self._session.run(partial(self._subscribe, queue, prefetch, arguments))
@@ -169,7 +169,7 @@ class RabbitConsumer:
 
     def _on_cancelled(self, _: Basic.Cancel) -> None:
         if not self._closed:
-            self._session.end("the broker cancelled a consumer: its queue is gone or moved")
+            self._session.end("the broker cancelled a consumer: its queue was deleted or moved")
 
 
 def _to_properties(message: Message, user: str) -> Basic.Properties:

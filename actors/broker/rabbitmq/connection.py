@@ -64,10 +64,10 @@ class RabbitTransport:
         """Open a connection.
 
         Raises:
-            CannotConnect: With the likely cause. The message never contains the password.
+            ConnectError: With the likely cause. The message never contains the password.
         """
         if problem := find_url_error(self._url):
-            raise ConnectError(f"cannot connect: the broker's address is wrong, {problem}")
+            raise ConnectError(f"cannot connect: invalid broker URL: {problem}")
         try:
             async with asyncio.timeout(self._timeout):
                 return await self._connect()

@@ -29,30 +29,30 @@ from actors.broker.transport import (
 
 CONNECTION_ERRORS = (AMQPError, OSError, RuntimeError)
 
-_REFUSED = "connection refused, nobody listens there"
-_HUNG_UP = "it hung up; is that a RabbitMQ?"
+_REFUSED = "connection refused; check the host and port, and that the broker is running"
+_CLOSED = "the server closed the connection; check that this is an AMQP port"
 # The TLS alert is lost if the broker resets the connection before the client reads it.
-_HUNG_UP_IN_TLS = (
-    "it hung up once TLS was spoken: it wants a certificate of ours (SEATWARDEN_AMQP_CERT_FILE), or"
-    " does not accept the one that was shown; the broker's log says which"
+_CLOSED_WITH_TLS = (
+    "the broker closed the TLS connection; it may require a client certificate"
+    " (SEATWARDEN_AMQP_CERT_FILE) or have rejected the one provided. See the broker's log"
 )
 # aiormq does not expose the broker's reply text for this error.
 _VHOST_DENIED = (
-    "the broker does not let this user into the virtual host: it is unknown, or not permitted, or"
-    " full; the broker's log says which"
+    "access to the virtual host was refused: it does not exist, the user has no permission, or its"
+    " connection limit is reached. See the broker's log"
 )
 
 _CAUSES: tuple[tuple[type[BaseException], str], ...] = (
-    (TimeoutError, "no answer in time"),
+    (TimeoutError, "timed out"),
     (ProbableAuthenticationError, "wrong user name or password ({})"),
-    (AuthMechanismError, "the broker and this client share no way to log in ({})"),
+    (AuthMechanismError, "no supported authentication mechanism ({})"),
     (InvalidFrameError, _VHOST_DENIED),
-    (socket.gaierror, "the host's name was not found ({})"),
-    (ssl.SSLCertVerificationError, "TLS: the broker's certificate is not accepted: {}"),
+    (socket.gaierror, "host name not found ({})"),
+    (ssl.SSLCertVerificationError, "TLS: the broker's certificate failed verification: {}"),
     (ssl.SSLError, "TLS failed: {}"),
     (ConnectionRefusedError, _REFUSED),
-    (ConnectionResetError, _HUNG_UP),
-    (asyncio.IncompleteReadError, _HUNG_UP),
+    (ConnectionResetError, _CLOSED),
+    (asyncio.IncompleteReadError, _CLOSED),
 )
 
 
@@ -74,35 +74,35 @@ def is_connection_error(error: BaseException) -> bool:
 def describe(error: BaseException | None) -> str:
     """Return the reason why a connection or channel closed."""
     if isinstance(error, asyncio.CancelledError):
-        return "the broker gave no sign of life"
+        return "missed heartbeats from the broker"
     detail = [part for part in error.args if isinstance(part, str)] if error else []
-    return " ".join(detail) or "the broker ended the connection without a word"
+    return " ".join(detail) or "the connection closed unexpectedly"
 
 
 _CERTIFICATE_HINTS: tuple[tuple[str, str], ...] = (
-    ("Hostname mismatch", "it is for another host name: use the name that stands in it"),
-    ("IP address mismatch", "it is for another address: use a name or address that stands in it"),
+    ("Hostname mismatch", "connect with a host name that the certificate lists"),
+    ("IP address mismatch", "connect with a host name or address that the certificate lists"),
     ("expired", "renew it"),
-    ("not yet valid", "look at the clocks"),
-    ("issuer", "name who has signed it in SEATWARDEN_AMQP_CA_FILE"),
-    ("self-signed", "name who has signed it in SEATWARDEN_AMQP_CA_FILE"),
-    ("self signed", "name who has signed it in SEATWARDEN_AMQP_CA_FILE"),
+    ("not yet valid", "check the system clock"),
+    ("issuer", "set SEATWARDEN_AMQP_CA_FILE to the issuing CA's certificate"),
+    ("self-signed", "set SEATWARDEN_AMQP_CA_FILE to the issuing CA's certificate"),
+    ("self signed", "set SEATWARDEN_AMQP_CA_FILE to the issuing CA's certificate"),
 )
 _TLS_HINTS: tuple[tuple[str, str], ...] = (
     (
         "CERTIFICATE_REQUIRED",
-        "the broker wants a certificate of ours: SEATWARDEN_AMQP_CERT_FILE and ..._KEY_FILE",
+        "the broker requires a client certificate; set SEATWARDEN_AMQP_CERT_FILE",
     ),
     (
         "HANDSHAKE_FAILURE",
-        "the broker ended it; if it wants a certificate: SEATWARDEN_AMQP_CERT_FILE",
+        "the broker may require a client certificate; set SEATWARDEN_AMQP_CERT_FILE",
     ),
-    ("UNKNOWN_CA", "the broker does not trust who has signed our certificate"),
-    ("BAD_CERTIFICATE", "the broker does not accept our certificate"),
-    ("CERTIFICATE_EXPIRED", "our certificate has expired: renew it"),
-    ("CERTIFICATE_UNKNOWN", "the broker does not accept our certificate"),
-    ("PROTOCOL_VERSION", "the broker speaks older versions of TLS alone; 1.2 is the least here"),
-    ("WRONG_VERSION_NUMBER", "that port does not speak TLS"),
+    ("UNKNOWN_CA", "the broker does not trust the client certificate's issuer"),
+    ("BAD_CERTIFICATE", "the broker rejected the client certificate"),
+    ("CERTIFICATE_EXPIRED", "the client certificate has expired; renew it"),
+    ("CERTIFICATE_UNKNOWN", "the broker rejected the client certificate"),
+    ("PROTOCOL_VERSION", "the broker must support TLS 1.2 or later"),
+    ("WRONG_VERSION_NUMBER", "the port does not use TLS"),
 )
 
 
@@ -114,7 +114,7 @@ def _describe_tls_error(error: ssl.SSLError) -> str:
         return f"{detail}; {advice}" if advice else detail
     reason = error.reason or describe(error)
     hint = next((hint for marker, hint in _TLS_HINTS if marker in reason), None)
-    return f"{hint} ({reason})" if hint else f"does that port speak it? ({reason})"
+    return f"{hint} ({reason})" if hint else f"check that the port uses TLS ({reason})"
 
 
 def _diagnose(error: BaseException) -> str:
@@ -143,8 +143,8 @@ def translate_connect_error(error: BaseException, url: str) -> ConnectError:
         elif isinstance(candidate, InvalidFrameError):
             kind = VhostAccessError
     message = _diagnose(error)
-    if message == _HUNG_UP and url.startswith("amqps:"):
-        message = _HUNG_UP_IN_TLS
+    if message == _CLOSED and url.startswith("amqps:"):
+        message = _CLOSED_WITH_TLS
     return kind(f"cannot connect to {url}: {message}")
 
 

@@ -55,7 +55,7 @@ class Session:
 
     - Cancelling a caller never interrupts aiormq, which closes the channel when a request is
       cancelled or a cancelled publish is returned.
-    - Losing the connection always raises `ConnectionLost` in every caller. aiormq raises various
+    - Losing the connection always raises `ConnectionLostError` in every caller. aiormq raises various
       errors, including `CancelledError`, and never wakes a task that waits for its write queue.
 
     Attributes:
@@ -127,17 +127,17 @@ class Session:
         """Run an operation and return its result. It continues if the caller is cancelled.
 
         Raises:
-            ConnectionLost: If the session ends before the operation does.
+            ConnectionLostError: If the session ends before the operation does.
         """
         result: asyncio.Future[T] = self.create_result()
         self.start(operation, result)
         return await result
 
     def create_result(self) -> asyncio.Future[Any]:
-        """Return a future that fails with `ConnectionLost` when the session ends.
+        """Return a future that fails with `ConnectionLostError` when the session ends.
 
         Raises:
-            ConnectionLost: If it has already ended.
+            ConnectionLostError: If it has already ended.
         """
         if self._reason is not None:
             raise ConnectionLostError(self._reason)

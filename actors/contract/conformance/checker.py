@@ -18,12 +18,19 @@ from statecharts.base.states import Trigger
 from statecharts.base.time import SECOND, from_seconds
 from statecharts.messages.errors import RejectionCode
 from statecharts.messages.events import Event
+from statecharts.messages.payloads import (
+    HandEnded,
+    PlayerDisconnected,
+    TurnActed,
+    TurnPayload,
+    TurnStarted,
+)
 
 MAX_ENTRIES = 100_000
 """How many events, turns, hands, tables and sources are remembered."""
 CLOCK_TOLERANCE = 2 * SECOND
 MIN_CLOCK_SAMPLES = 3
-"""Fewer late events than this are taken for delays rather than for a slow clock."""
+"""Fewer late events than this are attributed to delays rather than to a slow clock."""
 DECISION_TRANSIT = SECOND // 10
 """An action this soon after a decision may have been taken before the engine received it."""
 DECISION_TIMEOUT = 30 * SECOND
@@ -49,7 +56,7 @@ class _Decision(BaseModel):
     deadline: AwareDatetime
 
 
-class _Refusal(BaseModel):
+class _Rejection(BaseModel):
     refused_source: str
     refused_id: str
     code: str
@@ -59,13 +66,13 @@ class _Refusal(BaseModel):
 class _Output(BaseModel):
     """The parts of the service's messages that the rules need."""
 
-    data: _Decision | _Refusal
+    data: _Decision | _Rejection
 
 
 class _SeenEvent(NamedTuple):
     origin: Origin
     digest: str
-    expects_refusal: bool
+    expects_rejection: bool
 
 
 @dataclass(slots=True)
@@ -124,11 +131,11 @@ class Checker:
         try:
             output = _Output.model_validate_json(delivery.body).data
         except ValidationError:
-            return  # Neither a decision nor the refusal of an identifiable event.
+            return  # Neither a decision nor the rejection of an identifiable event.
         if isinstance(output, _Decision):
             self._observe_decision(output, arrival)
         else:
-            self._observe_refusal(output)
+            self._observe_rejection(output)
 
     def report(self, now: int) -> Report:
         """Return the findings as of `now`. Observation can continue afterwards."""
@@ -155,8 +162,8 @@ class Checker:
                     return  # A retry, or a misrouted event that the service has forwarded.
                 self._flag(Rule.ID_REUSED, origin, "an earlier event had the same id")
             rules = {rule for rule, _ in inspection.violations}
-            expects_refusal = event is None or Rule.NO_DECISION_TO_MAKE in rules
-            self._store(self._events, key, _SeenEvent(origin, inspection.digest, expects_refusal))
+            expects_rejection = event is None or Rule.NO_DECISION_TO_MAKE in rules
+            self._store(self._events, key, _SeenEvent(origin, inspection.digest, expects_rejection))
         if self._is_selected(origin):
             self._report.events += 1
         else:
@@ -192,7 +199,8 @@ class Checker:
                 pass
 
     def _start_turn(self, event: Event, origin: Origin, arrival: int) -> None:
-        hand_id, turn_id = event.data.hand_id, event.data.turn_id
+        start = event.payload(TurnStarted)
+        hand_id, turn_id = start.hand_id, start.turn_id
         if known := self._turns.get((event.table_id, turn_id)):
             is_elsewhere = known.seat != event.seat or known.hand_id not in (None, hand_id)
             if is_elsewhere or (known.closed_at is not None and event.timestamp > known.closed_at):
@@ -209,19 +217,20 @@ class Checker:
         self._store(self._latest_turns, event.table_id, seats)
 
     def _add_turn(self, event: Event, origin: Origin, arrival: int) -> _Turn:
-        turn = _Turn(origin, event.seat, event.data.hand_id)
-        if evicted := self._store(self._turns, (event.table_id, event.data.turn_id), turn):
+        turn = _Turn(origin, event.seat, event.identity.hand_id)
+        key = (event.table_id, event.payload(TurnPayload).turn_id)
+        if evicted := self._store(self._turns, key, turn):
             self._check_closed(evicted, arrival, self._report)
         return turn
 
     def _close_turn(self, event: Event, origin: Origin, arrival: int) -> None:
-        turn = self._turns.get((event.table_id, event.data.turn_id))
+        turn = self._turns.get((event.table_id, event.payload(TurnPayload).turn_id))
         if turn is None:  # Its start may still arrive, and must not reopen it.
             turn = self._add_turn(event, origin, arrival)
         if turn.closed_at is not None:
             return
         turn.closed_at = event.timestamp
-        if event.name is not Trigger.TURN_ACTED or turn.decided_action is None:
+        if not isinstance(event.data, TurnActed) or turn.decided_action is None:
             return
         action = (event.data.action or "an unnamed action").lower()
         if turn.decided_action in action:  # Also matches names such as "auto-fold".
@@ -235,7 +244,7 @@ class Checker:
 
     def _close_implicitly(self, event: Event) -> None:
         """Close the current turns of a finished hand, a closed table or a vacated seat."""
-        hand_id = event.data.hand_id if event.name is Trigger.HAND_ENDED else None
+        hand_id = event.data.hand_id if isinstance(event.data, HandEnded) else None
         if hand_id is not None:
             self._store(self._ended_hands, (event.table_id, hand_id), event.timestamp)
         for turn in self._latest_turns.get(event.table_id, {}).values():
@@ -249,8 +258,9 @@ class Checker:
             self._flag(Rule.TURN_NEVER_CLOSED, turn.origin, f"still open after {cause}", report)
 
     def _check_disconnect(self, event: Event, origin: Origin, arrival: int) -> None:
+        player_id = event.payload(PlayerDisconnected).player_id
         decision = self._latest_decisions.get((event.table_id, event.seat))
-        if decision is None or not decision.connected or decision.player_id != event.data.player_id:
+        if decision is None or not decision.connected or decision.player_id != player_id:
             return
         if from_seconds(decision.deadline.timestamp()) - event.timestamp > DISCONNECT_TOLERANCE:
             detail = (
@@ -266,11 +276,15 @@ class Checker:
             turn.decided_action, turn.decided_at = decision.action, arrival
             turn.close_by = arrival + DECISION_TIMEOUT
 
-    def _observe_refusal(self, refusal: _Refusal) -> None:
-        """Report a refusal, unless another rule covers it or the service itself has failed."""
-        seen = self._events.get((refusal.refused_source, refusal.refused_id))
-        if seen is not None and not seen.expects_refusal and refusal.code != RejectionCode.FAILED:
-            self._flag(Rule.REFUSED, seen.origin, f"{refusal.code}: {refusal.detail}")
+    def _observe_rejection(self, rejection: _Rejection) -> None:
+        """Report a rejection, unless another rule covers it or the service itself has failed."""
+        seen = self._events.get((rejection.refused_source, rejection.refused_id))
+        if (
+            seen is not None
+            and not seen.expects_rejection
+            and rejection.code != RejectionCode.FAILED
+        ):
+            self._flag(Rule.REFUSED, seen.origin, f"{rejection.code}: {rejection.detail}")
 
     def _is_selected(self, origin: Origin) -> bool:
         has_role = self._role is origin.role or Role.BOTH in (self._role, origin.role)

@@ -14,27 +14,15 @@ import pydantic_core
 from actors.broker.slots import BROADCAST_KEY, is_routed_correctly, slot_of
 from actors.broker.transport import Delivery
 from actors.contract.conformance.rules import Role, Rule
-from actors.contract.messages import INPUTS, full_type
 from statecharts.base.digests import digest128
-from statecharts.base.states import Trigger
 from statecharts.messages import batches
 from statecharts.messages.errors import EventRejectedError, RejectionCode
 from statecharts.messages.events import Event, decode
-from statecharts.messages.payloads import MAX_STRING_LENGTH, BettingTurn
+from statecharts.messages.payloads import EVENT_TYPES, MAX_STRING_LENGTH, BettingTurn, full_type
 
 Violation = tuple[Rule, str]
 
-_EVENT_NAMES = {full_type(name): name for name in INPUTS}
-_NON_ENGINE_ROLES: dict[str | None, Role] = {
-    Trigger.PLAYER_CONNECTED: Role.GATEWAY,
-    Trigger.PLAYER_DISCONNECTED: Role.GATEWAY,
-    Trigger.GATEWAY_RESET: Role.GATEWAY,
-    Trigger.CARD_CHOSEN: Role.BOTH,
-    Trigger.PLAYER_AWAY: Role.BOTH,
-    Trigger.PLAYER_BACK: Role.BOTH,
-    Trigger.SEAT_VACATED: Role.BOTH,
-    None: Role.BOTH,
-}
+_EVENT_NAMES = {full_type(name): name for name in EVENT_TYPES}
 _RULES_BY_CODE = {
     RejectionCode.MALFORMED: Rule.MALFORMED,
     RejectionCode.UNKNOWN_TYPE: Rule.UNKNOWN_TYPE,
@@ -79,9 +67,9 @@ def inspect(delivery: Delivery) -> list[Inspection]:
     try:
         is_batch = batches.is_batch(delivery.body)
         bodies = batches.split(delivery.body) if is_batch else [delivery.body]
-    except EventRejectedError as refusal:
+    except EventRejectedError as rejection:
         origin = Origin(Role.BOTH, "", "", f"batch with routing key {delivery.routing_key}")
-        return [Inspection(origin, "", None, [(_classify(refusal, {}), refusal.detail)])]
+        return [Inspection(origin, "", None, [(_classify(rejection, {}), rejection.detail)])]
     return [_inspect_event(body, delivery) for body in bodies]
 
 
@@ -91,13 +79,13 @@ def _inspect_event(body: bytes, delivery: Delivery) -> Inspection:
     violations: list[Violation] = []
     try:
         event = decode(body)
-    except EventRejectedError as refusal:
+    except EventRejectedError as rejection:
         attributes = _header_attributes(delivery)
         if "specversion" in attributes and "specversion" not in envelope:
             envelope = {**attributes, "data": envelope}
             violations.append((Rule.BINARY_MODE, "the attributes are in the message headers"))
         else:
-            violations.append((_classify(refusal, envelope), refusal.detail))
+            violations.append((_classify(rejection, envelope), rejection.detail))
     else:
         violations += _check_routing(event, delivery.routing_key)
         if isinstance(event.data, BettingTurn):
@@ -135,12 +123,20 @@ def _origin(envelope: dict[str, Any]) -> Origin:
     label = f"{name or 'event'} {text('id') or 'without id'}"
     if subject := text("subject"):
         label += f" at {subject}"
-    return Origin(_NON_ENGINE_ROLES.get(name, Role.ENGINE), text("source"), text("id"), label)
+    return Origin(_role(name), text("source"), text("id"), label)
 
 
-def _classify(refusal: EventRejectedError, envelope: dict[str, Any]) -> Rule:
+def _role(name: str | None) -> Role:
+    """Return the role that publishes an event type. An unknown type may come from either."""
+    if name is None:
+        return Role.BOTH
+    producer, *others = EVENT_TYPES[name].producers
+    return Role.BOTH if others else Role(producer.value)
+
+
+def _classify(rejection: EventRejectedError, envelope: dict[str, Any]) -> Rule:
     """Return the most specific rule for a decoding error."""
-    attribute = refusal.detail.partition(":")[0]
+    attribute = rejection.detail.partition(":")[0]
     if attribute == "id":
         return Rule.MISSING_ID
     if attribute == "subject":
@@ -148,9 +144,9 @@ def _classify(refusal: EventRejectedError, envelope: dict[str, Any]) -> Rule:
     if attribute == "time":
         is_naive = _NAIVE_TIME.fullmatch(str(envelope.get("time")))
         return Rule.NAIVE_TIME if is_naive else Rule.BAD_TIME
-    if refusal.code is RejectionCode.INVALID and _AMOUNT_ERROR.search(refusal.detail):
+    if rejection.code is RejectionCode.INVALID and _AMOUNT_ERROR.search(rejection.detail):
         return Rule.FLOAT_MONEY if _has_float_amount(envelope.get("data") or {}) else Rule.BAD_MONEY
-    return _RULES_BY_CODE.get(refusal.code, Rule.INVALID_DATA)
+    return _RULES_BY_CODE.get(rejection.code, Rule.INVALID_DATA)
 
 
 def _has_float_amount(data: dict[str, Any]) -> bool:

@@ -56,7 +56,7 @@ class Watcher:
             on_ready: Called once the queue is receiving messages.
 
         Raises:
-            ConnectionLost: If the connection is lost. The checker keeps its findings.
+            ConnectionLostError: If the connection is lost. The checker keeps its findings.
             TransportError: If the exchanges do not exist or access is refused.
 
         """

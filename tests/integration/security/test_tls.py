@@ -19,7 +19,7 @@ from tests.support.rabbitmq.proxy import Proxy
 
 pytestmark = pytest.mark.slow
 
-HUNG_UP = "it wants a certificate of ours (SEATWARDEN_AMQP_CERT_FILE), or does not accept"
+HUNG_UP = "may require a client certificate (SEATWARDEN_AMQP_CERT_FILE)"
 """What is left to say where the broker closes the connection before its reason has been read."""
 QUEUE = Topology(queues=(Queue("over-tls", kind="private"),))
 
@@ -125,8 +125,8 @@ async def test_another_host_name_is_refused(secured: Secured, ours: KeyPair) -> 
             keyfile=ours.key,
         )
     )  # fmt: skip
-    assert told.startswith("TLS: the broker's certificate is not accepted: IP address mismatch")
-    assert "it is for another address" in told
+    assert told.startswith("TLS: the broker's certificate failed verification: IP address mismatch")
+    assert "address that the certificate lists" in told
 
 
 @pytest.mark.parametrize(
@@ -154,13 +154,13 @@ async def test_a_broker_whose_signer_is_unknown_is_refused(
     files = {"certfile": ours.certificate, "keyfile": ours.key}
     for trusted in ({}, {"cafile": stranger.certificate}):
         told = await why_not(secured.url("localhost", "guest:guest", **files, **trusted))
-        assert told.startswith("TLS: the broker's certificate is not accepted: ")
-        assert told.endswith("name who has signed it in SEATWARDEN_AMQP_CA_FILE")
+        assert told.startswith("TLS: the broker's certificate failed verification: ")
+        assert told.endswith("SEATWARDEN_AMQP_CA_FILE to the issuing CA's certificate")
 
 
 async def test_who_shows_no_certificate_is_told_so(secured: Secured) -> None:
     told = await why_not(secured.url(cafile=secured.authority.certificate))
-    assert "the broker wants a certificate of ours: SEATWARDEN_AMQP_CERT_FILE" in told or (
+    assert "the broker requires a client certificate; set SEATWARDEN_AMQP_CERT_FILE" in told or (
         HUNG_UP in told
     )
 
@@ -174,7 +174,7 @@ async def test_a_certificate_of_a_stranger_is_refused(
             cafile=secured.authority.certificate, certfile=theirs.certificate, keyfile=theirs.key
         )
     )
-    assert "the broker does not trust who has signed our certificate" in told or HUNG_UP in told
+    assert "the broker does not trust the client certificate's issuer" in told or HUNG_UP in told
 
 
 async def test_our_own_expired_certificate_is_called_that(
@@ -184,13 +184,13 @@ async def test_our_own_expired_certificate_is_called_that(
     told = await why_not(
         secured.url(cafile=authority.certificate, certfile=old.certificate, keyfile=old.key)
     )
-    assert "our certificate has expired: renew it" in told or HUNG_UP in told
+    assert "client certificate has expired" in told or HUNG_UP in told
 
 
 async def test_a_port_without_tls_is_called_that(secured: Secured) -> None:
     parts = urlsplit(secured.node.url)
     told = await why_not(f"amqps://guest:guest@localhost:{parts.port}/")
-    assert told.startswith("TLS failed: that port does not speak TLS")
+    assert told.startswith("TLS failed: the port does not use TLS")
 
 
 async def test_who_speaks_no_tls_to_a_port_with_it_is_told_so(secured: Secured) -> None:

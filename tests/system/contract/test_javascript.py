@@ -12,9 +12,10 @@ from typing import Any
 import pytest
 
 from actors.contract import asyncapi, examples
-from actors.contract.messages import BATCH, DEAD_LETTER, INPUTS, NAMES, OUTPUTS, full_type
+from actors.contract.messages import BATCH, DEAD_LETTER, NAMES, OUTPUTS
 from statecharts.messages import batches
 from statecharts.messages.events import decode
+from statecharts.messages.payloads import EVENT_TYPES, full_type
 from tests.support.invalid_events import INVALID_EVENTS
 from tests.support.schemas import event_name, is_valid, load_schema
 from tests.support.tools import run_tool
@@ -60,7 +61,7 @@ def test_asyncapi_parser_accepts_the_document(project: Path) -> None:
     )
     assert errors == []
     assert control_errors
-    expected = [*map(full_type, (*INPUTS, *OUTPUTS)), BATCH, DEAD_LETTER]
+    expected = [*map(full_type, (*EVENT_TYPES, *OUTPUTS)), BATCH, DEAD_LETTER]
     assert sorted(results[0]["messages"]) == sorted(expected)
 
 

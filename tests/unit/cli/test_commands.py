@@ -109,7 +109,7 @@ def test_every_fault_of_a_scenario_file_is_told_with_its_line(tmp_path: Path) ->
         f"{file}:1: policy: must be a policy's name, a path, or a mapping of keys",
         f"{file}:4: scenarios.0.events.0.1: is missing",
         f"{file}:4: scenarios.0.events.0.2: is missing",
-        f"{file}:6: scenarios.0.colour: there is no such key",
+        f"{file}:6: scenarios.0.colour: unknown key",
         f"{file}:7: scenarios.1.events: is missing",
     ]
 

@@ -80,39 +80,39 @@ def test_file_with_the_wrong_content(pair: KeyPair) -> None:
     assert refused(amqp_cert_file=pair.key).startswith("SEATWARDEN_AMQP_CERT_FILE: ")
     message = refused(amqp_cert_file=pair.certificate, amqp_key_file=pair.certificate)
     assert message.startswith("SEATWARDEN_AMQP_KEY_FILE: ")
-    assert message.endswith("has no private key that can be read, in PEM")
+    assert message.endswith("no valid PEM private key")
 
 
 def test_mismatched_key(pair: KeyPair, authority: CertificateAuthority) -> None:
     other = authority.sign("somebody-else")
     message = refused(amqp_cert_file=pair.certificate, amqp_key_file=other.key)
-    assert "is not that of the certificate" in message
+    assert "does not match" in message
 
 
 def test_key_without_a_certificate(pair: KeyPair) -> None:
     message = refused(amqp_key_file=pair.key)
-    assert message == "SEATWARDEN_AMQP_KEY_FILE: there is no certificate for it, amqp_cert_file"
+    assert message == "SEATWARDEN_AMQP_KEY_FILE: requires a client certificate; set amqp_cert_file"
 
 
 def test_encrypted_key_needs_its_password(locked: KeyPair, tmp_path: Path) -> None:
     files = {"amqp_cert_file": locked.certificate, "amqp_key_file": locked.key}
-    assert refused(**files).endswith("is encrypted, and there is no amqp_key_password_file")
+    assert refused(**files).endswith("is encrypted; set amqp_key_password_file")
     password = tmp_path / "password"
     password.write_text("another password\n")
     message = refused(**files, amqp_key_password_file=password)
-    assert "its password does not open the key" in message
+    assert "wrong password" in message
     assert "another password" not in message
     password.write_bytes(b"\xff\xfe")
-    assert refused(**files, amqp_key_password_file=password).endswith("is no text")
+    assert refused(**files, amqp_key_password_file=password).endswith("not a text file")
     password.write_text("one\ntwo\n")
-    assert refused(**files, amqp_key_password_file=password).endswith("one line, the password")
+    assert refused(**files, amqp_key_password_file=password).endswith("on one line")
     password.write_text(KEY_PASSWORD + "\n")
     assert load_settings(amqp_url=URL, **files, amqp_key_password_file=password)
 
 
 @pytest.mark.parametrize("url", ["amqp://worker:hush@broker.example/", None])
 def test_tls_files_require_amqps(url: str | None, authority: CertificateAuthority) -> None:
-    with pytest.raises(SettingsError, match="cafile is for amqps://; amqp:// is not encrypted"):
+    with pytest.raises(SettingsError, match="cafile requires amqps://; amqp:// is not encrypted"):
         load_settings(amqp_url=url, amqp_ca_file=authority.certificate)
 
 

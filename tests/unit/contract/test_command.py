@@ -10,9 +10,8 @@ import pytest
 from typer.testing import CliRunner, Result
 
 from actors.contract import files
-from actors.contract.messages import INPUTS, NAMES, OUTPUTS, full_type
-from statecharts.base.states import Trigger
-from statecharts.messages.payloads import PAYLOADS
+from actors.contract.messages import NAMES, OUTPUTS
+from statecharts.messages.payloads import EVENT_TYPES, full_type
 from tests.support.cli import app
 
 
@@ -27,7 +26,7 @@ def test_without_a_message_it_lists_them_with_what_they_are() -> None:
     assert result.exit_code == 0
     lines = [line.split(maxsplit=2) for line in result.stdout.splitlines()]
     assert [line[0] for line in lines] == [*NAMES]
-    assert {line[0] for line in lines if line[1] == "in"} == {*INPUTS, "batch"}
+    assert {line[0] for line in lines if line[1] == "in"} == {*EVENT_TYPES, "batch"}
     assert {line[0] for line in lines if line[1] == "out"} == {*OUTPUTS}
     assert all(len(" ".join(line)) < 110 for line in lines)
 
@@ -90,7 +89,3 @@ def test_a_file_that_differs_is_told(tmp_path: Path, monkeypatch: pytest.MonkeyP
     ]
     files.write(folder)
     assert files.check(folder) == []
-
-
-def test_every_event_that_the_decoder_knows_has_a_schema() -> None:
-    assert [*INPUTS] == [Trigger.TURN_STARTED, *PAYLOADS]

@@ -10,7 +10,7 @@ import pytest
 from actors import policy as policies
 from actors.broker.transport import Delivery
 from actors.contract import asyncapi, examples, files
-from actors.contract.messages import INPUTS, NAMES, OUTPUTS, full_type
+from actors.contract.messages import NAMES, OUTPUTS
 from actors.policy import simulate
 from actors.shard.shard import Shard, Verdict, build_rejection_notice
 from actors.worker.messages import dead_letter
@@ -18,6 +18,7 @@ from statecharts.messages.batches import Batch
 from statecharts.messages.errors import EventRejectedError, RejectionCode
 from statecharts.messages.events import decode
 from statecharts.messages.outputs import EventRefused
+from statecharts.messages.payloads import EVENT_TYPES, full_type
 from tests.support.schemas import is_valid, load_schema, strict_validator
 
 
@@ -96,6 +97,6 @@ def test_the_example_of_a_dead_letter_is_what_the_service_makes_of_its_message()
 def test_every_input_and_output_has_an_example_in_the_document() -> None:
     document = json.loads(files.read(files.ASYNCAPI_FILE))
     named = {one["name"]: one for one in document["components"]["messages"].values()}
-    for name in (*INPUTS, *OUTPUTS):
+    for name in (*EVENT_TYPES, *OUTPUTS):
         payloads = [one["payload"] for one in named[full_type(name)]["examples"]]
         assert payloads == load_schema(name)["examples"]

@@ -14,10 +14,11 @@ from hypothesis import strategies as st
 
 import statecharts
 from actors import policy as policies
-from actors.contract.messages import OUTPUTS, full_type
+from actors.contract.messages import OUTPUTS
 from actors.policy import scenarios, simulate
 from actors.shard.shard import Shard
 from statecharts.messages.outputs import Output
+from statecharts.messages.payloads import full_type
 from tests.support.messages import BODIES
 from tests.support.schemas import load_schema, strict_validator
 

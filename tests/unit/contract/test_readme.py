@@ -7,9 +7,10 @@ import re
 from pathlib import Path
 from typing import Any
 
-from actors.contract.messages import BATCH, NAMES, OUTPUTS, full_type
+from actors.contract.messages import BATCH, NAMES, OUTPUTS
 from statecharts.messages.batches import Batch
 from statecharts.messages.events import decode
+from statecharts.messages.payloads import full_type
 from tests.support.schemas import event_name, message_validator, strict_validator
 
 PAGE = (Path(__file__).parents[3] / "deploy" / "clients" / "README.md").read_text("utf-8")

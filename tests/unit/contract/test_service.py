@@ -8,11 +8,12 @@ from typing import Any
 from actors import policy as policies
 from actors.broker.slots import BROADCAST_KEY, routing_key
 from actors.contract import asyncapi, examples
-from actors.contract.messages import OUTPUTS, full_type
+from actors.contract.messages import OUTPUTS
 from actors.policy import simulate
 from actors.shard.shard import Shard
 from actors.worker.options import Options
 from statecharts.base.time import SECOND, from_rfc3339, to_rfc3339
+from statecharts.messages.payloads import full_type
 from tests.support.schemas import strict_validator
 from tests.support.workers import START, WorkerHarness, running_worker
 

@@ -218,9 +218,11 @@ def test_duplicate_and_refused_starts_are_not_turns() -> None:
 
 def test_format_can_be_overridden() -> None:
     recorded = read_recording(lines(*FOLDED), "events", "tournament")
-    assert {one.event.data.format for one in recorded if one.event.name == "turn.started"} == {
-        "tournament"
-    }
+    assert {
+        one.event.data.model_dump()["format"]
+        for one in recorded
+        if one.event.name == "turn.started"
+    } == {"tournament"}
 
 
 @pytest.mark.parametrize(

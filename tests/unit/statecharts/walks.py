@@ -23,7 +23,7 @@ from statecharts.guards import QUESTIONS
 from statecharts.machine import Outcome
 from statecharts.messages.errors import EventRejectedError
 from statecharts.messages.events import Event
-from statecharts.messages.payloads import OF_A_TABLE, PAYLOADS, TURN_MODELS, Payload
+from statecharts.messages.payloads import EVENT_TYPES, TURN_MODELS, GatewayReset, Payload, Scope
 from statecharts.model.context import ANY_GATEWAY, Outage, ShardContext, Storm
 from statecharts.model.presence import SessionReset
 from statecharts.model.seat import Seat
@@ -237,7 +237,11 @@ class _Walk:
         self.turns = count(chance.randrange(1000))
         # Each walk has a taste for some events and for a pace, so that rare courses come soon.
         self.pace = chance.choice([0.1, 0.5, 2])
-        self.taste = {trigger: 4 ** chance.randint(0, 3) for trigger in PAYLOADS}
+        self.taste = {
+            trigger: 4 ** chance.randint(0, 3)
+            for trigger in map(Trigger, EVENT_TYPES)
+            if trigger is not Trigger.TURN_STARTED
+        }
         self.taste[Trigger.TURN_STARTED] = 4 ** chance.randint(0, 2)
         self.wakes = chance.choice([0.2, 0.6] if favourite is Trigger.DEADLINE else [0.02, 0.2])
         weight = chance.choice([64, 2048])
@@ -308,7 +312,9 @@ class _Walk:
             table = apply_table_event(self.around.table, event, reference, self.now)
             self.around = self.around._replace(table=table)
         if event.name is Trigger.GATEWAY_RESET:
-            reset = SessionReset(digest64(event.data.gateway), event.timestamp, reference)
+            reset = SessionReset(
+                digest64(event.payload(GatewayReset).gateway), event.timestamp, reference
+            )
             self.around = self.around._replace(resets={reset.source: (reset,)})
 
     def event(self) -> Event:
@@ -321,7 +327,7 @@ class _Walk:
         return event
 
     def new(self, trigger: Trigger) -> Event:
-        of_table = trigger in OF_A_TABLE
+        of_table = EVENT_TYPES[trigger].scope is Scope.TABLE
         return Event(
             id="e",
             source=self.chance.choice(["/engine", "/gateway"]),
@@ -380,4 +386,4 @@ class _Walk:
         }
         if trigger is Trigger.CARD_CHOSEN and one_of([True, True, False]):
             data["turn_id"] = None
-        return PAYLOADS[trigger].model_validate(data)
+        return EVENT_TYPES[trigger].model.model_validate(data)

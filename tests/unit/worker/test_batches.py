@@ -70,7 +70,7 @@ async def test_one_bad_event_does_not_sink_the_others_and_is_a_dead_letter_alone
         assert letters(house) == [(b"17", "malformed"), (bad, "invalid")]
         assert [one.content_type for one in house.dead_letters()] == [events.CONTENT_TYPE] * 2
         first, second = house.payloads("event.refused")
-        assert first["detail"].startswith("element 0 of the batch (from 0): not a JSON object")
+        assert first["detail"].startswith("batch element at index 0: not a JSON object")
         assert (second["refused_id"], second["code"]) == ("bad", "invalid")
         await house.advance(39)
         assert house.decisions() == [("u1", "fold", "grace-expired", 38.0)]

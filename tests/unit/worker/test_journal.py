@@ -270,7 +270,7 @@ def counted(deliveries: list[Delivery], *, proven: bool) -> list[int]:
 
 def test_numbers_must_follow_one_another_within_the_newest_epoch() -> None:
     told = stream(
-        MARKER, (0, 1, 0, 0), (0, 3, 0, 0), "seatwarden.look", (0, 2, 0, 0),
+        MARKER, (0, 1, 0, 0), (0, 3, 0, 0), "seatwarden.end-marker", (0, 2, 0, 0),
         MARKER, (0, 3, 0, 0), (5, 1, 0, 0), (0, 4, 0, 0), (5, 2, 0, 0),
     )  # fmt: skip
     assert counted(told, proven=True) == [1, 4, 7, 9]

@@ -28,7 +28,7 @@ from actors.worker.telemetry.metrics import Metrics
 from statecharts.base.states import Trigger
 from statecharts.messages.errors import EventRejectedError, RejectionCode
 from statecharts.messages.events import decode
-from statecharts.messages.payloads import PAYLOADS
+from statecharts.messages.payloads import EVENT_TYPES
 from tests.support.telemetry import counts
 from tests.support.workers import (
     START,
@@ -321,7 +321,7 @@ OF_PLAYERS = {"player.away", "player.back", "card.chosen"}
 OF_SESSIONS = {"player.connected", "player.disconnected", "gateway.reset"}
 
 
-@pytest.mark.parametrize("name", [Trigger.TURN_STARTED, *PAYLOADS])
+@pytest.mark.parametrize("name", EVENT_TYPES)
 def test_every_type_is_somebodys(name: Trigger) -> None:
     told = replace(decode(turn_started()), name=name)
     publishers = parse_publishers(LIST, OURS)
