@@ -83,7 +83,7 @@ def _describe_grace(policy: Policy) -> Sentences:
     text += f"{', ' if steps else ''}{_tier_duration(last)} {beyond}."
     yield Sentence(text[0].upper() + text[1:], ("grace",))
     start = "It begins when his time to act is over."
-    if policy.grace_starts_at == "loss":
+    if policy.grace_starts_at == "disconnect":
         start = "It counts from the moment of the loss, be it before the turn."
     elif policy.buffer_seconds:
         start = "It begins when the buffer is over."
@@ -128,7 +128,7 @@ def _describe_budget(policy: Policy) -> Sentences:
         "table": "It is for one table, also if he leaves it and comes back.",
     }[rule.per]
     yield Sentence(per, ("budget.per",))
-    counts = "his loss" if policy.grace_starts_at == "loss" else "where the extra time begins"
+    counts = "his loss" if policy.grace_starts_at == "disconnect" else "where the extra time begins"
     taken = (
         f"A turn takes of it the time from {counts} until the turn is over, at most the extra time."
     )

@@ -112,7 +112,8 @@ def possible_rules(policy: Policy) -> frozenset[Rule]:
         Rule.RIGHTMOST_CARD: True,
         Rule.BRING_IN_POSTED: policy.covers_bring_ins,
         Rule.STOOD_PAT: policy.covers_draws,
-        Rule.GRACE_USED_UP: bool(policy.grace) and (limited or policy.grace_starts_at == "loss"),
+        Rule.GRACE_USED_UP: bool(policy.grace)
+        and (limited or policy.grace_starts_at == "disconnect"),
         Rule.ALL_IN_PROTECTED: policy.all_in_protection is not None,
         Rule.AWAY_STATUS: policy.away_status != "not_offered",
     }

@@ -203,7 +203,11 @@ def _charge_used_up(step: Step) -> None:
     Nothing is charged if an outage postponed the turn end.
     """
     turn, account = step.turn, step.account
-    if turn.policy.budget is None or turn.policy.grace_starts_at != "loss" or turn.end_snapshots:
+    if (
+        turn.policy.budget is None
+        or turn.policy.grace_starts_at != "disconnect"
+        or turn.end_snapshots
+    ):
         return
     loss = grace.disconnected_at(turn, step.sessions())
     start = grace.shift_by_pauses(turn, max(loss, account.charged_until))
@@ -297,7 +301,7 @@ def _begin_grace(step: Step) -> Turn:
     if turn.policy.grace_uses_per_hand is not None and not is_free:
         account = account.for_hand(digest64(turn.hand_id))
         step.account = account._replace(hand_uses=account.hand_uses + 1)
-    if turn.policy.grace_starts_at == "loss":
+    if turn.policy.grace_starts_at == "disconnect":
         loss = grace.disconnected_at(turn, turn.end_snapshots[-1].sessions)
         original_end = max(grace.end_after_disconnect(loss, turn, account), step.at)
         end = schedule(step, original_end)

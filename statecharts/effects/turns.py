@@ -53,7 +53,7 @@ def open_turn(step: Step, _row: Transition) -> None:
         paused_at=None if paused_at is None else max(paused_at, step.effective_time),
         bank=0 if isinstance(data, DiscardTurn) else from_seconds(data.time_bank_seconds),
     )
-    if step.policy.grace_starts_at == "loss":
+    if step.policy.grace_starts_at == "disconnect":
         turn = turn._replace(pauses=_pauses_before(step, turn))
     if isinstance(data, BettingTurn):
         amounts = data.scaled_amounts()

@@ -86,7 +86,7 @@ def is_used_up(turn: Turn, account: Account, turn_end: int, sessions: Sessions) 
     policy = turn.policy
     if _hand_limit_reached(turn, account):
         return True
-    if policy.grace_starts_at == "loss":
+    if policy.grace_starts_at == "disconnect":
         return end_after_disconnect(disconnected_at(turn, sessions), turn, account) <= turn_end
     return policy.budget is not None and not account.remaining(
         policy.budget, digest64(turn.hand_id)

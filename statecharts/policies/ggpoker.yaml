@@ -8,7 +8,7 @@ covers_formats: [cash]
 covers_discards: []              # the page knows no game with a discard
 
 grace: [{seconds: 120}]
-grace_starts_at: loss          # from the moment of the loss, not from the end of the turn
+grace_starts_at: disconnect          # from the moment of the loss, not from the end of the turn
 grace_eligibility: nothing             # the page asks for no money in the pot
 buffer_seconds: 0                # the seconds run already
 min_seconds_after_return: 0      # back within them, he has what is left

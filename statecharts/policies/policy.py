@@ -125,7 +125,7 @@ class PolicyKeys(Section):
     grace_pot_basis: Literal["total", "main"] = "total"
     """By which pot the ladder goes: the `total` of main and side pots, or the `main` pot alone."""
 
-    grace_starts_at: Literal["turn_end", "loss"] = "turn_end"
+    grace_starts_at: Literal["turn_end", "disconnect"] = "turn_end"
     """From when its seconds count: from the turn end (or the end of the buffer after it), or from
     the `loss` of his connection, be it before that."""
 
@@ -146,7 +146,7 @@ class PolicyKeys(Section):
     """The system's time between the turn end and the grace, in which words that were on their way
     still arrive; 0 is no buffer.  Where `grace` is empty it is 0."""
 
-    buffer_for: Literal["everyone", "away"] = "everyone"
+    buffer_for: Literal["everyone", "disconnected"] = "everyone"
     """Whom the buffer is for where the grace may follow: `everyone`, since the word of a loss may
     be on its way, or only those known to be `away`."""
 
@@ -320,7 +320,7 @@ def find_conflicts(policy: PolicyKeys, *, has_valid_tiers: bool = True) -> Itera
 
 
 def _check_with_grace(policy: PolicyKeys) -> Iterator[Conflict]:
-    if policy.buffer_for == "away" and not policy.buffer_seconds:
+    if policy.buffer_for == "disconnected" and not policy.buffer_seconds:
         yield Conflict("buffer_for", "there is no buffer: `buffer_seconds` is 0", other=_BUFFER)
     maximum = policy.max_seconds_after_return
     if maximum is not None and maximum < policy.buffer_seconds:
@@ -336,7 +336,7 @@ def _check_with_grace(policy: PolicyKeys) -> Iterator[Conflict]:
             f"{maximum:g} is below min_seconds_after_return, {policy.min_seconds_after_return:g}",
             other="min_seconds_after_return",
         )
-    if policy.grace_starts_at == "loss" and policy.buffer_seconds:
+    if policy.grace_starts_at == "disconnect" and policy.buffer_seconds:
         yield Conflict(
             "grace_starts_at",
             "counted from the loss the grace runs already when the buffer begins: set "

@@ -29,7 +29,7 @@ VALUES: Mapping[str, list[Any]] = {
     "covers_discards": [["Crazy Pineapple"], []],
     "grace_eligibility": ["any_chip", "voluntary_chip", "nothing"],
     "grace_pot_basis": ["total", "main"],
-    "grace_starts_at": ["turn_end", "loss"],
+    "grace_starts_at": ["turn_end", "disconnect"],
     "grace_uses_per_turn": [None, 1, 2],
     "grace_uses_per_hand": [None, 1],
     "budget.per": ["hand", "session", "table"],
@@ -39,7 +39,7 @@ VALUES: Mapping[str, list[Any]] = {
     "all_in_protection.uses": [1, 2],
     "all_in_protection.not_for_reasons": [[], ["closed", "kicked"]],
     "buffer_seconds": [3, 0, 1],
-    "buffer_for": ["everyone", "away"],
+    "buffer_for": ["everyone", "disconnected"],
     "free_check": ["at_turn_end", "after_grace", "never"],
     "time_bank_while_disconnected": ["if_grace_eligible", "always", "never", "with_money_in_pot"],
     "min_seconds_after_return": [0, 5],
@@ -85,7 +85,7 @@ def asks_for_the_loss(room: Mapping[str, Any]) -> bool:
     them is heard first does matter.
     """
     protection = room.get("all_in_protection") or {}
-    return room.get("grace_starts_at") == "loss" or bool(protection.get("not_for_reasons"))
+    return room.get("grace_starts_at") == "disconnect" or bool(protection.get("not_for_reasons"))
 
 
 def _is_one(room: Mapping[str, Any]) -> bool:

@@ -121,7 +121,7 @@ BUDGETED = rooms(
 FROM_LOSS: st.SearchStrategy[dict[str, Any]] = st.builds(
     lambda lasts, needs, budget, every: {
         "grace": [{"seconds": lasts}],
-        "grace_starts_at": "loss",
+        "grace_starts_at": "disconnect",
         "grace_eligibility": needs,
         "budget": {"seconds": budget, "per": "table", "refill_every_hands": every},
         "buffer_seconds": 0,
@@ -285,7 +285,7 @@ class Ledger:
         elif one.to in ("disconnection_grace", "returned"):
             if used.counts_from is None:
                 used.counts_from = used.ended = one.at
-            if used.lost is None and self.room.get("grace_starts_at") == "loss":
+            if used.lost is None and self.room.get("grace_starts_at") == "disconnect":
                 used.lost = self._lost(one.turn_id, one.at, used.ended)
             is_shorter = one.until is not None and one.until > one.at
             used.times_away += (
@@ -313,7 +313,7 @@ class Ledger:
     def _see_used_up(self, one: DecisionMade) -> None:
         """Where nothing was left at the turn end the time from the loss until then is gone."""
         left = self._left(one.hand_id)
-        if left is None or self.room.get("grace_starts_at") != "loss":
+        if left is None or self.room.get("grace_starts_at") != "disconnect":
             return
         if self.room.get("grace_uses_per_hand") is not None:
             return  # it may be for those that none was his
@@ -386,7 +386,7 @@ class Ledger:
     course=[*BACK, *USED, ("hands", 1, 0, 1), ("again", 1, 0, 1), *BACK, *USED],
     room={
         "grace": [{"seconds": 10}],
-        "grace_starts_at": "loss",
+        "grace_starts_at": "disconnect",
         "budget": {"seconds": 10, "per": "table", "refill_every_hands": 60},
         "buffer_seconds": 0,
     },

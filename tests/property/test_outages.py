@@ -23,14 +23,14 @@ from tests.property.world import POLICIES as BUNDLED
 
 SETTLE = 3 * SECOND
 OTHERS: dict[str, dict[str, object]] = {
-    "away-only": {"buffer_for": "away"},
+    "away-only": {"buffer_for": "disconnected"},
     "always": {"time_bank_while_disconnected": "always", "min_seconds_after_return": 10},
     "after": {"min_seconds_after_return": 60},
     "no-grace": {"disconnected_before_turn": "no_grace"},
     "never": {"time_bank_while_disconnected": "never", "buffer_seconds": 0.5},
     "no-buffer": {"buffer_seconds": 0, "time_bank_while_disconnected": "with_money_in_pot"},
     "fresh": {"min_seconds_after_return": 10, "max_seconds_after_return": 10},
-    "capped": {"max_seconds_after_return": 4, "buffer_for": "away"},
+    "capped": {"max_seconds_after_return": 4, "buffer_for": "disconnected"},
     "check-late": {"free_check": "after_grace", "grace_eligibility": "nothing"},
     "no-check": {"free_check": "never", "buffer_seconds": 0, "grace": [{"turn_time_factor": 2}]},
     "no-ladder": {"grace": [], **NO_GRACE_DEFAULTS, "time_bank_while_disconnected": "always"},

@@ -54,7 +54,7 @@ KEYS = st.fixed_dictionaries(
         "all_in_protection": st.just({"uses": 1}),
         "free_check": st.just("never"),
         "max_seconds_after_return": st.just(4),
-        "buffer_for": st.just("away"),
+        "buffer_for": st.just("disconnected"),
     },
 )
 

@@ -132,7 +132,7 @@ def _policies(chance: random.Random) -> Policies:
     some = (
         Policy(name="a", grace=grace, buffer_seconds=1),
         Policy(
-            name="b", grace=grace, buffer_seconds=0.5, buffer_for="away",
+            name="b", grace=grace, buffer_seconds=0.5, buffer_for="disconnected",
             time_bank_while_disconnected="always", min_seconds_after_return=2, disconnected_before_turn="no_grace",
         ),
         Policy(name="c", grace=grace, buffer_seconds=2, time_bank_while_disconnected="never"),
@@ -145,7 +145,7 @@ def _limits(chance: random.Random) -> dict[str, Any]:
     """What a policy counts over turns, and of the players of a shard; small, so as to be met."""
     limits = {
         "budget": {"seconds": 3, "per": chance.choice(("hand", "session", "table"))},
-        "grace_starts_at": "loss",
+        "grace_starts_at": "disconnect",
         "grace_uses_per_turn": 1,
         "all_in_protection": {"uses": 1, "not_for_reasons": ["kicked"]},
         "away_status": chance.choice(("check_else_fold", "fold")),

@@ -1,29 +1,29 @@
-# Each cell of the room's line: extra time, money, on return, when it is over.
+# BetOnline cash games.
 policy: betonline
 scenarios:
-  - name: 30 seconds in a ring game with chips in the pot, then a fold to a bet
+  - name: player facing a bet is folded after 30 s
     events:
       - [0, turn.started, {to_call: 100, contributed: 50, pots: [450]}]
       - [5, player.disconnected, {}]
     states: [[0, acting, 20], [20, disconnection_grace, 50], [50, auto_action]]
     decisions: [[50, fold, {rule: grace-expired}]]
-  - name: then a check where he does not face a bet
+  - name: player who can check is checked after 30 s
     events:
       - [0, turn.started, {to_call: 0, contributed: 50, pots: [450]}]
       - [5, player.disconnected, {}]
     states: [[0, acting, 20], [20, disconnection_grace, 50], [50, auto_action]]
     decisions: [[50, check, {rule: check-after-grace}]]
-  - name: no chips in the pot, no extra time - folded to a bet
+  - name: player with nothing in the pot is folded without a grace period
     events:
       - [0, turn.started, {to_call: 100, contributed: 0, pots: [450]}]
       - [5, player.disconnected, {}]
     decisions: [[20, fold, {rule: nothing-in-pot}]]
-  - name: no chips in the pot, no extra time - checked where it is free
+  - name: player with nothing in the pot is checked without a grace period
     events:
       - [0, turn.started, {to_call: 0, contributed: 0, pots: [450]}]
       - [5, player.disconnected, {}]
     decisions: [[20, check, {rule: check-available}]]
-  - name: back within them, he has the rest
+  - name: reconnected player has the rest of the grace period
     events:
       - [0, turn.started, {to_call: 100, contributed: 50, pots: [450]}]
       - [5, player.disconnected, {}]
@@ -34,19 +34,19 @@ scenarios:
     events: [[0, turn.started, {to_call: 100, format: tournament}]]
     uncovered: [[0, h1-1]]
     decisions: []
-  - name: back, but silent to the end, with a free check
+  - name: reconnected player who times out is checked if possible
     events:
       - [0, turn.started, {to_call: 0, contributed: 50, pots: [450]}]
       - [5, player.disconnected, {}]
       - [30, player.connected, {session_id: s2}]
     decisions: [[50, check, {rule: turn-timeout}]]
-  - name: the time bank of who is away comes before the extra time
+  - name: time bank runs before the grace period
     events:
       - [0, turn.started, {to_call: 100, contributed: 50, pots: [450], time_bank_seconds: 30}]
       - [5, player.disconnected, {}]
     states: [[0, acting, 20], [20, time_bank, 50], [50, disconnection_grace, 80], [80, auto_action]]
     time_bank_used: [[80, 30]]
-  - name: no time bank for who is away with no chips in the pot
+  - name: disconnected player with nothing in the pot gets no time bank
     events:
       - [0, turn.started, {to_call: 100, contributed: 0, pots: [450], time_bank_seconds: 30}]
       - [5, player.disconnected, {}]

@@ -1,7 +1,7 @@
-# What engines do to the clock of a turn: more time, pauses, and a turn that is called off.
+# Turn extensions, table pauses and cancelled turns.
 policy: adda52
 scenarios:
-  - name: a turn that is extended ends later, and the grace counts from there
+  - name: extension postpones the end of the turn and the grace period
     events:
       - [0, turn.started, {to_call: 100, contributed: 50, pots: [450]}]
       - [5, turn.extended, {seconds: 30}]
@@ -13,25 +13,25 @@ scenarios:
       - [53, disconnection_grace, 68]
       - [68, auto_action]
     decisions: [[68, fold, {rule: grace-expired}]]
-  - name: an extension told twice counts once, another one again
+  - name: extensions add up, but duplicates are ignored
     events:
       - [0, turn.started, {to_call: 0, contributed: 50, pots: [450]}]
       - [5, turn.extended, {seconds: 10}]
       - [5, turn.extended, {seconds: 10, arrives: 8}]
       - [9, turn.extended, {seconds: 10}]
     states: [[0, acting, 20], [5, acting, 30], [9, acting, 40], [40, auto_action]]
-  - name: an extension that overtakes its turn counts
+  - name: extension that arrives before its turn applies
     events:
       - [1, turn.extended, {seconds: 10}]
       - [0, turn.started, {to_call: 0, contributed: 50, pots: [450], arrives: 2}]
       - [1, turn.extended, {seconds: 10, arrives: 3}]
     states: [[2, acting, 30], [30, auto_action]]
-  - name: it arrives exactly at the turn end - in time
+  - name: extension exactly at the end of the turn applies
     events:
       - [0, turn.started, {to_call: 0, contributed: 50, pots: [450]}]
       - [20, turn.extended, {seconds: 10}]
     states: [[0, acting, 20], [20, acting, 30], [30, auto_action]]
-  - name: nothing makes a grace longer, or gives a second one
+  - name: extensions after the end of the turn are ignored
     events:
       - [0, turn.started, {to_call: 100, contributed: 50, pots: [450]}]
       - [5, player.disconnected, {}]
@@ -46,27 +46,27 @@ scenarios:
       - [31, returned, 38]
       - [38, auto_action]
     decisions: [[38, fold, {rule: turn-timeout}]]
-  - name: a time bank that runs is longer, and so is what is used of it
+  - name: extension during the time bank counts as time bank use
     events:
       - [0, turn.started, {to_call: 0, contributed: 50, pots: [450], time_bank_seconds: 10}]
       - [22, turn.extended, {seconds: 5}]
     states: [[0, acting, 20], [20, time_bank, 30], [22, time_bank, 35], [35, auto_action]]
     time_bank_used: [[35, 15]]
-  - name: a discard lasts longer, too
+  - name: discard can be extended
     events:
       - [0, turn.started, {kind: discard, cards: [As, Kd, 7c]}]
       - [5, turn.extended, {seconds: 5}]
     states: [[0, discarding, 20], [5, discarding, 25], [25, auto_action]]
     decisions: [[25, discard, {card: 7c}]]
 
-  - name: while the table is paused nothing runs
+  - name: pause stops the turn timer
     events:
       - [0, turn.started, {to_call: 0, contributed: 50, pots: [450]}]
       - [15, table.paused, {}]
       - [115, table.resumed, {}]
     states: [[0, acting, 20], [15, acting], [115, acting, 120], [120, auto_action]]
     decisions: [[120, check, {rule: turn-timeout}]]
-  - name: a pause in the grace, and a return in it
+  - name: player reconnects while the grace period is paused
     events:
       - [0, turn.started, {to_call: 100, contributed: 50, pots: [450]}]
       - [5, player.disconnected, {}]
@@ -92,13 +92,13 @@ scenarios:
       - [75, turn.acted, {}]
     states: [[0, acting, 20], [20, time_bank, 30], [22, time_bank], [72, time_bank, 80], [75, idle]]
     time_bank_used: [[75, 5]]
-  - name: a turn that begins while the table is paused waits, and then has all its time
+  - name: turn that starts during a pause gets its full time
     events:
       - [0, table.paused, {}]
       - [10, turn.started, {to_call: 0, contributed: 50, pots: [450]}]
       - [60, table.resumed, {}]
     states: [[10, acting], [60, acting, 80], [80, auto_action]]
-  - name: told twice, and out of order
+  - name: duplicate pause and resume events are ignored
     events:
       - [0, turn.started, {to_call: 0, contributed: 50, pots: [450]}]
       - [5, table.paused, {}]
@@ -114,13 +114,13 @@ scenarios:
       - [15, table.resumed, {}]
     states: [[0, acting, 20], [5, acting], [10, idle]]
     decisions: []
-  - name: a pause of another table, or of no open turn, is none of his
+  - name: pause at another table has no effect
     events:
       - [0, turn.started, {to_call: 0, contributed: 50, pots: [450]}]
       - [5, table.paused, {table: t2}]
     states: [[0, acting, 20], [20, auto_action]]
 
-  - name: a turn is called off
+  - name: cancelled turn gets no decision
     events:
       - [0, turn.started, {to_call: 100, contributed: 50, pots: [450]}]
       - [5, player.disconnected, {}]
@@ -128,7 +128,7 @@ scenarios:
       - [26, turn.started, {to_call: 100, contributed: 50, pots: [450]}]
     states: [[0, acting, 20], [20, buffer, 23], [23, disconnection_grace, 38], [25, idle]]
     decisions: []
-  - name: called off before it is heard of - it is not opened
+  - name: cancellation that arrives first prevents the turn from opening
     events:
       - [1, turn.cancelled, {}]
       - [0, turn.started, {to_call: 100, contributed: 50, pots: [450], arrives: 2}]

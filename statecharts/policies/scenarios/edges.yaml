@@ -1,21 +1,21 @@
-# Where words cross on their way: what is known when it must be, and what comes too late.
+# Edge cases: late, reordered and unusual events.
 policy: adda52
 scenarios:
-  - name: back before the turn end, but the word of it comes in the buffer - he was connected, so no grace
+  - name: reconnect during the turn that is reported in the buffer gives no grace period
     events:
       - [0, turn.started, {to_call: 100, contributed: 50, pots: [150]}]
       - [5, player.disconnected, {}]
       - [19, player.connected, {session_id: s2, arrives: 21}]
     states: [[0, acting, 20], [20, buffer, 23], [23, auto_action]]
     decisions: [[23, fold, {rule: turn-timeout}]]
-  - name: the same word after the buffer comes too late to take the grace away
+  - name: reconnect reported after the buffer does not revoke the grace period
     events:
       - [0, turn.started, {to_call: 100, contributed: 50, pots: [150]}]
       - [5, player.disconnected, {}]
       - [19, player.connected, {session_id: s2, arrives: 23.1}]
     states: [[0, acting, 20], [20, buffer, 23], [23, disconnection_grace, 38], [23.1, returned, 38], [38, auto_action]]
     decisions: [[38, fold, {rule: turn-timeout}]]
-  - name: returned in the buffer, then a late word shows that another session had been live all along
+  - name: late report of a live session during the buffer revokes the grace period
     events:
       - [0, turn.started, {to_call: 100, contributed: 50, pots: [150]}]
       - [5, player.disconnected, {}]
@@ -23,12 +23,12 @@ scenarios:
       - [19.5, player.connected, {session_id: s3, arrives: 22}]
     states: [[0, acting, 20], [20, buffer, 23], [21, returned, 38], [22, buffer, 23], [23, auto_action]]
     decisions: [[23, fold, {rule: turn-timeout}]]
-  - name: the word of a loss that is stamped exactly at the turn end means away
+  - name: disconnect dated exactly at the end of the turn gives a grace period
     events:
       - [0, turn.started, {to_call: 100, contributed: 50, pots: [150]}]
       - [20, player.disconnected, {arrives: 20.4}]
     decisions: [[38, fold, {rule: grace-expired}]]
-  - name: a loss reported after a newer word of the same session still tells about the turn end
+  - name: disconnect reported after a later gateway reset keeps its own time
     events:
       - [0, player.connected, {session_id: c1, source: /gateways/a}]
       - [1, turn.started, {to_call: 100, contributed: 50, pots: [150]}]
@@ -36,13 +36,13 @@ scenarios:
       - [20, player.disconnected, {session_id: c1, source: /gateways/a, arrives: 22.5}]
     states: [[1, acting, 21], [21, buffer, 24], [24, disconnection_grace, 39], [39, auto_action]]
     decisions: [[39, fold, {rule: grace-expired}]]
-  - name: a word that is older than its gateway's reset and arrives later is of a dead session
+  - name: late connect dated before a gateway reset does not open a session
     events:
       - [5, turn.started, {to_call: 0, contributed: 50, pots: [150]}]
       - [9, gateway.reset, {gateway: /gateways/a}]
       - [8, player.connected, {session_id: c1, source: /gateways/a, arrives: 10}]
     decisions: [[25, check, {rule: check-available}]]
-  - name: a repeated word that a session is the only one kills nobody who came later
+  - name: duplicate connect marked sole does not close newer sessions
     events:
       - [0, player.connected, {session_id: c1, sole: true}]
       - [1, turn.started, {to_call: 0, contributed: 50, pots: [150]}]
@@ -50,7 +50,7 @@ scenarios:
       - [0, player.connected, {session_id: c1, sole: true, arrives: 3}]
       - [4, player.disconnected, {session_id: c1}]
     decisions: [[21, check, {rule: turn-timeout}]]
-  - name: a repeated departure does not forget the sessions of who has come back
+  - name: duplicate seat.vacated does not erase newer sessions
     events:
       - [0, player.connected, {session_id: c1}]
       - [5, seat.vacated, {source: /engine}]
@@ -59,21 +59,21 @@ scenarios:
       - [5, seat.vacated, {source: /engine, arrives: 23}]
       - [30, turn.started, {source: /engine, to_call: 0, contributed: 50, pots: [150]}]
     decisions: [[50, check, {rule: check-available}]]
-  - name: a departure that is older than the turn leaves it open
+  - name: seat.vacated dated before the turn leaves the turn open
     events:
       - [5, turn.started, {source: /engine, to_call: 0, contributed: 50, pots: [150]}]
       - [6, player.disconnected, {source: /gateways/a}]
       - [4, seat.vacated, {source: /engine, arrives: 7}]
     states: [[5, acting, 25], [25, auto_action]]
     decisions: [[25, check, {rule: check-available}]]
-  - name: a session forgotten with a departure stays dead for words that are not newer
+  - name: late connect dated before seat.vacated does not reopen the session
     events:
       - [3, player.connected, {session_id: c1}]
       - [5, seat.vacated, {}]
       - [2, player.connected, {session_id: c1, arrives: 6}]
       - [7, turn.started, {connected: false, to_call: 0, contributed: 50, pots: [150]}]
     decisions: [[27, check, {rule: check-available}]]
-  - name: a table that closes again changes nothing for who plays there since
+  - name: duplicate table.closed does not affect later turns
     events:
       - [5, table.closed, {}]
       - [8, turn.started, {to_call: 100, contributed: 50, pots: [150]}]
@@ -81,25 +81,25 @@ scenarios:
       - [10, turn.acted, {}]
     states: [[8, acting, 28], [10, idle]]
     decisions: []
-  - name: a start from before the table closed opens nothing
+  - name: turn dated before the table closed is not opened
     events:
       - [5, table.closed, {}]
       - [4, turn.started, {to_call: 100, contributed: 50, pots: [150], arrives: 6}]
     states: []
     decisions: []
-  - name: a turn that began more than ten minutes ago is history
+  - name: turn that arrives more than ten minutes late is rejected
     events:
       - [0, turn.started, {turn_id: a, to_call: 0, arrives: 600}]
       - [0, turn.started, {turn_id: b, to_call: 0, arrives: 600.001}]
     refused: [[600.001, stale]]
     decisions: [[20, check, {turn_id: a}]]
-  - name: one turn of a table in two seats is refused in the second
+  - name: turn id that is open at another seat is rejected
     events:
       - [0, turn.started, {seat: 1, turn_id: a}]
       - [1, turn.started, {seat: 2, turn_id: a}]
     refused: [[1, invalid]]
     decisions: [[20, check, {seat: 1}]]
-  - name: what is not known is refused
+  - name: unknown types and invalid values are rejected
     events:
       - [0, turn.exploded, {}]
       - [1, turn.started, {seat: 11}]
@@ -107,7 +107,7 @@ scenarios:
       - [3, turn.started, {kind: bluff}]
       - [4, card.chosen, {}]
     refused: [[0, unknown-type], [1, invalid], [2, invalid], [3, invalid], [4, invalid]]
-  - name: a game in which two cards go at once is told as uncovered, once per hand
+  - name: unsupported discard variant is reported as uncovered once per hand
     events:
       - [0, turn.started, {turn_id: a, kind: discard, cards: [As, Kd, 7c, 2h], variant: irish}]
       - [30, turn.started, {turn_id: b, kind: discard, cards: [As, Kd, 7c, 2h], variant: irish}]
@@ -119,32 +119,32 @@ scenarios:
       - [0, card.chosen, {card: Kd, turn_id: d2}]
       - [2, turn.started, {turn_id: d1, kind: discard, cards: [As, Kd, 7c]}]
     decisions: [[22, discard, {rule: rightmost-card, card: 7c}]]
-  - name: a choice that arrives after the decision is too late, whatever its stamp
+  - name: card choice that arrives after the decision is ignored
     events:
       - [0, turn.started, {kind: discard, cards: [As, Kd, 7c]}]
       - [19, card.chosen, {card: Kd, arrives: 20.1}]
     decisions: [[20, discard, {rule: rightmost-card, card: 7c}]]
-  - name: a time bank that is over before he drops is charged in full, and not twice
+  - name: buffer is not counted as time bank use
     events:
       - [0, turn.started, {to_call: 100, contributed: 50, pots: [150], time_bank_seconds: 10}]
       - [31, turn.acted, {}]
     states: [[0, acting, 20], [20, time_bank, 30], [30, buffer, 33], [31, idle]]
     time_bank_used: [[31, 10]]
     decisions: []
-  - name: chosen ahead, then a card that he does not hold - that one is dropped, the other counts
+  - name: advance choice of a card not held falls back to the previous choice
     events:
       - [0, card.chosen, {card: Kd}]
       - [1, card.chosen, {card: 2h}]
       - [2, turn.started, {kind: discard, cards: [As, Kd, 7c]}]
     decisions: [[22, discard, {rule: chosen-card, card: Kd}]]
-  - name: a repeated choice does not count again after one from another source
+  - name: duplicate card choice does not override a later one from another source
     events:
       - [0, turn.started, {kind: discard, cards: [As, Kd, 7c]}]
       - [3, card.chosen, {card: As, source: /gateways/a}]
       - [4, card.chosen, {card: Kd, source: /gateways/b}]
       - [3, card.chosen, {card: As, source: /gateways/a, arrives: 5}]
     decisions: [[20, discard, {rule: chosen-card, card: Kd}]]
-  - name: data may be left out
+  - name: event data is optional
     events:
       - [0, turn.started]
       - [5, table.closed]

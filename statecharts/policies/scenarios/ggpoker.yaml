@@ -1,12 +1,12 @@
 policy: ggpoker
 scenarios:
-  - name: the 120 seconds count from the moment of the loss, and then a fold
+  - name: player is folded 120 s after the disconnect
     events:
       - [0, turn.started, {to_call: 100, contributed: 50, pots: [450]}]
       - [5, player.disconnected, {}]
     states: [[0, acting, 20], [20, disconnection_grace, 125], [125, auto_action]]
     decisions: [[125, fold, {rule: grace-expired}]]
-  - name: also from a loss before the turn
+  - name: grace period can start before the turn
     events:
       - [0, player.disconnected, {}]
       - [10, turn.started, {to_call: 100, contributed: 50, pots: [450]}]
@@ -16,12 +16,12 @@ scenarios:
       - [0, turn.started, {to_call: 100, contributed: 0, pots: [150]}]
       - [5, player.disconnected, {}]
     decisions: [[125, fold, {rule: grace-expired}]]
-  - name: a fold, also where a check is free
+  - name: player is folded even if a check is available
     events:
       - [0, turn.started, {to_call: 0, contributed: 100, pots: [200]}]
       - [5, player.disconnected, {}]
     decisions: [[125, fold, {rule: no-free-check}]]
-  - name: what is left stays for the next loss
+  - name: unused budget carries over to the next disconnect
     events:
       - [0, turn.started, {to_call: 100, contributed: 50, pots: [450]}]
       - [5, player.disconnected, {}]
@@ -38,7 +38,7 @@ scenarios:
       - [120, disconnection_grace, 170]
       - [170, auto_action]
     decisions: [[170, fold, {rule: grace-expired, turn_id: h2-1}]]
-  - name: who is back before his turn ends has used nothing
+  - name: reconnect before the end of the turn uses no budget
     events:
       - [0, turn.started, {to_call: 100, contributed: 50, pots: [450]}]
       - [5, player.disconnected, {}]
@@ -47,7 +47,7 @@ scenarios:
       - [100, turn.started, {hand_id: h2, to_call: 100, contributed: 50, pots: [450]}]
       - [110, player.disconnected, {session_id: s2}]
     decisions: [[230, fold, {rule: grace-expired, turn_id: h2-1}]]
-  - name: all is used - the next turn is folded at its end
+  - name: player with no budget left is folded at the end of the turn
     events:
       - [0, turn.started, {to_call: 100, contributed: 50, pots: [450]}]
       - [5, player.disconnected, {}]
@@ -58,7 +58,7 @@ scenarios:
     decisions:
       - [125, fold, {rule: grace-expired, turn_id: h1-1}]
       - [160, fold, {rule: grace-used-up, turn_id: h2-1}]
-  - name: 30 hands earn it again, and a hand told twice counts once
+  - name: budget refills after 30 hands, not counting duplicates
     events:
       - [0, turn.started, {to_call: 100, contributed: 50, pots: [450]}]
       - [5, player.disconnected, {}]
@@ -93,12 +93,12 @@ scenarios:
       - [225, hand.ended, {hand_id: c5, players: [p1, p2]}]
       - [226, hand.ended, {hand_id: c6, players: [p1, p2]}]
       - [227, hand.ended, {hand_id: c7, players: [p1, p2]}]
-      - [228, hand.ended, {hand_id: c8, players: [p1, p2]}]   # 29 hands of his
-      - [229, hand.ended, {hand_id: c9, players: [p2]}]       # none of his
+      - [228, hand.ended, {hand_id: c8, players: [p1, p2]}]   # p1's 29th hand
+      - [229, hand.ended, {hand_id: c9, players: [p2]}]       # p1 was not dealt in
       - [230, turn.started, {hand_id: d0, to_call: 100, contributed: 50, pots: [450]}]
       - [235, player.disconnected, {session_id: s2}]
       - [251, turn.acted, {turn_id: d0-1, action: fold, by: decision}]
-      - [252, hand.ended, {hand_id: d0, players: [p1, p2]}]   # the thirtieth
+      - [252, hand.ended, {hand_id: d0, players: [p1, p2]}]   # p1's 30th hand
       - [253, player.connected, {session_id: s3}]
       - [260, turn.started, {hand_id: d1, to_call: 100, contributed: 50, pots: [450]}]
       - [265, player.disconnected, {session_id: s3}]
@@ -106,7 +106,7 @@ scenarios:
       - [125, fold, {rule: grace-expired, turn_id: h1-1}]
       - [250, fold, {rule: grace-used-up, turn_id: d0-1}]
       - [385, fold, {rule: grace-expired, turn_id: d1-1}]
-  - name: leaving the seat does not make it full again
+  - name: changing seats does not refill the budget
     events:
       - [0, turn.started, {to_call: 100, contributed: 50, pots: [450]}]
       - [5, player.disconnected, {}]
@@ -122,7 +122,7 @@ scenarios:
     events: [[0, turn.started, {format: tournament, to_call: 100, contributed: 50, pots: [450]}]]
     decisions: []
     uncovered: [[0, h1-1]]
-  - name: half of it is used, 30 hands later it is 120 seconds again, and not more
+  - name: refill is capped at 120 s
     events:
       - [0, turn.started, {to_call: 100, contributed: 50, pots: [450]}]
       - [5, player.disconnected, {}]
@@ -161,7 +161,7 @@ scenarios:
       - [200, turn.started, {hand_id: h2, to_call: 100, contributed: 50, pots: [450]}]
       - [210, player.disconnected, {session_id: s2}]
     decisions: [[330, fold, {rule: grace-expired, turn_id: h2-1}]]
-  - name: his time bank does not run while he is away
+  - name: disconnected player gets no time bank
     events:
       - [0, turn.started, {to_call: 100, contributed: 50, pots: [450], time_bank_seconds: 30}]
       - [5, player.disconnected, {}]

@@ -1,13 +1,13 @@
-# Each cell of the room's line: no extra time in tournaments, a check, else a fold.
+# GridPoker tournaments.
 policy: gridpoker
 scenarios:
-  - name: folded at the turn end where he faces a bet
+  - name: player facing a bet is folded at the end of the turn
     events:
       - [0, turn.started, {format: tournament, to_call: 100, contributed: 50, pots: [450]}]
       - [5, player.disconnected, {}]
     states: [[0, acting, 20], [20, auto_action]]
     decisions: [[20, fold, {rule: no-grace}]]
-  - name: checked at the turn end where a check is free
+  - name: player who can check is checked at the end of the turn
     events:
       - [0, turn.started, {format: tournament, to_call: 0, contributed: 50, pots: [450]}]
       - [5, player.disconnected, {}]
@@ -16,12 +16,12 @@ scenarios:
     events: [[0, turn.started, {to_call: 100}]]
     uncovered: [[0, h1-1]]
     decisions: []
-  - name: he sits out until he is back
+  - name: engine is advised to sit the player out
     events:
       - [0, turn.started, {format: tournament, to_call: 100, contributed: 50, pots: [450]}]
       - [5, player.disconnected, {}]
     advice: [[20, sit_out, {when: at_once}]]
-  - name: back before the turn time is over, he plays on
+  - name: player reconnects and acts before the turn ends
     events:
       - [0, turn.started, {format: tournament, to_call: 100, contributed: 50, pots: [450]}]
       - [5, player.disconnected, {}]
@@ -29,7 +29,7 @@ scenarios:
       - [15, turn.acted, {}]
     decisions: []
     advice: []
-  - name: his time bank does not run
+  - name: disconnected player gets no time bank
     events:
       - [0, turn.started, {format: tournament, to_call: 100, pots: [450], time_bank_seconds: 30}]
       - [5, player.disconnected, {}]

@@ -1,11 +1,11 @@
-# Stud and draw games: the bring-in is posted, and who does not draw stands pat.
+# Stud and draw games: on a timeout, the player posts the bring-in or stands pat.
 policy:
   name: stud-and-draw
   covers_bring_ins: true
   covers_draws: true
   grace: [{seconds: 15}]
 scenarios:
-  - name: the bring-in is posted at the turn end, silent or away
+  - name: bring-in is posted for connected and disconnected players
     events:
       - [0, turn.started, {kind: bring_in}]
       - [21, turn.acted, {action: post, by: decision}]
@@ -15,16 +15,16 @@ scenarios:
     decisions:
       - [20, post, {rule: bring-in-posted}]
       - [50, post, {rule: bring-in-posted}]
-  - name: who does not draw stands pat, his time bank is used first
+  - name: connected player stands pat after the time bank
     events: [[0, turn.started, {kind: draw, time_bank_seconds: 10}]]
     states: [[0, acting, 20], [20, time_bank, 30], [30, auto_action]]
     decisions: [[30, stand_pat, {rule: stood-pat}]]
-  - name: who is away has no time bank for a draw, since no grace could follow
+  - name: disconnected player gets no time bank for a draw
     events:
       - [0, turn.started, {kind: draw, time_bank_seconds: 10}]
       - [5, player.disconnected, {}]
     decisions: [[20, stand_pat, {rule: stood-pat}]]
-  - name: he draws in time
+  - name: player draws in time
     events:
       - [0, turn.started, {kind: draw}]
       - [20, turn.acted, {action: draw}]

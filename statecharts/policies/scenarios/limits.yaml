@@ -1,5 +1,4 @@
-# What a policy may limit: time in a hand, uses in a turn and in a hand; and who has said that he is
-# away. The rules of no room in particular.
+# Grace budgets, use limits, away status and seat advice, under a fictional policy.
 policy:
   name: limits
   grace: [{seconds: 30}]
@@ -12,12 +11,12 @@ policy:
     - {advise: sit_out, after_decisions: 2, at_most_seconds: 600}
     - {advise: vacate, after_hands: 2, when: hand_end}
 scenarios:
-  - name: 40 seconds in all in one hand, and new ones in the next
+  - name: budget is shared within a hand and resets for the next
     events:
       - [0, turn.started, {to_call: 100, contributed: 50, pots: [450], turn_seconds: 10, protection_left: 0}]
       - [5, player.disconnected, {}]
       - [40, player.connected, {session_id: s2}]
-      - [40, turn.acted, {action: call}]                # 30 used
+      - [40, turn.acted, {action: call}]                # 30 seconds used
       - [50, turn.started, {turn_id: h1-2, to_call: 100, contributed: 50, pots: [450], turn_seconds: 10, protection_left: 0}]
       - [55, player.disconnected, {session_id: s2}]
       - [71, turn.acted, {turn_id: h1-2, action: fold, by: decision}]
@@ -34,12 +33,12 @@ scenarios:
       - [80, acting, 90]
       - [90, disconnection_grace, 120]
       - [120, auto_action]
-  - name: all-in protection is for when the grace is over
+  - name: all-in protection applies after the grace period
     events:
       - [0, turn.started, {to_call: 100, contributed: 50, pots: [450], turn_seconds: 10}]
       - [5, player.disconnected, {}]
     decisions: [[40, all_in, {rule: all-in-protected}]]
-  - name: once in a turn - who leaves again is decided for at once
+  - name: second disconnect in a turn ends the grace period
     events:
       - [0, turn.started, {to_call: 100, contributed: 50, pots: [450], turn_seconds: 10, protection_left: 0}]
       - [5, player.disconnected, {}]
@@ -52,19 +51,19 @@ scenarios:
       - [25, disconnection_grace, 25]
       - [25, auto_action]
     decisions: [[25, fold, {rule: grace-expired}]]
-  - name: a pause of the table is not charged
+  - name: pause is not charged to the budget
     events:
       - [0, turn.started, {to_call: 100, contributed: 50, pots: [450], turn_seconds: 10, protection_left: 0}]
       - [5, player.disconnected, {}]
       - [20, table.paused, {}]
       - [120, table.resumed, {}]
       - [125, player.connected, {session_id: s2}]
-      - [130, turn.acted, {action: call}]                # 20 used
+      - [130, turn.acted, {action: call}]                # 20 seconds used
       - [150, turn.started, {turn_id: h1-2, to_call: 100, contributed: 50, pots: [450], turn_seconds: 10, protection_left: 0}]
       - [155, player.disconnected, {session_id: s2}]
     decisions: [[180, fold, {turn_id: h1-2}]]
 
-  - name: who has said that he is away is answered at once, until he says that he is back
+  - name: player marked away gets immediate decisions until player.back
     events:
       - [0, player.away, {}]
       - [10, turn.started, {to_call: 0, contributed: 50, pots: [450]}]
@@ -77,14 +76,14 @@ scenarios:
       - [10, check, {rule: away-status, turn_id: h1-1}]
       - [12, fold, {rule: away-status, turn_id: h1-2}]
       - [40, check, {rule: turn-timeout, turn_id: h2-1}]
-  - name: said during the turn, it is answered then; an action clears it
+  - name: away status applies to the open turn, and an action clears it
     events:
       - [0, turn.started, {to_call: 100, contributed: 50, pots: [450]}]
       - [5, player.away, {}]
       - [5, turn.acted, {action: call}]                  # at the same instant: in time
       - [10, turn.started, {turn_id: h1-2, to_call: 100, contributed: 50, pots: [450]}]
       - [15, player.away, {}]
-      - [20, turn.acted, {turn_id: h1-2, action: call}]   # too late, but he is there
+      - [20, turn.acted, {turn_id: h1-2, action: call}]   # too late, but clears the status
       - [30, turn.started, {turn_id: h1-3, to_call: 0, contributed: 50, pots: [450]}]
     states:
       - [0, acting, 20]
@@ -96,25 +95,25 @@ scenarios:
       - [20, idle]
       - [30, acting, 50]
       - [50, auto_action]
-  - name: taken back at the same instant, he has his time again
+  - name: player.back at the same instant restores the turn timer
     events:
       - [0, turn.started, {to_call: 100, contributed: 50, pots: [450]}]
       - [5, player.away, {}]
       - [5, player.back, {}]
     states: [[0, acting, 20], [5, acting, 5], [5, acting, 20], [20, auto_action]]
-  - name: told twice, and out of order
+  - name: late player.away does not override a newer player.back
     events:
       - [5, player.back, {}]
       - [4, player.away, {arrives: 6}]
       - [10, turn.started, {to_call: 0, contributed: 50, pots: [450]}]
     states: [[10, acting, 30], [30, auto_action]]
-  - name: another player's word is his own
+  - name: another player's away status has no effect
     events:
       - [0, player.away, {player_id: p9}]
       - [10, turn.started, {to_call: 0, contributed: 50, pots: [450]}]
     states: [[10, acting, 30], [30, auto_action]]
 
-  - name: advice is given once, until he acts himself
+  - name: advice is repeated only after the player has acted
     events:
       - [0, player.disconnected, {}]
       - [10, turn.started, {to_call: 0, contributed: 50, pots: [450], turn_seconds: 10}]

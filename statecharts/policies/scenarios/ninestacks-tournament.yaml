@@ -1,13 +1,13 @@
-# Each cell of the room's line: no extra time, the time bank, on return, when it is over.
+# 9stacks tournaments.
 policy: ninestacks-tournament
 scenarios:
-  - name: no extra time, folded at the turn end where he faces a bet
+  - name: player facing a bet is folded at the end of the turn
     events:
       - [0, turn.started, {format: tournament, to_call: 100, contributed: 50, pots: [450]}]
       - [5, player.disconnected, {}]
     states: [[0, acting, 20], [20, auto_action]]
     decisions: [[20, fold, {rule: no-grace}]]
-  - name: checked at the turn end where a check is free
+  - name: player who can check is checked at the end of the turn
     events:
       - [0, turn.started, {format: tournament, to_call: 0, contributed: 50, pots: [450]}]
       - [5, player.disconnected, {}]
@@ -19,7 +19,7 @@ scenarios:
     states: [[0, acting, 20], [20, time_bank, 50], [50, auto_action]]
     decisions: [[50, fold, {rule: no-grace}]]
     time_bank_used: [[50, 30]]
-  - name: back while it runs, he plays on
+  - name: player reconnects during the time bank and acts
     events:
       - [0, turn.started, {format: tournament, to_call: 100, pots: [450], time_bank_seconds: 30}]
       - [5, player.disconnected, {}]
@@ -27,7 +27,7 @@ scenarios:
       - [45, turn.acted, {}]
     decisions: []
     time_bank_used: [[45, 25]]
-  - name: in the next hand he is dealt in and treated the same
+  - name: same rules apply in the next hand
     events:
       - [0, turn.started, {format: tournament, to_call: 100, pots: [450]}]
       - [5, player.disconnected, {}]
@@ -38,7 +38,7 @@ scenarios:
     events: [[0, turn.started, {to_call: 100}]]
     uncovered: [[0, h1-1]]
     decisions: []
-  - name: he never leaves the table, however many hands are played without him
+  - name: disconnected player is never removed from the table
     events:
       - [0, player.disconnected, {}]
       - [10, turn.started, {format: tournament, to_call: 100, pots: [450]}]

@@ -1,12 +1,12 @@
 policy: partypoker-classic
 scenarios:
-  - name: disconnected, facing a bet, money in the pot - all in for what he has paid for
+  - name: disconnected player with money in the pot gets all-in protection
     events:
       - [0, turn.started, {to_call: 100, contributed: 50, pots: [450]}]
       - [5, player.disconnected, {reason: ping-timeout}]
     states: [[0, acting, 20], [20, auto_action]]
     decisions: [[20, all_in, {rule: all-in-protected}]]
-  - name: the protection is finite - the next time he is folded
+  - name: player with no protection left is folded
     events:
       - [0, turn.started, {to_call: 100, contributed: 50, pots: [450]}]
       - [5, player.disconnected, {}]
@@ -15,7 +15,7 @@ scenarios:
     decisions:
       - [20, all_in, {rule: all-in-protected}]
       - [50, fold, {rule: no-grace, turn_id: h2-1}]
-  - name: reset, he has it again; a reset told twice, or late, gives nothing more
+  - name: reset restores protection, but its duplicate does not
     events:
       - [0, turn.started, {to_call: 100, contributed: 50, pots: [450]}]
       - [5, player.disconnected, {}]
@@ -29,7 +29,7 @@ scenarios:
       - [20, all_in, {rule: all-in-protected, turn_id: h1-1}]
       - [50, all_in, {rule: all-in-protected, turn_id: h2-1}]
       - [80, fold, {rule: no-grace, turn_id: h3-1}]
-  - name: the engine's own count goes before ours
+  - name: engine's protection_left overrides the service's count
     events:
       - [0, turn.started, {to_call: 100, contributed: 50, pots: [450], protection_left: 0}]
       - [5, player.disconnected, {}]
@@ -41,20 +41,20 @@ scenarios:
       - [20, fold, {rule: no-grace, turn_id: h1-1}]
       - [50, all_in, {rule: all-in-protected, turn_id: h2-1}]
       - [80, all_in, {rule: all-in-protected, turn_id: h3-1}]
-  - name: nothing of his in the pot - a fold
+  - name: player with nothing in the pot is folded
     events:
       - [0, turn.started, {to_call: 100, contributed: 0, pots: [150]}]
       - [5, player.disconnected, {}]
     decisions: [[20, fold, {rule: no-grace}]]
-  - name: a free check is taken
+  - name: player who can check is checked
     events:
       - [0, turn.started, {to_call: 0, contributed: 50, pots: [150]}]
       - [5, player.disconnected, {}]
     decisions: [[20, check, {rule: check-available}]]
-  - name: connected but silent is no disconnection
+  - name: connected player who times out is not protected
     events: [[0, turn.started, {to_call: 100, contributed: 50, pots: [450]}]]
     decisions: [[20, fold, {rule: turn-timeout}]]
-  - name: nor is having been kicked, or an app in the background
+  - name: disconnect reasons background and kicked are not protected
     events:
       - [0, turn.started, {to_call: 100, contributed: 50, pots: [450]}]
       - [5, player.disconnected, {reason: background}]
@@ -63,7 +63,7 @@ scenarios:
     decisions:
       - [20, fold, {rule: no-grace, seat: 1}]
       - [30, fold, {rule: no-grace, seat: 2}]
-  - name: another player's protection is his own
+  - name: protection is counted per player
     events:
       - [0, turn.started, {to_call: 100, contributed: 50, pots: [450]}]
       - [5, player.disconnected, {}]
@@ -72,27 +72,27 @@ scenarios:
     decisions:
       - [20, all_in, {rule: all-in-protected, seat: 1}]
       - [26, all_in, {rule: all-in-protected, seat: 2}]
-  - name: a connection that was closed is a real disconnection - a crash closes it too
+  - name: closed connection is protected, since a crash also closes it
     events:
       - [0, turn.started, {to_call: 100, contributed: 50, pots: [450]}]
       - [5, player.disconnected, {reason: closed}]
     decisions: [[20, all_in, {rule: all-in-protected}]]
-  - name: so is one that was lost for a reason that we do not know
+  - name: unknown disconnect reason is protected
     events:
       - [0, turn.started, {to_call: 100, contributed: 50, pots: [450]}]
       - [5, player.disconnected, {reason: battery}]
     decisions: [[20, all_in, {rule: all-in-protected}]]
-  - name: the first word of a loss counts - the app went into the background, and then fell silent
+  - name: first reported disconnect reason applies
     events:
       - [-1, player.connected, {}]
       - [0, turn.started, {to_call: 100, contributed: 50, pots: [450]}]
       - [5, player.disconnected, {reason: background}]
       - [12, player.disconnected, {reason: ping-timeout}]
     decisions: [[20, fold, {rule: no-grace}]]
-  - name: and one of which only the engine has told
+  - name: disconnect reported only by the engine is protected
     events: [[0, turn.started, {to_call: 100, contributed: 50, pots: [450], connected: false}]]
     decisions: [[20, all_in, {rule: all-in-protected}]]
-  - name: his time bank does not run
+  - name: disconnected player gets no time bank
     events:
       - [0, turn.started, {to_call: 0, pots: [450], time_bank_seconds: 30}]
       - [5, player.disconnected, {}]

@@ -1,40 +1,40 @@
-# Each cell of the room's line: twice the turn time, money, on return, when it is over.
+# PokerMagnet cash games.
 policy: pokermagnet
 scenarios:
-  - name: 60 seconds after a turn of 30
+  - name: 30 s turn gives a 60 s grace period
     events:
       - [0, turn.started, {turn_seconds: 30, to_call: 100, contributed: 50, pots: [450]}]
       - [5, player.disconnected, {}]
     states: [[0, acting, 30], [30, disconnection_grace, 90], [90, auto_action]]
     decisions: [[90, fold, {rule: grace-expired}]]
-  - name: 40 seconds after a turn of 20
+  - name: 20 s turn gives a 40 s grace period
     events:
       - [0, turn.started, {turn_seconds: 20, to_call: 100, contributed: 50, pots: [450]}]
       - [5, player.disconnected, {}]
     decisions: [[60, fold, {rule: grace-expired}]]
-  - name: 20 seconds after a turn of 10
+  - name: 10 s turn gives a 20 s grace period
     events:
       - [0, turn.started, {turn_seconds: 10, to_call: 100, contributed: 50, pots: [450]}]
       - [5, player.disconnected, {}]
     decisions: [[30, fold, {rule: grace-expired}]]
-  - name: no money in the pot is needed for them
+  - name: grace period does not require money in the pot
     events:
       - [0, turn.started, {to_call: 100, contributed: 0, pots: [150]}]
       - [5, player.disconnected, {}]
     decisions: [[60, fold, {rule: grace-expired}]]
-  - name: a check where it is allowed, when they are over
+  - name: player who can check is checked after the grace period
     events:
       - [0, turn.started, {to_call: 0, contributed: 50, pots: [450]}]
       - [5, player.disconnected, {}]
     decisions: [[60, check, {rule: check-after-grace}]]
-  - name: back early, he has ten seconds to act
+  - name: early reconnect leaves 10 s to act
     events:
       - [0, turn.started, {to_call: 100, contributed: 50, pots: [450]}]
       - [5, player.disconnected, {}]
       - [25, player.connected, {session_id: s2}]
     states: [[0, acting, 20], [20, disconnection_grace, 60], [25, returned, 35], [35, auto_action]]
     decisions: [[35, fold, {rule: turn-timeout}]]
-  - name: back at the last moment, he has ten seconds more
+  - name: late reconnect gives 10 s to act
     events:
       - [0, turn.started, {to_call: 100, contributed: 50, pots: [450]}]
       - [5, player.disconnected, {}]
@@ -42,7 +42,7 @@ scenarios:
       - [67, turn.acted, {}]
     states: [[0, acting, 20], [20, disconnection_grace, 60], [58, returned, 68], [67, idle]]
     decisions: []
-  - name: leaving again buys no second time
+  - name: second reconnect gives no extra time
     events:
       - [0, turn.started, {to_call: 100, contributed: 50, pots: [450]}]
       - [5, player.disconnected, {}]
@@ -54,7 +54,7 @@ scenarios:
     events: [[0, turn.started, {to_call: 100, format: tournament}]]
     uncovered: [[0, h1-1]]
     decisions: []
-  - name: out after two hands without him, however many turns he had in them
+  - name: advice to vacate the seat counts hands, not turns
     events:
       - [0, player.disconnected, {}]
       - [10, turn.started, {turn_seconds: 10, to_call: 0, contributed: 50, pots: [450]}]
@@ -63,13 +63,13 @@ scenarios:
       - [81, turn.acted, {turn_id: h1-2, by: decision}]
       - [90, turn.started, {hand_id: h2, turn_seconds: 10, to_call: 100, contributed: 50, pots: [450]}]
     advice: [[120, vacate, {when: at_once}]]
-  - name: the time bank of who is away comes before the extra time
+  - name: time bank runs before the grace period
     events:
       - [0, turn.started, {to_call: 100, contributed: 50, pots: [450], time_bank_seconds: 30}]
       - [5, player.disconnected, {}]
     states: [[0, acting, 20], [20, time_bank, 50], [50, disconnection_grace, 90], [90, auto_action]]
     time_bank_used: [[90, 30]]
-  - name: back, but silent - no hand without him
+  - name: timeout after a reconnect does not count towards vacating the seat
     events:
       - [0, player.disconnected, {}]
       - [10, turn.started, {turn_seconds: 10, to_call: 100, contributed: 50, pots: [450]}]

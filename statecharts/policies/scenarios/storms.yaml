@@ -1,10 +1,10 @@
-# Many are lost at once. The rules of no room in particular; few make a storm here.
+# Disconnect storms (mass disconnects), under a fictional policy with a threshold of two players.
 policy:
   name: storms
   grace: [{seconds: 15}]
   storm: {share: 0.5, within_seconds: 5, at_least_players: 2, hold_seconds: 60}
 scenarios:
-  - name: two of three lost within five seconds - what would be decided for them is held
+  - name: decisions are postponed when two of three players disconnect within 5 s
     events:
       - [0, turn.started, {table: t1, to_call: 0, contributed: 50, pots: [450]}]
       - [0, turn.started, {table: t2, to_call: 100, contributed: 50, pots: [450]}]
@@ -17,7 +17,7 @@ scenarios:
       - [67, check, {table: t1, rule: check-after-grace}]
       - [67, fold, {table: t2, rule: grace-expired}]
       - [67, fold, {table: t3, rule: grace-expired}]
-  - name: who comes back while it is held may act
+  - name: player who reconnects during the hold may act
     events:
       - [0, turn.started, {to_call: 100, contributed: 0, pots: [450]}]
       - [0, turn.started, {table: t2, to_call: 100, contributed: 50, pots: [450]}]
@@ -36,7 +36,7 @@ scenarios:
       - [40, idle]
       - [65, auto_action, null, {table: t2}]
     decisions: [[65, fold, {table: t2}]]
-  - name: who is connected is not held
+  - name: connected player's decision is not postponed
     events:
       - [0, turn.started, {to_call: 0, contributed: 50, pots: [450]}]
       - [0, turn.started, {table: t2, to_call: 100, contributed: 50, pots: [450]}]
@@ -47,7 +47,7 @@ scenarios:
       - [20, check, {rule: turn-timeout}]
       - [65, fold, {table: t2}]
       - [65, fold, {table: t3}]
-  - name: one gateway has lost its players, and those of the other are not held
+  - name: storms are detected per gateway and across gateways
     events:
       - [0, turn.started, {to_call: 0, contributed: 50, pots: [450]}]
       - [0, turn.started, {table: t2, to_call: 100, contributed: 50, pots: [450]}]
@@ -62,7 +62,7 @@ scenarios:
     storms:
       - [5, 2, 2, {gateway: /gateways/a, held_until: 65}]
       - [6, 3, 4, {gateway: null, held_until: 66}]
-  - name: one storm is told once, and half of the players is no storm
+  - name: one disconnected player out of four is not a storm
     events:
       - [0, turn.started, {to_call: 100, contributed: 50, pots: [450]}]
       - [0, turn.started, {table: t2, to_call: 100, contributed: 50, pots: [450]}]

@@ -1,5 +1,5 @@
-# Keys that no bundled policy uses: what a player must have put in of his own will, the main pot
-# alone, a time bank that needs money in the pot, and bounds for who comes back.
+# Less common settings: a voluntary contribution for the grace period, tiers by main pot,
+# a time bank that requires money in the pot, and time limits after a reconnect.
 policy:
   name: voluntary
   grace: [{pot_at_most_big_blinds: 5, seconds: 10}, {seconds: 40}]
@@ -10,18 +10,18 @@ policy:
   min_seconds_after_return: 5
   max_seconds_after_return: 15
 scenarios:
-  - name: his blind alone gives him no extra time
+  - name: posted blind does not qualify for a grace period
     events:
       - [0, turn.started, {to_call: 100, contributed: 50, contributed_voluntarily: 0, pots: [450]}]
       - [5, player.disconnected, {}]
     decisions: [[20, fold, {rule: nothing-in-pot}]]
-  - name: a bet of his does
+  - name: voluntary bet qualifies for a grace period
     events:
       - [0, turn.started, {to_call: 100, contributed: 90, contributed_voluntarily: 40, pots: [450]}]
       - [5, player.disconnected, {}]
     states: [[0, acting, 20], [20, disconnection_grace, 30], [30, auto_action]]
     decisions: [[30, fold, {rule: grace-expired}]]
-  - name: an engine that does not tell what was forced - any chip will do
+  - name: any contribution qualifies if the engine omits contributed_voluntarily
     events:
       - [0, turn.started, {to_call: 100, contributed: 50, pots: [450]}]
       - [5, player.disconnected, {}]
@@ -31,29 +31,29 @@ scenarios:
       - [0, turn.started, {to_call: 100, contributed: 50, pots: [500, 9000]}]
       - [5, player.disconnected, {}]
     decisions: [[30, fold, {rule: grace-expired}]]
-  - name: a main pot that is larger
+  - name: larger main pot selects the next tier
     events:
       - [0, turn.started, {to_call: 100, contributed: 50, pots: [501]}]
       - [5, player.disconnected, {}]
     decisions: [[60, fold, {rule: grace-expired}]]
-  - name: his time bank runs with money of his in the pot, also where a check is free
+  - name: time bank runs with money in the pot even if a check is available
     events:
       - [0, turn.started, {to_call: 0, contributed: 50, pots: [450], time_bank_seconds: 10}]
       - [5, player.disconnected, {}]
     decisions: [[30, check, {rule: check-available}]]
-  - name: and not without
+  - name: time bank does not run without money in the pot
     events:
       - [0, turn.started, {to_call: 100, pots: [450], time_bank_seconds: 10}]
       - [5, player.disconnected, {}]
     decisions: [[20, fold, {rule: nothing-in-pot}]]
-  - name: back early in a long grace, he has the most that is given
+  - name: early reconnect is limited to the maximum time
     events:
       - [0, turn.started, {to_call: 100, contributed: 50, pots: [900]}]
       - [5, player.disconnected, {}]
       - [22, player.connected, {session_id: s2}]
     states: [[0, acting, 20], [20, disconnection_grace, 60], [22, returned, 37], [37, auto_action]]
     decisions: [[37, fold, {rule: turn-timeout}]]
-  - name: back at its end, he has the least that is given
+  - name: late reconnect gets the minimum time
     events:
       - [0, turn.started, {to_call: 100, contributed: 50, pots: [900]}]
       - [5, player.disconnected, {}]

@@ -182,7 +182,7 @@ def _begin(c: TurnRun, at: int, turn_end: int) -> None:
     if c.charged_from is not None:
         return
     c.charged_from = c.settled
-    if c.room["grace_starts_at"] == "loss":
+    if c.room["grace_starts_at"] == "disconnect":
         start, end = _from_loss(c, c.known(at), turn_end)
         c.charged_from, c.last = start, max(end, c.clock(at))
 
@@ -193,14 +193,14 @@ def is_used_up(c: TurnRun, at: int) -> bool:
     most = c.room["grace_uses_per_hand"]
     if most is not None and account.turns_in_hand[c.hand] >= most:
         return True
-    if c.room["grace_starts_at"] == "loss":
+    if c.room["grace_starts_at"] == "disconnect":
         return _from_loss(c, c.known(at), at)[1] <= at
     return c.room["budget"] is not None and not account.budget_left(c.hand)
 
 
 def used_up(c: TurnRun, at: int) -> list[Entry]:
     """Return the charge for a grace period that expired before the turn end."""
-    if c.room["grace_starts_at"] != "loss":
+    if c.room["grace_starts_at"] != "disconnect":
         return []
     account = account_of(c, c.known(at)[-1].n)
     most = c.room["grace_uses_per_hand"]

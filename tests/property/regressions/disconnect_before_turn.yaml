@@ -2,25 +2,25 @@
 policy:
   name: away-before
   grace: [{seconds: 120}]
-  grace_starts_at: loss
+  grace_starts_at: disconnect
   buffer_seconds: 0
   disconnected_before_turn: no_grace
 scenarios:
-  - name: the same session
+  - name: repeated disconnect of the same session gives no grace period
     events:
       - [0, player.connected, {}]
       - [1, player.disconnected, {}]
       - [100, turn.started, {to_call: 100, contributed: 50, pots: [450]}]
       - [115, player.disconnected, {}]
     decisions: [[120, fold, {rule: away-before-turn}]]
-  - name: a session that nobody has heard of
+  - name: disconnect of an unknown session gives no grace period
     events:
       - [0, player.connected, {}]
       - [1, player.disconnected, {}]
       - [100, turn.started, {to_call: 100, contributed: 50, pots: [450]}]
       - [115, player.disconnected, {session_id: s9}]
     decisions: [[120, fold, {rule: away-before-turn}]]
-  - name: who was back in his turn and is lost again has left during it
+  - name: reconnect and new disconnect during the turn give a grace period
     events:
       - [0, player.connected, {}]
       - [1, player.disconnected, {}]

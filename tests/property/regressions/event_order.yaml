@@ -1,36 +1,36 @@
 # Late and duplicate events from sources with different clocks.
 policy:
-  name: words
+  name: event-order
   grace: [{seconds: 120}]
-  grace_starts_at: loss
+  grace_starts_at: disconnect
   grace_eligibility: nothing
   buffer_seconds: 0
   budget: {seconds: 120, per: table}
   away_status: check_else_fold
   advice: [{advise: sit_out, after_decisions: 2}]
 scenarios:
-  - name: a pause repeated after another source has ended it
+  - name: duplicate pause is ignored after another source resumes the table
     events:
       - [5, table.paused, {source: /e1}]
       - [10, table.resumed, {source: /e2}]
       - [20, turn.started, {}]
       - [5, table.paused, {source: /e1, arrives: 22}]
     decisions: [[40, check]]
-  - name: a pause repeated after the table has closed
+  - name: duplicate pause is ignored after the table closes
     events:
       - [5, table.paused, {}]
       - [10, table.closed, {}]
       - [20, turn.started, {}]
       - [5, table.paused, {arrives: 22}]
     decisions: [[40, check]]
-  - name: the loss's clock stands still, too, while the table is paused
+  - name: pause stops a grace period that started at the disconnect
     events:
       - [0, turn.started, {to_call: 100, pots: [300]}]
       - [5, player.disconnected, {}]
       - [10, table.paused, {}]
       - [210, table.resumed, {}]
     decisions: [[325, fold, {rule: grace-expired}]]
-  - name: an action while the table is paused is not charged the pause
+  - name: paused time is not charged when the player acts during the pause
     events:
       - [0, turn.started, {to_call: 100, pots: [300]}]
       - [5, player.disconnected, {}]
@@ -41,7 +41,7 @@ scenarios:
       - [1100, turn.started, {turn_id: x2, to_call: 100, pots: [300]}]
       - [1101, player.disconnected, {session_id: s2}]
     decisions: [[1181, fold, {turn_id: x2}]]
-  - name: what is charged does not hang on the clock of the engine
+  - name: budget is charged by arrival time, not by the engine's clock
     events:
       - [0, turn.started, {to_call: 100, pots: [300]}]
       - [5, player.disconnected, {}]
@@ -50,40 +50,40 @@ scenarios:
       - [100, turn.started, {turn_id: x2, to_call: 100, pots: [300]}]
       - [101, player.disconnected, {session_id: s2}]
     decisions: [[140, fold, {turn_id: x2}]]
-  - name: a table goes on when that is heard, not in the past
+  - name: resume takes effect on arrival
     events:
       - [0, turn.started, {}]
       - [10, table.paused, {}]
       - [15, table.resumed, {arrives: 60}]
     states: [[0, acting, 20], [10, acting], [60, acting, 70], [70, auto_action]]
-  - name: his word repeated after he has left is none of his next
+  - name: duplicate player.away is ignored after the player leaves the seat
     events:
       - [1, player.away, {}]
       - [2, seat.vacated, {}]
       - [1, player.away, {arrives: 3}]
       - [10, turn.started, {}]
     decisions: [[30, check]]
-  - name: he is back by a clock that is slow
+  - name: player.back from a source with a slow clock clears the away status
     events:
       - [5, player.away, {source: /a}]
       - [3, player.back, {source: /b, arrives: 7}]
       - [50, turn.started, {to_call: 100, pots: [300]}]
     decisions: [[70, fold, {rule: turn-timeout}]]
-  - name: an action clears it, in a turn that is not covered, too
+  - name: action in an uncovered turn clears the away status
     events:
       - [1, player.away, {}]
       - [2, turn.started, {format: tournament}]
       - [3, turn.acted, {}]
       - [10, turn.started, {turn_id: x2}]
     decisions: [[30, check]]
-  - name: an action that overtakes its turn clears it
+  - name: action that arrives before its turn clears the away status
     events:
       - [1, player.away, {}]
       - [3, turn.acted, {}]
       - [2, turn.started, {arrives: 4}]
       - [10, turn.started, {turn_id: x2}]
     decisions: [[30, check]]
-  - name: but not an old action, told once more
+  - name: duplicate of an old action does not clear the away status
     events:
       - [0, turn.started, {}]
       - [1, turn.acted, {}]
@@ -91,7 +91,7 @@ scenarios:
       - [1, turn.acted, {arrives: 6}]
       - [10, turn.started, {turn_id: x2}]
     decisions: [[10, check, {rule: away-status}]]
-  - name: an action in no open turn is one of his own, to the advice too
+  - name: action outside an open turn resets the count for seat advice
     events:
       - [0, player.disconnected, {}]
       - [0, turn.started, {turn_seconds: 5}]
@@ -99,10 +99,10 @@ scenarios:
       - [7, turn.acted, {turn_id: x2}]
       - [10, turn.started, {turn_id: x3, turn_seconds: 5}]
       - [16, turn.acted, {turn_id: x3, by: decision}]
-      - [7, turn.acted, {turn_id: x2, arrives: 17}]      # told twice, it is no news
+      - [7, turn.acted, {turn_id: x2, arrives: 17}]      # duplicate
       - [20, turn.started, {turn_id: x4, turn_seconds: 5}]
     advice: [[25, sit_out]]
-  - name: seventeen extensions of one turn, and the first once more
+  - name: duplicate extension is still detected after 17 extensions
     events:
       - [0, turn.started, {turn_seconds: 100}]
       - [1, turn.extended, {seconds: 1}]

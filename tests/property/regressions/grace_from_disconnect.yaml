@@ -1,28 +1,28 @@
 # Attempts to exceed a budget that counts from the disconnect.
 policy: ggpoker
 scenarios:
-  # The loss is the first word of it since he was last connected.
-  - name: the loss of a dead session is told again, later
+  # The grace period starts at the earliest disconnect since the player was last connected.
+  - name: repeated disconnect does not restart the grace period
     events:
       - [0, player.connected, {}]
       - [1, player.disconnected, {}]
       - [100, turn.started, {to_call: 100, contributed: 50, pots: [450]}]
       - [115, player.disconnected, {}]
     decisions: [[121, fold, {rule: grace-expired}]]
-  - name: a session is lost that nobody has heard of, while he is away
+  - name: disconnect of an unknown session does not restart the grace period
     events:
       - [0, player.connected, {}]
       - [1, player.disconnected, {}]
       - [100, turn.started, {to_call: 100, contributed: 50, pots: [450]}]
       - [115, player.disconnected, {session_id: s9}]
     decisions: [[121, fold, {rule: grace-expired}]]
-  - name: and where no session of his has ever been heard of as connected, the first loss counts
+  - name: first disconnect counts if no connect was ever reported
     events:
       - [1, player.disconnected, {}]
       - [100, turn.started, {to_call: 100, contributed: 50, pots: [450]}]
       - [115, player.disconnected, {session_id: s9}]
     decisions: [[121, fold, {rule: grace-expired}]]
-  - name: a session that a newer one has ended is told to be lost after that one
+  - name: disconnect of a replaced session does not restart the grace period
     events:
       - [0, player.connected, {}]
       - [1, player.connected, {session_id: s2, sole: true}]
@@ -30,7 +30,7 @@ scenarios:
       - [100, turn.started, {to_call: 100, contributed: 50, pots: [450]}]
       - [115, player.disconnected, {}]
     decisions: [[122, fold, {rule: grace-expired}]]
-  - name: the word comes late that he was connected between two losses, so the later one counts
+  - name: late connect dated between two disconnects makes the second one count
     events:
       - [0, player.connected, {}]
       - [1, player.disconnected, {}]
@@ -38,21 +38,21 @@ scenarios:
       - [115, player.disconnected, {}]
       - [50, player.connected, {arrives: 116}]
     decisions: [[235, fold, {rule: grace-expired}]]
-  - name: of two losses without a connection between them the earlier one is told last
+  - name: earlier disconnect counts even if it arrives last
     events:
       - [0, player.connected, {}]
       - [60, player.disconnected, {}]
       - [70, turn.started, {to_call: 100, contributed: 50, pots: [450]}]
       - [5, player.disconnected, {arrives: 75}]
     decisions: [[125, fold, {rule: grace-expired}]]
-  - name: the earlier loss is of a time before he was connected again, and changes nothing
+  - name: disconnect dated before the latest connect is ignored
     events:
       - [10, player.connected, {}]
       - [60, player.disconnected, {}]
       - [70, turn.started, {to_call: 100, contributed: 50, pots: [450]}]
       - [5, player.disconnected, {arrives: 75}]
     decisions: [[180, fold, {rule: grace-expired}]]
-  - name: the word of his return is late, and that of the next loss was told twice
+  - name: first disconnect after a late-reported reconnect counts
     events:
       - [0, player.connected, {}]
       - [1, player.disconnected, {}]
@@ -62,8 +62,8 @@ scenarios:
       - [94, player.connected, {arrives: 106}]
     decisions: [[215, fold, {rule: grace-expired}]]
 
-  # What a turn takes is the time from the loss until it is over, also where no extra time was left.
-  - name: lost so long before the turn end that nothing is left at it, he has nothing afterwards
+  # Time since the disconnect is charged even if the grace period expires before the turn ends.
+  - name: long disconnect before the turn uses up the budget
     events:
       - [0, player.connected, {}]
       - [1, player.disconnected, {}]
@@ -77,7 +77,7 @@ scenarios:
       - [150, fold, {rule: grace-used-up, turn_id: h2-1}]
 
   # A pause stops all clocks.
-  - name: he is away while the table is paused, with no turn open
+  - name: pause between turns is not charged
     events:
       - [0, player.connected, {}]
       - [5, player.disconnected, {}]
@@ -85,28 +85,28 @@ scenarios:
       - [100, table.resumed, {}]
       - [110, turn.started, {to_call: 100, contributed: 50, pots: [450]}]
     decisions: [[215, fold, {rule: grace-expired}]]
-  - name: lost in a pause between turns, his time counts from its end
+  - name: disconnect during a pause counts from the resume
     events:
       - [10, table.paused, {}]
       - [50, player.disconnected, {}]
       - [100, table.resumed, {}]
       - [110, turn.started, {to_call: 100, contributed: 50, pots: [450]}]
     decisions: [[220, fold, {rule: grace-expired}]]
-  - name: his turn is opened while the table is still paused
+  - name: pause is not charged when the turn starts during it
     events:
       - [5, player.disconnected, {}]
       - [10, table.paused, {}]
       - [60, turn.started, {to_call: 100, contributed: 50, pots: [450]}]
       - [100, table.resumed, {}]
     decisions: [[215, fold, {rule: grace-expired}]]
-  - name: a pause before the loss is none of his time
+  - name: pause before the disconnect adds no time
     events:
       - [10, table.paused, {}]
       - [60, table.resumed, {}]
       - [70, player.disconnected, {}]
       - [110, turn.started, {to_call: 100, contributed: 50, pots: [450]}]
     decisions: [[190, fold, {rule: grace-expired}]]
-  - name: two pauses, of two sources, which overlap
+  - name: overlapping pauses from two sources count once
     events:
       - [5, player.disconnected, {}]
       - [10, table.paused, {}]
@@ -115,8 +115,8 @@ scenarios:
       - [60, turn.started, {to_call: 100, contributed: 50, pots: [450]}]
     decisions: [[165, fold, {rule: grace-expired}]]
 
-  # Hands earn it again: 30 of them, each counted once, of those that end after the use.
-  - name: hands that ended before the use are told again after it
+  # The budget refills after 30 distinct hands that end after it was used.
+  - name: duplicates of hands that ended before the budget was used do not count
     events:
       - [1, hand.ended, {hand_id: a1}]
       - [2, hand.ended, {hand_id: a2}]
@@ -197,7 +197,7 @@ scenarios:
     decisions:
       - [225, fold, {turn_id: h1-1}]
       - [261, fold, {turn_id: h2-1, rule: grace-used-up}]
-  - name: hands that ended before the use are told late, for the first time
+  - name: late reports of hands that ended before the budget was used do not count
     events:
       - [100, turn.started, {to_call: 100, contributed: 50, pots: [450]}]
       - [105, player.disconnected, {}]
@@ -238,7 +238,7 @@ scenarios:
     decisions:
       - [225, fold, {turn_id: h1-1}]
       - [261, fold, {turn_id: h2-1, rule: grace-used-up}]
-  - name: hands that ended after the use are told again, long after
+  - name: duplicates of hands that already refilled the budget do not count
     events:
       - [0, turn.started, {to_call: 100, contributed: 50, pots: [450]}]
       - [5, player.disconnected, {}]
@@ -290,7 +290,7 @@ scenarios:
       - [173, hand.ended, {hand_id: a43}]
       - [174, hand.ended, {hand_id: a44}]
       - [200, turn.started, {hand_id: h2, to_call: 100, contributed: 50, pots: [450]}]
-      - [205, player.disconnected, {session_id: s2}]      # the 120 s are his again
+      - [205, player.disconnected, {session_id: s2}]      # the budget is full again
       - [326, turn.acted, {turn_id: h2-1, by: decision}]
       - [327, player.connected, {session_id: s3}]
       - [131, hand.ended, {hand_id: a1, arrives: 330.1}]
@@ -329,7 +329,7 @@ scenarios:
       - [125, fold, {turn_id: h1-1, rule: grace-expired}]
       - [325, fold, {turn_id: h2-1, rule: grace-expired}]
       - [360, fold, {turn_id: h3-1, rule: grace-used-up}]
-  - name: the hands after the use are told out of order, and each counts
+  - name: hands reported out of order all count
     events:
       - [0, turn.started, {to_call: 100, contributed: 50, pots: [450]}]
       - [5, player.disconnected, {}]

@@ -6,8 +6,7 @@ policy:
   grace_uses_per_turn: 1
   grace_uses_per_hand: 1
 scenarios:
-  # A turn more of the hand would have had a grace, only because the word of the loss came late.
-  - name: in the second turn of a hand the word of the loss comes in the buffer
+  - name: disconnect reported during the buffer does not bypass the limit per hand
     events:
       - [0, player.disconnected, {}]
       - [0, turn.started, {to_call: 100, contributed: 50, pots: [450]}]
@@ -16,8 +15,7 @@ scenarios:
       - [30, turn.started, {turn_id: h1-2, to_call: 100, contributed: 50, pots: [450]}]
       - [49, player.disconnected, {session_id: s2, arrives: 51}]
     decisions: [[53, fold, {turn_id: h1-2, rule: grace-expired}]]
-  # "Goes there with until = now", by the clock of the turn, which stands still.
-  - name: he leaves once too often while the table is paused
+  - name: exceeding the limit per turn during a pause causes a fold on resume
     events:
       - [0, player.disconnected, {}]
       - [0, turn.started, {to_call: 100, contributed: 50, pots: [450]}]
@@ -26,8 +24,7 @@ scenarios:
       - [35, player.disconnected, {session_id: s2}]
       - [60, table.resumed, {}]
     decisions: [[60, fold, {rule: grace-expired}]]
-  # The buffer stands still with the clock: what comes before it is over still counts.
-  - name: a late word comes in a buffer that stands still
+  - name: late reconnect report counts while the buffer is paused
     events:
       - [0, turn.started, {to_call: 100, contributed: 50, pots: [450]}]
       - [15, player.connected, {}]

@@ -187,7 +187,7 @@ def test_everything_is_a_fault_of_its_line() -> None:
         "  seconds: 30\n"
         "  per: hand\n"
         "  refill_every_hands: 3\n"
-        "grace_starts_at: loss\n"
+        "grace_starts_at: disconnect\n"
     )
     assert [(line, key) for line, key, _ in faults] == [
         (3, "grace, number 1"),

@@ -134,14 +134,14 @@ CONTRADICTIONS = [
     ("grace: []", "time_bank_while_disconnected: if_grace_eligible", "use always, never or"),
     ("grace: []", "grace_eligibility: nothing", "has no effect"),
     ("grace: []", "grace_pot_basis: main", "has no effect"),
-    ("grace: []", "buffer_for: away", "has no effect"),
+    ("grace: []", "buffer_for: disconnected", "has no effect"),
     ("grace: []", "max_seconds_after_return: 10", "has no effect"),
     ("grace: []", "disconnected_before_turn: no_grace", "has no effect"),
-    ("grace: []", "grace_starts_at: loss", "has no effect"),
+    ("grace: []", "grace_starts_at: disconnect", "has no effect"),
     ("grace: []", "grace_uses_per_turn: 1", "has no effect"),
     ("grace: []", "grace_uses_per_hand: 1", "has no effect"),
     ("grace: []", "budget: {seconds: 9, per: hand}", "has no effect"),
-    ("grace: [{seconds: 15}]", "grace_starts_at: loss", "set buffer_seconds to 0"),
+    ("grace: [{seconds: 15}]", "grace_starts_at: disconnect", "set buffer_seconds to 0"),
     (
         "{grace: [{seconds: 15}], buffer_seconds: 0",
         "budget: {seconds: 9, per: hand, refill_every_hands: 2}",
@@ -163,7 +163,11 @@ CONTRADICTIONS = [
         "has no effect",
     ),
     ("grace: [{seconds: 15}]", "grace_pot_basis: main", "the size of the pot decides nothing"),
-    ("{grace: [{seconds: 15}], buffer_seconds: 0", "buffer_for: away", "there is no buffer"),
+    (
+        "{grace: [{seconds: 15}], buffer_seconds: 0",
+        "buffer_for: disconnected",
+        "there is no buffer",
+    ),
 ]
 
 

@@ -37,7 +37,7 @@ POLICIES = tuple(
     Policy.model_validate({**ADDA52.model_dump(), **keys})
     for keys in (
         {},
-        {"disconnected_before_turn": "no_grace", "buffer_for": "away"},
+        {"disconnected_before_turn": "no_grace", "buffer_for": "disconnected"},
         {"time_bank_while_disconnected": "always", "min_seconds_after_return": 10},
         {
             "grace_eligibility": "voluntary_chip",
@@ -75,7 +75,7 @@ POLICIES = tuple(
         {"covers_bring_ins": True, "covers_draws": True, "on_connected_timeout": "engine"},
         {
             "budget": {"seconds": 30, "per": "table"},
-            "grace_starts_at": "loss",
+            "grace_starts_at": "disconnect",
             "buffer_seconds": 0,
             "grace_uses_per_turn": 1,
             "free_check": "after_grace",
@@ -102,7 +102,7 @@ POLICIES = tuple(
         },
         {
             "grace": [{"seconds": 1}],
-            "grace_starts_at": "loss",
+            "grace_starts_at": "disconnect",
             "grace_eligibility": "nothing",
             "buffer_seconds": 0,
             "free_check": "never",
