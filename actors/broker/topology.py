@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import NamedTuple
 
 from actors.broker.slots import BROADCAST_KEY, SLOTS, slot_of
-from actors.broker.transport import Binding, Exchange, Queue, Topology
+from actors.broker.transport import Binding, Delivery, Exchange, Queue, Topology
 
 EVENTS = "seatwarden.events"
 DECISIONS = "seatwarden.decisions"
@@ -19,9 +19,16 @@ LAYOUT = "seatwarden.layout"
 """The stream that records the active `Layout`."""
 WORKERS = "seatwarden.workers"
 """An empty queue to which every worker subscribes. Its consumer count is the number of workers."""
+PROBE_TYPE = "seatwarden.probe"
+"""AMQP type of the empty messages that test routing, permissions and shard ownership."""
 
 GIB = 1 << 30
 SEGMENT_BYTES = 32 << 20
+
+
+def is_probe(delivery: Delivery) -> bool:
+    """Return whether a delivery is a probe. Probes have no effect, so any sender is accepted."""
+    return delivery.kind == PROBE_TYPE and not delivery.body
 
 
 class Retention(NamedTuple):
@@ -80,7 +87,7 @@ class Layout(NamedTuple):
         )
 
     def journals(self) -> Topology:
-        """Return the journal streams. They are limited by size only, so idle state never expires."""
+        """Return the journal streams. They have no age limit, so idle state never expires."""
         return Topology(
             queues=tuple(
                 Queue(self.journal(shard), "stream", max_bytes=GIB, segment_bytes=SEGMENT_BYTES)

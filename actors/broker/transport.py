@@ -189,8 +189,8 @@ class Connection(Protocol):
     """A connection to the broker.
 
     A connection fails as a whole and never reconnects. Pending and later calls, except `close`,
-    then raise `ConnectionLostError`. The broker redelivers unacknowledged messages, and the caller must
-    publish unconfirmed messages again.
+    then raise `ConnectionLostError`. The broker redelivers unacknowledged messages, and the caller
+    must publish unconfirmed messages again.
     """
 
     lost: asyncio.Future[str]

@@ -146,7 +146,8 @@ _FOLDED = DecisionMade(
 )  # fmt: skip
 _DISCARDED = DecisionMade(
     at=_at("20:17:15"), **_P5, seq=2, action=Action.DISCARD, card="7d", rule=Rule.CHOSEN_CARD,
-    basis=Basis.ASSUMPTION, policy=_ADDA52, connected=True, to_call=None, time_bank_used_ms=0, late_ms=0,
+    basis=Basis.ASSUMPTION, policy=_ADDA52, connected=True, to_call=None, time_bank_used_ms=0,
+    late_ms=0,
 )  # fmt: skip
 _ALL_IN = DecisionMade(
     at=_at("21:02:10"), **_p9_turn("h91", "h91-7"), seq=31, action=Action.ALL_IN,

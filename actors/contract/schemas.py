@@ -80,7 +80,7 @@ _OUTPUT_ENVELOPE: Schema = {
     "id": {
         "type": "string",
         "minLength": 1,
-        "description": "Identical each time the message is published. Use it to discard duplicates.",
+        "description": "Unchanged if the message is published again. Use it to discard duplicates.",
     },
     "source": {"const": SOURCE, "description": "The service."},
 }

@@ -10,7 +10,7 @@ from statecharts.base.time import SECOND, from_rfc3339, to_rfc3339
 START = from_rfc3339("2026-01-01T00:00:00Z")
 
 
-def event(id_: str = "e1", **changed: Any) -> bytes:
+def event(id_: str = "e1", **overrides: Any) -> bytes:
     return json.dumps(
         {
             "specversion": "1.0",
@@ -21,7 +21,7 @@ def event(id_: str = "e1", **changed: Any) -> bytes:
             "subject": "t1/1",
             "data": {"player_id": "p1"},
         }
-        | changed
+        | overrides
     ).encode()
 
 
@@ -29,11 +29,11 @@ def batch(*elements: bytes) -> bytes:
     return b"[" + b",".join(elements) + b"]"
 
 
-# Mostly the same few ids and seats, so that the events of one run meet.
+# Favour a few ids and seats, so that the events of one run interact.
 IDS = st.sampled_from(["h1"] * 12 + ["h2", "x" * 256, "é", "𝟙", " ", "\x00", "a/b", '"', "#"])
 SUBJECTS = st.sampled_from(["t1/1"] * 6 + ["t1/2", "t2/1", "T.x:_-/10", "t" * 64 + "/1"])
 TIMESTAMPS = (st.integers(-10, 10) | st.sampled_from([-700, -600, 3600])).map(
-    lambda late: to_rfc3339(START + late * SECOND)
+    lambda offset: to_rfc3339(START + offset * SECOND)
 )
 INTEGERS = st.sampled_from([0, 1, 50, 100, 499, 500, 10**18 - 1])
 DECIMALS = st.sampled_from(
@@ -41,12 +41,12 @@ DECIMALS = st.sampled_from(
 )
 
 
-def amounts(kind: st.SearchStrategy[Any]) -> st.SearchStrategy[dict[str, Any]]:
-    """The money of a turn, in one unit, with pots that hold what the player has put in."""
+def amounts(amount: st.SearchStrategy[Any]) -> st.SearchStrategy[dict[str, Any]]:
+    """Generate a turn's amounts in one unit, with pots that include the player's contribution."""
     return st.fixed_dictionaries(
-        {"to_call": kind, "contributed": kind, "others": st.lists(kind, max_size=3)},
-        optional={"stack": kind, "contributed_voluntarily": kind},
-    ).map(lambda d: {**d, "pots": [d["contributed"], *d.pop("others")]})
+        {"to_call": amount, "contributed": amount, "others": st.lists(amount, max_size=3)},
+        optional={"stack": amount, "contributed_voluntarily": amount},
+    ).map(lambda data: {**data, "pots": [data["contributed"], *data.pop("others")]})
 
 
 TURN: dict[str, st.SearchStrategy[Any]] = {
@@ -59,7 +59,7 @@ TURN: dict[str, st.SearchStrategy[Any]] = {
 TURN_OPTIONS: dict[str, st.SearchStrategy[Any]] = {
     "variant": st.sampled_from(["holdem", "crazy pineapple", "Crazy-Pineapple"]),
     "street": IDS,
-    "policy": st.sampled_from(["adda52", "none of ours"]),
+    "policy": st.sampled_from(["adda52", "unknown policy"]),
     "connected": st.booleans(),
 }
 BETTING = st.builds(
@@ -103,17 +103,17 @@ DATA: dict[str, st.SearchStrategy[dict[str, Any]]] = {
 
 @st.composite
 def valid_events(draw: st.DrawFn) -> dict[str, Any]:
-    """A message as a publisher should write it; some of the values are at their bounds."""
+    """Generate a valid event, sometimes with boundary values."""
     name = draw(st.sampled_from([*sorted(DATA), *["turn.started"] * 4]))
-    place = draw(SUBJECTS)
-    table = name in ("hand.ended", "table.closed")
+    subject = draw(SUBJECTS)
+    is_table_event = name in ("hand.ended", "table.closed")
     return {
         "specversion": "1.0",
         "id": draw(IDS),
         "source": draw(st.sampled_from(["/engine", "h1", "é"])),
         "type": f"seatwarden.{name}.v1",
         "time": draw(TIMESTAMPS),
-        "subject": place.partition("/")[0] if table else place,
+        "subject": subject.partition("/")[0] if is_table_event else subject,
         "data": draw(DATA[name]),
     }
 
@@ -138,37 +138,39 @@ JSON_VALUES = st.recursive(
 
 @st.composite
 def mutated_bodies(draw: st.DrawFn) -> bytes:
-    """A valid message in which up to three things were changed, written as JSON."""
+    """Generate the body of a valid event with up to three random changes."""
     message = draw(valid_events())
     for _ in range(draw(st.integers(1, 3))):
-        where = message
+        target = message
         if isinstance(message.get("data"), dict) and message["data"] and draw(st.integers(0, 3)):
-            where = message["data"]
-        key = draw(st.sampled_from([*where, "arrival", "unknown"]))
+            target = message["data"]
+        key = draw(st.sampled_from([*target, "arrival", "unknown"]))
         change = draw(st.sampled_from(["remove", "replace", "replace", "replace", "wrap"]))
         if change == "remove":
-            where.pop(key, None)
+            target.pop(key, None)
         elif change == "wrap":
-            where[key] = [where.get(key)]
+            target[key] = [target.get(key)]
         else:
-            where[key] = draw(JSON_VALUES)
+            target[key] = draw(JSON_VALUES)
     body = json.dumps(message, ensure_ascii=draw(st.booleans())).encode("utf-8", "surrogatepass")
-    return draw(st.sampled_from([_as_is] * 8 + [_key_twice, _cut, _with_garbage]))(body)
+    return draw(st.sampled_from([_unchanged] * 8 + [_duplicate_key, _truncate, _corrupt_utf8]))(
+        body
+    )
 
 
-def _as_is(body: bytes) -> bytes:
+def _unchanged(body: bytes) -> bytes:
     return body
 
 
-def _key_twice(body: bytes) -> bytes:
+def _duplicate_key(body: bytes) -> bytes:
     return body.replace(b'"data":', b'"data": {"hand_id": 1}, "data":', 1)
 
 
-def _cut(body: bytes) -> bytes:
+def _truncate(body: bytes) -> bytes:
     return body[: len(body) * 2 // 3]
 
 
-def _with_garbage(body: bytes) -> bytes:
+def _corrupt_utf8(body: bytes) -> bytes:
     return body.replace(b"e", b"\xff", 1)
 
 
@@ -179,7 +181,7 @@ BODIES = (
 
 @st.composite
 def boundary_timestamps(draw: st.DrawFn) -> str:
-    """RFC 3339 stamps, or nearly, with every part at or over its bounds at times."""
+    """Generate valid and nearly valid RFC 3339 timestamps from boundary values."""
     year = draw(st.sampled_from(["0000", "0001", "1969", "1970", "2026", "8999", "9000", "9999"]))
     day = draw(st.sampled_from(["01-01", "12-31", "02-29", "00-10", "13-01", "02-30"]))
     time = draw(st.sampled_from(["00:00:00", "23:59:59", "23:59:60", "24:00:00", "12:60:00"]))

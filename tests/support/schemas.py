@@ -1,4 +1,4 @@
-"""Holding messages against the schemas that are in the package."""
+"""Validate messages against the bundled JSON Schemas."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ NAMES_BY_TYPE = {full_type(name): name for name in EVENT_TYPES}
 
 
 def _pattern(_: Any, pattern: str, instance: Any, __: Any) -> Iterator[ValidationError]:
-    """Match as ECMA-262 does, which JSON Schema names: `$` is the very end."""
+    """Match with JSON Schema's ECMA-262 rules: `$` does not match before a trailing newline."""
     if isinstance(instance, str) and not re.search(pattern.replace("$", r"\Z"), instance):
         yield ValidationError(f"{instance!r} does not match {pattern!r}")
 
@@ -32,15 +32,15 @@ _Validator: Any = extend(  # type: ignore[no-untyped-call] # the stubs have no t
 
 
 def validator(schema: Schema) -> Any:
-    """Return what holds messages against a schema, which must be one itself."""
+    """Check a schema and return its validator."""
     Draft202012Validator.check_schema(schema)
     return _Validator(schema)
 
 
 def load_schema(name: str) -> dict[str, Any]:
-    """Return the schema of a message as it lies in the package."""
-    read: dict[str, Any] = json.loads(files.read(files.file_name(name)))
-    return read
+    """Load the bundled schema of a message type."""
+    schema: dict[str, Any] = json.loads(files.read(files.file_name(name)))
+    return schema
 
 
 @cache
@@ -50,37 +50,39 @@ def message_validator(name: str) -> Any:
 
 @cache
 def strict_validator(name: str) -> Any:
-    """Return the same for a schema to which nothing may be added: so nothing is forgotten in it."""
-    return validator(_closed(load_schema(name)))
+    """Return a validator that also rejects fields that the schema does not list."""
+    return validator(_forbid_extras(load_schema(name)))
 
 
-def _closed(value: Any) -> Any:
+def _forbid_extras(value: Any) -> Any:
     if isinstance(value, list):
-        return [_closed(one) for one in value]
+        return [_forbid_extras(item) for item in value]
     if not isinstance(value, dict):
         return value
-    made = {name: one if name == "examples" else _closed(one) for name, one in value.items()}
+    result = {
+        name: item if name == "examples" else _forbid_extras(item) for name, item in value.items()
+    }
     if value.get("type") == "object" and "properties" in value:
-        made["additionalProperties"] = False
-    return made
+        result["additionalProperties"] = False
+    return result
 
 
 def event_name(event: Any) -> str | None:
-    """Return which message to us it is, if its type is one of ours."""
+    """Return the short name of an input event, or None if its type is unknown."""
     type_ = event.get("type") if isinstance(event, dict) else None
     return NAMES_BY_TYPE.get(type_) if isinstance(type_, str) else None
 
 
 def is_valid(event: Any) -> bool:
-    """Say whether a message to us is valid: there is a schema for its type, which it fits."""
+    """Return whether an input event has a known type and matches its schema."""
     name = event_name(event)
     return name is not None and bool(message_validator(name).is_valid(event))
 
 
 def decoding_error(body: bytes) -> EventRejectedError | None:
-    """Return why the decoder does not take a message; None if it does."""
+    """Return the error that decoding raises, or None if it succeeds."""
     try:
         decode(body)
-    except EventRejectedError as refusal:
-        return refusal
+    except EventRejectedError as error:
+        return error
     return None

@@ -55,7 +55,7 @@ class Session:
 
     - Cancelling a caller never interrupts aiormq, which closes the channel when a request is
       cancelled or a cancelled publish is returned.
-    - Losing the connection always raises `ConnectionLostError` in every caller. aiormq raises various
+    - Losing the connection raises `ConnectionLostError` in every caller. aiormq raises various
       errors, including `CancelledError`, and never wakes a task that waits for its write queue.
 
     Attributes:

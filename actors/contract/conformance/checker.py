@@ -9,7 +9,7 @@ from typing import NamedTuple, TypeVar
 
 from pydantic import AwareDatetime, BaseModel, ValidationError
 
-from actors.broker.topology import EVENTS
+from actors.broker.topology import EVENTS, is_probe
 from actors.broker.transport import Delivery
 from actors.contract.conformance.inspection import Inspection, Origin, inspect
 from actors.contract.conformance.rules import Report, Role, Rule
@@ -124,6 +124,8 @@ class Checker:
 
     def observe(self, delivery: Delivery, arrival: int) -> None:
         """Check a message from either exchange, given the time at which it arrived."""
+        if is_probe(delivery):
+            return  # Sent by `seatwarden doctor` or `seatwarden topology`, not by the backend.
         if delivery.exchange == EVENTS:
             for inspection in inspect(delivery):
                 self._observe_event(inspection, arrival)
@@ -263,9 +265,10 @@ class Checker:
         if decision is None or not decision.connected or decision.player_id != player_id:
             return
         if from_seconds(decision.deadline.timestamp()) - event.timestamp > DISCONNECT_TOLERANCE:
+            delay = format_duration(arrival - event.timestamp)
             detail = (
-                f"reported after {format_duration(arrival - event.timestamp)}, when turn {decision.turn_id} "
-                "had already been decided as if the player were connected"
+                f"reported after {delay}, when turn {decision.turn_id} had already been decided "
+                "as if the player were connected"
             )
             self._flag(Rule.DISCONNECT_REPORTED_LATE, origin, detail)
 

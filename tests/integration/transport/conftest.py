@@ -5,24 +5,24 @@ from collections.abc import AsyncIterator
 import pytest
 
 from tests.conftest import Broker
-from tests.integration.transport.site import Harness, MemoryHarness, RabbitHarness
+from tests.integration.transport.harness import Harness, MemoryHarness, RabbitHarness
 
 
 @pytest.fixture(params=["memory", pytest.param("rabbitmq", marks=pytest.mark.broker)])
-async def site(request: pytest.FixtureRequest) -> AsyncIterator[Harness]:
+async def harness(request: pytest.FixtureRequest) -> AsyncIterator[Harness]:
     """An empty broker of each kind in turn."""
-    site = (
+    harness = (
         MemoryHarness()
         if request.param == "memory"
         else RabbitHarness(request.getfixturevalue("broker"))
     )
-    yield site
-    await site.close()
+    yield harness
+    await harness.close()
 
 
 @pytest.fixture
 async def rabbit(broker: Broker) -> AsyncIterator[RabbitHarness]:
     """An empty RabbitMQ virtual host, for behaviour that the in-memory broker does not model."""
-    site = RabbitHarness(broker)
-    yield site
-    await site.close()
+    harness = RabbitHarness(broker)
+    yield harness
+    await harness.close()

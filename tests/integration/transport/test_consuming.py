@@ -1,4 +1,4 @@
-"""What a consumer may rely on."""
+"""Consuming from queues: order, prefetch, acknowledgements and redelivery."""
 
 import asyncio
 
@@ -12,11 +12,11 @@ from actors.broker.transport import (
     Queue,
     Topology,
 )
-from tests.integration.transport.site import Harness, Inbox, eventually, wait_until_lost
+from tests.integration.transport.harness import Harness, Inbox, eventually, wait_until_lost
 
 
-async def _with(site: Harness, queue: Queue, *bodies: bytes) -> Connection:
-    connection = await site.connect()
+async def _set_up_queue(harness: Harness, queue: Queue, *bodies: bytes) -> Connection:
+    connection = await harness.connect()
     await connection.declare(Topology(queues=(queue,)))
     await _publish(connection, *bodies)
     return connection
@@ -27,10 +27,10 @@ async def _publish(connection: Connection, *bodies: bytes) -> None:
     assert set(await asyncio.gather(*calls)) <= {PublishResult.CONFIRMED}
 
 
-async def test_messages_come_in_the_order_in_which_they_were_published(site: Harness) -> None:
+async def test_delivery_order(harness: Harness) -> None:
     bodies = [b"%d" % number for number in range(3_000)]
-    connection = await _with(site, Queue("shard"), *bodies)
-    inbox = Inbox(site)
+    connection = await _set_up_queue(harness, Queue("shard"), *bodies)
+    inbox = Inbox(harness)
     consumer = await connection.consume("shard", inbox, prefetch=1_000)
     received = []
     for _ in range(30):
@@ -40,9 +40,9 @@ async def test_messages_come_in_the_order_in_which_they_were_published(site: Har
     assert [delivery.tag for delivery in received] == list(range(1, 3_001))
 
 
-async def test_no_more_than_the_prefetch_is_outstanding(site: Harness) -> None:
-    connection = await _with(site, Queue("shard"), *[b""] * 6)
-    inbox = Inbox(site)
+async def test_prefetch_limit(harness: Harness) -> None:
+    connection = await _set_up_queue(harness, Queue("shard"), *[b""] * 6)
+    inbox = Inbox(harness)
     consumer = await connection.consume("shard", inbox, prefetch=2)
     await inbox.receive(2)
     assert await inbox.stays_empty()
@@ -54,33 +54,33 @@ async def test_no_more_than_the_prefetch_is_outstanding(site: Harness) -> None:
     assert await inbox.stays_empty()
 
 
-async def test_a_closed_consumer_returns_what_it_did_not_acknowledge_in_order(
-    site: Harness,
+async def test_consumer_close_requeues_in_order(
+    harness: Harness,
 ) -> None:
-    connection = await _with(site, Queue("shard"), b"1", b"2", b"3", b"4", b"5")
-    first, second = Inbox(site), Inbox(site)
+    connection = await _set_up_queue(harness, Queue("shard"), b"1", b"2", b"3", b"4", b"5")
+    first, second = Inbox(harness), Inbox(harness)
     consumer = await connection.consume("shard", first, prefetch=0)
     await first.receive(5)
     await consumer.acknowledge(2)
     await consumer.acknowledge(4)
     await consumer.close()
     await connection.consume("shard", second, prefetch=0)
-    again = await second.receive(3)
-    # Not before: a queue may still give to a consumer that is just going, and then take it back.
+    received = await second.receive(3)
+    # Publish only now, or the closing consumer might receive it and it would count as redelivered.
     await _publish(connection, b"6")
-    again += await second.receive(1)
-    assert [delivery.body for delivery in again] == [b"1", b"3", b"5", b"6"]
-    assert [delivery.tag for delivery in again] == [1, 2, 3, 4]
-    assert [delivery.redelivered for delivery in again] == [True, True, True, False]
+    received += await second.receive(1)
+    assert [delivery.body for delivery in received] == [b"1", b"3", b"5", b"6"]
+    assert [delivery.tag for delivery in received] == [1, 2, 3, 4]
+    assert [delivery.redelivered for delivery in received] == [True, True, True, False]
     assert await first.stays_empty()
 
 
-async def test_acknowledgements_right_before_the_end_are_not_lost(site: Harness) -> None:
-    # A quorum queue keeps 32 of a channel's commands in flight; what exceeds them does get lost
-    # with the channel, unless `multiple` makes one of many.
+async def test_acks_just_before_close_take_effect(harness: Harness) -> None:
+    # A channel has at most 32 commands in flight to a quorum queue, and loses any others when it
+    # closes. An acknowledgement with `multiple` is a single command.
     bodies = [b"%d" % number for number in range(100)]
-    connection = await _with(site, Queue("shard"), *bodies)
-    inbox = Inbox(site)
+    connection = await _set_up_queue(harness, Queue("shard"), *bodies)
+    inbox = Inbox(harness)
     consumer = await connection.consume("shard", inbox, prefetch=0)
     await inbox.receive(100)
     for tag in range(1, 31):
@@ -90,18 +90,16 @@ async def test_acknowledgements_right_before_the_end_are_not_lost(site: Harness)
     assert await inbox.bodies(70) == bodies[30:]
     await consumer.acknowledge(69, multiple=True)
     await connection.close()
-    connection = await site.connect()
+    connection = await harness.connect()
     await connection.consume("shard", inbox, prefetch=0)
     assert await inbox.bodies(1) == bodies[99:]
     assert await inbox.stays_empty()
 
 
 @pytest.mark.parametrize("end", ["closed", "cut"])
-async def test_the_end_of_a_connection_returns_its_messages_in_order(
-    site: Harness, end: str
-) -> None:
-    connection = await _with(site, Queue("shard"), b"1", b"2", b"3")
-    inbox = Inbox(site)
+async def test_connection_loss_requeues_in_order(harness: Harness, end: str) -> None:
+    connection = await _set_up_queue(harness, Queue("shard"), b"1", b"2", b"3")
+    inbox = Inbox(harness)
     consumer = await connection.consume("shard", inbox, prefetch=2)
     await inbox.receive(2)
     await consumer.acknowledge(1)
@@ -109,34 +107,34 @@ async def test_the_end_of_a_connection_returns_its_messages_in_order(
     if end == "closed":
         await connection.close()
     else:
-        site.cut(connection)
-    other = await site.connect()
+        harness.cut(connection)
+    other = await harness.connect()
     await other.consume("shard", inbox, prefetch=0)
-    again = await inbox.receive(2)
-    assert [(delivery.body, delivery.redelivered) for delivery in again] == [
+    received = await inbox.receive(2)
+    assert [(delivery.body, delivery.redelivered) for delivery in received] == [
         (b"2", True),
         (b"3", True),
     ]
 
 
-async def test_a_message_comes_back_for_ever_and_is_counted(site: Harness) -> None:
-    connection = await _with(site, Queue("shard"), b"poison")
-    inbox = Inbox(site)
-    for returned in range(25):  # RabbitMQ 4 drops it at 20 unless told
+async def test_redeliveries_are_unlimited_and_counted(harness: Harness) -> None:
+    connection = await _set_up_queue(harness, Queue("shard"), b"poison")
+    inbox = Inbox(harness)
+    for attempt in range(25):  # RabbitMQ 4's default delivery limit is 20.
         consumer = await connection.consume("shard", inbox, prefetch=1)
         (delivery,) = await inbox.receive()
-        assert delivery.headers.get("x-delivery-count", 0) == returned
-        assert delivery.redelivered is (returned > 0)
+        assert delivery.headers.get("x-delivery-count", 0) == attempt
+        assert delivery.redelivered is (attempt > 0)
         await consumer.close()
 
 
-async def test_of_single_active_consumers_the_first_gets_all_and_the_next_takes_over(
-    site: Harness,
+async def test_single_active_consumer_failover(
+    harness: Harness,
 ) -> None:
     queue = Queue("shard", single_active=True)
-    connection = await _with(site, queue, b"1", b"2")
-    others = [await site.connect() for _ in range(2)]
-    inboxes = [Inbox(site) for _ in range(3)]
+    connection = await _set_up_queue(harness, queue, b"1", b"2")
+    others = [await harness.connect() for _ in range(2)]
+    inboxes = [Inbox(harness) for _ in range(3)]
     active = await connection.consume("shard", inboxes[0], prefetch=2)
     await others[0].consume("shard", inboxes[1], prefetch=2)
     await others[1].consume("shard", inboxes[2], prefetch=2)
@@ -145,14 +143,14 @@ async def test_of_single_active_consumers_the_first_gets_all_and_the_next_takes_
     assert await inboxes[1].stays_empty()
     await active.close()
     assert await inboxes[1].bodies(2) == [b"1", b"2"]
-    site.cut(others[0])
+    harness.cut(others[0])
     assert await inboxes[2].bodies(2) == [b"1", b"2"]
     assert await inboxes[0].stays_empty()
 
 
-async def test_who_registers_again_stands_at_the_end_of_the_line(site: Harness) -> None:
-    connection = await _with(site, Queue("shard", single_active=True), b"1")
-    inboxes = [Inbox(site) for _ in range(2)]
+async def test_resubscribed_consumer_is_the_last_standby(harness: Harness) -> None:
+    connection = await _set_up_queue(harness, Queue("shard", single_active=True), b"1")
+    inboxes = [Inbox(harness) for _ in range(2)]
     first = await connection.consume("shard", inboxes[0], prefetch=1)
     second = await connection.consume("shard", inboxes[1], prefetch=1)
     await inboxes[0].receive()
@@ -164,9 +162,9 @@ async def test_who_registers_again_stands_at_the_end_of_the_line(site: Harness) 
     await inboxes[0].receive()
 
 
-async def test_other_consumers_share(site: Harness) -> None:
-    connection = await _with(site, Queue("shard"))
-    inboxes = [Inbox(site) for _ in range(2)]
+async def test_competing_consumers_share_messages(harness: Harness) -> None:
+    connection = await _set_up_queue(harness, Queue("shard"))
+    inboxes = [Inbox(harness) for _ in range(2)]
     for inbox in inboxes:
         await connection.consume("shard", inbox, prefetch=2)
     await _publish(connection, b"1", b"2", b"3", b"4")
@@ -176,11 +174,9 @@ async def test_other_consumers_share(site: Harness) -> None:
 
 
 @pytest.mark.parametrize("tag", [1, 7])
-async def test_acknowledging_what_is_not_outstanding_loses_the_connection(
-    site: Harness, tag: int
-) -> None:
-    connection = await _with(site, Queue("shard"), b"")
-    inbox = Inbox(site)
+async def test_unknown_tag_closes_the_connection(harness: Harness, tag: int) -> None:
+    connection = await _set_up_queue(harness, Queue("shard"), b"")
+    inbox = Inbox(harness)
     consumer = await connection.consume("shard", inbox, prefetch=1)
     await inbox.receive()
     await consumer.acknowledge(1)
@@ -190,9 +186,9 @@ async def test_acknowledging_what_is_not_outstanding_loses_the_connection(
         await consumer.acknowledge(1)
 
 
-async def test_a_closed_consumer_acknowledges_nothing(site: Harness) -> None:
-    connection = await _with(site, Queue("shard"), b"")
-    inbox = Inbox(site)
+async def test_closed_consumer_cannot_acknowledge(harness: Harness) -> None:
+    connection = await _set_up_queue(harness, Queue("shard"), b"")
+    inbox = Inbox(harness)
     consumer = await connection.consume("shard", inbox, prefetch=1)
     await inbox.receive()
     await consumer.close()
@@ -202,46 +198,46 @@ async def test_a_closed_consumer_acknowledges_nothing(site: Harness) -> None:
     assert not connection.lost.done()
 
 
-async def test_consuming_an_unknown_queue_loses_the_connection(site: Harness) -> None:
-    connection = await site.connect()
-    with pytest.raises(ConnectionLostError, match=r"NOT_FOUND.*nowhere"):
-        await connection.consume("nowhere", Inbox(site), prefetch=1)
-    assert "nowhere" in await wait_until_lost(connection)
+async def test_unknown_queue_closes_the_connection(harness: Harness) -> None:
+    connection = await harness.connect()
+    with pytest.raises(ConnectionLostError, match=r"NOT_FOUND.*missing"):
+        await connection.consume("missing", Inbox(harness), prefetch=1)
+    assert "missing" in await wait_until_lost(connection)
 
 
-async def test_the_end_of_its_queue_loses_the_connection(site: Harness) -> None:
-    connection = await _with(site, Queue("shard"))
-    await connection.consume("shard", Inbox(site), prefetch=1)
-    await site.delete("shard")
+async def test_queue_deletion_closes_the_connection(harness: Harness) -> None:
+    connection = await _set_up_queue(harness, Queue("shard"))
+    await connection.consume("shard", Inbox(harness), prefetch=1)
+    await harness.delete("shard")
     assert "cancelled" in await wait_until_lost(connection)
 
 
-async def test_a_dead_connection_is_free_for_others_without_being_closed(site: Harness) -> None:
-    connection = await _with(site, Queue("shard"), b"1")
-    inbox = Inbox(site)
+async def test_channel_error_requeues_deliveries_of_other_channels(harness: Harness) -> None:
+    connection = await _set_up_queue(harness, Queue("shard"), b"1")
+    inbox = Inbox(harness)
     await connection.consume("shard", inbox, prefetch=1)
     await inbox.receive()
     with pytest.raises(ConnectionLostError):
-        await connection.publish(Message("nowhere", "any", b""))  # kills another channel only
-    other = await site.connect()
+        await connection.publish(Message("missing", "any", b""))  # Closes the publishing channel.
+    other = await harness.connect()
     await other.consume("shard", inbox, prefetch=1)
     assert await inbox.bodies(1) == [b"1"]
 
 
-async def test_a_private_queue_serves_only_its_connection(site: Harness) -> None:
-    mine, other = await site.connect(), await site.connect()
-    await mine.declare(Topology(queues=(Queue("mine", kind="private"),)))
+async def test_private_queue_is_exclusive(harness: Harness) -> None:
+    owner, other = await harness.connect(), await harness.connect()
+    await owner.declare(Topology(queues=(Queue("exclusive", kind="private"),)))
     with pytest.raises(ConnectionLostError, match="RESOURCE_LOCKED"):
-        await other.consume("mine", Inbox(site), prefetch=1)
-    assert await mine.publish(Message("", "mine", b"")) is PublishResult.CONFIRMED
+        await other.consume("exclusive", Inbox(harness), prefetch=1)
+    assert await owner.publish(Message("", "exclusive", b"")) is PublishResult.CONFIRMED
 
 
-async def test_a_private_queue_goes_with_its_last_consumer(site: Harness) -> None:
-    connection = await site.connect()
-    await connection.declare(Topology(queues=(Queue("mine", kind="private"),)))
-    message = Message("", "mine", b"")
+async def test_private_queue_is_deleted_with_its_last_consumer(harness: Harness) -> None:
+    connection = await harness.connect()
+    await connection.declare(Topology(queues=(Queue("exclusive", kind="private"),)))
+    message = Message("", "exclusive", b"")
     assert await connection.publish(message) is PublishResult.CONFIRMED
-    consumer = await connection.consume("mine", Inbox(site), prefetch=1)
+    consumer = await connection.consume("exclusive", Inbox(harness), prefetch=1)
     await consumer.close()
 
     async def returned() -> bool:
@@ -250,10 +246,10 @@ async def test_a_private_queue_goes_with_its_last_consumer(site: Harness) -> Non
     await eventually(returned)
 
 
-async def test_consume_cancelled_at_any_point_leaves_no_subscription(site: Harness) -> None:
-    connection = await _with(site, Queue("shard", single_active=True), b"1")
+async def test_consume_cancelled_at_any_point_leaves_no_subscription(harness: Harness) -> None:
+    connection = await _set_up_queue(harness, Queue("shard", single_active=True), b"1")
     for exponent in range(12):
-        call = asyncio.create_task(connection.consume("shard", Inbox(site), prefetch=1))
+        call = asyncio.create_task(connection.consume("shard", Inbox(harness), prefetch=1))
         for _ in range(2**exponent):
             await asyncio.sleep(0)
         if not call.cancel():
@@ -261,18 +257,18 @@ async def test_consume_cancelled_at_any_point_leaves_no_subscription(site: Harne
             break
         with pytest.raises(asyncio.CancelledError):
             await call
-    inbox = Inbox(site)
+    inbox = Inbox(harness)
     await connection.consume("shard", inbox, prefetch=1)
     assert await inbox.bodies(1) == [b"1"]
 
 
-async def test_cancelled_close_still_releases_the_queue(site: Harness) -> None:
+async def test_cancelled_close_still_releases_the_queue(harness: Harness) -> None:
     bodies = [b"%d" % number for number in range(200)]
-    connection = await _with(site, Queue("shard", single_active=True), *bodies)
-    consumer = await connection.consume("shard", Inbox(site), prefetch=200)
+    connection = await _set_up_queue(harness, Queue("shard", single_active=True), *bodies)
+    consumer = await connection.consume("shard", Inbox(harness), prefetch=200)
     closing = asyncio.create_task(consumer.close())
     await asyncio.sleep(0)
     closing.cancel()
-    inbox = Inbox(site)
+    inbox = Inbox(harness)
     await connection.consume("shard", inbox, prefetch=200)
     assert sorted(await inbox.bodies(200)) == sorted(bodies)

@@ -13,7 +13,7 @@ from actors.broker.transport import (
     Topology,
     TopologyConflictError,
 )
-from tests.integration.transport.site import Harness, Inbox, eventually
+from tests.integration.transport.harness import Harness, Inbox, eventually
 
 SHARD = Topology(
     exchanges=(Exchange("events"), Exchange("all", "fanout")),
@@ -22,71 +22,73 @@ SHARD = Topology(
 )
 
 
-async def _shows(connection: Connection, queue: str, messages: int, consumers: int) -> None:
-    async def is_so() -> bool:
+async def _wait_for_stats(
+    connection: Connection, queue: str, messages: int, consumers: int
+) -> None:
+    async def matches() -> bool:
         return await connection.queue_stats(queue) == QueueStats(messages, consumers)
 
-    await eventually(is_so)
+    await eventually(matches)
 
 
-async def test_a_survey_shows_the_messages_that_wait(site: Harness) -> None:
-    connection = await site.connect()
+async def test_stats_count_ready_messages(harness: Harness) -> None:
+    connection = await harness.connect()
     await connection.declare(Topology(queues=(Queue("shard"),)))
-    await _shows(connection, "shard", 0, 0)
+    await _wait_for_stats(connection, "shard", 0, 0)
     for _ in range(3):
         await connection.publish(Message("", "shard", b""))
-    await _shows(connection, "shard", 3, 0)
-    inbox = Inbox(site)
+    await _wait_for_stats(connection, "shard", 3, 0)
+    inbox = Inbox(harness)
     consumer = await connection.consume("shard", inbox, prefetch=2)
     await inbox.receive(2)
-    await _shows(connection, "shard", 1, 1)
+    await _wait_for_stats(connection, "shard", 1, 1)
     await consumer.close()
-    await _shows(connection, "shard", 3, 0)
+    await _wait_for_stats(connection, "shard", 3, 0)
 
 
 @pytest.mark.parametrize(("single_active", "consumers"), [(True, 1), (False, 3)])
-async def test_a_survey_shows_the_consumers_or_the_active_one(
-    site: Harness, single_active: bool, consumers: int
+async def test_stats_count_active_consumers(
+    harness: Harness, single_active: bool, consumers: int
 ) -> None:
-    connection, other = await site.connect(), await site.connect()
+    connection, other = await harness.connect(), await harness.connect()
     await connection.declare(Topology(queues=(Queue("workers", single_active=single_active),)))
-    for one in (connection, other, other):
-        await one.consume("workers", Inbox(site), prefetch=1)
-    await _shows(connection, "workers", 0, consumers)
+    for client in (connection, other, other):
+        await client.consume("workers", Inbox(harness), prefetch=1)
+    await _wait_for_stats(connection, "workers", 0, consumers)
     await other.close()
-    await _shows(connection, "workers", 0, 1)
+    await _wait_for_stats(connection, "workers", 0, 1)
 
 
-async def test_a_survey_of_a_stream_shows_no_reader(site: Harness) -> None:
-    connection = await site.connect()
+async def test_stats_omit_stream_readers(harness: Harness) -> None:
+    connection = await harness.connect()
     await connection.declare(SHARD)
-    await connection.read("journal", Inbox(site), since="next", prefetch=1)
+    await connection.read("journal", Inbox(harness), since="next", prefetch=1)
     assert await connection.queue_stats("journal") == QueueStats(messages=0, consumers=0)
 
 
-async def test_there_is_no_survey_of_what_does_not_exist(site: Harness) -> None:
-    connection = await site.connect()
-    assert await connection.queue_stats("nowhere") is None
+async def test_missing_queue_has_no_stats(harness: Harness) -> None:
+    connection = await harness.connect()
+    assert await connection.queue_stats("missing") is None
     await connection.declare(SHARD)
     assert await connection.publish(Message("", "shard", b"")) is PublishResult.CONFIRMED
 
 
-async def test_nobody_looks_into_another_s_private_queue(site: Harness) -> None:
-    mine, other = await site.connect(), await site.connect()
-    private = Topology(queues=(Queue("mine", kind="private"),))
-    await mine.declare(private)
-    assert await mine.queue_stats("mine") == QueueStats(messages=0, consumers=0)
+async def test_private_queue_is_locked_to_other_connections(harness: Harness) -> None:
+    owner, other = await harness.connect(), await harness.connect()
+    private = Topology(queues=(Queue("exclusive", kind="private"),))
+    await owner.declare(private)
+    assert await owner.queue_stats("exclusive") == QueueStats(messages=0, consumers=0)
     with pytest.raises(TopologyConflictError, match="RESOURCE_LOCKED"):
-        await other.queue_stats("mine")
+        await other.queue_stats("exclusive")
     with pytest.raises(TopologyConflictError, match="RESOURCE_LOCKED"):
-        await other.delete("mine")
+        await other.delete("exclusive")
     (difference,) = await other.differences(private)
     assert "RESOURCE_LOCKED" in difference
-    assert await other.queue_stats("nowhere") is None
+    assert await other.queue_stats("missing") is None
 
 
-async def test_what_is_unbound_gets_nothing_more(site: Harness) -> None:
-    connection = await site.connect()
+async def test_unbind_stops_routing(harness: Harness) -> None:
+    connection = await harness.connect()
     await connection.declare(SHARD)
     await connection.unbind([Binding("shard", "events", "4.#")])
     assert await connection.publish(Message("events", "4.t", b"")) is PublishResult.RETURNED
@@ -95,8 +97,8 @@ async def test_what_is_unbound_gets_nothing_more(site: Harness) -> None:
     assert await connection.publish(Message("events", "4.t", b"")) is PublishResult.CONFIRMED
 
 
-async def test_of_two_bindings_to_a_fanout_one_is_enough(site: Harness) -> None:
-    connection = await site.connect()
+async def test_fanout_routes_until_the_last_binding_is_removed(harness: Harness) -> None:
+    connection = await harness.connect()
     first, second = Binding("shard", "all", "first"), Binding("shard", "all", "second")
     await connection.declare(SHARD)
     await connection.declare(Topology(bindings=(first, second)))
@@ -106,16 +108,16 @@ async def test_of_two_bindings_to_a_fanout_one_is_enough(site: Harness) -> None:
     assert await connection.publish(Message("all", "any", b"")) is PublishResult.RETURNED
 
 
-async def test_what_is_not_bound_is_unbound_already(site: Harness) -> None:
-    connection = await site.connect()
+async def test_unbind_ignores_missing_bindings(harness: Harness) -> None:
+    connection = await harness.connect()
     await connection.declare(SHARD)
-    missing = [("nowhere", "events"), ("shard", "nowhere"), ("shard", "all"), ("journal", "events")]
+    missing = [("missing", "events"), ("shard", "missing"), ("shard", "all"), ("journal", "events")]
     await connection.unbind([Binding(queue, exchange, "4.#") for queue, exchange in missing])
     assert await connection.publish(Message("events", "4.t", b"")) is PublishResult.CONFIRMED
 
 
-async def test_an_empty_queue_without_consumers_can_be_deleted(site: Harness) -> None:
-    connection = await site.connect()
+async def test_delete_removes_an_unused_queue(harness: Harness) -> None:
+    connection = await harness.connect()
     await connection.declare(SHARD)
     assert await connection.delete("shard")
     assert await connection.queue_stats("shard") is None
@@ -123,51 +125,51 @@ async def test_an_empty_queue_without_consumers_can_be_deleted(site: Harness) ->
     assert await connection.delete("shard")
 
 
-async def test_a_private_queue_can_be_deleted_by_its_owner(site: Harness) -> None:
-    connection = await site.connect()
-    await connection.declare(Topology(queues=(Queue("mine", kind="private"),)))
-    assert await connection.delete("mine")
-    assert await connection.queue_stats("mine") is None
+async def test_owner_can_delete_a_private_queue(harness: Harness) -> None:
+    connection = await harness.connect()
+    await connection.declare(Topology(queues=(Queue("exclusive", kind="private"),)))
+    assert await connection.delete("exclusive")
+    assert await connection.queue_stats("exclusive") is None
 
 
-async def test_a_queue_with_messages_is_left(site: Harness) -> None:
-    connection = await site.connect()
+async def test_delete_keeps_a_queue_with_messages(harness: Harness) -> None:
+    connection = await harness.connect()
     await connection.declare(SHARD)
     await connection.publish(Message("", "shard", b"kept"))
-    await _shows(connection, "shard", 1, 0)
+    await _wait_for_stats(connection, "shard", 1, 0)
     assert not await connection.delete("shard")
-    inbox = Inbox(site)
+    inbox = Inbox(harness)
     await connection.consume("shard", inbox, prefetch=1)
     assert await inbox.bodies(1) == [b"kept"]
 
 
-async def test_a_queue_with_a_consumer_is_left(site: Harness) -> None:
-    connection = await site.connect()
+async def test_delete_keeps_a_queue_with_a_consumer(harness: Harness) -> None:
+    connection = await harness.connect()
     await connection.declare(SHARD)
-    await connection.consume("shard", Inbox(site), prefetch=1)
-    await _shows(connection, "shard", 0, 1)
+    await connection.consume("shard", Inbox(harness), prefetch=1)
+    await _wait_for_stats(connection, "shard", 0, 1)
     assert not await connection.delete("shard")
     assert not connection.lost.done()
 
 
-async def test_a_stream_is_left(site: Harness) -> None:
-    connection = await site.connect()
+async def test_delete_keeps_a_stream(harness: Harness) -> None:
+    connection = await harness.connect()
     await connection.declare(SHARD)
     await connection.publish(Message("", "journal", b"kept"))
     assert not await connection.delete("journal")
-    inbox = Inbox(site)
+    inbox = Inbox(harness)
     await connection.read("journal", inbox, since="first", prefetch=1)
     assert await inbox.bodies(1) == [b"kept"]
 
 
-async def test_nothing_differs_from_what_was_declared(site: Harness) -> None:
-    connection, other = await site.connect(), await site.connect()
+async def test_no_differences_after_declare(harness: Harness) -> None:
+    connection, other = await harness.connect(), await harness.connect()
     await connection.declare(SHARD)
     assert await other.differences(SHARD) == []
 
 
-async def test_what_is_missing_is_called_that_and_not_made(site: Harness) -> None:
-    connection = await site.connect()
+async def test_differences_reports_missing_entities_without_creating_them(harness: Harness) -> None:
+    connection = await harness.connect()
     for _ in range(2):
         assert await connection.differences(SHARD) == [
             "exchange 'events': missing",
@@ -177,14 +179,14 @@ async def test_what_is_missing_is_called_that_and_not_made(site: Harness) -> Non
         ]
 
 
-async def test_what_is_otherwise_is_named_and_not_changed(site: Harness) -> None:
-    connection = await site.connect()
+async def test_differences_reports_mismatches_without_changing_them(harness: Harness) -> None:
+    connection = await harness.connect()
     await connection.declare(SHARD)
-    wanted = Topology(
+    changed = Topology(
         exchanges=(Exchange("events", "fanout"), Exchange("all", "fanout")),
         queues=(Queue("shard"), Queue("journal", kind="stream", max_days=10)),
     )
-    exchange, shard, journal = await connection.differences(wanted)
+    exchange, shard, journal = await connection.differences(changed)
     assert exchange.startswith("exchange 'events': inequivalent arg 'type'")
     assert shard.startswith("queue 'shard': inequivalent arg")
     assert "single" in shard

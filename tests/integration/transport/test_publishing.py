@@ -1,4 +1,4 @@
-"""What a publisher may rely on."""
+"""Publishing: confirms, returns, message properties and expiry."""
 
 import asyncio
 from dataclasses import replace
@@ -16,7 +16,7 @@ from actors.broker.transport import (
     Queue,
     Topology,
 )
-from tests.integration.transport.site import Harness, Inbox, eventually, wait_until_lost
+from tests.integration.transport.harness import Harness, Inbox, eventually, wait_until_lost
 
 EVENTS = Topology(
     exchanges=(Exchange("events"),),
@@ -30,66 +30,66 @@ async def _nacks(connection: Connection, message: Message) -> bool:
     return await connection.publish(message) is PublishResult.NACKED
 
 
-async def test_a_message_that_no_queue_takes_is_returned(site: Harness) -> None:
-    connection = await site.connect()
+async def test_unroutable_message_is_returned(harness: Harness) -> None:
+    connection = await harness.connect()
     await connection.declare(EVENTS)
     assert await connection.publish(replace(EVENT, routing_key="5.t1")) is PublishResult.RETURNED
-    assert await connection.publish(Message("", "nobody", b"{}")) is PublishResult.RETURNED
+    assert await connection.publish(Message("", "missing", b"{}")) is PublishResult.RETURNED
     assert await connection.publish(EVENT) is PublishResult.CONFIRMED
 
 
-async def test_a_full_queue_nacks_until_there_is_room_again(site: Harness) -> None:
-    connection = await site.connect()
-    await connection.declare(Topology(queues=(Queue("narrow", max_length=10),)))
-    message = Message("", "narrow", b"{}")
-    # A quorum queue tells its publishers a little late, and forgives them below four fifths.
+async def test_full_queue_nacks_until_drained(harness: Harness) -> None:
+    connection = await harness.connect()
+    await connection.declare(Topology(queues=(Queue("bounded", max_length=10),)))
+    message = Message("", "bounded", b"{}")
+    # A quorum queue starts to nack slightly late, and stops below 80% of its limit.
     await eventually(lambda: _nacks(connection, message))
-    inbox = Inbox(site)
-    consumer = await connection.consume("narrow", inbox, prefetch=0)
+    inbox = Inbox(harness)
+    consumer = await connection.consume("bounded", inbox, prefetch=0)
     *_, last = await inbox.receive(10)
     await consumer.acknowledge(last.tag, multiple=True)
 
-    async def takes() -> bool:
+    async def accepts() -> bool:
         return not await _nacks(connection, message)
 
-    await eventually(takes)
+    await eventually(accepts)
 
 
-async def test_a_full_queue_nacks_what_others_take_all_the_same(site: Harness) -> None:
-    connection = await site.connect()
+async def test_nacked_message_still_reaches_other_queues(harness: Harness) -> None:
+    connection = await harness.connect()
     await connection.declare(
         Topology(
             exchanges=(Exchange("decisions", "fanout"),),
-            queues=(Queue("narrow", kind="private", max_length=1), Queue("wide")),
-            bindings=(Binding("narrow", "decisions"), Binding("wide", "decisions")),
+            queues=(Queue("bounded", kind="private", max_length=1), Queue("unbounded")),
+            bindings=(Binding("bounded", "decisions"), Binding("unbounded", "decisions")),
         )
     )
     message = Message("decisions", "any", b"{}")
     published = [await connection.publish(message) for _ in range(3)]
     assert published == [PublishResult.CONFIRMED, PublishResult.NACKED, PublishResult.NACKED]
-    inbox = Inbox(site)
-    await connection.consume("wide", inbox, prefetch=0)
+    inbox = Inbox(harness)
+    await connection.consume("unbounded", inbox, prefetch=0)
     assert len(await inbox.receive(3)) == 3
 
 
-async def test_publishing_to_an_unknown_exchange_loses_the_connection(site: Harness) -> None:
-    connection = await site.connect()
-    with pytest.raises(ConnectionLostError, match=r"NOT_FOUND.*nowhere"):
-        await connection.publish(Message("nowhere", "any", b"{}"))
-    assert "nowhere" in await wait_until_lost(connection)
+async def test_unknown_exchange_closes_the_connection(harness: Harness) -> None:
+    connection = await harness.connect()
+    with pytest.raises(ConnectionLostError, match=r"NOT_FOUND.*missing"):
+        await connection.publish(Message("missing", "any", b"{}"))
+    assert "missing" in await wait_until_lost(connection)
 
 
-async def test_a_message_arrives_as_it_was_sent(site: Harness) -> None:
-    connection = await site.connect()
+async def test_properties_are_preserved(harness: Harness) -> None:
+    connection = await harness.connect()
     await connection.declare(EVENTS)
     headers: dict[str, str | int] = {
         "code": "stale",
         "received": 1_700_000_000_000_000,
-        "below": -3,
-        "none": 0,
+        "negative": -3,
+        "zero": 0,
     }
     await connection.publish(replace(EVENT, kind="seatwarden.seat.v1", headers=headers))
-    inbox = Inbox(site)
+    inbox = Inbox(harness)
     await connection.consume("shard", inbox, prefetch=1)
     (delivery,) = await inbox.receive()
     assert (delivery.tag, delivery.redelivered) == (1, False)
@@ -98,33 +98,33 @@ async def test_a_message_arrives_as_it_was_sent(site: Harness) -> None:
     assert {name: delivery.headers[name] for name in headers} == headers
 
 
-async def test_size_does_not_matter(site: Harness) -> None:
-    connection = await site.connect()
+async def test_empty_and_large_bodies(harness: Harness) -> None:
+    connection = await harness.connect()
     await connection.declare(EVENTS)
     bodies = [b"", b"x" * 131_072, b"y" * 1_000_000, b"z"]
     await asyncio.gather(*(connection.publish(replace(EVENT, body=body)) for body in bodies))
-    inbox = Inbox(site)
+    inbox = Inbox(harness)
     await connection.consume("shard", inbox, prefetch=0)
     assert await inbox.bodies(4) == bodies
 
 
-async def test_a_message_expires_in_the_queue(site: Harness) -> None:
-    connection = await site.connect()
+async def test_queued_message_expires(harness: Harness) -> None:
+    connection = await harness.connect()
     await connection.declare(EVENTS)
     await connection.publish(replace(EVENT, body=b"short", expires=0.1))
     await connection.publish(replace(EVENT, body=b"long", expires=600))
     await connection.publish(replace(EVENT, body=b"kept"))
     await asyncio.sleep(0.5)
-    inbox = Inbox(site)
+    inbox = Inbox(harness)
     await connection.consume("shard", inbox, prefetch=0)
     assert await inbox.bodies(2) == [b"long", b"kept"]
     assert await inbox.stays_empty()
 
 
-async def test_a_message_does_not_expire_once_it_was_given_out(site: Harness) -> None:
-    connection = await site.connect()
+async def test_delivered_message_does_not_expire(harness: Harness) -> None:
+    connection = await harness.connect()
     await connection.declare(EVENTS)
-    inbox = Inbox(site)
+    inbox = Inbox(harness)
     consumer = await connection.consume("shard", inbox, prefetch=1)
     await connection.publish(replace(EVENT, body=b"held", expires=0.2))
     assert await inbox.bodies(1) == [b"held"]
@@ -135,10 +135,10 @@ async def test_a_message_does_not_expire_once_it_was_given_out(site: Harness) ->
     assert not connection.lost.done()
 
 
-async def test_a_message_that_comes_back_too_late_is_dropped(site: Harness) -> None:
-    connection = await site.connect()
+async def test_requeued_message_expires(harness: Harness) -> None:
+    connection = await harness.connect()
     await connection.declare(EVENTS)
-    inbox = Inbox(site)
+    inbox = Inbox(harness)
     consumer = await connection.consume("shard", inbox, prefetch=1)
     await connection.publish(replace(EVENT, body=b"held", expires=0.2))
     await connection.publish(replace(EVENT, body=b"next"))
@@ -149,10 +149,10 @@ async def test_a_message_that_comes_back_too_late_is_dropped(site: Harness) -> N
     assert await inbox.bodies(1) == [b"next"]
 
 
-async def test_a_message_says_who_published_it_if_he_says_so(site: Harness) -> None:
-    connection = await site.connect()
+async def test_user_id_is_delivered_when_set(harness: Harness) -> None:
+    connection = await harness.connect()
     await connection.declare(EVENTS)
-    inbox = Inbox(site)
+    inbox = Inbox(harness)
     await connection.consume("shard", inbox, prefetch=0)
     sent = [
         EVENT,
@@ -162,28 +162,28 @@ async def test_a_message_says_who_published_it_if_he_says_so(site: Harness) -> N
     ]
     for message in sent:
         assert await connection.publish(message) is PublishResult.CONFIRMED
-    heard = await inbox.receive(len(sent))
-    assert [one.user for one in heard] == [None, "guest", "guest", "guest"]
-    assert [one.kind for one in heard] == [None, None, "any", None]
-    assert heard[-1].headers[ORIGINAL_PUBLISHER_HEADER] == "engine"
+    received = await inbox.receive(len(sent))
+    assert [delivery.user for delivery in received] == [None, "guest", "guest", "guest"]
+    assert [delivery.kind for delivery in received] == [None, None, "any", None]
+    assert received[-1].headers[ORIGINAL_PUBLISHER_HEADER] == "engine"
 
 
-async def test_nobody_publishes_in_the_name_of_another(site: Harness) -> None:
-    connection = await site.connect()
+async def test_forged_user_id_closes_the_connection(harness: Harness) -> None:
+    connection = await harness.connect()
     await connection.declare(EVENTS)
     publishing = asyncio.ensure_future(connection.publish(replace(EVENT, user="engine")))
-    told = "user_id property set to 'engine' but authenticated user was 'guest'"
-    assert told in await wait_until_lost(connection)
+    expected = "user_id property set to 'engine' but authenticated user was 'guest'"
+    assert expected in await wait_until_lost(connection)
     with pytest.raises(ConnectionLostError):
         await publishing
 
 
-async def test_content_type_and_id_reach_the_queue(site: Harness) -> None:
-    connection = await site.connect()
+async def test_content_type_and_id_reach_the_queue(harness: Harness) -> None:
+    connection = await harness.connect()
     await connection.declare(EVENTS)
     message = replace(EVENT, content_type="text/plain", id="m1")
     await asyncio.gather(connection.publish(message), connection.publish(message))
-    assert await site.properties("shard") == [("text/plain", "m1")] * 2
+    assert await harness.properties("shard") == [("text/plain", "m1")] * 2
 
 
 def _mixed(count: int, message_id: str | None) -> tuple[list[Message], list[PublishResult]]:
@@ -194,21 +194,21 @@ def _mixed(count: int, message_id: str | None) -> tuple[list[Message], list[Publ
 
 @pytest.mark.parametrize("message_id", [None, "m1", "é" * 128], ids=["none", "same", "oversized"])
 async def test_concurrent_publishes_keep_order_and_outcomes(
-    site: Harness, message_id: str | None
+    harness: Harness, message_id: str | None
 ) -> None:
-    connection = await site.connect()
+    connection = await harness.connect()
     await connection.declare(EVENTS)
     messages, expected = _mixed(40, message_id)
     messages.append(EVENT)
     outcomes = await asyncio.gather(*map(connection.publish, messages))
     assert outcomes == [*expected, PublishResult.CONFIRMED]
-    inbox = Inbox(site)
+    inbox = Inbox(harness)
     await connection.consume("shard", inbox, prefetch=0)
     assert await inbox.bodies(21) == [message.body for message in messages[::2]]
 
 
-async def test_cancelled_publishes_leave_no_gap_and_do_not_affect_others(site: Harness) -> None:
-    connection = await site.connect()
+async def test_cancelled_publishes_leave_no_gap_and_do_not_affect_others(harness: Harness) -> None:
+    connection = await harness.connect()
     await connection.declare(EVENTS)
     messages, expected = _mixed(60, None)
     calls = [asyncio.create_task(connection.publish(message)) for message in messages]
@@ -217,13 +217,15 @@ async def test_cancelled_publishes_leave_no_gap_and_do_not_affect_others(site: H
         call.cancel()
     del calls[::3], expected[::3]
     assert await asyncio.gather(*calls) == expected
-    inbox = Inbox(site)
+    inbox = Inbox(harness)
     await connection.consume("shard", inbox, prefetch=0)
     assert await inbox.bodies(30) == [message.body for message in messages[::2]]
 
 
-async def test_rejected_requests_during_a_publish_burst_keep_the_connection(site: Harness) -> None:
-    connection = await site.connect()
+async def test_rejected_requests_during_a_publish_burst_keep_the_connection(
+    harness: Harness,
+) -> None:
+    connection = await harness.connect()
     await connection.declare(EVENTS)
     for _ in range(10):
         burst = asyncio.gather(*(connection.publish(EVENT) for _ in range(100)))

@@ -23,7 +23,7 @@ from actors.broker.transport import (
     VhostAccessError,
 )
 from tests.conftest import Broker
-from tests.integration.transport.site import (
+from tests.integration.transport.harness import (
     TIMEOUT_SECONDS,
     Inbox,
     RabbitHarness,
@@ -38,8 +38,8 @@ TICK = Message("", "shard", b"tick")
 
 async def test_wrong_password(broker: Broker) -> None:
     with pytest.raises(AuthenticationError) as caught:
-        await RabbitTransport(broker.url.replace(":guest@", ":hush@")).connect()
-    assert "hush" not in f"{caught.value} {caught.value.__cause__!r}"
+        await RabbitTransport(broker.url.replace(":guest@", ":secret@")).connect()
+    assert "secret" not in f"{caught.value} {caught.value.__cause__!r}"
 
 
 async def test_unknown_virtual_host(broker: Broker) -> None:
@@ -145,7 +145,7 @@ async def test_pending_requests_end_with_the_connection(rabbit: RabbitHarness) -
         consumer.close(),
         return_exceptions=True,
     )
-    await asyncio.sleep(rabbit.quiet)
+    await asyncio.sleep(rabbit.quiet_seconds)
     rabbit.cut(connection)
     declared, consumed, closed = await asyncio.wait_for(calls, TIMEOUT_SECONDS)
     assert (type(declared), type(consumed), closed) == (
@@ -165,7 +165,7 @@ async def test_missed_heartbeats_close_both_sides(rabbit: RabbitHarness) -> None
     await inbox.receive()
     await standby.consume("shard", inbox, prefetch=1)
     rabbit.mute(muted)
-    with pytest.raises(ConnectionLostError, match="no sign of life"):
+    with pytest.raises(ConnectionLostError, match="missed heartbeats"):
         await muted.publish(TICK)
     (delivery,) = await inbox.receive()
     assert delivery.redelivered
@@ -223,7 +223,7 @@ async def test_stream_is_not_reported_missing_during_start_up(own_node: Node) ->
     await asyncio.to_thread(own_node.restart)
     connection = await RabbitTransport(own_node.url).connect()
 
-    async def seen() -> bool:
+    async def is_available() -> bool:
         try:
             assert await connection.queue_stats("journal")
         except TransportError as error:
@@ -231,7 +231,7 @@ async def test_stream_is_not_reported_missing_during_start_up(own_node: Node) ->
             return False
         return True
 
-    await eventually(seen)
+    await eventually(is_available)
     assert await connection.differences(journal) == []
     read: list[Delivery] = []
     await connection.read("journal", read.append, since="first", prefetch=1)

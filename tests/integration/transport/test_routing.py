@@ -1,4 +1,4 @@
-"""Which messages reach which queue, and what can be declared."""
+"""Routing through exchanges, and declaring a topology."""
 
 import pytest
 
@@ -13,7 +13,7 @@ from actors.broker.transport import (
     TopologyConflictError,
     TransportError,
 )
-from tests.integration.transport.site import Harness, Inbox, eventually
+from tests.integration.transport.harness import Harness, Inbox, eventually
 
 SHARD = Topology(
     exchanges=(Exchange("events"),),
@@ -37,15 +37,15 @@ SHARD = Topology(
         ("", [""], ["a"]),
     ],
 )
-async def test_a_pattern_takes_what_matches(
-    site: Harness, pattern: str, matching: list[str], others: list[str]
+async def test_topic_patterns(
+    harness: Harness, pattern: str, matching: list[str], others: list[str]
 ) -> None:
-    connection = await site.connect()
+    connection = await harness.connect()
     await connection.declare(
         Topology(
             exchanges=(Exchange("events"),),
-            queues=(Queue("mine", kind="private"),),
-            bindings=(Binding("mine", "events", pattern),),
+            queues=(Queue("exclusive", kind="private"),),
+            bindings=(Binding("exclusive", "events", pattern),),
         )
     )
     keys = matching + others
@@ -53,114 +53,112 @@ async def test_a_pattern_takes_what_matches(
     assert [key for key in keys if published[key] is PublishResult.CONFIRMED] == matching
 
 
-async def test_several_bindings_bring_one_copy(site: Harness) -> None:
-    connection = await site.connect()
+async def test_overlapping_bindings_deliver_one_copy(harness: Harness) -> None:
+    connection = await harness.connect()
     await connection.declare(SHARD)
     await connection.declare(Topology(bindings=(Binding("shard", "events", "*.t1"),)))
     await connection.publish(Message("events", "4.t1", b"both"))
     await connection.publish(Message("events", "all", b"one"))
-    inbox = Inbox(site)
+    inbox = Inbox(harness)
     await connection.consume("shard", inbox, prefetch=0)
     assert await inbox.bodies(2) == [b"both", b"one"]
     assert await inbox.stays_empty()
 
 
-async def test_a_fanout_reaches_every_queue_whatever_the_key(site: Harness) -> None:
-    connection = await site.connect()
+async def test_fanout_ignores_the_routing_key(harness: Harness) -> None:
+    connection = await harness.connect()
     await connection.declare(
         Topology(
             exchanges=(Exchange("dead", "fanout"),),
             queues=(Queue("one", kind="private"), Queue("two", kind="private")),
-            bindings=(Binding("one", "dead"), Binding("two", "dead", "never.mind")),
+            bindings=(Binding("one", "dead"), Binding("two", "dead", "ignored.key")),
         )
     )
     await connection.publish(Message("dead", "any.key", b"refused"))
     for name in ("one", "two"):
-        inbox = Inbox(site)
+        inbox = Inbox(harness)
         await connection.consume(name, inbox, prefetch=0)
         (delivery,) = await inbox.receive()
         assert (delivery.exchange, delivery.routing_key) == ("dead", "any.key")
 
 
-async def test_the_default_exchange_takes_a_queue_by_its_name(site: Harness) -> None:
-    connection = await site.connect()
+async def test_default_exchange_routes_by_queue_name(harness: Harness) -> None:
+    connection = await harness.connect()
     await connection.declare(SHARD)
     assert await connection.publish(Message("", "shard", b"tick")) is PublishResult.CONFIRMED
-    inbox = Inbox(site)
+    inbox = Inbox(harness)
     await connection.consume("shard", inbox, prefetch=1)
     (delivery,) = await inbox.receive()
     assert (delivery.exchange, delivery.routing_key) == ("", "shard")
 
 
-async def test_declaring_twice_is_declaring_once(site: Harness) -> None:
-    connection, other = await site.connect(), await site.connect()
+async def test_declare_is_idempotent(harness: Harness) -> None:
+    connection, other = await harness.connect(), await harness.connect()
     await connection.declare(SHARD)
     await connection.publish(Message("events", "4.t", b"kept"))
     await connection.declare(SHARD)
     await other.declare(SHARD)
-    inbox = Inbox(site)
+    inbox = Inbox(harness)
     await connection.consume("shard", inbox, prefetch=0)
     assert await inbox.bodies(1) == [b"kept"]
     assert await inbox.stays_empty()
 
 
 @pytest.mark.parametrize(
-    "otherwise",
+    "conflicting",
     [
         Topology(queues=(Queue("shard"),)),
         Topology(queues=(Queue("shard", single_active=True, max_length=9),)),
         Topology(queues=(Queue("shard", kind="private", single_active=True),)),
         Topology(exchanges=(Exchange("events", "fanout"),)),
     ],
-    ids=["line", "length", "kind", "exchange"],
+    ids=["single-active", "length", "kind", "exchange"],
 )
-async def test_nothing_can_be_declared_otherwise_and_the_connection_stays_usable(
-    site: Harness, otherwise: Topology
+async def test_conflicting_declaration_keeps_the_connection(
+    harness: Harness, conflicting: Topology
 ) -> None:
-    connection = await site.connect()
+    connection = await harness.connect()
     await connection.declare(SHARD)
     with pytest.raises(TopologyConflictError):
-        await connection.declare(otherwise)
+        await connection.declare(conflicting)
     await connection.declare(SHARD)
     assert await connection.publish(Message("events", "4.t", b"")) is PublishResult.CONFIRMED
 
 
-@pytest.mark.parametrize("missing", [Binding("nowhere", "events"), Binding("shard", "nowhere")])
-async def test_what_does_not_exist_cannot_be_bound_and_the_connection_stays_usable(
-    site: Harness, missing: Binding
-) -> None:
-    connection = await site.connect()
+@pytest.mark.parametrize("missing", [Binding("missing", "events"), Binding("shard", "missing")])
+async def test_invalid_binding_keeps_the_connection(harness: Harness, missing: Binding) -> None:
+    connection = await harness.connect()
     await connection.declare(SHARD)
-    with pytest.raises(TransportError, match=r"NOT_FOUND.*nowhere"):
+    with pytest.raises(TransportError, match=r"NOT_FOUND.*missing"):
         await connection.declare(Topology(bindings=(missing,)))
     assert await connection.publish(Message("events", "4.t", b"")) is PublishResult.CONFIRMED
 
 
-async def test_a_private_queue_cannot_be_declared_by_another(site: Harness) -> None:
-    mine, other = await site.connect(), await site.connect()
-    private = Topology(queues=(Queue("mine", kind="private"),))
-    await mine.declare(private)
-    await mine.declare(private)
+async def test_only_the_owner_can_redeclare_a_private_queue(harness: Harness) -> None:
+    owner, other = await harness.connect(), await harness.connect()
+    private = Topology(queues=(Queue("exclusive", kind="private"),))
+    await owner.declare(private)
+    await owner.declare(private)
     with pytest.raises(TopologyConflictError, match="RESOURCE_LOCKED"):
         await other.declare(private)
     await other.declare(SHARD)
 
 
 @pytest.mark.parametrize("end", ["closed", "cut"])
-async def test_a_private_queue_goes_with_its_connection(site: Harness, end: str) -> None:
-    mine, other = await site.connect(), await site.connect()
-    await mine.declare(
+async def test_private_queue_is_deleted_with_its_connection(harness: Harness, end: str) -> None:
+    owner, other = await harness.connect(), await harness.connect()
+    await owner.declare(
         Topology(
             exchanges=(Exchange("events"),),
-            queues=(Queue("mine", kind="private"),),
-            bindings=(Binding("mine", "events"),),
+            queues=(Queue("exclusive", kind="private"),),
+            bindings=(Binding("exclusive", "events"),),
         )
     )
     assert await other.publish(Message("events", "any", b"")) is PublishResult.CONFIRMED
     if end == "closed":
-        await mine.close()
+        await owner.close()
     else:
-        site.cut(mine)
+        harness.cut(owner)
     await eventually(lambda: _is_returned(other))
 
 

@@ -1,12 +1,10 @@
-// What libraries of others make of the contract. One JSON object goes in on standard input, one
-// comes out.
+// Runs third-party JavaScript libraries against the contract, for test_javascript.py.
 //
-//   node contract.mjs asyncapi   [document, ...] -> [{messages, diagnostics}, ...]: what AsyncAPI's
-//                                parser says
-//   node contract.mjs schemas    {name: {schema, messages}} -> {name: [is valid, ...]}, by Ajv
-//   node contract.mjs events     {events, outputs}, lists of CloudEvents -> {events, batch, outputs}:
-//                                events as the SDK of CloudEvents writes them, alone and as a batch,
-//                                and outputs as it reads them
+// Usage: node contract.mjs OPERATION, with a JSON request on stdin and a JSON result on stdout.
+//
+//   asyncapi  Parse each document with the AsyncAPI parser.
+//   schemas   Validate messages against their schemas with Ajv.
+//   events    Serialize `events` and parse `outputs` with the CloudEvents SDK, singly and in batches.
 
 import { text } from "node:stream/consumers";
 import { CloudEvent, HTTP } from "cloudevents";
@@ -16,37 +14,37 @@ import Ajv from "ajv/dist/2020.js";
 const STRUCTURED = { "content-type": "application/cloudevents+json; charset=utf-8" };
 const BATCH = { "content-type": "application/cloudevents-batch+json" };
 
-const doing = {
-  async asyncapi(given) {
-    return Promise.all(JSON.parse(given).map(parsed));
+const operations = {
+  async asyncapi(input) {
+    return Promise.all(JSON.parse(input).map(parseDocument));
   },
 
-  async schemas(given) {
+  async schemas(input) {
     const ajv = new Ajv({ strict: true, strictTypes: false, strictRequired: false, validateFormats: false });
     return Object.fromEntries(
-      Object.entries(JSON.parse(given)).map(([name, { schema, messages }]) => {
+      Object.entries(JSON.parse(input)).map(([name, { schema, messages }]) => {
         const validate = ajv.compile(schema);
-        return [name, messages.map((one) => validate(one))];
+        return [name, messages.map((item) => validate(item))];
       }),
     );
   },
 
-  async events(given) {
-    const { events, outputs } = JSON.parse(given);
-    const made = events.map((one) => new CloudEvent(one));
+  async events(input) {
+    const { events, outputs } = JSON.parse(input);
+    const cloudEvents = events.map((item) => new CloudEvent(item));
     return {
-      events: made.map((one) => HTTP.structured(one).body),
-      batch: JSON.stringify(made),
-      outputs: outputs.map((one) => read(HTTP.toEvent({ headers: STRUCTURED, body: one }))),
-      together: HTTP.toEvent({ headers: BATCH, body: `[${outputs.join(",")}]` }).map(read),
+      events: cloudEvents.map((item) => HTTP.structured(item).body),
+      batch: JSON.stringify(cloudEvents),
+      outputs: outputs.map((item) => read(HTTP.toEvent({ headers: STRUCTURED, body: item }))),
+      batchedOutputs: HTTP.toEvent({ headers: BATCH, body: `[${outputs.join(",")}]` }).map(read),
     };
   },
 };
 
-async function parsed(given) {
-  const { document, diagnostics } = await new Parser().parse(given);
+async function parseDocument(input) {
+  const { document, diagnostics } = await new Parser().parse(input);
   return {
-    messages: document?.messages().all().map((one) => one.name()) ?? [],
+    messages: document?.messages().all().map((item) => item.name()) ?? [],
     diagnostics: diagnostics.map(({ code, severity, path, message }) => ({
       code,
       severity,
@@ -62,4 +60,4 @@ function read(event) {
   return { id, source, type, time, subject, traceparent, tracestate, data };
 }
 
-console.log(JSON.stringify(await doing[process.argv[2]](await text(process.stdin))));
+console.log(JSON.stringify(await operations[process.argv[2]](await text(process.stdin))));

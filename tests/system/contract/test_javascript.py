@@ -78,7 +78,9 @@ def test_cloudevents_sdk_writes_inputs_and_reads_outputs(project: Path) -> None:
     assert [decode(body.encode()) for body in result["events"]] == expected
     assert [decode(body) for body in batches.split(result["batch"].encode())] == expected
 
-    for parsed, output in zip(result["outputs"] + result["together"], outputs * 2, strict=True):
+    for parsed, output in zip(
+        result["outputs"] + result["batchedOutputs"], outputs * 2, strict=True
+    ):
         assert datetime.fromisoformat(parsed["time"]) == datetime.fromisoformat(output["time"])
         for name in ("id", "source", "type", "subject", "data", "traceparent"):
             assert parsed.get(name) == output.get(name)

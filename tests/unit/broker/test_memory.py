@@ -34,15 +34,17 @@ SINGLE = Topology(queues=(Queue("shard", single_active=True), Queue("journal", k
 EVENT = Message("events", "4.t", b"event")
 
 
-async def connected(broker: MemoryBroker, topology: Topology = SHARD) -> MemoryConnection:
+async def connect(broker: MemoryBroker, topology: Topology = SHARD) -> MemoryConnection:
     connection = await MemoryTransport(broker).connect()
     await connection.declare(topology)
     return connection
 
 
-async def filled(broker: MemoryBroker, *bodies: bytes) -> tuple[MemoryConnection, list[Delivery]]:
-    """Return a connection to a queue of those messages, and a list to receive them in."""
-    connection = await connected(broker, SINGLE)
+async def connect_and_publish(
+    broker: MemoryBroker, *bodies: bytes
+) -> tuple[MemoryConnection, list[Delivery]]:
+    """Connect and publish `bodies`. Return the connection and an empty list for deliveries."""
+    connection = await connect(broker, SINGLE)
     for body in bodies:
         await connection.publish(Message("", "shard", body))
     return connection, []
@@ -60,7 +62,7 @@ def summarize(deliveries: list[Delivery]) -> list[tuple[int, bytes, bool]]:
 async def test_broker_timestamp_overwrites_the_header() -> None:
     clock = VirtualClock(1_700_000_000_123_456)
     broker = MemoryBroker(clock, timestamps=True)
-    connection = await connected(broker)
+    connection = await connect(broker)
     received: list[Delivery] = []
     await connection.consume("shard", received.append, prefetch=0)
     await connection.publish(EVENT)
@@ -75,7 +77,7 @@ async def test_broker_timestamp_overwrites_the_header() -> None:
 async def test_messages_expire_at_the_head_of_the_queue() -> None:
     clock = VirtualClock()
     broker = MemoryBroker(clock)
-    connection = await connected(broker)
+    connection = await connect(broker)
     for body, expires in ((b"1", 1.0), (b"2", 9.0), (b"3", 1.0)):
         await connection.publish(replace(EVENT, body=body, expires=expires))
     clock.advance(999_999)
@@ -89,8 +91,8 @@ async def test_messages_expire_at_the_head_of_the_queue() -> None:
 async def test_expiry_makes_room_in_a_full_queue() -> None:
     clock = VirtualClock()
     broker = MemoryBroker(clock)
-    connection = await connected(broker, Topology(queues=(Queue("narrow", max_length=1),)))
-    message = Message("", "narrow", b"", expires=1.0)
+    connection = await connect(broker, Topology(queues=(Queue("bounded", max_length=1),)))
+    message = Message("", "bounded", b"", expires=1.0)
     assert await connection.publish(message) is PublishResult.CONFIRMED
     assert await connection.publish(message) is PublishResult.NACKED
     clock.advance(1_000_000)
@@ -100,7 +102,7 @@ async def test_expiry_makes_room_in_a_full_queue() -> None:
 async def test_stream_retention_keeps_the_newest_message() -> None:
     broker = MemoryBroker()
     small = Topology(queues=(Queue("journal", kind="stream", max_bytes=10),))
-    connection = await connected(broker, small)
+    connection = await connect(broker, small)
     for body in (b"1234", b"5678", b"90", b"x", b"y" * 99):
         await connection.publish(Message("", "journal", body))
         if body == b"90":
@@ -115,7 +117,7 @@ async def test_stream_retention_keeps_the_newest_message() -> None:
 async def test_slow_reader_skips_to_the_oldest_retained_message() -> None:
     broker = MemoryBroker()
     small = Topology(queues=(Queue("journal", kind="stream", max_bytes=2),))
-    connection = await connected(broker, small)
+    connection = await connect(broker, small)
     received: list[Delivery] = []
     reader = await connection.read("journal", received.append, since="first", prefetch=1)
     for number in range(6):
@@ -127,7 +129,7 @@ async def test_slow_reader_skips_to_the_oldest_retained_message() -> None:
 
 async def test_inspection_includes_unacknowledged_messages() -> None:
     broker = MemoryBroker()
-    connection = await connected(broker)
+    connection = await connect(broker)
     received: list[Delivery] = []
     consumer = await connection.consume("shard", received.append, prefetch=2)
     messages = [replace(EVENT, body=b"%d" % number) for number in range(4)]
@@ -145,7 +147,7 @@ async def test_inspection_includes_unacknowledged_messages() -> None:
 
 async def test_consumers_are_served_round_robin() -> None:
     broker = MemoryBroker()
-    connection = await connected(broker)
+    connection = await connect(broker)
     received: list[tuple[str, bytes]] = []
     for name in ("a", "b", "c"):
 
@@ -167,7 +169,7 @@ async def test_consumers_are_served_round_robin() -> None:
 
 async def test_deleting_a_queue_drops_consumers_and_bindings() -> None:
     broker = MemoryBroker()
-    connection, other = await connected(broker), await connected(broker)
+    connection, other = await connect(broker), await connect(broker)
     await connection.consume("shard", lambda _: None, prefetch=1)
     broker.delete("shard")
     assert "shard" in await connection.lost
@@ -175,10 +177,10 @@ async def test_deleting_a_queue_drops_consumers_and_bindings() -> None:
     assert broker.connections == (other,)
 
 
-async def test_usurp_redelivers_without_notifying_the_previous_consumer() -> None:
+async def test_failover_redelivers_without_notifying_the_previous_consumer() -> None:
     broker = MemoryBroker()
-    connection, first = await filled(broker, b"1", b"2", b"3", b"4")
-    other = await connected(broker, SINGLE)
+    connection, first = await connect_and_publish(broker, b"1", b"2", b"3", b"4")
+    other = await connect(broker, SINGLE)
     second: list[Delivery] = []
     consumer = await connection.consume("shard", first.append, prefetch=3)
     await other.consume("shard", second.append, prefetch=3)
@@ -201,10 +203,10 @@ async def test_usurp_redelivers_without_notifying_the_previous_consumer() -> Non
     assert not connection.lost.done()
 
 
-async def test_usurped_consumer_becomes_a_standby() -> None:
+async def test_replaced_consumer_becomes_a_standby() -> None:
     broker = MemoryBroker()
-    connection, first = await filled(broker, b"1")
-    other = await connected(broker, SINGLE)
+    connection, first = await connect_and_publish(broker, b"1")
+    other = await connect(broker, SINGLE)
     second: list[Delivery] = []
     await connection.consume("shard", first.append, prefetch=1)
     await other.consume("shard", second.append, prefetch=1)
@@ -214,9 +216,9 @@ async def test_usurped_consumer_becomes_a_standby() -> None:
     assert summarize(first) == [(1, b"1", False), (2, b"1", True)]
 
 
-async def test_unnoticed_return_redelivers_and_revokes_tags() -> None:
+async def test_requeue_redelivers_and_revokes_tags() -> None:
     broker = MemoryBroker()
-    connection, first = await filled(broker, b"1", b"2", b"3")
+    connection, first = await connect_and_publish(broker, b"1", b"2", b"3")
     consumer = await connection.consume("shard", first.append, prefetch=2)
     broker.requeue_unacknowledged("shard")
     await run_loop()
@@ -234,9 +236,9 @@ async def test_unnoticed_return_redelivers_and_revokes_tags() -> None:
     assert "unknown delivery tag 1" in await connection.lost
 
 
-async def test_unnoticed_return_affects_all_competing_consumers() -> None:
+async def test_requeue_affects_all_competing_consumers() -> None:
     broker = MemoryBroker()
-    connection = await connected(broker)
+    connection = await connect(broker)
     received: list[Delivery] = []
     for _ in range(2):
         await connection.consume("shard", received.append, prefetch=1)
@@ -248,27 +250,27 @@ async def test_unnoticed_return_affects_all_competing_consumers() -> None:
 
 async def test_held_confirms_are_released_in_order() -> None:
     broker = MemoryBroker()
-    connection = await connected(broker)
+    connection = await connect(broker)
     broker.hold_confirms()
-    answered: list[str] = []
+    completed: list[str] = []
 
     async def publish(key: str) -> None:
         message = replace(EVENT, exchange="", routing_key=key)
-        answered.append(f"{key} {(await connection.publish(message)).value}")
+        completed.append(f"{key} {(await connection.publish(message)).value}")
 
-    calls = [asyncio.create_task(publish(key)) for key in ("shard", "nobody", "shard")]
+    calls = [asyncio.create_task(publish(key)) for key in ("shard", "missing", "shard")]
     await run_loop(9)
-    assert answered == []
+    assert completed == []
     assert broker.depth("shard") == 2
     broker.release_confirms()
     await asyncio.gather(*calls)
-    assert answered == ["shard confirmed", "nobody returned", "shard confirmed"]
+    assert completed == ["shard confirmed", "missing returned", "shard confirmed"]
     await publish("shard")
 
 
 async def test_message_is_stored_when_its_confirm_is_lost() -> None:
     broker = MemoryBroker()
-    connection = await connected(broker)
+    connection = await connect(broker)
     broker.lose_confirms()
     lost = asyncio.create_task(connection.publish(EVENT))
     await run_loop(9)
@@ -276,14 +278,14 @@ async def test_message_is_stored_when_its_confirm_is_lost() -> None:
     assert await connection.publish(EVENT) is PublishResult.CONFIRMED
     assert broker.depth("shard") == 2
     assert not lost.done()
-    broker.cut(connection, "pulled")
+    broker.cut(connection, "network failure")
     with pytest.raises(ConnectionLostError):
         await lost
 
 
 async def test_blocked_broker_defers_publishes_and_acks() -> None:
     broker = MemoryBroker()
-    connection, first = await filled(broker, b"1", b"2", b"3")
+    connection, first = await connect_and_publish(broker, b"1", b"2", b"3")
     consumer = await connection.consume("shard", first.append, prefetch=2)
     broker.block()
     late = await MemoryTransport(broker).connect()
@@ -301,20 +303,20 @@ async def test_blocked_broker_defers_publishes_and_acks() -> None:
 
 async def test_blocked_broker_keeps_delivering() -> None:
     broker = MemoryBroker()
-    connection, first = await filled(broker, b"1")
-    other = await connected(broker, SINGLE)
+    connection, first = await connect_and_publish(broker, b"1")
+    other = await connect(broker, SINGLE)
     second: list[Delivery] = []
     await connection.consume("shard", first.append, prefetch=1)
     await other.consume("shard", second.append, prefetch=1)
     broker.block()
-    broker.cut(connection, "pulled")
+    broker.cut(connection, "network failure")
     await run_loop()
     assert summarize(second) == [(1, b"1", True)]
 
 
 async def test_close_does_not_wait_for_a_blocked_broker() -> None:
     broker = MemoryBroker()
-    connection = await connected(broker)
+    connection = await connect(broker)
     broker.block()
     publishing = asyncio.create_task(connection.publish(EVENT))
     await asyncio.sleep(0)
@@ -327,50 +329,50 @@ async def test_close_does_not_wait_for_a_blocked_broker() -> None:
 
 async def test_cut_loses_a_publish_in_transit() -> None:
     broker = MemoryBroker()
-    connection = await connected(broker)
+    connection = await connect(broker)
     publishing = asyncio.create_task(connection.publish(EVENT))
     await asyncio.sleep(0)
-    broker.cut(connection, "pulled")
-    with pytest.raises(ConnectionLostError, match="pulled"):
+    broker.cut(connection, "network failure")
+    with pytest.raises(ConnectionLostError, match="network failure"):
         await publishing
     assert broker.depth("shard") == 0
 
 
 async def test_cut_keeps_an_unconfirmed_message_that_arrived() -> None:
     broker = MemoryBroker()
-    connection = await connected(broker)
+    connection = await connect(broker)
     broker.hold_confirms()
     publishing = asyncio.create_task(connection.publish(EVENT))
     await run_loop()
-    broker.cut(connection, "pulled")
-    with pytest.raises(ConnectionLostError, match="pulled"):
+    broker.cut(connection, "network failure")
+    with pytest.raises(ConnectionLostError, match="network failure"):
         await publishing
     assert broker.messages("shard") == [EVENT]
-    assert await connection.lost == "pulled"
+    assert await connection.lost == "network failure"
     assert broker.connections == ()
 
 
 async def test_cut_loses_an_ack_in_transit() -> None:
     broker = MemoryBroker()
-    connection = await connected(broker)
+    connection = await connect(broker)
     received: list[Delivery] = []
     consumer = await connection.consume("shard", received.append, prefetch=1)
     await connection.publish(EVENT)
     await consumer.acknowledge(1)
-    broker.cut(connection, "pulled")
+    broker.cut(connection, "network failure")
     await run_loop()
     assert broker.depth("shard") == 1
 
 
 async def test_cut_requeues_a_delivery_in_transit() -> None:
     broker = MemoryBroker()
-    connection, other = await connected(broker), await connected(broker)
+    connection, other = await connect(broker), await connect(broker)
     received: list[Delivery] = []
     await connection.consume("shard", received.append, prefetch=1)
     broker.hold_confirms()
     publishing = asyncio.create_task(other.publish(EVENT))
     await run_loop(2)
-    broker.cut(connection, "pulled")
+    broker.cut(connection, "network failure")
     broker.release_confirms()
     assert await publishing is PublishResult.CONFIRMED
     assert received == []
@@ -381,7 +383,7 @@ async def test_cut_requeues_a_delivery_in_transit() -> None:
 
 async def test_cut_keeps_the_first_reason() -> None:
     broker = MemoryBroker()
-    connection = await connected(broker)
+    connection = await connect(broker)
     broker.cut(connection, "first")
     broker.cut(connection, "second")
     assert await connection.lost == "first"
@@ -389,8 +391,8 @@ async def test_cut_keeps_the_first_reason() -> None:
 
 async def test_restart_drops_connections_and_keeps_durable_messages() -> None:
     broker = MemoryBroker()
-    topology = replace(SHARD, queues=(*SHARD.queues, Queue("mine", kind="private")))
-    connection, other = await connected(broker, topology), await connected(broker)
+    topology = replace(SHARD, queues=(*SHARD.queues, Queue("exclusive", kind="private")))
+    connection, other = await connect(broker, topology), await connect(broker)
     received: list[Delivery] = []
     await connection.consume("shard", received.append, prefetch=1)
     await connection.publish(EVENT)
@@ -402,7 +404,7 @@ async def test_restart_drops_connections_and_keeps_durable_messages() -> None:
         await MemoryTransport(broker).connect()
     assert broker.depth("shard") == 2
     with pytest.raises(KeyError):
-        broker.depth("mine")
+        broker.depth("exclusive")
     broker.start()
     connection = await MemoryTransport(broker).connect()
     received.clear()
@@ -416,8 +418,8 @@ async def test_restart_drops_connections_and_keeps_durable_messages() -> None:
 @pytest.mark.parametrize("deliver_sent", [True, False])
 async def test_broker_does_not_notice_a_severed_client(deliver_sent: bool) -> None:
     broker = MemoryBroker()
-    connection, first = await filled(broker, b"1")
-    other = await connected(broker, SINGLE)
+    connection, first = await connect_and_publish(broker, b"1")
+    other = await connect(broker, SINGLE)
     second: list[Delivery] = []
     consumer = await connection.consume("shard", first.append, prefetch=1)
     await other.consume("shard", second.append, prefetch=1)
@@ -441,7 +443,7 @@ async def test_broker_does_not_notice_a_severed_client(deliver_sent: bool) -> No
 
 async def test_severed_client_cannot_close_a_blocked_connection() -> None:
     broker = MemoryBroker()
-    connection = await connected(broker)
+    connection = await connect(broker)
     broker.block()
     connection.sever(deliver_sent=False)
     await connection.close()
@@ -455,17 +457,17 @@ async def test_latency_preserves_order() -> None:
     await connection.declare(SHARD)
     loop = asyncio.get_running_loop()
     before = loop.time()
-    answered: list[bytes] = []
+    completed: list[bytes] = []
 
     async def publish(body: bytes) -> None:
         await connection.publish(replace(EVENT, body=body))
-        answered.append(body)
+        completed.append(body)
 
     async with asyncio.TaskGroup() as tasks:
         for body in (b"slow", b"fast", b"last"):
             tasks.create_task(publish(body))
     assert [message.body for message in broker.messages("shard")] == [b"slow", b"fast", b"last"]
-    assert answered == [b"slow", b"fast", b"last"]
+    assert completed == [b"slow", b"fast", b"last"]
     assert loop.time() - before > 0.045
 
 
@@ -499,7 +501,7 @@ def test_order_is_independent_of_event_loop_scheduling(seed: int) -> None:
 
 async def _exchange() -> tuple[list[bytes], list[bytes]]:
     broker = MemoryBroker()
-    publisher, reader = await connected(broker), await connected(broker)
+    publisher, reader = await connect(broker), await connect(broker)
     sent: list[bytes] = []
     received: list[bytes] = []
 

@@ -18,13 +18,13 @@ async def _connect_error(url: str, seconds: float = 60) -> str:
     with pytest.raises(ConnectError) as caught:
         await RabbitTransport(url, timeout=seconds).connect()
     message = str(caught.value)
-    assert "hush" not in message + repr(caught.value.__cause__)
+    assert "secret" not in message + repr(caught.value.__cause__)
     return message
 
 
 @pytest.mark.parametrize("host", ["127.0.0.1", "localhost"])
 async def test_connection_refused(host: str) -> None:
-    assert "connection refused" in await _connect_error(f"amqp://guest:hush@{host}:1/")
+    assert "connection refused" in await _connect_error(f"amqp://guest:secret@{host}:1/")
 
 
 async def test_unknown_host(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -32,22 +32,22 @@ async def test_unknown_host(monkeypatch: pytest.MonkeyPatch) -> None:
         raise socket.gaierror(socket.EAI_NONAME, "Name or service not known")
 
     monkeypatch.setattr(socket, "getaddrinfo", fail_lookup)
-    assert "name was not found" in await _connect_error("amqp://guest:hush@nowhere.invalid/")
+    assert "host name not found" in await _connect_error("amqp://guest:secret@nowhere.invalid/")
 
 
 @pytest.mark.parametrize(
-    ("url", "fault"),
+    ("url", "expected"),
     [
-        ("http://guest:hush@broker/", "amqp:// or amqps://"),
-        ("hush", "amqp:// or amqps://"),
+        ("http://guest:secret@broker/", "amqp:// or amqps://"),
+        ("secret", "amqp:// or amqps://"),
         ("amqp:///vhost", "no host"),
-        ("amqp://guest:hush@broker..local/", "host or port"),
-        ("amqp://guest:hush/more@broker/", "host or port"),
-        ("amqp://guest:12/hush@broker/", "%2F"),
+        ("amqp://guest:secret@broker..local/", "host or port"),
+        ("amqp://guest:secret/more@broker/", "host or port"),
+        ("amqp://guest:12/secret@broker/", "%2F"),
     ],
 )
-async def test_invalid_url(url: str, fault: str) -> None:
-    assert fault in await _connect_error(url)
+async def test_invalid_url(url: str, expected: str) -> None:
+    assert expected in await _connect_error(url)
 
 
 async def test_handshake_timeout() -> None:
@@ -57,7 +57,7 @@ async def test_handshake_timeout() -> None:
 
     async with await asyncio.start_server(never_reply, "127.0.0.1", 0) as server:
         port = server.sockets[0].getsockname()[1]
-        assert "no answer" in await _connect_error(f"amqp://guest:hush@127.0.0.1:{port}/", 0.5)
+        assert "timed out" in await _connect_error(f"amqp://guest:secret@127.0.0.1:{port}/", 0.5)
 
 
 async def test_server_with_another_protocol() -> None:
@@ -68,26 +68,26 @@ async def test_server_with_another_protocol() -> None:
 
     async with await asyncio.start_server(refuse, "127.0.0.1", 0) as server:
         port = server.sockets[0].getsockname()[1]
-        assert "is that a RabbitMQ?" in await _connect_error(f"amqp://guest:hush@127.0.0.1:{port}/")
+        assert "AMQP port" in await _connect_error(f"amqp://guest:secret@127.0.0.1:{port}/")
 
 
 @pytest.mark.parametrize(
-    ("url", "shown"),
+    ("url", "expected"),
     [
-        ("amqp://guest:hush@broker:5672/poker", "amqp://guest:***@broker:5672/poker"),
-        ("amqp://guest:hush@broker", "amqp://guest:***@broker"),
-        ("amqp://guest:hu%40sh@[::1]:5672/?x=hush", "amqp://guest:***@[::1]:5672/"),
-        ("amqp://guest:hu@sh@broker/", "amqp://guest:***@broker/"),
+        ("amqp://guest:secret@broker:5672/poker", "amqp://guest:***@broker:5672/poker"),
+        ("amqp://guest:secret@broker", "amqp://guest:***@broker"),
+        ("amqp://guest:sec%40ret@[::1]:5672/?x=secret", "amqp://guest:***@[::1]:5672/"),
+        ("amqp://guest:sec@ret@broker/", "amqp://guest:***@broker/"),
         ("amqps://broker/", "amqps://broker/"),
-        ("amqp://guest:hu/sh@broker/", "(an address that cannot be read)"),
-        ("amqp://guest:12/hush@broker/", "(an address that cannot be read)"),
-        ("amqp://guest:12#hush@broker/", "(an address that cannot be read)"),
-        ("guest:hush", "(an address that cannot be read)"),
+        ("amqp://guest:sec/ret@broker/", "(invalid URL)"),
+        ("amqp://guest:12/secret@broker/", "(invalid URL)"),
+        ("amqp://guest:12#secret@broker/", "(invalid URL)"),
+        ("guest:secret", "(invalid URL)"),
     ],
 )
-def test_password_is_redacted(url: str, shown: str) -> None:
-    assert redact_url(url) == shown
-    assert repr(RabbitTransport(url)) == f"RabbitTransport({shown!r})"
+def test_password_is_redacted(url: str, expected: str) -> None:
+    assert redact_url(url) == expected
+    assert repr(RabbitTransport(url)) == f"RabbitTransport({expected!r})"
 
 
 @pytest.mark.parametrize(
@@ -102,4 +102,4 @@ def test_password_is_redacted(url: str, shown: str) -> None:
 )
 def test_delivery_limit_depends_on_the_version(version: str, limit: dict[str, int]) -> None:
     assert queue_arguments(Queue("shard"), version) == {"x-queue-type": "quorum", **limit}
-    assert queue_arguments(Queue("mine", kind="private"), version) == {}
+    assert queue_arguments(Queue("exclusive", kind="private"), version) == {}

@@ -15,7 +15,7 @@ from actors import policy as policies
 from actors.broker.clock import VirtualClock
 from actors.broker.memory import MemoryBroker, MemoryTransport
 from actors.broker.slots import BROADCAST_KEY, routing_key
-from actors.broker.topology import DECISIONS, EVENTS, shared_topology
+from actors.broker.topology import DECISIONS, EVENTS, PROBE_TYPE, shared_topology
 from actors.broker.transport import ConnectionLostError, Delivery, Message
 from actors.contract import conformance, examples
 from actors.contract.conformance.checker import Checker
@@ -71,7 +71,7 @@ def fold(at: float, *, connected: bool = True) -> Timed:
     return output(at, "decision.made", deadline=deadline, connected=connected)
 
 
-def refusal(code: str) -> Timed:
+def rejection(code: str) -> Timed:
     return output(0, "event.refused", refused_id="x", code=code)
 
 
@@ -90,6 +90,8 @@ FOLDED = [start(), fold(23), acted(24, "fold", "decision")]
 VIOLATIONS: list[tuple[Rule, list[Timed]]] = [
     (Rule.MALFORMED, [(0, delivery(b"\xff"))]),
     (Rule.MALFORMED, [(0, delivery(b"[{"))]),
+    (Rule.MALFORMED, [(0, delivery(b""))]),
+    (Rule.MALFORMED, [(0, replace(delivery({}), kind=PROBE_TYPE))]),
     (Rule.BINARY_MODE, [(0, replace(delivery({}), headers={"cloudEvents:specversion": "1.0"}))]),
     (Rule.TOO_LARGE, [start(street="x" * 257)]),
     (Rule.TOO_LARGE, [(0, delivery([{}] * 257))]),
@@ -98,7 +100,7 @@ VIOLATIONS: list[tuple[Rule, list[Timed]]] = [
     (Rule.BAD_SUBJECT, [start(subject="t1/11")]),
     (Rule.NAIVE_TIME, [start(time="2026-03-01 20:00:00")]),
     (Rule.BAD_TIME, [start(time=1772395200)]),
-    (Rule.FLOAT_MONEY, [start(id="x", to_call=0.5), refusal("invalid")]),
+    (Rule.FLOAT_MONEY, [start(id="x", to_call=0.5), rejection("invalid")]),
     (Rule.FLOAT_MONEY, [start(pots=[450, 0.5])]),
     (Rule.BAD_MONEY, [start(contributed=1000)]),
     (Rule.IMPOSSIBLE_MONEY, [start(stack=99)]),
@@ -108,8 +110,8 @@ VIOLATIONS: list[tuple[Rule, list[Timed]]] = [
     (Rule.WRONG_SLOT, [start(subject="t2/4")]),
     (Rule.WRONG_SLOT, [event(0, "gateway.reset")]),
     (Rule.NOT_PERSISTENT, [(0, replace(start()[1], persistent=False))]),
-    (Rule.NO_DECISION_TO_MAKE, [start(id="x", stack=0), refusal("no-decision-to-make")]),
-    (Rule.REFUSED, [start(id="x", policy="unknown"), refusal("invalid")]),
+    (Rule.NO_DECISION_TO_MAKE, [start(id="x", stack=0), rejection("no-decision-to-make")]),
+    (Rule.REFUSED, [start(id="x", policy="unknown"), rejection("invalid")]),
     (Rule.SKEWED_CLOCK, [start(), event(1, "table.paused", lag=-2.1)]),
     (Rule.SKEWED_CLOCK, [event(at, "player.connected", lag=2.1) for at in range(3)]),
     (Rule.ID_REUSED, [start(id="x"), event(1, "turn.acted", id="x")]),
@@ -140,7 +142,7 @@ CORRECT: dict[str, list[Timed]] = {
     "vacated seat": [start(), fold(23), event(24, "seat.vacated")],
     "disconnect just before the decision": [*FOLDED, event(25, "player.disconnected", lag=3)],
     "known disconnect": [fold(23, connected=False), event(25, "player.disconnected", lag=9)],
-    "internal error of the service": [start(id="x"), refusal("failed")],
+    "internal error of the service": [start(id="x"), rejection("failed")],
     "foreign output": [(0, delivery(b"?", DECISIONS))],
 }
 
@@ -179,6 +181,11 @@ def test_demo_gives_no_findings_wherever_observation_starts(skipped: int) -> Non
     report = checker.report(traffic[-1][0] + 600 * SECOND)
     assert report.findings == []
     assert report.events > 100
+
+
+def test_probes_are_not_counted_as_events() -> None:
+    report = check([(0, replace(delivery(b""), kind=PROBE_TYPE))])
+    assert (report.events, report.others, report.findings) == (0, 0, [])
 
 
 def test_each_event_of_a_batch_is_checked() -> None:

@@ -1,4 +1,4 @@
-"""The schemas say of a message what the decoder says: neither less nor, where they can, more."""
+"""The input schemas and the decoder accept the same events, apart from `EXTRA_CONSTRAINTS`."""
 
 from __future__ import annotations
 
@@ -18,17 +18,17 @@ from tests.support.messages import boundary_timestamps, mutated_bodies, valid_ev
 from tests.support.schemas import decoding_error, is_valid
 
 # The decoder's errors for the rules in EXTRA_CONSTRAINTS.
-BEYOND = (
-    "at most 65536 are taken",
+DECODER_ONLY_ERRORS = (
+    "bytes; the limit is 65536",
     "nested deeper than 16",
-    "characters, at most 256 are taken",
+    "characters; the limit is 256",
     "must lie between the years",
     "must be a time that there is",
     "a decimal string such as",  # 100.0, an integer to JSON Schema
     "a valid integer",
     "contributed is above the sum",
 )
-LEFT_TO_THE_SHARD = (
+STATECHART_CODES = (
     RejectionCode.UNKNOWN_CARD,
     RejectionCode.STALE,
     RejectionCode.NO_DECISION_TO_MAKE,
@@ -36,52 +36,52 @@ LEFT_TO_THE_SHARD = (
 
 
 @pytest.mark.parametrize(
-    ("what", "event"), INVALID_EVENTS, ids=[what for what, _ in INVALID_EVENTS]
+    ("description", "event"), INVALID_EVENTS, ids=[description for description, _ in INVALID_EVENTS]
 )
-def test_what_the_decoder_refuses_the_schema_refuses(what: str, event: Event) -> None:
-    assert decoding_error(json.dumps(event).encode()) is not None, what
-    assert not is_valid(event), what
+def test_both_reject_invalid_events(description: str, event: Event) -> None:
+    assert decoding_error(json.dumps(event).encode()) is not None, description
+    assert not is_valid(event), description
 
 
-def unsaid() -> Iterator[tuple[str, Event]]:
+def decoder_only_cases() -> Iterator[tuple[str, Event]]:
     """Yield events that match their schema but break one of EXTRA_CONSTRAINTS."""
-    yield "the bounds", with_attributes(unknown=["x" * 200] * 400)
+    yield "levels of nesting", with_attributes(unknown=["x" * 200] * 400)
     deep: Any = "x"
     for _ in range(17):
         deep = [deep]
-    yield "the bounds", with_attributes(unknown=deep)
-    yield "names and unknown strings", with_attributes(unknown="x" * 257)
-    yield "names and unknown strings", with_attributes(**{"x" * 257: 1})
+    yield "levels of nesting", with_attributes(unknown=deep)
+    yield "keys and strings", with_attributes(unknown="x" * 257)
+    yield "keys and strings", with_attributes(**{"x" * 257: 1})
     for time in ("2026-02-30T20:15:00Z", "2016-12-31T23:59:60Z", "1969-12-31T23:59:59Z",
                  "9000-01-01T00:00:00Z", "2026-03-01T20:15:00+24:00"):  # fmt: skip
-        yield "a stamp is a time that there is", with_attributes(time=time)
+        yield "a valid date and time", with_attributes(time=time)
     yield "an integer is not written as 100.0", with_data("turn.started", to_call=100.0)
     yield "an integer is not written as 100.0", with_data("turn.started", protection_left=1.0)
     yield "`contributed`", with_data("turn.started", contributed=571)
 
 
-UNSAID = [*unsaid()]
+DECODER_ONLY_CASES = [*decoder_only_cases()]
 
 
-@pytest.mark.parametrize(("what", "event"), UNSAID)
-def test_what_the_schema_cannot_say_is_listed(what: str, event: Event) -> None:
-    refusal = decoding_error(json.dumps(event).encode())
-    assert refusal is not None
+@pytest.mark.parametrize(("description", "event"), DECODER_ONLY_CASES)
+def test_decoder_only_rules_are_documented(description: str, event: Event) -> None:
+    error = decoding_error(json.dumps(event).encode())
+    assert error is not None
     assert is_valid(event)
-    assert any(what in one for one in EXTRA_CONSTRAINTS)
-    assert any(told in refusal.detail for told in BEYOND), refusal.detail
+    assert any(description in value for value in EXTRA_CONSTRAINTS)
+    assert any(text in error.detail for text in DECODER_ONLY_ERRORS), error.detail
 
 
-def test_what_depends_on_the_seat_is_listed() -> None:
-    told = " ".join(EXTRA_CONSTRAINTS)
-    assert all(f"`{code}`" in told for code in LEFT_TO_THE_SHARD)
-    assert {*RejectionCode} - {*LEFT_TO_THE_SHARD} >= {
+def test_statechart_rejections_are_documented() -> None:
+    text = " ".join(EXTRA_CONSTRAINTS)
+    assert all(f"`{code}`" in text for code in STATECHART_CODES)
+    assert {*RejectionCode} - {*STATECHART_CODES} >= {
         RejectionCode.MALFORMED, RejectionCode.UNKNOWN_TYPE, RejectionCode.INVALID, RejectionCode.TOO_LARGE, RejectionCode.FAILED,
     }  # fmt: skip
 
 
-def right() -> Iterator[Event]:
-    """Messages that are taken although they look odd."""
+def unusual_events() -> Iterator[Event]:
+    """Yield events that are unusual but valid."""
     yield with_attributes(unknown={"more": [1.5, None]}, dataschema=7, traceparent=5, tracestate=[])
     yield with_attributes(time="2026-03-01t20:15:00.123456789z")
     yield with_attributes(time="2026-03-01T20:15:00-23:59")
@@ -100,13 +100,13 @@ def right() -> Iterator[Event]:
     for name in ("table.closed", "table.paused", "table.resumed", "protection.reset"):
         for data in ({}, None, {"more": 1}):
             yield {**with_data(name), "data": data}
-        yield {key: one for key, one in with_data(name).items() if key != "data"}
+        yield {key: value for key, value in with_data(name).items() if key != "data"}
     yield {**with_data("gateway.reset"), "subject": 5}
-    yield from at_the_bounds()
+    yield from boundary_events()
 
 
-def at_the_bounds() -> Iterator[Event]:
-    """Messages of which something is as much as it may be."""
+def boundary_events() -> Iterator[Event]:
+    """Yield valid events with a value at its limit."""
     long = "é" * 256
     ids = {"hand_id": long, "turn_id": long, "player_id": long}
     yield with_data("turn.started", **ids, variant=long, street=long, policy=long)
@@ -128,23 +128,23 @@ def at_the_bounds() -> Iterator[Event]:
     yield with_attributes(unknown=["x" * 250] * 250)
 
 
-@pytest.mark.parametrize("event", [*right()])
-def test_what_the_decoder_takes_is_valid(event: Event) -> None:
+@pytest.mark.parametrize("event", [*unusual_events()])
+def test_both_accept_unusual_events(event: Event) -> None:
     assert decoding_error(json.dumps(event).encode()) is None
     assert is_valid(event)
 
 
-def agrees(event: Any, body: bytes) -> None:
-    """Hold both against each other: more is refused only for what EXTRA_CONSTRAINTS lists."""
-    refusal, fits = decoding_error(body), is_valid(event)
-    if refusal is None:
-        assert fits, "the decoder takes what is not valid"
-    elif fits:
-        assert any(told in refusal.detail for told in BEYOND), refusal.detail
+def assert_agreement(event: Any, body: bytes) -> None:
+    """Assert that the schema and the decoder differ only as `EXTRA_CONSTRAINTS` documents."""
+    error, matches_schema = decoding_error(body), is_valid(event)
+    if error is None:
+        assert matches_schema, "the decoder accepted an event that the schema rejects"
+    elif matches_schema:
+        assert any(text in error.detail for text in DECODER_ONLY_ERRORS), error.detail
 
 
 @given(event=valid_events())
-def test_whatever_is_right_is_valid(event: Event) -> None:
+def test_both_accept_generated_events(event: Event) -> None:
     body = json.dumps(event).encode()
     assert decoding_error(body) is None
     assert is_valid(event)
@@ -152,30 +152,30 @@ def test_whatever_is_right_is_valid(event: Event) -> None:
 
 @given(body=mutated_bodies())
 @example(body=b'{"data": {"\xed\xa0\x80": null}}')
-def test_of_whatever_else_both_say_the_same(body: bytes) -> None:
+def test_both_agree_on_mutated_events(body: bytes) -> None:
     try:
-        # What is no JSON at all is no question of schemas; Python's own reader takes more for JSON.
+        # Schemas apply only to valid JSON. The standard json module is too lenient to judge that.
         event = pydantic_core.from_json(body, allow_inf_nan=False)
     except ValueError:
         assert decoding_error(body) is not None
         return
-    agrees(event, body)
+    assert_agreement(event, body)
 
 
 @given(time=boundary_timestamps())
 @example(time="1969-12-31T23:00:00-05:00")
-def test_of_whatever_stamp_both_say_the_same(time: str) -> None:
+def test_both_agree_on_timestamps(time: str) -> None:
     event = with_attributes(time=time)
-    agrees(event, json.dumps(event).encode())
+    assert_agreement(event, json.dumps(event).encode())
 
 
-PARTS = st.text("0123456789.", max_size=24) | st.text("0.", max_size=8)
+AMOUNT_STRINGS = st.text("0123456789.", max_size=24) | st.text("0.", max_size=8)
 
 
-@given(amount=PARTS, change=st.sampled_from([str, lambda text: "0" * 240 + text]))
-def test_of_whatever_amount_both_say_the_same(amount: str, change: Callable[[str], str]) -> None:
+@given(amount=AMOUNT_STRINGS, change=st.sampled_from([str, lambda text: "0" * 240 + text]))
+def test_both_agree_on_amounts(amount: str, change: Callable[[str], str]) -> None:
     event = with_data(
         "turn.started", to_call=change(amount), contributed=0, pots=["0"], big_blind="1"
     )
-    agrees(event, json.dumps(event).encode())
+    assert_agreement(event, json.dumps(event).encode())
     assert is_valid(event) == (decoding_error(json.dumps(event).encode()) is None)

@@ -1,4 +1,4 @@
-"""Whatever the service says fits its schema; nothing is missing in that, nothing too wide."""
+"""Outputs match their schemas, and the schemas are complete and strict."""
 
 from __future__ import annotations
 
@@ -28,28 +28,28 @@ FILES = sorted(FOLDER.glob("*.yaml"))
 
 NOT_IN_SCENARIOS = {(".traceparent", "str"), (".data.to_call", "str")}
 NOT_IN_EXAMPLES = {(".data.to_call", "str")}
-HOLDS_NOTHING = """
+STORM_WITHOUT_HOLD = """
 policy: {name: house, grace: [], storm: {share: 0.1, at_least_players: 1}}
 scenarios:
-  - name: a storm of one, in which nothing is held
+  - name: a disconnect storm that postpones no decisions
     events: [[0, turn.started, {}], [1, player.disconnected, {}]]
     storms: [[1, 1, 1]]
 """
 
 
 @cache
-def said(file: Path) -> tuple[Output, ...]:
-    """Return all that the service says in the scenarios of a file."""
-    known, cases = scenarios.load(file)
+def scenario_outputs(file: Path) -> tuple[Output, ...]:
+    """Return the outputs of every scenario in a file."""
+    loaded_policies, cases = scenarios.load(file)
     return tuple(
         output
         for case in cases
-        for outputs in scenarios.run_events(case, Shard(known))
+        for outputs in scenarios.run_events(case, Shard(loaded_policies))
         for output in outputs
     )
 
 
-def faults(outputs: Iterable[Output]) -> list[str]:
+def schema_errors(outputs: Iterable[Output]) -> list[str]:
     return [
         f"{output.name}: {error.json_path}: {error.message}"
         for output in outputs
@@ -57,59 +57,62 @@ def faults(outputs: Iterable[Output]) -> list[str]:
     ]
 
 
-def paths(value: Any, at: str = "") -> set[tuple[str, str | None]]:
-    """Return which fields an object has, and of enumerated ones the value."""
-    found: set[tuple[str, str | None]] = set()
+def field_types(value: Any, prefix: str = "") -> set[tuple[str, str | None]]:
+    """Return the path and type name of every field. The type of a null is None."""
+    fields: set[tuple[str, str | None]] = set()
     for name, inner in value.items():
-        where = f"{at}.{name}"
-        found |= paths(inner, where) if isinstance(inner, dict) else {(where, _kind(inner))}
-    return found
+        path = f"{prefix}.{name}"
+        fields |= (
+            field_types(inner, path) if isinstance(inner, dict) else {(path, _type_name(inner))}
+        )
+    return fields
 
 
-def _kind(value: Any) -> str | None:
+def _type_name(value: Any) -> str | None:
     return None if value is None else type(value).__name__
 
 
 @pytest.mark.parametrize("file", FILES, ids=lambda file: file.stem)
-def test_all_that_is_said_in_the_scenarios_fits(file: Path) -> None:
-    outputs = said(file)
+def test_scenario_outputs_match_schemas(file: Path) -> None:
+    outputs = scenario_outputs(file)
     assert outputs
-    assert faults(outputs) == []
+    assert schema_errors(outputs) == []
 
 
 @given(bodies=st.lists(BODIES.filter(lambda body: b"\n" not in body), max_size=6))
-def test_all_that_is_said_of_any_lines_fits(bodies: list[bytes]) -> None:
+def test_outputs_for_arbitrary_input_match_schemas(bodies: list[bytes]) -> None:
     shard = Shard(policies.load_bundled())
-    assert faults(simulate.run_outputs(bodies, shard)) == []
+    assert schema_errors(simulate.run_outputs(bodies, shard)) == []
 
 
-def test_the_scenarios_show_every_output_and_every_field(tmp_path: Path) -> None:
-    came: dict[str, set[tuple[str, str | None]]] = {name: set() for name in OUTPUTS}
-    one_more = tmp_path / "storm.yaml"
-    one_more.write_text(HOLDS_NOTHING)
-    for file in (*FILES, one_more):
-        for output in said(file):
-            came[output.name] |= paths(output.cloudevent())
+def test_examples_and_scenarios_have_the_same_fields(tmp_path: Path) -> None:
+    produced: dict[str, set[tuple[str, str | None]]] = {name: set() for name in OUTPUTS}
+    storm_file = tmp_path / "storm.yaml"
+    storm_file.write_text(STORM_WITHOUT_HOLD)
+    for file in (*FILES, storm_file):
+        for output in scenario_outputs(file):
+            produced[output.name] |= field_types(output.cloudevent())
     [unreadable] = simulate.run_outputs([b"nonsense"], Shard(policies.load_bundled()))
-    came["event.refused"] |= paths(unreadable.cloudevent())
+    produced["event.refused"] |= field_types(unreadable.cloudevent())
     for name in OUTPUTS:
-        shown = set.union(*map(paths, load_schema(name)["examples"]))
-        # What an example shows can come, and what comes an example shows, also as null.
-        assert shown - came[name] <= NOT_IN_SCENARIOS, name
-        assert came[name] - shown <= NOT_IN_EXAMPLES, name
+        documented = set.union(*map(field_types, load_schema(name)["examples"]))
+        assert documented - produced[name] <= NOT_IN_SCENARIOS, name
+        assert produced[name] - documented <= NOT_IN_EXAMPLES, name
 
 
-def test_what_can_be_missing_is_missing_at_times() -> None:
+def test_optional_fields_occur_present_and_absent() -> None:
     for name in OUTPUTS:
         data = load_schema(name)["properties"]["data"]
         for optional in data["properties"].keys() - set(data["required"]):
-            outputs = [one for file in FILES for one in said(file) if one.name == name]
-            assert any(optional in one.data() for one in outputs), optional
-            assert any(optional not in one.data() for one in outputs), optional
+            outputs = [
+                output for file in FILES for output in scenario_outputs(file) if output.name == name
+            ]
+            assert any(optional in output.data() for output in outputs), optional
+            assert any(optional not in output.data() for output in outputs), optional
 
 
 @pytest.mark.parametrize("name", OUTPUTS)
-def test_a_wrong_output_would_be_seen(name: str) -> None:
+def test_schemas_reject_invalid_outputs(name: str) -> None:
     example = load_schema(name)["examples"][0]
     assert strict_validator(name).is_valid(example)
     data = load_schema(name)["properties"]["data"]
@@ -118,7 +121,7 @@ def test_a_wrong_output_would_be_seen(name: str) -> None:
             {**example, "data": {**example["data"], field: [0.5]}}
         )
     for field in data["required"]:
-        left = {key: value for key, value in example["data"].items() if key != field}
-        assert not strict_validator(name).is_valid({**example, "data": left})
+        remaining = {key: value for key, value in example["data"].items() if key != field}
+        assert not strict_validator(name).is_valid({**example, "data": remaining})
     assert not strict_validator(name).is_valid({**example, "data": {**example["data"], "more": 1}})
     assert not strict_validator(name).is_valid({**example, "type": full_type("turn.timeline")})

@@ -1,4 +1,4 @@
-"""The messages that the page for backends shows fit their schemas, and are taken."""
+"""The JSON examples in the integration guide are valid."""
 
 from __future__ import annotations
 
@@ -13,37 +13,37 @@ from statecharts.messages.events import decode
 from statecharts.messages.payloads import full_type
 from tests.support.schemas import event_name, message_validator, strict_validator
 
-PAGE = (Path(__file__).parents[3] / "deploy" / "clients" / "README.md").read_text("utf-8")
-SHOWN: list[Any] = [
-    found
-    for block in re.findall(r"^```json\n(.*?)^```", PAGE, re.MULTILINE | re.DOTALL)
-    for found in [json.loads(block)]
+GUIDE = (Path(__file__).parents[3] / "deploy" / "clients" / "README.md").read_text("utf-8")
+EXAMPLES: list[Any] = [
+    json.loads(block)
+    for block in re.findall(r"^```json\n(.*?)^```", GUIDE, re.MULTILINE | re.DOTALL)
 ]
-OUT = {full_type(name): name for name in OUTPUTS}
+OUTPUT_NAMES = {full_type(name): name for name in OUTPUTS}
 
 
-def test_inputs_a_batch_and_an_output_are_shown() -> None:
+def test_guide_shows_inputs_a_batch_and_an_output() -> None:
     kinds = [
-        "in" if event_name(one) else "batch" if isinstance(one, list) else "out" for one in SHOWN
+        "in" if event_name(example) else "batch" if isinstance(example, list) else "out"
+        for example in EXAMPLES
     ]
     assert kinds.count("in") >= 4
     assert {"batch", "out"} <= {*kinds}
 
 
-def test_what_is_shown_fits_and_is_taken() -> None:
-    for one in SHOWN:
-        body = json.dumps(one).encode()
-        if isinstance(one, list):
-            assert message_validator(BATCH).is_valid(one)
+def test_guide_examples_are_valid() -> None:
+    for example in EXAMPLES:
+        body = json.dumps(example).encode()
+        if isinstance(example, list):
+            assert message_validator(BATCH).is_valid(example)
             batch = Batch(body)
-            assert [batch.event(place).id for place in range(len(batch))]
-        elif name := event_name(one):
-            assert strict_validator(name).is_valid(one)
+            assert [batch.event(index).id for index in range(len(batch))]
+        elif name := event_name(example):
+            assert strict_validator(name).is_valid(example)
             assert decode(body).name == name
         else:
-            assert strict_validator(OUT[one["type"]]).is_valid(one)
+            assert strict_validator(OUTPUT_NAMES[example["type"]]).is_valid(example)
 
 
-def test_every_message_stands_on_the_page() -> None:
-    named = set(re.findall(r"`([a-z-]+(?:\.[a-z]+)?)`", PAGE))
-    assert {*NAMES} <= named
+def test_guide_mentions_every_message_type() -> None:
+    mentioned = set(re.findall(r"`([a-z-]+(?:\.[a-z]+)?)`", GUIDE))
+    assert {*NAMES} <= mentioned

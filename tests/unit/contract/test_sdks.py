@@ -35,64 +35,63 @@ EXTENSIONS = ("traceparent", "tracestate")
 
 
 def outputs() -> list[Output]:
-    """Return all that the service says of the story, in its trace, and the other examples."""
+    """Return the outputs of the traced example sequence, followed by the documented outputs."""
     lines = [json.dumps(event).encode() for event in EVENTS]
-    said = [*simulate.run_outputs(lines, Shard(policies.load_bundled()))]
-    assert any(one.trace and one.trace.state for one in said)
-    return [*said, *(one for ones in examples.OUTPUT_EXAMPLES.values() for one in ones)]
+    simulated = [*simulate.run_outputs(lines, Shard(policies.load_bundled()))]
+    assert any(item.trace and item.trace.state for item in simulated)
+    return [*simulated, *(item for group in examples.OUTPUT_EXAMPLES.values() for item in group)]
 
 
-def reads(event: dict[str, Any]) -> Event:
+def decode_dict(event: dict[str, Any]) -> Event:
     return decode(json.dumps(event).encode())
 
 
-def same(events: Iterable[Event]) -> None:
-    """Hold decoded events against the story, whose stamps the SDKs may write otherwise."""
-    for came, said in zip(events, EVENTS, strict=True):
-        assert came == replace(reads(said), trace=came.trace)
-        assert came.trace == reads(said).trace
+def assert_equal_to_examples(events: Iterable[Event]) -> None:
+    for decoded, original in zip(events, EVENTS, strict=True):
+        assert decoded == replace(decode_dict(original), trace=decoded.trace)
+        assert decoded.trace == decode_dict(original).trace
 
 
-def of_python(event: dict[str, Any]) -> CloudEvent:
-    attributes = {name: one for name, one in event.items() if name != "data"}
+def to_sdk_event(event: dict[str, Any]) -> CloudEvent:
+    attributes = {name: item for name, item in event.items() if name != "data"}
     attributes["time"] = datetime.fromisoformat(event["time"])
     return CloudEvent(attributes, event.get("data"))
 
 
-def test_what_the_python_sdk_writes_is_taken() -> None:
-    messages = [to_structured(of_python(event), JSONFormat()) for event in EVENTS]
-    assert {one.content_type for one in messages} == {Message("", "", b"").content_type}
-    assert all(is_valid(json.loads(one.body)) for one in messages)
-    same(decode(one.body) for one in messages)
+def test_decodes_sdk_events() -> None:
+    messages = [to_structured(to_sdk_event(event), JSONFormat()) for event in EVENTS]
+    assert {item.content_type for item in messages} == {Message("", "", b"").content_type}
+    assert all(is_valid(json.loads(item.body)) for item in messages)
+    assert_equal_to_examples(decode(item.body) for item in messages)
 
 
-def test_several_that_the_python_sdk_writes_are_a_batch() -> None:
-    """It has no batches of its own: they are the events as it writes them, in an array."""
-    written = [JSONFormat().write(of_python(event)) for event in EVENTS]
-    body = b"[" + b", ".join(written) + b"]"
+def test_decodes_a_batch_of_sdk_events() -> None:
+    """The SDK has no batch support, so the test builds the array."""
+    serialized = [JSONFormat().write(to_sdk_event(event)) for event in EVENTS]
+    body = b"[" + b", ".join(serialized) + b"]"
     assert is_batch(body)
     batch = Batch(body)
-    same(batch.event(place) for place in range(len(batch)))
+    assert_equal_to_examples(batch.event(index) for index in range(len(batch)))
 
 
-def test_the_python_sdk_reads_what_we_write() -> None:
+def test_sdk_reads_outputs() -> None:
     for output in outputs():
         message = Message("", output.routing_key, output.encode())
-        taken = RabbitMQMessage({}, message.content_type, message.body)
-        event = from_structured(taken, JSONFormat(), CloudEvent)
-        written = output.cloudevent()
+        received = RabbitMQMessage({}, message.content_type, message.body)
+        event = from_structured(received, JSONFormat(), CloudEvent)
+        serialized = output.cloudevent()
         assert event.get_specversion() == "1.0"
-        assert event.get_id() == written["id"]
+        assert event.get_id() == serialized["id"]
         assert event.get_source() == "/seatwarden"
-        assert event.get_type() == written["type"]
-        assert event.get_time() == datetime.fromisoformat(written["time"])
-        assert event.get_subject() == written.get("subject")
+        assert event.get_type() == serialized["type"]
+        assert event.get_time() == datetime.fromisoformat(serialized["time"])
+        assert event.get_subject() == serialized.get("subject")
         assert event.get_datacontenttype() == "application/json"
         assert event.get_data() == output.data()
         for name in EXTENSIONS:
-            assert event.get_extension(name) == written.get(name)
-        # Once more through it: written by the SDK it says the same.
-        again = json.loads(JSONFormat().write(event))
-        stamp = datetime.fromisoformat(again.pop("time"))
-        assert stamp == datetime.fromisoformat(written.pop("time"))
-        assert again == written
+            assert event.get_extension(name) == serialized.get(name)
+        # A round trip through the SDK changes only the timestamp's format.
+        round_trip = json.loads(JSONFormat().write(event))
+        timestamp = datetime.fromisoformat(round_trip.pop("time"))
+        assert timestamp == datetime.fromisoformat(serialized.pop("time"))
+        assert round_trip == serialized

@@ -1,4 +1,4 @@
-"""The examples go through a whole worker on the embedded broker, each at its time and address."""
+"""Run the documented examples through a worker on the in-memory broker."""
 
 from __future__ import annotations
 
@@ -17,76 +17,79 @@ from statecharts.messages.payloads import full_type
 from tests.support.schemas import strict_validator
 from tests.support.workers import START, WorkerHarness, running_worker
 
-BEGINS = from_rfc3339(examples.EVENTS[0]["time"])
+FIRST_EVENT_TIME = from_rfc3339(examples.EVENTS[0]["time"])
 NAMES = {full_type(name): name for name in OUTPUTS}
 
 
-def moved(event: dict[str, Any]) -> dict[str, Any]:
-    """Return an event of the story at a time that the house's clock has."""
-    later = from_rfc3339(event["time"]) - BEGINS
-    return {**event, "time": to_rfc3339(START + later)}
+def shift_time(event: dict[str, Any]) -> dict[str, Any]:
+    """Shift an example's time so that the sequence begins at the test clock's start."""
+    offset = from_rfc3339(event["time"]) - FIRST_EVENT_TIME
+    return {**event, "time": to_rfc3339(START + offset)}
 
 
-STORY = [moved(event) for event in examples.EVENTS]
+EVENTS = [shift_time(event) for event in examples.EVENTS]
 
 
-def key_of(event: dict[str, Any]) -> str:
+def event_routing_key(event: dict[str, Any]) -> str:
     return routing_key(event["subject"].partition("/")[0]) if "subject" in event else BROADCAST_KEY
 
 
-def check(told: list[dict[str, Any]]) -> None:
-    for event in told:
-        faults = [
+def assert_valid(outputs: list[dict[str, Any]]) -> None:
+    for event in outputs:
+        errors = [
             error.message for error in strict_validator(NAMES[event["type"]]).iter_errors(event)
         ]
-        assert faults == [], event
+        assert errors == [], event
 
 
 def without_lateness(event: dict[str, Any]) -> dict[str, Any]:
-    data = {name: one for name, one in event["data"].items() if name != "late_ms"}
+    data = {name: item for name, item in event["data"].items() if name != "late_ms"}
     return {**event, "data": data}
 
 
-async def play(house: WorkerHarness) -> None:
-    for event in STORY:
-        wait = from_rfc3339(event["time"]) - house.clock.now()
-        await house.advance(wait / SECOND)
-        await house.publish_raw(json.dumps(event).encode(), key_of(event))
-    await house.advance(1)
+async def publish_examples(harness: WorkerHarness) -> None:
+    for event in EVENTS:
+        wait = from_rfc3339(event["time"]) - harness.clock.now()
+        await harness.advance(wait / SECOND)
+        await harness.publish_raw(json.dumps(event).encode(), event_routing_key(event))
+    await harness.advance(1)
 
 
-async def test_the_story_is_answered_as_the_simulator_answers_it() -> None:
-    async with running_worker(Options(all_changes=True)) as house:
-        await play(house)
-        assert house.dead_letters() == []
-        check(house.outputs)
-        lines = [json.dumps(event).encode() for event in STORY]
+async def test_worker_and_simulator_produce_the_same_outputs() -> None:
+    async with running_worker(Options(all_changes=True)) as harness:
+        await publish_examples(harness)
+        assert harness.dead_letters() == []
+        assert_valid(harness.outputs)
+        lines = [json.dumps(event).encode() for event in EVENTS]
         simulated = [
-            one.cloudevent() for one in simulate.run_outputs(lines, Shard(policies.load_bundled()))
+            item.cloudevent()
+            for item in simulate.run_outputs(lines, Shard(policies.load_bundled()))
         ]
-        assert [*map(without_lateness, house.outputs)] == [*map(without_lateness, simulated)]
-        assert {NAMES[one["type"]] for one in house.outputs} == {
+        assert [*map(without_lateness, harness.outputs)] == [*map(without_lateness, simulated)]
+        assert {NAMES[item["type"]] for item in harness.outputs} == {
             "decision.made", "seat.changed", "turn.uncovered",
         }  # fmt: skip
 
 
-async def test_the_examples_of_a_batch_and_of_a_refused_message_go_through() -> None:
-    async with running_worker() as house:
-        later = from_rfc3339(examples.BATCH[-1]["time"]) - BEGINS
-        await house.advance(later / SECOND)
-        await house.publish_raw(
-            json.dumps([*map(moved, examples.BATCH)]).encode(), key_of(STORY[0])
+async def test_batch_and_dead_letter_examples() -> None:
+    async with running_worker() as harness:
+        offset = from_rfc3339(examples.BATCH[-1]["time"]) - FIRST_EVENT_TIME
+        await harness.advance(offset / SECOND)
+        await harness.publish_raw(
+            json.dumps([*map(shift_time, examples.BATCH)]).encode(), event_routing_key(EVENTS[0])
         )
-        assert house.outputs == []  # an action of a turn that nobody knows, and a turn that begins
+        assert harness.outputs == []  # Routine state changes are not published.
         letter = asyncapi.document()["components"]["messages"]["deadLetter"]["examples"][0]
-        await house.publish_raw(json.dumps(letter["payload"]).encode(), key_of(STORY[0]))
-        [refused] = house.outputs
-        check(house.outputs)
+        await harness.publish_raw(
+            json.dumps(letter["payload"]).encode(), event_routing_key(EVENTS[0])
+        )
+        [notice] = harness.outputs
+        assert_valid(harness.outputs)
         [example, _] = examples.OUTPUT_EXAMPLES["event.refused"]
-        assert refused["data"] == example.data()
-        [dead] = house.dead_letters()
-        assert strict_validator("dead-letter").is_valid(dict(dead.headers))
-        await house.advance(51)  # 20 s, and his time bank of 30
-        [decision] = house.payloads("decision.made")
+        assert notice["data"] == example.data()
+        [dead_letter] = harness.dead_letters()
+        assert strict_validator("dead-letter").is_valid(dict(dead_letter.headers))
+        await harness.advance(51)  # The 20 s turn plus a 30 s time bank.
+        [decision] = harness.payloads("decision.made")
         assert decision["turn_id"] == "h77-13"
-        check(house.outputs)
+        assert_valid(harness.outputs)

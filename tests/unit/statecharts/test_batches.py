@@ -1,4 +1,4 @@
-"""Batches: what is one, where its elements begin and end, and what is refused of it."""
+"""Detecting, splitting and decoding batches."""
 
 from __future__ import annotations
 
@@ -10,29 +10,29 @@ from statecharts.messages.errors import EventRejectedError, RejectionCode
 from tests.support.messages import batch, event
 
 
-def told(body: bytes) -> list[str]:
-    """The id of each event, or the code of its refusal."""
-    opened = Batch(body)
-    found = []
-    for place in range(len(opened)):
+def decode_all(body: bytes) -> list[str]:
+    """Return each element's event id, or its rejection code."""
+    parsed = Batch(body)
+    results = []
+    for index in range(len(parsed)):
         try:
-            found.append(opened.event(place).id)
-        except EventRejectedError as refusal:
-            found.append(refusal.code.value)
-    return found
+            results.append(parsed.event(index).id)
+        except EventRejectedError as error:
+            results.append(error.code.value)
+    return results
 
 
-def refusal_of(body: bytes, place: int | None = None) -> EventRejectedError:
+def expect_rejection(body: bytes, index: int | None = None) -> EventRejectedError:
     try:
-        opened = Batch(body)
-        told = None if place is None else opened.event(place)
-    except EventRejectedError as refusal:
-        return refusal
-    pytest.fail(f"taken: {told}")
+        parsed = Batch(body)
+        decoded = None if index is None else parsed.event(index)
+    except EventRejectedError as error:
+        return error
+    pytest.fail(f"not rejected: {decoded}")
 
 
 @pytest.mark.parametrize(
-    ("body", "is_one"),
+    ("body", "expected"),
     [
         (b"[]", True),
         (b" \r\n\t[1]", True),
@@ -43,12 +43,12 @@ def refusal_of(body: bytes, place: int | None = None) -> EventRejectedError:
         (b"\xef\xbb\xbf[]", False),
     ],
 )
-def test_an_array_is_a_batch_and_nothing_else_is(body: bytes, *, is_one: bool) -> None:
-    assert is_batch(body) is is_one
+def test_only_arrays_are_batches(body: bytes, *, expected: bool) -> None:
+    assert is_batch(body) is expected
 
 
-def test_events_are_read_in_their_order() -> None:
-    assert told(batch(*(event(f"e{n}") for n in range(50)))) == [f"e{n}" for n in range(50)]
+def test_order_is_preserved() -> None:
+    assert decode_all(batch(*(event(f"e{n}") for n in range(50)))) == [f"e{n}" for n in range(50)]
 
 
 @pytest.mark.parametrize(
@@ -60,11 +60,11 @@ def test_events_are_read_in_their_order() -> None:
         (b"{}", "malformed"),
         (b'"]"', "malformed"),
         (b'{"specversion": "1.0"}', "malformed"),
-        (event(type="seatwarden.unheard.of.v1"), "unknown-type"),
+        (event(type="seatwarden.no.such.v1"), "unknown-type"),
         (event(data={}), "invalid"),
         (event(note="x" * 257), "too-large"),
         (event(note=[["x" * 250] * 150] * 2), "too-large"),
-        # JSON by its grammar or not: no reader takes these, and all the others are to be taken.
+        # These make the JSON parser fail on the whole array. The other elements must survive.
         (event().replace(b'"p1"', b"NaN"), "malformed"),
         (event().replace(b'"p1"', b'"\\ud800"'), "malformed"),
         (event().replace(b"p1", b"\xff"), "malformed"),
@@ -72,19 +72,17 @@ def test_events_are_read_in_their_order() -> None:
         (b"[" * 500 + b"]" * 500, "too-large"),
     ],
 )
-def test_an_element_is_refused_alone_and_as_it_would_be_by_itself(
-    element: bytes, code: str
-) -> None:
+def test_invalid_element_is_rejected_independently(element: bytes, code: str) -> None:
     body = batch(event("before"), element, event("after"))
-    assert told(body) == ["before", code, "after"]
+    assert decode_all(body) == ["before", code, "after"]
     assert Batch(body).element(1) == element
     with pytest.raises(EventRejectedError) as alone:
         events.decode(element)
-    refused = refusal_of(body, 1)
-    assert refused.code is alone.value.code
-    assert refused.identity == alone.value.identity
-    place = "" if refused.identity.id else "element 1 of the batch (from 0): "
-    assert refused.detail == place + alone.value.detail
+    error = expect_rejection(body, 1)
+    assert error.code is alone.value.code
+    assert error.identity == alone.value.identity
+    prefix = "" if error.identity.id else "batch element at index 1: "
+    assert error.detail == prefix + alone.value.detail
 
 
 @pytest.mark.parametrize(
@@ -105,41 +103,41 @@ def test_an_element_is_refused_alone_and_as_it_would_be_by_itself(
         batch(event(), event())[:-40],
     ],
 )
-def test_what_cannot_be_told_apart_is_malformed_as_a_whole(body: bytes) -> None:
-    refused = refusal_of(body)
-    assert refused.code is RejectionCode.MALFORMED
-    assert "where one ends" in refused.detail
-    with pytest.raises(EventRejectedError, match="where one ends"):
+def test_unsplittable_batch_is_malformed(body: bytes) -> None:
+    error = expect_rejection(body)
+    assert error.code is RejectionCode.MALFORMED
+    assert "not a JSON array" in error.detail
+    with pytest.raises(EventRejectedError, match="not a JSON array"):
         split(body)
 
 
 @pytest.mark.parametrize("body", [b"[]", b" [\n] "])
-def test_a_batch_without_events_is_malformed(body: bytes) -> None:
-    assert refusal_of(body).code is RejectionCode.MALFORMED
-    assert "without events" in refusal_of(body).detail
+def test_empty_batch_is_malformed(body: bytes) -> None:
+    assert expect_rejection(body).code is RejectionCode.MALFORMED
+    assert "empty" in expect_rejection(body).detail
 
 
-def test_a_batch_has_limits_of_its_own() -> None:
+def test_batch_limits() -> None:
     for element in (b"{}", b"NaN"):
         assert len(Batch(batch(*[element] * MAX_EVENTS))) == MAX_EVENTS
-        refused = refusal_of(batch(*[element] * (MAX_EVENTS + 1)))
-        assert (refused.code, "more than 256" in refused.detail) == (RejectionCode.TOO_LARGE, True)
-    filled = batch(event(), event("e2"))
-    filled += b" " * (MAX_BYTES - len(filled))
-    assert told(filled) == ["e1", "e2"]
-    refused = refusal_of(filled + b" ")
-    assert (refused.code, str(MAX_BYTES) in refused.detail) == (RejectionCode.TOO_LARGE, True)
+        error = expect_rejection(batch(*[element] * (MAX_EVENTS + 1)))
+        assert (error.code, "more than 256" in error.detail) == (RejectionCode.TOO_LARGE, True)
+    padded = batch(event(), event("e2"))
+    padded += b" " * (MAX_BYTES - len(padded))
+    assert decode_all(padded) == ["e1", "e2"]
+    error = expect_rejection(padded + b" ")
+    assert (error.code, str(MAX_BYTES) in error.detail) == (RejectionCode.TOO_LARGE, True)
     with pytest.raises(EventRejectedError, match=str(MAX_BYTES)):
-        split(filled + b" ")
+        split(padded + b" ")
 
 
-def test_an_element_has_the_limits_of_a_message_by_itself() -> None:
+def test_element_size_limit() -> None:
     full = event("full")
     full = full[:-1] + b" " * (events.MAX_BYTES - len(full)) + b"}"
-    assert told(batch(*[full] * 10)) == ["full"] * 10
-    assert told(batch(full, full[:-1] + b" }", event())) == ["full", "too-large", "e1"]
+    assert decode_all(batch(*[full] * 10)) == ["full"] * 10
+    assert decode_all(batch(full, full[:-1] + b" }", event())) == ["full", "too-large", "e1"]
 
 
-def test_elements_are_cut_out_as_they_were_sent() -> None:
-    odd = b'{ "id" : "]}\\",[\\\\" , "a":[1, {"b": [2,3]}],\n"c": "\xc3\xa9\\u00e9" }'
-    assert split(b"\n[ " + odd + b" ,\t1 , " + event() + b"\n]\r\n") == [odd, b"1", event()]
+def test_split_preserves_original_bytes() -> None:
+    awkward = b'{ "id" : "]}\\",[\\\\" , "a":[1, {"b": [2,3]}],\n"c": "\xc3\xa9\\u00e9" }'
+    assert split(b"\n[ " + awkward + b" ,\t1 , " + event() + b"\n]\r\n") == [awkward, b"1", event()]

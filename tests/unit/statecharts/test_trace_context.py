@@ -1,4 +1,4 @@
-"""What is a trace context and what is not; and what is none never keeps an event from its seat."""
+"""Parsing W3C Trace Context. An invalid context is dropped without rejecting the event."""
 
 from __future__ import annotations
 
@@ -19,22 +19,22 @@ PARENT = f"00-{TRACE}-{SPAN}-01"
 
 
 @pytest.mark.parametrize(
-    ("told", "passed_on"),
+    ("value", "expected"),
     [
         (PARENT, PARENT),
         (f"00-{TRACE}-{SPAN}-00", f"00-{TRACE}-{SPAN}-00"),
         (f"00-{TRACE}-{SPAN}-03", f"00-{TRACE}-{SPAN}-03"),
         (f"00-{TRACE}-{SPAN}-ff", f"00-{TRACE}-{SPAN}-03"),
         (f"cc-{TRACE}-{SPAN}-01", PARENT),
-        (f"cc-{TRACE}-{SPAN}-01-what-the-future-brings", PARENT),
+        (f"cc-{TRACE}-{SPAN}-01-future-fields", PARENT),
     ],
 )
-def test_a_traceparent_is_passed_on_as_one_of_version_00(told: str, passed_on: str) -> None:
-    assert traces.parse_trace_context(told) == TraceContext(passed_on)
+def test_traceparent_is_normalized(value: str, expected: str) -> None:
+    assert traces.parse_trace_context(value) == TraceContext(expected)
 
 
 @pytest.mark.parametrize(
-    "told",
+    "value",
     [
         "",
         " ",
@@ -60,12 +60,12 @@ def test_a_traceparent_is_passed_on_as_one_of_version_00(told: str, passed_on: s
         "x" * 10_000,
     ],
 )
-def test_what_is_no_traceparent_is_left_out(told: object) -> None:
-    assert traces.parse_trace_context(told, "a=1") is None
+def test_invalid_traceparent_is_dropped(value: object) -> None:
+    assert traces.parse_trace_context(value, "a=1") is None
 
 
 @pytest.mark.parametrize(
-    ("told", "passed_on"),
+    ("value", "expected"),
     [
         ("a=1", "a=1"),
         ("rojo=00f067aa0ba902b7,congo=t61rcWkgMzE", "rojo=00f067aa0ba902b7,congo=t61rcWkgMzE"),
@@ -91,24 +91,24 @@ def test_what_is_no_traceparent_is_left_out(told: object) -> None:
         (",".join(f"k{n}={'v' * 100}" for n in range(6)), ""),
     ],
 )
-def test_a_tracestate_is_passed_on_or_left_out_as_a_whole(told: object, passed_on: str) -> None:
-    assert traces.parse_trace_context(PARENT, told) == TraceContext(PARENT, passed_on)
+def test_tracestate_is_kept_or_dropped_whole(value: object, expected: str) -> None:
+    assert traces.parse_trace_context(PARENT, value) == TraceContext(PARENT, expected)
 
 
 @given(st.text(), st.text())
-def test_whatever_text_comes_nothing_but_a_trace_context_goes_on(parent: str, state: str) -> None:
-    found = traces.parse_trace_context(parent, state)
-    assert found is None or traces.parse_trace_context(found.parent, found.state) == found
+def test_parsing_is_idempotent(parent: str, state: str) -> None:
+    context = traces.parse_trace_context(parent, state)
+    assert context is None or traces.parse_trace_context(context.parent, context.state) == context
     kept = traces.parse_trace_context(PARENT, state)
     assert kept is not None
     assert traces.parse_trace_context(PARENT, kept.state) == kept
 
 
-def test_a_message_goes_on_in_its_trace_by_another_span() -> None:
-    onward = TraceContext(PARENT, "a=1").with_span("b" * 16)
-    assert (onward.trace_id, onward.span_id, onward.state) == (TRACE, "b" * 16, "a=1")
-    assert traces.parse_trace_context(onward.parent, onward.state) == onward
-    assert onward.is_sampled
+def test_with_span_keeps_the_trace() -> None:
+    child = TraceContext(PARENT, "a=1").with_span("b" * 16)
+    assert (child.trace_id, child.span_id, child.state) == (TRACE, "b" * 16, "a=1")
+    assert traces.parse_trace_context(child.parent, child.state) == child
+    assert child.is_sampled
     assert not TraceContext(f"00-{TRACE}-{SPAN}-02").is_sampled
 
 
@@ -121,26 +121,26 @@ def message(**attributes: Any) -> bytes:
 
 
 @pytest.mark.parametrize(
-    "told", [7, None, [], {}, "x", "x" * 5000, {"a": [[[[[[[[[[[[[[[[[[1]]]]]]]]]]]]]]]]]]}]
+    "value", [7, None, [], {}, "x", "x" * 5000, {"a": [[[[[[[[[[[[[[[[[[1]]]]]]]]]]]]]]]]]]}]
 )
-def test_an_event_is_taken_whatever_it_calls_its_trace(told: object) -> None:
-    assert decode(message(traceparent=told)).trace is None
-    assert decode(message(tracestate=told)).trace is None
-    assert decode(message(traceparent=PARENT, tracestate=told)).trace == TraceContext(PARENT)
+def test_invalid_context_does_not_reject_the_event(value: object) -> None:
+    assert decode(message(traceparent=value)).trace is None
+    assert decode(message(tracestate=value)).trace is None
+    assert decode(message(traceparent=PARENT, tracestate=value)).trace == TraceContext(PARENT)
 
 
-def test_a_tracestate_may_be_longer_than_other_strings() -> None:
+def test_tracestate_is_exempt_from_the_string_limit() -> None:
     state = "a=" + "v" * 200 + ",b=" + "v" * 200
     assert decode(message(traceparent=PARENT, tracestate=state)).trace == TraceContext(
         PARENT, state
     )
-    with pytest.raises(EventRejectedError) as refused:
+    with pytest.raises(EventRejectedError) as caught:
         decode(message(another=state))
-    assert refused.value.code is RejectionCode.TOO_LARGE
+    assert caught.value.code is RejectionCode.TOO_LARGE
     assert decode(message(traceparent=PARENT)).identity.trace == TraceContext(PARENT)
 
 
-def test_who_is_refused_unread_is_told_in_his_trace() -> None:
-    with pytest.raises(EventRejectedError) as refused:
+def test_rejection_keeps_the_trace() -> None:
+    with pytest.raises(EventRejectedError) as caught:
         decode(message(traceparent=PARENT, tracestate="a=1", type="seatwarden.no.such.v1"))
-    assert refused.value.identity.trace == TraceContext(PARENT, "a=1")
+    assert caught.value.identity.trace == TraceContext(PARENT, "a=1")

@@ -20,7 +20,7 @@ TIMEOUT_SECONDS = 60  # Seconds. Only a failing test waits this long.
 class Harness(Protocol):
     """One test's broker, with fault injection."""
 
-    quiet: float
+    quiet_seconds: float
     """Seconds to wait before concluding that nothing will arrive."""
 
     async def connect(self) -> Connection: ...
@@ -43,7 +43,7 @@ class Harness(Protocol):
 
 
 class MemoryHarness:
-    quiet = 0.01
+    quiet_seconds = 0.01
 
     def __init__(self) -> None:
         self.broker = MemoryBroker()
@@ -79,7 +79,7 @@ class MemoryHarness:
 
 
 class RabbitHarness:
-    quiet = 0.1
+    quiet_seconds = 0.1
 
     def __init__(self, broker: Broker) -> None:
         self.url = broker.url
@@ -126,8 +126,8 @@ class RabbitHarness:
 class Inbox:
     """A delivery callback that collects messages."""
 
-    def __init__(self, site: Harness) -> None:
-        self._quiet = site.quiet
+    def __init__(self, harness: Harness) -> None:
+        self._quiet_seconds = harness.quiet_seconds
         self._arrived: asyncio.Queue[Delivery] = asyncio.Queue()
 
     def __call__(self, delivery: Delivery) -> None:
@@ -141,7 +141,7 @@ class Inbox:
         return [delivery.body for delivery in await self.receive(count)]
 
     async def stays_empty(self) -> bool:
-        await asyncio.sleep(self._quiet)
+        await asyncio.sleep(self._quiet_seconds)
         return self._arrived.empty()
 
 
