@@ -497,7 +497,7 @@ def _unplayed(silent: list[Decision], due: list[Decision]) -> str:
 def _unplayed_remedy(silent: list[Decision]) -> str:
     since = from_rfc3339(silent[0].event["data"]["deadline"])
     return (
-        f"{_NO_QUEUE}; `seatwarden explain --unplayed --since {to_rfc3339(since)}` lists them, and"
+        f"{_NO_QUEUE}; `seatwarden explain --unapplied --since {to_rfc3339(since)}` lists them, and"
         " with `--json` gives them as they were published, for the engines"
     )
 

@@ -78,7 +78,7 @@ class _PresenceChange(NamedTuple):
 def explain_outcome(data: Mapping[str, Any]) -> str:
     """Explain the outcome of a turn, given the `data` of its audit record."""
     entries = data["entries"]
-    index = next((n for n, one in enumerate(entries) if one["what"] == "decision"), None)
+    index = next((n for n, one in enumerate(entries) if one["kind"] == "decision"), None)
     hold = _hold(entries if index is None else entries[:index])
     if index is None:
         text = [_undecided(data), *_held(hold)]
@@ -93,7 +93,7 @@ def explain_outcome(data: Mapping[str, Any]) -> str:
             *_lateness(decision),
             *_ending(data, decision, entries[index + 1 :]),
         ]
-    moved = [one for one in entries if one["what"] == "interruption" and one["until"]]
+    moved = [one for one in entries if one["kind"] == "outage" and one["until"]]
     if moved:
         until = format_time_of_day(moved[-1]["until"])
         text.append(f"An interruption had moved his deadline to {until}, which gave him more time.")
@@ -112,7 +112,7 @@ def _decided(decision: Entry, hold: Entry | None) -> str:
 
 def _hold(entries: list[Entry]) -> Entry | None:
     """Return the change by which a storm held the decision, if one did."""
-    return next((one for one in entries if one["what"] == "change" and _is_hold(one["line"])), None)
+    return next((one for one in entries if one["kind"] == "transition" and _is_hold(one["transition_id"])), None)
 
 
 def _is_hold(line: str) -> bool:
@@ -170,7 +170,7 @@ def _by_another(data: Mapping[str, Any], decision: Entry) -> str:
     live = [digest for digest, one in known.items() if one.is_live]
     lost = next(sessions.losses(data, reversed(entries[:index])), None)
     if lost is not None:
-        named = escape_unprintable(lost["facts"]["session_id"])
+        named = escape_unprintable(lost["payload"]["session_id"])
         when = f"{format_time_of_day(lost['arrival'])}{_event_time(lost)}"
         text = f": the word that his session {named} was lost came at {when}"
     else:
@@ -203,7 +203,7 @@ def _since(data: Mapping[str, Any], last: _PresenceChange | None) -> str:
                 f"we heard it {format_duration(late)} later" if is_later else "we heard it at once"
             )
         return f"since {format_time_of_day(entry['time'])} (the gateway's stamp; {heard})"
-    ends = [one["since"] for one in data["facts"]["sessions"] if one["status"] != "gone"]
+    ends = [one["since"] for one in data["sessions"] if one["status"] != "gone"]
     if ends:
         return f"since {format_time_of_day(max(ends))}, before his turn began"
     return "since before his turn began, as the engine said"
@@ -224,7 +224,7 @@ def _ending(data: Mapping[str, Any], decision: Entry, entries: list[Entry]) -> I
     if cause.get("type") != "turn.acted":
         yield f"The turn was over at {when}: {_why(change, data)}."
         return
-    by, action = cause["facts"].get("by"), cause["facts"].get("action")
+    by, action = cause["payload"].get("by"), cause["payload"].get("action")
     what = f" ({escape_unprintable(action)})" if action else ""
     if by == "decision":
         yield f"The engine has played it{what}: it said so at {when}."
@@ -238,10 +238,10 @@ def _ending(data: Mapping[str, Any], decision: Entry, entries: list[Entry]) -> I
 def _undecided(data: Mapping[str, Any]) -> str:
     entries = data["entries"]
     nothing = "Nothing was decided for him:"
-    uncovered = next((one for one in entries if one["what"] == "uncovered"), None)
+    uncovered = next((one for one in entries if one["kind"] == "uncovered"), None)
     if uncovered is not None:
         return f"{nothing} {_UNCOVERED.get(uncovered['reason'], uncovered['reason'])}."
-    change = next((one for one in reversed(entries) if one["what"] == "change"), None)
+    change = next((one for one in reversed(entries) if one["kind"] == "transition"), None)
     if change is None:
         return f"{nothing} the policy does not cover this turn, as was told before in this hand."
     when = format_time_of_day(change["at"])
@@ -251,7 +251,7 @@ def _undecided(data: Mapping[str, Any]) -> str:
     )
     if change["trigger"] != "turn.acted" or acted is None:
         return f"{nothing} at {when}, {_why(change, data)}."
-    by, action = acted["facts"].get("by"), acted["facts"].get("action")
+    by, action = acted["payload"].get("by"), acted["payload"].get("action")
     what = f" ({escape_unprintable(action)})" if action else ""
     if by == "engine":
         return f"{nothing} the engine has closed the turn by itself{what}, at {when}."
@@ -264,7 +264,7 @@ def _undecided(data: Mapping[str, Any]) -> str:
 
 
 def _why(change: Entry, data: Mapping[str, Any]) -> str:
-    return reason(change["why"] or change["line"], data["policy"]["name"])
+    return reason(change["reason"] or change["transition_id"], data["policy"]["name"])
 
 
 def _presence_changes(
@@ -273,12 +273,12 @@ def _presence_changes(
     """Yield the initial status, unless `connected` gives it, and every change."""
     for entry in entries:
         now = entry.get("connected")
-        if now is None or entry["what"] == "decision":
+        if now is None or entry["kind"] == "decision":
             continue
-        if connected is None and entry["what"] == "change":
+        if connected is None and entry["kind"] == "transition":
             yield _PresenceChange(now, None)
             connected = now
-        elif entry["what"] == "input" and now != connected:
+        elif entry["kind"] == "event" and now != connected:
             yield _PresenceChange(now, entry)
             connected = now
 

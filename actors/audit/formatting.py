@@ -63,12 +63,12 @@ def format_turn(record: Record) -> Iterator[Line]:
     is_decided = False
     for index, entry in enumerate(entries):
         after = entries[index + 1] if index + 1 < len(entries) else {}
-        render: Renderer = _RENDERERS.get(entry["what"], _unknown)
+        render: Renderer = _RENDERERS.get(entry["kind"], _unknown)
         yield from render(entry, _Context(start, data, after, is_decided))
-        is_decided = is_decided or entry["what"] == "decision"
-    if data["left_out"]:
+        is_decided = is_decided or entry["kind"] == "decision"
+    if data["omitted_entries"]:
         yield Line(
-            f"{INDENT}({data['left_out']} more entries of the middle were counted and not kept)",
+            f"{INDENT}({data['omitted_entries']} more entries of the middle were counted and not kept)",
             "dim",
         )
     yield Line("")
@@ -90,16 +90,16 @@ class _Context(NamedTuple):
 
 def _start(entries: list[Entry], closed: str) -> int:
     """Return the instant from which the turn's time counts, or the first that is known."""
-    first = next((one for one in entries if one["what"] == "input"), None)
+    first = next((one for one in entries if one["kind"] == "event"), None)
     if first is None:
         return from_rfc3339(closed)
-    return from_rfc3339(first["reference" if first["type"] == "turn.started" else "arrival"])
+    return from_rfc3339(first["effective_time" if first["type"] == "turn.started" else "arrival"])
 
 
 def _sessions(data: Mapping[str, Any]) -> Iterator[Line]:
     """List the sessions known at the start of the turn."""
     known = sessions.at_start(data)
-    for one in data["facts"]["sessions"]:
+    for one in data["sessions"]:
         session = known[one["session"]]
         status = {"live": "live", "gone": "forgotten"}.get(one["status"], "dead")
         yield Line(
@@ -110,11 +110,11 @@ def _sessions(data: Mapping[str, Any]) -> Iterator[Line]:
 
 
 def _input(entry: Entry, context: _Context) -> Iterator[Line]:
-    words = _PHRASES.get(entry["type"], _generic)(entry["facts"], context)
+    words = _PHRASES.get(entry["type"], _generic)(entry["payload"], context)
     style = {"applied": "", "ignored": "dim"}.get(entry["verdict"], "yellow")
     name = entry["type"] or "a message that we could not take"
     yield Line(f"{context.when(entry['arrival'])}{name}{f': {words}' if words else ''}", style)
-    ours = entry["received"]
+    ours = entry["processed_at"]
     stamps = [
         f"{escape_unprintable(entry['source'])} said it {format_time_of_day(entry['time']) if entry['time'] else '?'}",
         f"broker {format_time_of_day(entry['arrival'])}",
@@ -126,7 +126,7 @@ def _input(entry: Entry, context: _Context) -> Iterator[Line]:
 def _verdict(entry: Entry, context: _Context) -> str:
     verdict, why = entry["verdict"], _why(entry, context)
     code = f" ({entry['code']})" if "code" in entry else ""
-    if verdict == "applied" and context.after.get("line") == entry["line"]:
+    if verdict == "applied" and context.after.get("transition_id") == entry["transition_id"]:
         why = None  # the change tells it
     elif verdict == "applied" and context.is_decided:
         why = "noted, but the decision is final"
@@ -135,7 +135,7 @@ def _verdict(entry: Entry, context: _Context) -> str:
 
 
 def _why(entry: Entry, context: _Context) -> str | None:
-    why: str | None = entry["why"]
+    why: str | None = entry["reason"]
     return why and reason(why, context.data["policy"]["name"])
 
 
@@ -152,7 +152,7 @@ def _change(entry: Entry, context: _Context) -> Iterator[Line]:
     change = source if stays else f"{source} -> {target}"
     yield Line(f"{context.when(entry['at'])}{change}{lasts}", "cyan")
     late = f"; noticed {format_lateness(entry['late_ms'])}" if "late_ms" in entry else ""
-    why = escape_unprintable(_why(entry, context) or entry["line"])
+    why = escape_unprintable(_why(entry, context) or entry["transition_id"])
     yield Line(
         f"{INDENT}{format_time_of_day(entry['at'])}, by {entry['trigger']}{late}: {why}", "dim"
     )
@@ -185,7 +185,7 @@ def _advice(entry: Entry, context: _Context) -> Iterator[Line]:
 def _decision(entry: Entry, context: _Context) -> Iterator[Line]:
     card = f" {escape_unprintable(entry['card'])}" if "card" in entry else ""
     yield Line(f"{context.when(entry['deadline'])}DECISION: {entry['action']}{card}", "bold red")
-    point = entry["point"]
+    point = entry["clause"]
     policy = context.data["policy"]["name"]
     if not has_text(policy):
         basis = f"of the policy {escape_unprintable(policy)}"
@@ -199,7 +199,7 @@ def _decision(entry: Entry, context: _Context) -> Iterator[Line]:
     yield Line(
         f"{INDENT}rule {entry['rule']}, {basis}; due {format_time_of_day(entry['deadline'])}, made {late}"
     )
-    yield Line(f'{INDENT}"{entry["sentence"]}"', "italic")
+    yield Line(f'{INDENT}"{entry["player_message"]}"', "italic")
     yield from _left(entry)
 
 
@@ -218,16 +218,16 @@ def _uncovered(entry: Entry, context: _Context) -> Iterator[Line]:
 
 
 def _unknown(entry: Entry, _context: _Context) -> Iterator[Line]:
-    yield Line(f"{INDENT}{escape_unprintable(entry['what'])}: of a newer version than this program")
+    yield Line(f"{INDENT}{escape_unprintable(entry['kind'])}: of a newer version than this program")
 
 
 Renderer = Callable[[Entry, _Context], Iterator[Line]]
 
 _RENDERERS: Mapping[str, Renderer] = {
-    "input": _input,
-    "change": _change,
+    "event": _input,
+    "transition": _change,
     "decision": _decision,
-    "interruption": _interruption,
+    "outage": _interruption,
     "advice": _advice,
     "uncovered": _uncovered,
 }

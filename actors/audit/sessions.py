@@ -38,7 +38,7 @@ class Session(NamedTuple):
 
 def names(entries: Iterable[Entry]) -> dict[str, str]:
     """Return the ids of the sessions that the words of a turn name, by their digests."""
-    told = (one["facts"]["session_id"] for one in entries if "session_id" in one.get("facts", {}))
+    told = (one["payload"]["session_id"] for one in entries if "session_id" in one.get("payload", {}))
     return {session_digest(digest64(name)): name for name in told}
 
 
@@ -51,7 +51,7 @@ def at_start(data: Mapping[str, Any]) -> dict[str, Session]:
             one["since"],
             None if one["status"] == "gone" else one["status"] == "live",
         )
-        for one in data["facts"]["sessions"]
+        for one in data["sessions"]
     }
 
 
@@ -59,7 +59,7 @@ def after(data: Mapping[str, Any], entries: Iterable[Entry]) -> dict[str, Sessio
     """Return how they were after some of the turn's entries, by digest."""
     known = at_start(data)
     for entry in entries:
-        if entry["what"] == "input" and entry["verdict"] == "applied":
+        if entry["kind"] == "event" and entry["verdict"] == "applied":
             _hear(known, entry, data["player_id"])
     return known
 
@@ -68,10 +68,10 @@ def losses(data: Mapping[str, Any], entries: Iterable[Entry]) -> Iterator[Entry]
     """Yield the words that a session of the player was lost, though he was connected by another."""
     for entry in entries:
         if (
-            entry["what"] == "input"
+            entry["kind"] == "event"
             and entry["type"] == "player.disconnected"
             and entry["verdict"] == "applied"
-            and entry["facts"]["player_id"] == data["player_id"]
+            and entry["payload"]["player_id"] == data["player_id"]
             and entry.get("connected")
         ):
             yield entry
@@ -84,7 +84,7 @@ def listed(sessions: Iterable[Session]) -> str:
 
 
 def _hear(known: dict[str, Session], entry: Entry, player: str) -> None:
-    facts, stamp = entry["facts"], entry["reference"]
+    facts, stamp = entry["payload"], entry["effective_time"]
     if entry["type"] == "gateway.reset":
         for digest, one in known.items():
             if one.is_live and one.source in (None, facts["gateway"]):

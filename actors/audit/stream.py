@@ -231,18 +231,18 @@ def _turn(event: Event) -> tuple[str, str]:
 
 def _uses_default_policy(entries: list[dict[str, Any]]) -> bool:
     starts = (
-        one for one in entries if one["what"] == "input" and one["line"] in _START_TRANSITIONS
+        one for one in entries if one["kind"] == "event" and one["transition_id"] in _START_TRANSITIONS
     )
-    return any("policy" not in start["facts"] for start in starts)
+    return any("policy" not in start["payload"] for start in starts)
 
 
 def _ending(entries: list[Event]) -> Ending | None:
     """Return how a turn was closed after its decision; None if it was not, or without one."""
     is_decided = False
     for before, entry in pairwise([{}, *entries]):
-        is_decided = is_decided or entry["what"] == "decision"
-        if is_decided and entry["what"] == "change" and entry["to"] == "idle":
+        is_decided = is_decided or entry["kind"] == "decision"
+        if is_decided and entry["kind"] == "transition" and entry["to"] == "idle":
             acted = before.get("type") == "turn.acted"
-            by = before["facts"].get("by", "player") if acted else entry["trigger"]
+            by = before["payload"].get("by", "player") if acted else entry["trigger"]
             return Ending(by, entry["at"])
     return None

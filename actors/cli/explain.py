@@ -47,7 +47,7 @@ def explain(
     unplayed: Annotated[
         bool,
         typer.Option(
-            "--unplayed", help="Of a time's decisions those that no engine has said it has played."
+            "--unapplied", help="Of a time's decisions those that no engine has said it has played."
         ),
     ] = False,
     moved: Annotated[
@@ -127,9 +127,9 @@ def _usage_error(
             " decisions of a time: --since STAMP, --until STAMP"
         )
     if unplayed and moved:
-        return "--unplayed is of decisions, --moved of deadlines: one of the two"
+        return "--unapplied is of decisions, --moved of deadlines: one of the two"
     if (unplayed or moved) and not lists:
-        named = "--unplayed" if unplayed else "--moved"
+        named = "--unapplied" if unplayed else "--moved"
         return f"{named} lists all of a time: leave out --turn and --table"
     return None
 

@@ -34,7 +34,7 @@ NO_RECORD: Json = {
 }
 UNSUPPORTED_RECORD = "This record cannot be explained. A newer version may have written it."
 _SUMMARY_FIELDS = ("action", "rule", "late_ms")
-_RULE_FIELDS = (*_SUMMARY_FIELDS, "card", "basis", "point", "sentence", "deadline")
+_RULE_FIELDS = (*_SUMMARY_FIELDS, "card", "basis", "clause", "player_message", "deadline")
 
 
 async def find_turns(monitor: Monitor, text: str, limit: int, before: Position | None) -> Json:
@@ -119,7 +119,7 @@ def describe_record(data: Record) -> Json:
         policy = (data["policy"]["name"], data["policy"]["digest"])
         return description | {
             "answer": explain_outcome(data),
-            "whose": decision and attribution(*policy, decision["basis"], decision["point"]),
+            "whose": decision and attribution(*policy, decision["basis"], decision["clause"]),
             "is_published": is_published(*policy),
             "sessions": _sessions(data),
         }
@@ -163,7 +163,7 @@ def _next_cursor(result: SearchResult, omitted: Sequence[Match]) -> Position | N
 
 
 def _decision(data: Record) -> Record | None:
-    return next((entry for entry in data["entries"] if entry["what"] == "decision"), None)
+    return next((entry for entry in data["entries"] if entry["kind"] == "decision"), None)
 
 
 def _sessions(data: Record) -> list[Json]:
@@ -171,7 +171,7 @@ def _sessions(data: Record) -> list[Json]:
 
     The record stores digests. A session's id is known only if an event in the turn contains it.
     """
-    ids = [entry.get("facts", {}).get("session_id") for entry in data["entries"]]
+    ids = [entry.get("payload", {}).get("session_id") for entry in data["entries"]]
     by_digest = {f"{digest64(session_id):016x}": session_id for session_id in ids if session_id}
     return [
         {
@@ -180,5 +180,5 @@ def _sessions(data: Record) -> list[Json]:
             "status": session["status"],
             "since": session["since"],
         }
-        for session in data["facts"]["sessions"]
+        for session in data["sessions"]
     ]

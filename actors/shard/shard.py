@@ -188,7 +188,7 @@ class Shard:
             outputs.extend(self._storms_after(heard))
         if len(self.internal_errors) > failed:
             raise EventRejectedError(
-                RejectionCode.FAILED, "a fault of ours kept us from taking it", event.identity
+                RejectionCode.FAILED, "the event could not be processed because of an internal error", event.identity
             )
         if event.seat is not None and reasons[0] is not None:
             return EventResult(Verdict.IGNORED, outputs, reasons[0])

@@ -110,10 +110,10 @@ def dump_metadata(picture: ShardSnapshot) -> dict[str, Any]:
     """Return the shard's own facts, fit for JSON."""
     return {
         "resets": picture.resets,
-        "interruptions": picture.outages,
+        "outages": picture.outages,
         "seq_floor": picture.seq_floor,
-        "swept": picture.last_sweep,
-        "mark": picture.watermark,
+        "last_sweep": picture.last_sweep,
+        "watermark": picture.watermark,
         "storms": picture.storms,
     }
 
@@ -128,10 +128,10 @@ def load_metadata(
         seats,
         tables,
         tuple(SessionReset(*reset) for reset in plain["resets"]),
-        tuple(Outage(*one) for one in plain["interruptions"]),
+        tuple(Outage(*one) for one in plain["outages"]),
         plain["seq_floor"],
-        plain["swept"],
-        plain["mark"],
+        plain["last_sweep"],
+        plain["watermark"],
         tuple(Storm(*storm) for storm in plain["storms"]),
     )
 

@@ -112,7 +112,7 @@ def _of_step(trace: TraceContext, seat: Seat, cause: Cause, outcome: Outcome) ->
     trigger = heard.event.name if heard else cause.name  # type: ignore[union-attr]
     waited = (end - start) // MILLISECOND
     return Span(
-        f"{'step' if heard else 'due'} {trigger}",
+        f"{'step' if heard else 'timer'} {trigger}",
         trace,
         outputs[0].span_id if outputs else None,
         start,
@@ -124,7 +124,7 @@ def _of_step(trace: TraceContext, seat: Seat, cause: Cause, outcome: Outcome) ->
             "trigger": trigger,
             "event_id": heard.event.id if heard else None,
             "verdict": "ignored" if isinstance(line, Ignored) else "applied",
-            "line": line.id,
+            "transition": line.id,
             "from": seat.state,
             "to": outcome.seat.state,
             "waited_ms": waited if heard else None,
@@ -164,12 +164,12 @@ def _of_refusal(
         "code": refusal.code,
     }
     end = max(arrival, taken)
-    return Span("step refused", trace, notice.span_id, arrival, end, attributes)
+    return Span("step rejected", trace, notice.span_id, arrival, end, attributes)
 
 
 def _of_output(trace: TraceContext, output: Output) -> Span:
     return Span(
-        f"tell {output.name}", trace, output.span_id, output.at, output.at, {}, is_consumer=False
+        f"publish {output.name}", trace, output.span_id, output.at, output.at, {}, is_consumer=False
     )
 
 

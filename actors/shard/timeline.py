@@ -39,8 +39,8 @@ KIND = "seatwarden.timeline"
 CONTENT_TYPE = "application/cloudevents-batch+json"
 MAX_BYTES = 4 * 1024 * 1024
 """Larger batches are split. RabbitMQ 4 accepts up to 16 MiB by default."""
-FIELDS = {"table_id", "seat", "hand_id", "turn_id", "player_id", "policy", "facts", "entries",
-          "left_out"}  # fmt: skip
+FIELDS = {"table_id", "seat", "hand_id", "turn_id", "player_id", "policy", "sessions", "entries",
+          "omitted_entries"}  # fmt: skip
 
 _WHY = {line.id: line.description for line in (*TABLE, ABANDONED)}
 
@@ -78,9 +78,9 @@ class Timeline(NamedTuple):
                 "turn_id": story.turn_id,
                 "player_id": story.player_id,
                 "policy": {"name": name, "digest": digest},
-                "facts": {"sessions": [_session(item) for item in story.sessions]},
+                "sessions": [_session(item) for item in story.sessions],
                 "entries": [_WRITERS[type(entry)](entry) for entry in story.entries],
-                "left_out": story.omitted,
+                "omitted_entries": story.omitted,
             },
         }
 
@@ -123,7 +123,7 @@ def parse_records(delivery: Delivery) -> list[dict[str, Any]]:
 def entry_count(record: Mapping[str, Any]) -> int:
     """Return the number of entries in a record, including omitted ones."""
     data = record["data"]
-    return len(data["entries"]) + int(data["left_out"])
+    return len(data["entries"]) + int(data["omitted_entries"])
 
 
 def session_digest(id_: int) -> str:
@@ -142,17 +142,17 @@ def _session(item: InitialSession) -> dict[str, Any]:
 
 def _input(entry: EventEntry) -> dict[str, Any]:
     record: dict[str, Any] = {
-        "what": "input",
+        "kind": "event",
         "type": entry.name,
         "id": entry.id,
         "source": entry.source,
         "time": _stamp(entry.timestamp),
         "arrival": to_rfc3339(entry.arrival),
-        "received": _stamp(entry.processed_at),
-        "reference": to_rfc3339(entry.effective_time),
+        "processed_at": _stamp(entry.processed_at),
+        "effective_time": to_rfc3339(entry.effective_time),
         "verdict": entry.verdict,
-        "line": entry.transition,
-        "why": entry.reason or _WHY.get(entry.transition or ""),
+        "transition_id": entry.transition,
+        "reason": entry.reason or _WHY.get(entry.transition or ""),
     }
     if entry.code is not None:
         record["code"] = entry.code
@@ -162,19 +162,19 @@ def _input(entry: EventEntry) -> dict[str, Any]:
         name: [*value] if isinstance(value, tuple) else value
         for name, value in entry.payload.items()
     }
-    return {**record, "facts": facts}
+    return {**record, "payload": facts}
 
 
 def _change(entry: TransitionEntry) -> dict[str, Any]:
     record: dict[str, Any] = {
-        "what": "change",
+        "kind": "transition",
         "at": to_rfc3339(entry.at),
         "from": str(entry.source),
         "to": str(entry.target),
         "trigger": str(entry.trigger),
         "until": _stamp(entry.until),
-        "line": entry.transition,
-        "why": _WHY.get(entry.transition),
+        "transition_id": entry.transition,
+        "reason": _WHY.get(entry.transition),
         "connected": entry.connected,
     }
     if entry.budget_left_ms is not None:
@@ -183,14 +183,14 @@ def _change(entry: TransitionEntry) -> dict[str, Any]:
         return record
     return {
         **record,
-        "noticed": to_rfc3339(entry.processed_at),
+        "processed_at": to_rfc3339(entry.processed_at),
         "late_ms": _late(entry.at, entry.processed_at),
     }
 
 
 def _moved(entry: OutageEntry) -> dict[str, Any]:
     return {
-        "what": "interruption",
+        "kind": "outage",
         "at": to_rfc3339(entry.at),
         "start": _stamp(entry.start),
         "end": _stamp(entry.end),
@@ -202,15 +202,15 @@ def _decision(entry: DecisionEntry) -> dict[str, Any]:
     rule = Rule(entry.rule)
     ground = RATIONALES[rule]
     return {
-        "what": "decision",
+        "kind": "decision",
         "action": str(entry.action),
         **({} if entry.card is None else {"card": entry.card}),
         "rule": str(entry.rule),
         "basis": str(entry.basis),
-        "point": ground.source,
-        "sentence": explain_to_player(rule, Action(entry.action)),
+        "clause": ground.source,
+        "player_message": explain_to_player(rule, Action(entry.action)),
         "deadline": to_rfc3339(entry.at),
-        "noticed": to_rfc3339(entry.processed_at),
+        "processed_at": to_rfc3339(entry.processed_at),
         "late_ms": _late(entry.at, entry.processed_at),
         "connected": entry.connected,
         **({} if entry.budget_left_ms is None else {"budget_left_ms": entry.budget_left_ms}),
@@ -219,11 +219,11 @@ def _decision(entry: DecisionEntry) -> dict[str, Any]:
 
 
 def _advised(entry: AdviceEntry) -> dict[str, Any]:
-    return {"what": "advice", **entry._asdict(), "at": to_rfc3339(entry.at)}
+    return {"kind": "advice", **entry._asdict(), "at": to_rfc3339(entry.at)}
 
 
 def _uncovered(entry: UncoveredEntry) -> dict[str, Any]:
-    return {"what": "uncovered", "at": to_rfc3339(entry.at), "reason": entry.reason}
+    return {"kind": "uncovered", "at": to_rfc3339(entry.at), "reason": entry.reason}
 
 
 _WRITERS: Mapping[type[Entry], Callable[[Any], dict[str, Any]]] = {

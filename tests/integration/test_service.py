@@ -146,7 +146,7 @@ async def test_decision_refers_to_the_exported_span(broker: Broker, engine: Engi
             )
             assert await service.stop() == 0
     spans = {span.name: span for span in spans_of(received)}
-    start, deadline = spans["step turn.started"], spans["due deadline"]
+    start, deadline = spans["step turn.started"], spans["timer deadline"]
     assert decision["traceparent"] == f"00-{trace_id}-{deadline.span_id.hex()}-01"
     assert decision["tracestate"] == "a=1"
     assert deadline.trace_id.hex() == trace_id

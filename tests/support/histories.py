@@ -135,7 +135,7 @@ def play(*told: TimedEvent) -> ShardDriver:
 
 def entries_of(entries: Iterable[dict[str, Any]], what: str) -> list[dict[str, Any]]:
     """Return the entries of one kind."""
-    return [one for one in entries if one["what"] == what]
+    return [one for one in entries if one["kind"] == what]
 
 
 FOLDED = (

@@ -65,13 +65,13 @@ def transitions_taken(data: Record) -> Iterator[tuple[str, int | None]]:
     """
     entries = data["entries"]
     for index, entry in enumerate(entries):
-        if not (transition := entry.get("line")):
+        if not (transition := entry.get("transition_id")):
             continue
-        if entry["what"] == "change":
+        if entry["kind"] == "transition":
             yield transition, entry.get("late_ms")
         elif entry.get("verdict") == "applied":
-            effects = takewhile(lambda later: later["what"] != "input", entries[index + 1 :])
-            changes = [effect["line"] for effect in effects if effect["what"] == "change"]
+            effects = takewhile(lambda later: later["kind"] != "event", entries[index + 1 :])
+            changes = [effect["transition_id"] for effect in effects if effect["kind"] == "transition"]
             if transition not in changes:
                 yield transition, None
 
@@ -138,7 +138,7 @@ class HourlyStats:
             if current[transition] > previous[transition]:
                 bucket.transitions[transition] += 1
                 bucket.late_transitions[transition] += (late_ms or 0) > LATE_MS
-        changes = [entry for entry in data["entries"] if entry["what"] == "change"]
+        changes = [entry for entry in data["entries"] if entry["kind"] == "transition"]
         if changes and changes[-1]["to"] == State.AUTO_ACTION:
             self._counted[turn_key(data)] = current
             _trim(self._counted, MAX_TRACKED_TURNS)

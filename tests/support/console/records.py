@@ -30,9 +30,9 @@ def record_turn(*entries: histories.TimedEvent, policy: str | None = None) -> Js
 
 
 def stub_record(turn_id: str, entries: int = 1) -> dict[str, Any]:
-    entry = {"what": "uncovered", "at": "2026-03-01T12:00:00Z", "reason": "format"}
+    entry = {"kind": "uncovered", "at": "2026-03-01T12:00:00Z", "reason": "format"}
     data = {
         "table_id": "t1", "seat": 1, "hand_id": "h1", "turn_id": turn_id, "player_id": "p1",
-        "policy": {}, "facts": {"sessions": []}, "entries": [entry] * entries, "left_out": 0,
+        "policy": {}, "sessions": [], "entries": [entry] * entries, "omitted_entries": 0,
     }  # fmt: skip
     return {"id": f"{turn_id}-{entries}", "type": TYPE, "time": entry["at"], "data": data}

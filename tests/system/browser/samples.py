@@ -260,9 +260,9 @@ def hostile() -> Dataset:
     chosen = {"reason", "name", "why", "sentence", "point", "rule", "trigger", "code", "digest"}
     _poison(data.record, texts, ids | chosen)
     for entry in data.record["entries"]:
-        if entry["what"] == "input":
+        if entry["kind"] == "event":
             entry["type"] = next(texts)
-            entry["facts"][next(texts)] = next(texts)
+            entry["payload"][next(texts)] = next(texts)
     data.letters = [
         _poison(copy.deepcopy(item), texts, {"code", "what", "do", "detail", "body", "source"})
         for item in data.letters

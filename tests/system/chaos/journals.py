@@ -52,12 +52,12 @@ class Journals(NamedTuple):
         found, known, alive, mark = [], set[tuple[int, int]](), 0, 0
         for place, entry in enumerate(self.shards[shard]):
             facts = entry.plain["facts"]
-            told = {(start, end) for start, end in facts["interruptions"]}
+            told = {(start, end) for start, end in facts["outages"]}
             found += [
                 Noticed(place, Outage(max(start, alive), end), max(start, alive, mark))
                 for start, end in told - known
             ]
-            known, alive, mark = told, entry.alive, facts["mark"]
+            known, alive, mark = told, entry.alive, facts["watermark"]
         return found
 
     def places(self, shard: int) -> dict[str, int]:

@@ -61,7 +61,7 @@ async def test_decisions_of_which_no_engine_says_a_word_are_a_fault() -> None:
         " from 2026-03-01T20:15:20.000000Z to 2026-03-01T20:15:20.000000Z"
     )
     assert "bound to seatwarden.decisions (`decision.made.#`" in finding.remedy
-    assert "`seatwarden explain --unplayed --since 2026-03-01T20:15:20" in finding.remedy
+    assert "`seatwarden explain --unapplied --since 2026-03-01T20:15:20" in finding.remedy
 
 
 async def test_a_few_of_them_are_a_warning() -> None:

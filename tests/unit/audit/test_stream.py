@@ -235,7 +235,7 @@ def test_json_has_each_as_it_was_published(audit: list[DecisionMade]) -> None:
 
 
 def test_those_that_were_not_played_can_be_had_alone(audit: list[DecisionMade]) -> None:
-    result = call("--json", "--unplayed", *SINCE)
+    result = call("--json", "--unapplied", *SINCE)
     [told] = map(json.loads, result.stdout.splitlines())
     assert told["id"] == audit[1].id()
 
@@ -245,7 +245,7 @@ def test_a_time_without_decisions_is_status_1_with_what_to_check() -> None:
     result = call("--since", to_rfc3339(LATER + 1))
     assert result.exit_code == 1
     assert "no decisions of that time; to check: that the times have their offset" in result.stderr
-    played = call("--unplayed", *SINCE, "--until", to_rfc3339(LATER))
+    played = call("--unapplied", *SINCE, "--until", to_rfc3339(LATER))
     assert played.exit_code == 1
     assert "no decisions of that time, and all 1 were played" in played.stderr
 
@@ -283,11 +283,11 @@ def test_moved_deadlines_are_told_with_the_number_of_tables(
         (["--turn", "u", "--amqp", "http://x"], "SEATWARDEN_AMQP_URL"),
         (["--turn", "u", "--amqp", "amqp://127.0.0.1:1/"], "127.0.0.1:1"),
         (["--table", "t", "--moved"], "--moved lists all of a time: leave out --turn"),
-        ([*SINCE, "--moved", "--unplayed"], "one of the two"),
+        ([*SINCE, "--moved", "--unapplied"], "one of the two"),
         (["--hand", "h", *SINCE], "--table T with or without --hand H"),
         (["--until", "tomorrow"], "--until: must be an RFC 3339 stamp"),
         ([*SINCE, "--until", to_rfc3339(START)], "--until: must be later than --since"),
-        (["--turn", "u", "--unplayed"], "leave out --turn and --table"),
+        (["--turn", "u", "--unapplied"], "leave out --turn and --table"),
     ],
 )
 def test_unusable_input_is_status_2(arguments: list[str], expected: str) -> None:

@@ -46,7 +46,7 @@ def test_decisions_are_deduplicated_and_expire() -> None:
 def test_late_transitions_are_counted() -> None:
     stats = HourlyStats(0)
     entries = [
-        {"what": "change", "line": "grace-over", "late_ms": late, "to": "idle"}
+        {"kind": "transition", "transition_id": "grace-over", "late_ms": late, "to": "idle"}
         for late in (0, 1_001)
     ]
     data = {"table_id": "t", "seat": 1, "turn_id": "u", "entries": entries}
@@ -63,16 +63,16 @@ def test_decisions_before_the_start_are_ignored() -> None:
 
 def test_input_and_its_state_change_count_as_one_transition() -> None:
     entries = [
-        {"what": "input", "line": "a", "verdict": "applied"},
-        {"what": "change", "line": "a"},
-        {"what": "input", "line": "b", "verdict": "ignored"},
-        {"what": "input", "line": "c", "verdict": "applied"},
-        {"what": "input", "line": None, "verdict": "refused"},
-        {"what": "decision", "rule": "r"},
-        {"what": "change", "line": "d", "late_ms": 3},
-        {"what": "input", "line": "f", "verdict": "applied"},
-        {"what": "change", "line": "e"},
-        {"what": "change", "line": "f"},
+        {"kind": "event", "transition_id": "a", "verdict": "applied"},
+        {"kind": "transition", "transition_id": "a"},
+        {"kind": "event", "transition_id": "b", "verdict": "ignored"},
+        {"kind": "event", "transition_id": "c", "verdict": "applied"},
+        {"kind": "event", "transition_id": None, "verdict": "refused"},
+        {"kind": "decision", "rule": "r"},
+        {"kind": "transition", "transition_id": "d", "late_ms": 3},
+        {"kind": "event", "transition_id": "f", "verdict": "applied"},
+        {"kind": "transition", "transition_id": "e"},
+        {"kind": "transition", "transition_id": "f"},
     ]
     assert [*transitions_taken({"entries": entries})] == [
         ("a", None), ("c", None), ("d", 3), ("e", None), ("f", None),

@@ -49,7 +49,7 @@ from tests.support.histories import (
 
 
 def changes(entries: list[dict[str, Any]]) -> list[str]:
-    return [one["to"] for one in entries_of(entries, "change")]
+    return [one["to"] for one in entries_of(entries, "transition")]
 
 
 def test_a_decided_turn_is_told_when_decided_and_once_more_when_the_engine_closes_it() -> None:
@@ -84,46 +84,46 @@ def test_entries_stand_in_the_order_in_which_they_applied() -> None:
 
 
 def test_an_input_has_three_stamps_a_verdict_and_facts() -> None:
-    lost = entries_of(play(*FOLDED).entries, "input")[1]
+    lost = entries_of(play(*FOLDED).entries, "event")[1]
     assert lost == {
-        "what": "input",
+        "kind": "event",
         "type": "player.disconnected",
         "id": "g1-884",
         "source": "/gateways/eu-1",
         "time": "2026-03-01T20:15:07.000000Z",
         "arrival": "2026-03-01T20:15:07.040000Z",
-        "received": "2026-03-01T20:15:07.042000Z",
-        "reference": "2026-03-01T20:15:07.000000Z",
+        "processed_at": "2026-03-01T20:15:07.042000Z",
+        "effective_time": "2026-03-01T20:15:07.000000Z",
         "verdict": "applied",
-        "line": "presence-recorded:acting:player.disconnected",
-        "why": "who is connected counts at the turn end, not before",
+        "transition_id": "presence-recorded:acting:player.disconnected",
+        "reason": "who is connected counts at the turn end, not before",
         "connected": False,
-        "facts": {**SESSION, "reason": "ping-timeout"},
+        "payload": {**SESSION, "reason": "ping-timeout"},
     }
 
 
 def test_the_start_tells_the_money_and_what_was_known_of_the_player() -> None:
     record = play(*FOLDED).records[-1]
     start = record["data"]["entries"][0]
-    assert start["facts"] == {**TURN, "kind": "betting", "time_bank_seconds": 0}
-    (known,) = record["data"]["facts"]["sessions"]
+    assert start["payload"] == {**TURN, "kind": "betting", "time_bank_seconds": 0}
+    (known,) = record["data"]["sessions"]
     assert known["status"] == "live"
     assert known["since"] == "2026-03-01T20:14:50.000000Z"
 
 
 def test_a_change_by_a_deadline_tells_the_row_and_how_late_it_was_noticed() -> None:
-    buffer = entries_of(play(*FOLDED).entries, "change")[1]
-    assert buffer["line"] == "buffer-begins:acting"
-    assert buffer["why"].startswith("I.ii.B")
+    buffer = entries_of(play(*FOLDED).entries, "transition")[1]
+    assert buffer["transition_id"] == "buffer-begins:acting"
+    assert buffer["reason"].startswith("I.ii.B")
     assert buffer["until"] == "2026-03-01T20:15:23.250000Z"
-    assert buffer["noticed"] == "2026-03-01T20:15:20.253000Z"
+    assert buffer["processed_at"] == "2026-03-01T20:15:20.253000Z"
     assert buffer["late_ms"] == 3
 
 
 def test_a_decision_tells_rule_point_and_sentence() -> None:
     (decision,) = entries_of(play(*FOLDED).entries, "decision")
-    assert (decision["rule"], decision["point"]) == ("grace-expired", "I.ii.B")
-    assert "you were folded" in decision["sentence"]
+    assert (decision["rule"], decision["clause"]) == ("grace-expired", "I.ii.B")
+    assert "you were folded" in decision["player_message"]
     assert decision["late_ms"] == 3
 
 
@@ -143,7 +143,7 @@ def test_a_discard_tells_the_choice_and_no_other_card() -> None:
         TimedEvent("card.chosen", 5, {"hand_id": "h78", "card": "Jh"}),
     )
     text = json.dumps(told.records)
-    assert [one["verdict"] for one in entries_of(told.entries, "input")] == [
+    assert [one["verdict"] for one in entries_of(told.entries, "event")] == [
         "applied", "applied", "refused", "applied",
     ]  # fmt: skip
     (decision,) = entries_of(told.entries, "decision")
@@ -155,15 +155,15 @@ def test_a_repeated_event_is_told_as_ignored() -> None:
     lost = FOLDED[2]
     again = TimedEvent(lost.name, 7, lost.data, 9, id=lost.id, source=lost.source)
     told = play(*FOLDED[:3], again, *FOLDED[3:])
-    words = [one for one in entries_of(told.entries, "input") if one["id"] == "g1-884"]
+    words = [one for one in entries_of(told.entries, "event") if one["id"] == "g1-884"]
     assert [one["verdict"] for one in words] == ["applied", "ignored"]
-    assert words[1]["why"] == "a word as new or newer about that session is known already"
+    assert words[1]["reason"] == "a word as new or newer about that session is known already"
 
 
 def test_a_repeated_end_of_another_hand_is_told_as_known() -> None:
     over = TimedEvent("hand.ended", 3, {"hand_id": "h76"}, subject="t1")
     told = play(TimedEvent("turn.started", 0, TURN), over, over)
-    assert [(one["verdict"], one["why"]) for one in entries_of(told.entries, "input")[1:]] == [
+    assert [(one["verdict"], one["reason"]) for one in entries_of(told.entries, "event")[1:]] == [
         ("ignored", "no turn of that hand is open in this seat"),
         ("ignored", "known already"),
     ]
@@ -172,10 +172,10 @@ def test_a_repeated_end_of_another_hand_is_told_as_known() -> None:
 def test_a_refused_event_is_told_with_its_code() -> None:
     other = {**TURN, "turn_id": "h77-13", "policy": "nobody's"}
     told = play(TimedEvent("turn.started", 0, TURN), TimedEvent("turn.started", 1, other))
-    refused = entries_of(told.entries, "input")[1]
+    refused = entries_of(told.entries, "event")[1]
     assert (refused["verdict"], refused["code"]) == ("refused", "invalid")
-    assert "nobody's" in refused["why"]
-    assert refused["facts"] == {"hand_id": "h77", "turn_id": "h77-13"}
+    assert "nobody's" in refused["reason"]
+    assert refused["payload"] == {"hand_id": "h77", "turn_id": "h77-13"}
 
 
 def test_a_message_that_is_no_event_is_told_where_it_names_a_seat_with_a_turn() -> None:
@@ -196,10 +196,10 @@ def test_a_message_that_is_no_event_is_told_where_it_names_a_seat_with_a_turn() 
         refusal = EventRejectedError(refused.value.code, refused.value.detail, identity)
         played.shard.record_rejection(refusal, START + 5 * SECOND)
         played.control.record_rejection(refusal, START + 5 * SECOND)
-    _, noted = entries_of(played.fail_over().finish().entries, "input")
+    _, noted = entries_of(played.fail_over().finish().entries, "event")
     assert (noted["type"], noted["time"], noted["code"]) == (None, None, "invalid")
-    assert noted["received"] == "2026-03-01T20:15:05.000000Z"
-    assert noted["facts"] == {"hand_id": "h77", "turn_id": "h77-12"}
+    assert noted["processed_at"] == "2026-03-01T20:15:05.000000Z"
+    assert noted["payload"] == {"hand_id": "h77", "turn_id": "h77-12"}
     lines = [line.text for line in told_lines(played.records[-1])]
     assert "   +5.000  a message that we could not take: hand_id h77, turn_id h77-12" in lines
 
@@ -217,9 +217,9 @@ def test_an_interruption_is_told_with_the_new_deadline() -> None:
     played = ShardDriver().send(TimedEvent("turn.started", 0, TURN))
     for shard in (played.shard, played.control):
         shard.apply_outage(Outage(START + 15 * SECOND, START + 40 * SECOND), START + 37 * SECOND)
-    (moved,) = entries_of(played.finish().entries, "interruption")
+    (moved,) = entries_of(played.finish().entries, "outage")
     assert moved == {
-        "what": "interruption",
+        "kind": "outage",
         "at": "2026-03-01T20:15:37.000000Z",
         "start": "2026-03-01T20:15:15.000000Z",
         "end": "2026-03-01T20:15:40.000000Z",
@@ -232,7 +232,7 @@ def test_an_interruption_known_before_moves_a_deadline_that_begins_in_it() -> No
     for shard in (played.shard, played.control):
         shard.apply_outage(Outage(START + 15 * SECOND, START + 40 * SECOND), START + 37 * SECOND)
     (moved,) = entries_of(
-        played.send(TimedEvent("turn.started", 0, TURN, 38)).finish().entries, "interruption"
+        played.send(TimedEvent("turn.started", 0, TURN, 38)).finish().entries, "outage"
     )
     assert moved["start"] == "2026-03-01T20:15:15.000000Z"
 
@@ -246,7 +246,7 @@ def test_an_uncovered_turn_is_told_at_its_start(again: bool) -> None:
     notices = [one for one in told.outputs if isinstance(one, TurnUncovered)]
     assert len(notices) == 1
     assert [one["data"]["turn_id"] for one in told.records] == ["h77-12", "h77-13"][: 1 + again]
-    assert [one["what"] for one in told.records[0]["data"]["entries"]] == ["input", "uncovered"]
+    assert [one["kind"] for one in told.records[0]["data"]["entries"]] == ["event", "uncovered"]
 
 
 def test_a_turn_that_another_cancels_is_told_and_the_other_begins_with_its_start() -> None:
@@ -256,10 +256,10 @@ def test_a_turn_that_another_cancels_is_told_and_the_other_begins_with_its_start
     )
     (cancelled,) = told.records
     assert cancelled["data"]["turn_id"] == "h77-12"
-    assert cancelled["data"]["entries"][-1]["line"] == "turn-superseded:acting"
+    assert cancelled["data"]["entries"][-1]["transition_id"] == "turn-superseded:acting"
     told.finish()
     assert told.records[-1]["data"]["turn_id"] == "h77-13"
-    assert told.entries[0]["facts"]["to_call"] == 100
+    assert told.entries[0]["payload"]["to_call"] == 100
     assert changes(told.entries)[0] == "acting"
 
 
@@ -271,7 +271,7 @@ def test_two_hundred_repeats_leave_the_beginning_the_changes_and_the_end() -> No
     assert len(told.entries) == MAX_ENTRIES
     assert entry_count(told.records[-1]) == len(plain.entries) + 200
     assert told.entries[0] == plain.entries[0]
-    assert entries_of(told.entries, "change") == entries_of(plain.entries, "change")
+    assert entries_of(told.entries, "transition") == entries_of(plain.entries, "transition")
     assert entries_of(told.entries, "decision") == entries_of(plain.entries, "decision")
     assert told.entries[-1]["to"] == "idle"
 
@@ -343,11 +343,11 @@ def test_a_turn_that_a_fault_of_ours_closes_is_told() -> None:
     with patch.object(machine, "step", fails):
         played.send(TimedEvent("card.chosen", 8, {"hand_id": "h77", "card": "Kd"}))
     (record,) = played.finish(internal_errors=1).records
-    assert [one["what"] for one in record["data"]["entries"][-3:]] == [
-        "input", "uncovered", "change",
+    assert [one["kind"] for one in record["data"]["entries"][-3:]] == [
+        "event", "uncovered", "transition",
     ]  # fmt: skip
     assert record["data"]["entries"][-3]["code"] == "failed"
-    assert record["data"]["entries"][-1]["why"] == "a fault of ours"
+    assert record["data"]["entries"][-1]["reason"] == "a fault of ours"
 
 
 def test_a_fault_in_telling_costs_the_story_and_no_decision() -> None:

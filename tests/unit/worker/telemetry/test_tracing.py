@@ -117,12 +117,12 @@ async def test_each_step_has_a_span_whose_id_the_messages_name() -> None:
     assert attributes.pop("waited_ms") == 0
     assert attributes == {
         "table": "t1", "seat": 1, "turn": "u1", "trigger": "turn.started", "event_id": "e0",
-        "verdict": "applied", "line": "turn-begins", "from": "idle", "to": "acting",
+        "verdict": "applied", "transition": "turn-begins", "from": "idle", "to": "acting",
     }  # fmt: skip
     loss = spans["step player.disconnected"]
     assert (ids(loss)[0], parent(loss)) == ("b" * 32, "2" * 16)
     assert links(loss) == [ids(start)]
-    due = [span for span in await collector.spans() if span.name == "due deadline"]
+    due = [span for span in await collector.spans() if span.name == "timer deadline"]
     assert [told(span)["to"] for span in due] == ["buffer", "disconnection_grace", "auto_action"]
     for span in due:
         assert (ids(span)[0], parent(span)) == ids(start)
@@ -179,7 +179,7 @@ async def test_a_successor_goes_on_in_the_trace() -> None:
         await house.worker.ready.wait()
         await house.advance(45)
     start = (await first.named())["step turn.started"]
-    due = [span for span in await second.spans() if span.name == "due deadline"]
+    due = [span for span in await second.spans() if span.name == "timer deadline"]
     assert [(ids(span)[0], parent(span)) for span in due] == [ids(start)] * 3
     assert {link for span in due for link in links(span)} == {("b" * 32, "2" * 16)}
 
@@ -198,8 +198,8 @@ async def test_what_never_came_to_a_seat_has_a_span_too() -> None:
     assert [(span.name, told(span)["verdict"]) for span in steps] == [
         ("step hand.ended", "applied"),
         ("step hand.ended", "ignored"),
-        ("step refused", "refused"),
-        ("step refused", "refused"),
+        ("step rejected", "refused"),
+        ("step rejected", "refused"),
     ]
     assert [told(span)["code"] for span in steps[2:]] == ["unknown-type", "no-decision-to-make"]
     named = [f"00-{'-'.join(ids(span))}-01" for span in steps[2:]]
@@ -375,7 +375,7 @@ async def test_a_collector_gets_the_spans_by_the_librarys_own_variables() -> Non
             await a_fold(house)
     assert {(path, header) for path, header, _ in received} == {("/v1/traces", f"Bearer {SECRET}")}
     spans = spans_of(received)
-    assert {"step turn.started", "due deadline", "commit"} <= {span.name for span in spans}
+    assert {"step turn.started", "timer deadline", "commit"} <= {span.name for span in spans}
     assert SECRET not in str(spans)
     assert log.calls == []
 
