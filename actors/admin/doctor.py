@@ -68,7 +68,7 @@ _ALONE = "if it dies or hangs, nothing is decided until it is started again"
 _START_ANOTHER = "start a second one, on another machine"
 _NO_QUEUE = (
     f"see that the engines' queue is bound to {DECISIONS} (`decision.made.#`; if none is, the"
-    " workers' logs say `no queue takes our decisions`), that an engine reads it, and that it says"
+    " workers' logs say `decision_unroutable`), that an engine reads it, and that it says"
     " `turn.acted`"
 )
 _SEE_LOG = "see the broker's log"
@@ -428,7 +428,7 @@ async def check_decisions(connection: Connection, context: CheckContext) -> list
             f"none in the last {LOOKBACK_MINUTES} minutes that is"
             f" older than {ENGINE_TIMEOUT // SECOND} s, so"
             f" whether a queue of yours is bound to {DECISIONS} cannot be seen; if none is, the"
-            " workers' logs say `no queue takes our decisions`"
+            " workers' logs say `decision_unroutable`"
         )
         return [Finding("decisions", Level.OK, nothing)]
     if not silent:

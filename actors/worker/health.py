@@ -110,7 +110,7 @@ async def serve_health(
 ) -> AsyncIterator[None]:
     """Serve a worker's health endpoints for the duration of the context, then close `listener`."""
     host, port = listener.getsockname()[:2]
-    log.info("answers /live, /ready and /metrics", host=host, port=port)
+    log.info("health_listening", host=host, port=port)
     worker.metrics.build.info({"version": version("seatwarden")})
     monitors = (_poll_backlog(worker), _measure_loop_lag(worker.metrics.loop_lag))
     # Idle connections count towards uvicorn's limit. With a limit, a client could make /live fail
@@ -136,9 +136,9 @@ def _health_app(worker: Worker) -> Starlette:
             "shards": [
                 {
                     "shard": problem.shard,
-                    "standing": problem.state.value,
+                    "state": problem.state.value,
                     "since": to_rfc3339(problem.since),
-                    "fault": problem.error,
+                    "error": problem.error,
                 }
                 for problem in readiness.unready_shards
             ],

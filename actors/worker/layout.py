@@ -15,7 +15,7 @@ from actors.shard.snapshots import ShardSnapshot
 from actors.worker.journal import Record, initialize_journal
 
 KIND = "seatwarden.layout"
-ACTIVE = "in force"
+ACTIVE = "active"
 PREPARED = "prepared"
 ORPHANED_QUEUE = (
     f"there is a queue {{queue}}, but no layout in the stream {LAYOUT}: that was deleted, or the"

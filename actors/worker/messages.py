@@ -11,7 +11,7 @@ from statecharts.messages import batches, events
 from statecharts.messages.errors import EventRejectedError
 from statecharts.messages.outputs import Output, SeatChanged
 
-REROUTED = "seatwarden-moved"
+REROUTED = "seatwarden-rerouted"
 """Header of an event that was moved: it is moved once."""
 REDRIVEN = "seatwarden-redriven"
 """Header of an event that comes from the dead letters: how often it has been there."""

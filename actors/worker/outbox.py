@@ -181,7 +181,7 @@ class Outbox:
             if message.routing_key.startswith(_A_DECISION):
                 self._figures.unrouted.inc()
                 self._log.error(
-                    "no queue takes our decisions: bind one to the exchange",
+                    "decision_unroutable",
                     exchange=DECISIONS,
                     key=message.routing_key,
                 )
@@ -194,9 +194,9 @@ class Outbox:
         tries = self._refused[number] = self._refused.get(number, 0) + 1
         self._is_refused.set()
         if tries == 1:
-            self._log.warning("a message of ours is not taken", key=key, by=where)
+            self._log.warning("publish_failed", key=key, by=where)
         if tries >= MAX_ATTEMPTS or len(self._refused) > MAX_RETRYING:
-            self._log.error("a message given up: it is not taken", key=key, by=where)
+            self._log.error("message_dropped", key=key, by=where)
             self._figures.dropped.inc()
             self._forget(number)
 

@@ -93,7 +93,7 @@ class DeliveryProcessor:
         noticed = max((one.end for one in self.shard.outages), default=0)
         if self.arrivals.has_stepped_back:
             self.arrivals.has_stepped_back = False
-            self._log.error("a clock has stepped back: ours, the broker's, or an earlier owner's")
+            self._log.error("clock_stepped_back")
             self.last_heartbeat = min(since, arrival)
             since = min(since, arrival - self._settle)
         elif arrival - since <= self._settle or arrival <= noticed:
@@ -102,7 +102,7 @@ class DeliveryProcessor:
         self._count(self._figures.outages)
         outputs = self.shard.apply_outage(interruption, now)
         self._log.warning(
-            "interrupted: deadlines from start on have moved to end",
+            "outage_detected",
             start=to_rfc3339(interruption.start),
             end=to_rfc3339(interruption.end),
             moved=len(outputs),
@@ -153,7 +153,7 @@ class DeliveryProcessor:
         """Refuse a delivery that has ended its owners again and again, unread."""
         self._cover(self._key(delivery))
         self.events += 1
-        self._log.error("parked: a message that has ended its workers again and again")
+        self._log.error("poison_message_dead_lettered")
         return self._failed(delivery, now)
 
     def split_poison_batch(self, delivery: Delivery, now: int) -> list[Message]:
@@ -163,7 +163,7 @@ class DeliveryProcessor:
         """
         self._cover(self._key(delivery))
         self.events += 1
-        self._log.error("taken apart: a batch that has ended its workers again and again")
+        self._log.error("poison_batch_split")
         try:
             elements = split(delivery.body)
         except EventRejectedError as refusal:
@@ -310,7 +310,7 @@ class DeliveryProcessor:
         if event.source not in self._ahead and len(self._ahead) < MAX_SKEW_WARNINGS:
             self._ahead.add(event.source)
             seconds = round((event.timestamp - arrival) / SECOND, 1)
-            self._log.warning("a sender's clock is ahead", source=event.source, seconds=seconds)
+            self._log.warning("publisher_clock_ahead", source=event.source, seconds=seconds)
 
     def _failed(self, delivery: Delivery, now: int) -> list[Message]:
         refusal = EventRejectedError(RejectionCode.FAILED, "a fault of ours kept us from taking it")
@@ -357,7 +357,7 @@ class DeliveryProcessor:
         """Return the messages that publish what is told."""
         for fault in self.shard.internal_errors:
             self._count(self._figures.internal_errors)
-            self._log.error("a fault of ours; the seat is as it was", exc_info=fault)
+            self._log.error("internal_error", exc_info=fault)
         self.shard.internal_errors.clear()
         for output in outputs:
             if isinstance(output, DecisionMade):

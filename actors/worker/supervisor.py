@@ -46,9 +46,9 @@ REBALANCE_CHECKS = 2
 class OwnershipState(StrEnum):
     """A worker's ownership state for one shard."""
 
-    INACTIVE = "away"
-    STANDBY = "standing by"
-    ACQUIRING = "taking over"
+    INACTIVE = "inactive"
+    STANDBY = "standby"
+    ACQUIRING = "acquiring"
     LIVE = "live"
     FAILING = "failing"
 
@@ -76,7 +76,7 @@ class ShardSupervisor:
         shard: The shard number.
         queue: The name of the shard's queue.
         journal: The name of the shard's journal stream.
-        changed: Called after `standing` is updated.
+        changed: Called after `state` is updated.
     """
 
     def __init__(
@@ -85,7 +85,7 @@ class ShardSupervisor:
         self.shard = shard
         self.state = OwnershipState.INACTIVE
         self.since = work.clock.now()
-        """When `standing` last changed, in microseconds since the epoch."""
+        """When `state` last changed, in microseconds since the epoch."""
         self.error = ""
         """The last error, cleared when the shard becomes live."""
         self._log = work.log.bind(shard=shard)
@@ -195,7 +195,7 @@ class ShardSupervisor:
         except LeaseLostError as lost:
             self._lost_last_lease = True
             losses.labels(lost.reason).inc()
-            self._log.warning("lease lost", reason=str(lost))
+            self._log.warning("lease_lost", reason=str(lost))
             return LOSS_RETRY_SECONDS * random.uniform(0.5, 1)  # noqa: S311 - jitter
         except JournalError as error:
             self._journal_unreadable = True
@@ -211,25 +211,25 @@ class ShardSupervisor:
             losses.labels(Reason.BROKER).inc()
             return self._fail(str(error))
         except Exception as error:  # noqa: BLE001 - a bug must not stop the other shards
-            self._log.error("a fault of ours ended the lease", exc_info=error)
+            self._log.error("lease_internal_error", exc_info=error)
             losses.labels(Reason.FAULT).inc()
             return self._fail("a fault of ours; the log has it")
         finally:
             self._lease = None
             await journal.close()
-        self._log.info("handed over")
+        self._log.info("shard_released")
         return 0
 
     def _on_live(self) -> None:
         if self.state is not OwnershipState.LIVE:
             self._lost_last_lease = self._journal_unreadable = False
             self.error = ""
-            self._log.info("owns the shard")
+            self._log.info("shard_acquired")
             self._set_state(OwnershipState.LIVE)
 
     def _fail(self, fault: str) -> float:
         self.error = fault
-        self._log.error("cannot serve the shard", reason=fault)
+        self._log.error("shard_failed", reason=fault)
         self._set_state(OwnershipState.FAILING)
         return ERROR_RETRY_SECONDS
 

@@ -146,7 +146,7 @@ class Worker:
                     raise WorkerAbortedError(f"told to stop, but not done: {error}") from None
                 pause = self._delay * random.uniform(0.5, 1.0)  # noqa: S311 - jitter
                 self._delay = min(max(FIRST_DELAY, 2 * self._delay), MAX_DELAY)
-                event = "cannot reach the broker" if connection is None else "connection lost"
+                event = "connect_failed" if connection is None else "connection_lost"
                 self._log.warning(event, reason=str(error), again_in=round(pause, 2))
             finally:
                 self.supervisors, self._connection = [], None
@@ -249,7 +249,7 @@ class Worker:
             self.ready.set()
             self._unready_since, self._delay = None, 0.0
         elif self._unready_since is None:
-            self._log.info("not ready")
+            self._log.info("not_ready")
             self.ready.clear()
             self._since = self._clock.now()
             self._unready_since = asyncio.get_running_loop().time()
@@ -273,7 +273,7 @@ class Worker:
             self._unready_reason = "the broker takes no messages: it is short of memory or disk"
             self._log.warning(self._unready_reason)
         else:
-            self._log.info("the broker takes messages again")
+            self._log.info("connection_unblocked")
         self._update_readiness()
 
     async def _enforce_stop_timeout(self, stop: asyncio.Event) -> None:

@@ -4,7 +4,7 @@ groups:
   - name: seatwarden
     rules:
       - alert: NobodyWorks
-        expr: sum(seatwarden_shards{standing="live"}) == 0 or absent(seatwarden_shards)
+        expr: sum(seatwarden_shards{state="live"}) == 0 or absent(seatwarden_shards)
         for: 30s
         labels: {severity: page}
         annotations:
@@ -12,7 +12,7 @@ groups:
           runbook: deploy/README.md#nobodyworks
 
       - alert: ShardsUnserved
-        expr: max(sum by (instance) (seatwarden_shards)) > sum(seatwarden_shards{standing="live"})
+        expr: max(sum by (instance) (seatwarden_shards)) > sum(seatwarden_shards{state="live"})
         for: 1m
         labels: {severity: page}
         annotations:

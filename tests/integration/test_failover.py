@@ -51,7 +51,7 @@ async def read_until(outputs: AbstractQueueIterator, **fields: str) -> list[dict
 
 async def test_standby_decides_a_turn_that_the_killed_owner_opened(broker: Broker) -> None:
     async with Service(broker.url, SETTINGS) as owner:
-        await owner.wait_for("owns the shard")
+        await owner.wait_for("shard_acquired")
         async with (
             Service(broker.url, SETTINGS) as standby,
             await aio_pika.connect(broker.url) as connection,
@@ -67,7 +67,7 @@ async def test_standby_decides_a_turn_that_the_killed_owner_opened(broker: Broke
                 await publish(exchange, "turn.started", TURN)
                 # An output proves that the turn is in the journal.
                 events = await read_until(outputs, turn_id="h1-1")
-                assert not standby.logged("owns the shard")
+                assert not standby.logged("shard_acquired")
 
                 owner.kill()
 

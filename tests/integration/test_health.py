@@ -29,7 +29,7 @@ async def test_it_tells_how_it_is_before_while_and_after_its_broker_is_away(own_
         await asyncio.to_thread(own_node.restart)
         seen = len(service.log_lines())
         service.start()
-        listening = "answers /live, /ready and /metrics"
+        listening = "health_listening"
         port = (await service.wait_for(listening, after=seen))["port"]
         ready = await until(port, "/ready", lambda answer: answer.status == 200)
         assert ready.json == {**ready.json, "ready": True, "reason": "", "shards": []}
@@ -37,8 +37,8 @@ async def test_it_tells_how_it_is_before_while_and_after_its_broker_is_away(own_
 
         page = await until(port, "/metrics", knows_backlogs)
         assert page.value("seatwarden_ready") == 1
-        assert page.value("seatwarden_shards", standing="live") == 2
-        assert page.value("seatwarden_events_total", type="unread", verdict="refused") == 1
+        assert page.value("seatwarden_shards", state="live") == 2
+        assert page.value("seatwarden_events_total", type="undecoded", verdict="refused") == 1
         assert page.value("seatwarden_rejected_events_total", code="invalid") == 1
         assert page.value("seatwarden_journal_bytes_total") > 0
 
@@ -52,7 +52,7 @@ async def test_it_tells_how_it_is_before_while_and_after_its_broker_is_away(own_
             port, "/metrics", lambda answer: answer.value("seatwarden_connected") == 0
         )
         assert page.value("seatwarden_ready") == 0
-        assert page.value("seatwarden_shards", standing="live") == 0
+        assert page.value("seatwarden_shards", state="live") == 0
         assert page.value("seatwarden_leases_lost_total", reason="connection") == 2
         assert page.value("seatwarden_rejected_events_total", code="invalid") == 1, "it is kept"
 
@@ -61,7 +61,7 @@ async def test_it_tells_how_it_is_before_while_and_after_its_broker_is_away(own_
         assert again.json["since"] > away.json["since"]
         page = await http_request(port, "/metrics")
         assert page.value("seatwarden_connected") == 1
-        assert page.value("seatwarden_shards", standing="live") == 2
+        assert page.value("seatwarden_shards", state="live") == 2
         assert page.value("seatwarden_restore_seconds_count") >= 4
         assert await service.stop() == 0
 

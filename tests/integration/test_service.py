@@ -81,8 +81,8 @@ async def test_reconnects_and_handles_signals(broker: Broker, loop: str) -> None
             await service.wait_for("ready")
 
             await proxy.refuse()
-            await service.wait_for("connection lost")
-            await service.wait_for("cannot reach the broker")
+            await service.wait_for("connection_lost")
+            await service.wait_for("connect_failed")
             seen = len(service.log_lines())
             await proxy.restore()
             await service.wait_for("ready", after=seen)

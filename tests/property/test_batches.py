@@ -190,7 +190,7 @@ def test_a_batch_is_its_events_one_by_one(groups: list[Group], stamps: bool) -> 
         owner.tick()
     assert together.output() == alone.output()
     assert together.picture() == alone.picture()
-    known = ("unread", "known")
+    known = ("undecoded", "duplicate")
     assert _without(counts(together.figures.events), known) == _without(
         counts(alone.figures.events), known
     )

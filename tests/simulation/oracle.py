@@ -196,7 +196,7 @@ class Oracle:
     def _new_keys(self, book: Book) -> Iterator[str]:
         """Yield the keys that each record covers; some carry older ones, too, before their own."""
         for record, new in zip(book.records, book.covers, strict=True):
-            yield from record["covered"][len(record["covered"]) - new :]
+            yield from record["dedup_keys"][len(record["dedup_keys"]) - new :]
 
     def _check_order(self, queue: str, book: Book, arrived: list[Arrived]) -> None:
         """Messages take effect in the order of the queue."""

@@ -73,13 +73,13 @@ class ShardState:
             seat = snapshots.load_seat(row, self._policies).value
             self._remove_seat(seat.table_id, seat.number)
             self.by_state[seat.state][seat.table_id, seat.number] = seat
-        for table_id, number in record["seats_gone"]:
+        for table_id, number in record["removed_seats"]:
             self._remove_seat(table_id, number)
         for table_id, table in map(snapshots.load_table, record["tables"]):
             self.tables[table_id] = table.value
-        for table_id in record["tables_gone"]:
+        for table_id in record["removed_tables"]:
             self.tables.pop(table_id, None)
-        self._facts = snapshots.load_metadata(record["facts"], {}, {})
+        self._facts = snapshots.load_metadata(record["metadata"], {}, {})
         self.owner = Owner(*record["owner"]) if record["owner"] else None
         self.last_heartbeat = record["last_heartbeat"]
 
@@ -190,7 +190,7 @@ class JournalFollower:
     async def _load_before(self, connection: Connection, record: CommittedRecord) -> ShardState:
         """Replay the earlier records that, together with `record`, make up a complete state."""
         state = ShardState(self.shard, self._policies)
-        since = records.parse(record.body)["complete_from"]
+        since = records.parse(record.body)["restore_offset"]
         if since is None or since >= record.first:
             return state
         fence, oldest = FencingFilter(proven=True), None

@@ -193,7 +193,7 @@ async def _restore(
 ) -> RestoredState:
     builder = _StateBuilder()
     newest = records.parse(last.body)
-    since = newest["complete_from"]
+    since = newest["restore_offset"]
     if since is not None and since < last.first:
         counting = FencingFilter(proven=True)
         async with streams.read_range(connection, stream, since, last.first) as read:
@@ -228,12 +228,12 @@ class _StateBuilder:
         """Merge the record at offset `at`."""
         seats = {snapshots.dumped_seat_key(seat): seat for seat in plain["seats"]}
         tables = {table[0]: table for table in plain["tables"]}
-        gone = [(table_id, number) for table_id, number in plain["seats_gone"]]
+        gone = [(table_id, number) for table_id, number in plain["removed_seats"]]
         self._seats.update(seats)
         self._tables.update(tables)
         for seat in gone:
             self._seats.pop(seat, None)
-        for table in plain["tables_gone"]:
+        for table in plain["removed_tables"]:
             self._tables.pop(table, None)
         self._policies.update(plain["policies"])
         outbox = [records.load_outbox_entry(entry) for entry in plain["outbox"]]
@@ -242,11 +242,11 @@ class _StateBuilder:
             self._outbox.popleft()
         if plain["all_keys"]:
             self._covered = []
-        self._covered = [*self._covered, *plain["covered"]][-plain["keep"] :]
+        self._covered = [*self._covered, *plain["dedup_keys"]][-plain["dedup_window"] :]
         self.checkpoint.register(
             at,
             [*seats, *tables],
-            [*gone, *plain["tables_gone"]],
+            [*gone, *plain["removed_tables"]],
             outbox[-1].number if outbox else 0,
             plain["sent_through"],
             all_keys=plain["all_keys"],
@@ -264,12 +264,12 @@ class _StateBuilder:
                 await asyncio.sleep(0)
         tables = dict(snapshots.load_table(table) for table in self._tables.values())
         return Record(
-            snapshots.load_metadata(last["facts"], seats, tables),
+            snapshots.load_metadata(last["metadata"], seats, tables),
             tuple(self._outbox),
             last["sent_through"],
             tuple(self._covered),
-            last["keep"],
+            last["dedup_window"],
             last["last_heartbeat"],
-            last["trying"],
+            last["attempts"],
             Owner(*last["owner"]) if last["owner"] else None,
         )

@@ -23,7 +23,7 @@ from actors.shard.snapshots import SeatKey, ShardSnapshot
 from statecharts.model.seat import SnapshotError
 from statecharts.policies.policy import Policies, Policy
 
-VERSION = 4
+VERSION = 5
 """The format of a record, including its seat snapshots. Other versions are rejected."""
 
 MAX_PART_BYTES = 1 << 20
@@ -158,28 +158,28 @@ def encode(record: Record, complete_from: int | None, *, all_keys: bool) -> byte
     in_use = {turn.policy.digest: turn.policy for turn in turns}
     plain = {
         "version": VERSION,
-        "complete_from": complete_from,
+        "restore_offset": complete_from,
         "owner": record.owner,
         "last_heartbeat": record.last_heartbeat,
-        "facts": snapshots.dump_metadata(snapshot),
+        "metadata": snapshots.dump_metadata(snapshot),
         "seats": [snapshots.dump_seat(known) for known in seats],
-        "seats_gone": [key for key, known in snapshot.seats.items() if known is None],
+        "removed_seats": [key for key, known in snapshot.seats.items() if known is None],
         "tables": [
             snapshots.dump_table(table_id, known)
             for table_id, known in snapshot.tables.items()
             if known is not None
         ],
-        "tables_gone": [table_id for table_id, known in snapshot.tables.items() if known is None],
+        "removed_tables": [table_id for table_id, known in snapshot.tables.items() if known is None],
         "policies": {
             digest: policy.model_dump(mode="json", exclude_defaults=True)
             for digest, policy in in_use.items()
         },
         "outbox": [_dump_outbox_entry(outgoing) for outgoing in record.outbox],
         "sent_through": record.sent_through,
-        "covered": record.dedup_keys,
+        "dedup_keys": record.dedup_keys,
         "all_keys": all_keys,
-        "keep": record.dedup_window,
-        "trying": record.attempts,
+        "dedup_window": record.dedup_window,
+        "attempts": record.attempts,
     }
     return pydantic_core.to_json(plain)
 

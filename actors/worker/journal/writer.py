@@ -53,10 +53,10 @@ T = TypeVar("T")
 class LeaseLossReason(StrEnum):
     """Why a shard is not ours any more."""
 
-    FENCED = "taken-over"
-    BROKER_TIMEOUT = "no-answer"
-    WRITE_REJECTED = "not-taken"
-    EXPIRED = "no-commits"
+    FENCED = "fenced"
+    BROKER_TIMEOUT = "broker-timeout"
+    WRITE_REJECTED = "write-rejected"
+    EXPIRED = "expired"
 
 
 class LeaseLostError(Exception):

@@ -24,7 +24,7 @@ from actors.worker.journal import LeaseLossReason
 from statecharts.messages.errors import RejectionCode
 
 NAMESPACE = "seatwarden"
-UNDECODED = "unread"
+UNDECODED = "undecoded"
 """The `type` label of an event that was not decoded."""
 
 LATENESS_BUCKETS = (0.002, 0.005, 0.01, 0.02, 0.05, 0.1, 0.2, 0.5, 1, 2, 5, 10, 30, 60)
@@ -36,11 +36,11 @@ BATCH_SIZE_BUCKETS = (1, 2, 4, 8, 16, 32, 64, 128, 256, 512, 1024, 4096)
 class SkipReason(StrEnum):
     """Values of the `verdict` label for deliveries that did not reach the shard."""
 
-    DUPLICATE = "known"
+    DUPLICATE = "duplicate"
     """A redelivery that is already in the journal."""
-    REROUTED = "moved"
+    REROUTED = "rerouted"
     """Republished to the correct slot."""
-    SPLIT = "apart"
+    SPLIT = "split"
     """A suspected poison batch whose events were republished individually."""
 
 
@@ -50,7 +50,7 @@ class Reason(StrEnum):
     CONNECTION = "connection"
     JOURNAL = "journal"
     BROKER = "broker"
-    FAULT = "fault"
+    FAULT = "internal-error"
 
 
 class Metrics:
@@ -69,17 +69,17 @@ class Metrics:
     def _declare_counters(self) -> None:
         counter = partial(Counter, namespace=NAMESPACE, registry=self.registry)
         self.events = counter("events", "Events processed", ["type", "verdict"])
-        self.rejections = counter("refusals", "Events rejected", ["code"])
+        self.rejections = counter("rejected_events", "Events rejected", ["code"])
         self.decisions = counter("decisions", "Decisions made", ["rule", "action", "policy"])
         self.uncovered = counter("uncovered_turns", "Turns left to the engine", ["reason"])
         self.leases_lost = counter("leases_lost", "Leases lost, excluding handovers", ["reason"])
         self.storms = counter("storms", "Mass disconnects detected")
-        self.outages = counter("interruptions", "Outages, which postpone deadlines")
+        self.outages = counter("outages", "Outages, which postpone deadlines")
         self.redeliveries = counter("redeliveries", "Messages redelivered by the broker")
         self.batches = counter("batches", "Batch messages accepted")
         self.unrouted = counter("unrouted_decisions", "Decisions that matched no queue")
         self.dropped = counter("dropped_messages", "Messages dropped after failed publishes")
-        self.internal_errors = counter("faults", "Unexpected exceptions while processing messages")
+        self.internal_errors = counter("internal_errors", "Unexpected exceptions while processing messages")
         self.misrouted = counter("misrouted_messages", "Events applied on the wrong shard")
         self.unreadable_ticks = counter("unreadable_ticks", "Ticks that could not be decoded")
         self.rejected_timestamps = counter(
@@ -120,7 +120,7 @@ class Metrics:
         """Declare the gauges, which `actors.worker.health` keeps up to date."""
         gauge = partial(Gauge, namespace=NAMESPACE, registry=self.registry)
         self.seats = gauge("seats", "Seats in memory", ["state"])
-        self.shards = gauge("shards", "Shards by ownership state", ["standing"])
+        self.shards = gauge("shards", "Shards by ownership state", ["state"])
         self.backlog = gauge("backlog_messages", "Messages waiting for an owned shard", ["shard"])
         self.unconfirmed = gauge(
             "unconfirmed_messages", "Outbox messages without a publisher confirm"

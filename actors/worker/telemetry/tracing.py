@@ -99,7 +99,7 @@ class OtlpExporter:
         except Exception as fault:  # noqa: BLE001 - a trace must not cost a decision
             if not self._has_failed:
                 self._has_failed = True
-                self._log.error("a fault of ours: spans are lost; told once", exc_info=fault)
+                self._log.error("tracing_internal_error", exc_info=fault)
 
     async def stop(self) -> None:
         """Have the last spans sent; who is still at it after `STOP_SECONDS` is left alone."""
@@ -115,7 +115,7 @@ class OtlpExporter:
             async with asyncio.timeout(STOP_SECONDS):
                 await done.wait()
         except TimeoutError:
-            self._log.warning("the last spans were not taken in time")
+            self._log.warning("span_flush_timed_out")
 
     def _step(self, span: Span) -> SpanContext:
         self._ids.next = None if span.id is None else int(span.id, 16)
@@ -167,7 +167,7 @@ class ExportWarningHandler(logging.Handler):
         is_of_sending = record.name.startswith(f"{LIBRARY}.exporter.")
         reason = record.getMessage() if is_of_sending else str(record.msg)
         self._log.warning(
-            "spans are not exported as they should be; the work goes on, this is told once",
+            "span_export_failed",
             by=record.name,
             reason=_PASSWORD.sub("//***@", reason),
         )

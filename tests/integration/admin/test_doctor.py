@@ -210,7 +210,7 @@ async def test_a_journal_without_its_first_record_is_a_fault(broker: Broker) -> 
     assert "--recreate-journals" in fault.remedy
     await delete(broker, journal)
     async with Service(broker.url) as service:
-        await service.wait_for("owns the shard")
+        await service.wait_for("shard_acquired")
         [lost] = await check("workers", broker, Options(shards=2))
         assert (lost.level, lost.message) == (
             Level.ERROR,

@@ -178,7 +178,7 @@ async def test_failed_login(planted: Secured, environment: dict[str, str]) -> No
     url = planted.url(user=f"guest:{ENCODED}")
     more = {"SEATWARDEN_RECONNECT_TIMEOUT_SECONDS": "1", "SEATWARDEN_LOG_LEVEL": "debug"}
     async with running(url, {**environment, **more}) as worker:
-        entry = await worker.wait_for("cannot reach the broker")
+        entry = await worker.wait_for("connect_failed")
         assert "wrong user name or password" in entry["reason"]
         assert await worker.wait_for_exit() == 1
 
@@ -222,7 +222,7 @@ async def test_crash_output(
     }  # fmt: skip
     async with running(url, {**environment, **more}) as worker:
         if crash == SURVIVED:
-            await worker.wait_for("a fault of ours ended the lease", TIMEOUT)
+            await worker.wait_for("lease_internal_error", TIMEOUT)
             worker.kill()
         else:
             assert await worker.wait_for_exit(TIMEOUT)

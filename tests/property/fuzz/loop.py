@@ -107,7 +107,7 @@ class Houses:
         left = [one for one in house.broker.messages(QUEUE) if one.kind != TICK_TYPE]
         if left:
             raise FoundError(f"{len(left)} messages are left in the queue: {left[0].body[:80]!r}")
-        if errors := house.worker.counts["faults"]:
+        if errors := house.worker.counts["internal_errors"]:
             raise FoundError(f"{errors} internal errors")
         codes = Counter(str(one.headers["code"]) for one in house.dead_letters()[before:])
         if RejectionCode.FAILED in codes:

@@ -85,7 +85,7 @@ class _Consumer:
 
 def _kinds(message: Message) -> set[str]:
     if message.kind == RECORD:
-        return {"write"} if b'"covered":[]' in message.body else {"write", "record"}
+        return {"write"} if b'"dedup_keys":[]' in message.body else {"write", "record"}
     if message.kind == MARKER:
         return {"marker"}
     if message.kind == ticks.TICK_TYPE:

@@ -137,10 +137,10 @@ def _owned_shards(worker: Service) -> set[int]:
     shards: set[int] = set()
     for line in worker.log_lines():
         match line.get("event"):
-            case "owns the shard":
+            case "shard_acquired":
                 shards.add(line["shard"])
-            case "handed over" | "lease lost" | "cannot serve the shard":
+            case "shard_released" | "lease_lost" | "shard_failed":
                 shards.discard(line["shard"])
-            case "starting" | "connection lost":
+            case "starting" | "connection_lost":
                 shards.clear()
     return shards

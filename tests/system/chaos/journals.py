@@ -51,7 +51,7 @@ class Journals(NamedTuple):
         """Return the interruptions of a shard as they were noticed, not merged yet."""
         found, known, alive, mark = [], set[tuple[int, int]](), 0, 0
         for place, entry in enumerate(self.shards[shard]):
-            facts = entry.plain["facts"]
+            facts = entry.plain["metadata"]
             told = {(start, end) for start, end in facts["outages"]}
             found += [
                 Noticed(place, Outage(max(start, alive), end), max(start, alive, mark))
@@ -130,9 +130,9 @@ async def _read(connection: Connection, stream: str) -> list[Entry]:
         async for delivery in read_:
             for found in counting.feed(delivery):
                 plain = records.parse(found.body)
-                covered = plain["covered"]
+                covered = plain["dedup_keys"]
                 new = _behind(kept, covered) if plain["all_keys"] else covered
-                kept = [*kept, *new][-max(plain["keep"], len(new)) :]
+                kept = [*kept, *new][-max(plain["dedup_window"], len(new)) :]
                 entries.append(Entry(found.epoch, plain, tuple(new)))
     return entries
 

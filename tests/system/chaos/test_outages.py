@@ -128,7 +128,7 @@ async def test_half_open_connection(harness: Harness) -> None:
         await asyncio.sleep(3)
         proxy.blackhole()
         await harness.wait_for_owners(standby)
-        await unreachable.wait_for("connection lost")
+        await unreachable.wait_for("connection_lost")
         await proxy.restore()
         await harness.verify()
 
@@ -152,5 +152,5 @@ async def test_repeated_consumer_timeouts(harness: Harness) -> None:
         workers = [await harness.start_worker(), await harness.start_worker()]
         harness.backend.play(mixed(60, 3))
         await harness.verify()
-    losses = [line for worker in workers for line in worker.logged("connection lost")]
+    losses = [line for worker in workers for line in worker.logged("connection_lost")]
     assert any("timed out" in line["reason"] for line in losses)

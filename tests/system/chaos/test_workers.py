@@ -132,9 +132,9 @@ async def test_frozen_owner_is_fenced(harness: Harness) -> None:
     await harness.wait_for_owners(standby)  # once the broker has missed two heartbeats
     seen = len(frozen.log_lines())
     frozen.thaw()
-    await frozen.wait_for("connection lost", after=seen)
+    await frozen.wait_for("connection_lost", after=seen)
     events = [line.get("event") for line in frozen.log_lines()[seen:]]
-    assert "decision" not in events[: events.index("connection lost")]
+    assert "decision" not in events[: events.index("connection_lost")]
     verdict = await harness.verify()
     assert not verdict.resent
     await harness.wait_for_owners()

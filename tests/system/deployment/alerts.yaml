@@ -8,10 +8,10 @@ tests:
       - {series: 'up{job="seatwarden", instance="w1"}', values: 1x60}
       - {series: 'seatwarden_ready{job="seatwarden", instance="w1"}', values: 1x60}
       - {series: 'seatwarden_blocked{instance="w1"}', values: 0x60}
-      - {series: 'seatwarden_shards{instance="w1", standing="live"}', values: 8x60}
-      - {series: 'seatwarden_shards{instance="w1", standing="failing"}', values: 0x60}
-      - {series: 'seatwarden_shards{instance="w2", standing="live"}', values: 0x60}
-      - {series: 'seatwarden_shards{instance="w2", standing="standing by"}', values: 8x60}
+      - {series: 'seatwarden_shards{instance="w1", state="live"}', values: 8x60}
+      - {series: 'seatwarden_shards{instance="w1", state="failing"}', values: 0x60}
+      - {series: 'seatwarden_shards{instance="w2", state="live"}', values: 0x60}
+      - {series: 'seatwarden_shards{instance="w2", state="standby"}', values: 8x60}
       - {series: 'seatwarden_backlog_messages{instance="w1", shard="0"}', values: 12x60}
       - {series: 'seatwarden_unrouted_decisions_total{instance="w1"}', values: 0x60}
       - {series: 'seatwarden_internal_errors_total{instance="w1"}', values: 0x60}
@@ -55,10 +55,10 @@ tests:
       - {series: 'up{job="seatwarden", instance="w1"}', values: 1x20}
       - {series: 'seatwarden_ready{job="seatwarden", instance="w1"}', values: 1x20}
       - {series: 'seatwarden_ready{job="seatwarden", instance="w2"}', values: 1x20}
-      - {series: 'seatwarden_shards{instance="w1", standing="live"}', values: 4x20}
-      - {series: 'seatwarden_shards{instance="w1", standing="standing by"}', values: 4x20}
-      - {series: 'seatwarden_shards{instance="w2", standing="live"}', values: 4x4 3x16}
-      - {series: 'seatwarden_shards{instance="w2", standing="standing by"}', values: 4x4 5x16}
+      - {series: 'seatwarden_shards{instance="w1", state="live"}', values: 4x20}
+      - {series: 'seatwarden_shards{instance="w1", state="standby"}', values: 4x20}
+      - {series: 'seatwarden_shards{instance="w2", state="live"}', values: 4x4 3x16}
+      - {series: 'seatwarden_shards{instance="w2", state="standby"}', values: 4x4 5x16}
     promql_expr_test:
       - {expr: 'count(ALERTS{alertstate="firing"})', eval_time: 3m}
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
@@ -70,7 +70,7 @@ tests:
     input_series:
       - {series: 'up{job="seatwarden", instance="w1"}', values: 1x10 0x10}
       - {series: 'seatwarden_ready{job="seatwarden", instance="w1"}', values: 1x4 0x6}
-      - {series: 'seatwarden_shards{instance="w1", standing="live"}', values: 8x4 0x6}
+      - {series: 'seatwarden_shards{instance="w1", state="live"}', values: 8x4 0x6}
     promql_expr_test:
       - {expr: 'count(ALERTS{alertstate="firing"})', eval_time: 2m}
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
@@ -88,7 +88,7 @@ tests:
       - {series: 'up{job="seatwarden", instance="w1"}', values: 0x20}
       - {series: 'up{job="seatwarden", instance="w2"}', values: 1x20}
       - {series: 'seatwarden_ready{job="seatwarden", instance="w2"}', values: 1x20}
-      - {series: 'seatwarden_shards{instance="w2", standing="live"}', values: 8x20}
+      - {series: 'seatwarden_shards{instance="w2", state="live"}', values: 8x20}
     promql_expr_test:
       - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
         eval_time: 5m
@@ -97,7 +97,7 @@ tests:
   - name: whatever else goes wrong, at once
     interval: 30s
     input_series:
-      - {series: 'seatwarden_shards{instance="w1", standing="live"}', values: 8x40}
+      - {series: 'seatwarden_shards{instance="w1", state="live"}', values: 8x40}
       - {series: 'seatwarden_blocked{instance="w1"}', values: 1x40}
       - {series: 'seatwarden_backlog_messages{instance="w1", shard="0"}', values: 9000x40}
       - {series: 'seatwarden_backlog_messages{instance="w1", shard="1"}', values: 4000x40}
@@ -107,7 +107,7 @@ tests:
       - {series: 'seatwarden_outages_total{instance="w1"}', values: 0x38 1x2}
       - {series: 'seatwarden_unreadable_ticks_total{instance="w1"}', values: 0x38 1x2}
       - {series: 'seatwarden_rejected_broker_timestamps_total{instance="w1"}', values: 0x38 1x2}
-      - {series: 'seatwarden_leases_lost_total{instance="w1", reason="no-commits"}', values: 0+1x40}
+      - {series: 'seatwarden_leases_lost_total{instance="w1", reason="expired"}', values: 0+1x40}
       - {series: 'seatwarden_rejected_events_total{instance="w1", code="invalid"}', values: 0+6x40}
       - {series: 'seatwarden_decision_lateness_seconds_bucket{instance="w1", until="confirmed", le="0.01"}', values: 0+90x40}
       - {series: 'seatwarden_decision_lateness_seconds_bucket{instance="w1", until="confirmed", le="5"}', values: 0+100x40}
@@ -135,7 +135,7 @@ tests:
   - name: the engine has gone, and the disk of the broker fills
     interval: 30s
     input_series:
-      - {series: 'seatwarden_shards{instance="w1", standing="live"}', values: 8x60}
+      - {series: 'seatwarden_shards{instance="w1", state="live"}', values: 8x60}
       - {series: 'rabbitmq_detailed_queue_consumers{queue="engine.decisions"}', values: 2x4 0x30}
       - {series: 'rabbitmq_disk_space_available_bytes{instance="b1"}', values: 80000000000x4 11000000000x30}
       - {series: 'rabbitmq_disk_space_available_limit_bytes{instance="b1"}', values: 4000000000x40}

@@ -134,7 +134,7 @@ async def measure(deployed: Deployed, turns: int, tables: int) -> list[str]:
         "SEATWARDEN_TRUST_BROKER_TIMESTAMPS": "true",
     }
     async with Service(deployed.url("seatwarden"), settings) as worker:
-        await worker.wait_for("answers /live, /ready and /metrics")
+        await worker.wait_for("health_listening")
         first = last = await sample(port, 1)
         while last.messages < sent:
             last = await sample(port, last.messages + 1)

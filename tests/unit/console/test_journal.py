@@ -80,7 +80,7 @@ async def test_removed_seats_and_tables_are_dropped(house: WorkerHarness) -> Non
     state = (await load(house, 0)).state
     assert state is not None
     record = records.parse(house.broker.messages(JOURNAL)[-1].body)
-    state.apply({**record, "seats_gone": [["t1", 1], ["x", 9]], "tables_gone": ["t1", "x"]})
+    state.apply({**record, "removed_seats": [["t1", 1], ["x", 9]], "removed_tables": ["t1", "x"]})
     assert sum(map(len, state.by_state.values())) == len(state.tables) == 11
 
 

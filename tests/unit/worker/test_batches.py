@@ -59,7 +59,7 @@ def covered(house: WorkerHarness) -> list[int]:
     found = [
         records.parse(one.body) for one in house.broker.messages(JOURNAL) if one.kind == RECORD
     ]
-    return [len(one["covered"]) for one in found if one["covered"] and not one["all_keys"]]
+    return [len(one["dedup_keys"]) for one in found if one["dedup_keys"] and not one["all_keys"]]
 
 
 async def test_one_bad_event_does_not_sink_the_others_and_is_a_dead_letter_alone() -> None:
@@ -77,7 +77,7 @@ async def test_one_bad_event_does_not_sink_the_others_and_is_a_dead_letter_alone
         figures = house.worker.metrics
         assert counts(figures.batches).total() == 1
         assert counts(figures.events) == {
-            ("unread", "refused"): 2,
+            ("undecoded", "refused"): 2,
             ("turn.started", "applied"): 1,
             ("player.disconnected", "applied"): 1,
         }
@@ -99,7 +99,7 @@ async def test_an_event_of_another_slot_is_moved_alone_and_the_others_are_taken_
         await house.publish_raw(
             batch([turn_started("u1"), turn_started("u2", "t2/1"), turn_started("u3", "t1/2")]), KEY
         )
-        assert house.worker.counts["moved"] == 1
+        assert house.worker.counts["rerouted"] == 1
         await house.advance(24)
         assert [turn for turn, *_ in house.decisions()] == ["u1", "u3", "u2"]
         assert house.dead_letters() == []
@@ -130,7 +130,7 @@ async def test_a_batch_that_comes_again_is_known_as_a_whole() -> None:
         await house.publish_raw(batch([turn_started("u1"), b"{}"]), KEY)
         house.broker.requeue_unacknowledged(QUEUE)
         await house.advance(24)
-        assert house.worker.counts["known"] == 1
+        assert house.worker.counts["duplicate"] == 1
         assert letters(house) == [(b"{}", "malformed")]
         assert [turn for turn, *_ in house.decisions()] == ["u1"]
 
@@ -330,4 +330,4 @@ def test_a_batch_is_taken_apart_unread_and_refused_where_that_cannot_be() -> Non
     )
     assert len(intake.drain_dedup_keys()) == 2
     intake.report_committed()
-    assert counts(figures.events) == {("unread", "apart"): 1, ("unread", "refused"): 1}
+    assert counts(figures.events) == {("undecoded", "split"): 1, ("undecoded", "refused"): 1}

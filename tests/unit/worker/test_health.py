@@ -53,13 +53,13 @@ async def test_a_shard_that_cannot_be_served_is_named() -> None:
         answer = await http_request(port, "/ready")
         assert answer.status == 503
         [trouble] = answer.json["shards"]
-        assert (trouble["shard"], trouble["standing"]) == (0, "failing")
-        assert f"the journal {JOURNAL} is missing" in trouble["fault"]
+        assert (trouble["shard"], trouble["state"]) == (0, "failing")
+        assert f"the journal {JOURNAL} is missing" in trouble["error"]
         assert trouble["since"] >= answer.json["since"]
-        assert trouble["fault"] in answer.json["reason"]
+        assert trouble["error"] in answer.json["reason"]
         metrics = await http_request(port, "/metrics")
         assert metrics.value("seatwarden_leases_lost_total", reason="journal") == 1
-        assert metrics.value("seatwarden_shards", standing="failing") == 1
+        assert metrics.value("seatwarden_shards", state="failing") == 1
 
 
 async def test_metrics_are_text_for_prometheus() -> None:
@@ -67,7 +67,7 @@ async def test_metrics_are_text_for_prometheus() -> None:
         answer = await http_request(port, "/metrics")
         assert "content-type: text/plain; version=0.0.4" in answer.headers
         assert answer.value("seatwarden_ready") == 1
-        assert answer.value("seatwarden_shards", standing="live") == 1
+        assert answer.value("seatwarden_shards", state="live") == 1
 
 
 @pytest.mark.parametrize(("path", "method", "status"), [("/", "GET", 404), ("/ready", "POST", 405)])

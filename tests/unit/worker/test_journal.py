@@ -242,7 +242,7 @@ async def follow(groups: list[list[tuple[str, int, bool]]], chance: random.Rando
             connection, STREAM, await streams.find_end_offset(connection, STREAM)
         )
         assert last is not None
-        since = records.parse(last.body)["complete_from"]
+        since = records.parse(last.body)["restore_offset"]
         entries = len(shard.seats) + len(shard.tables)
         assert since is None or last.first - since <= 64 + entries + 2 * len(groups) or sent == 0
 

@@ -179,7 +179,7 @@ async def test_a_broker_that_forgets_who_asked_for_the_journal_does_not_keep_the
         async with asyncio.timeout(60):
             await house.worker.ready.wait()
         assert not Forgetful.asked
-        assert counts(house.worker.metrics.leases_lost)["no-answer"] == 1
+        assert counts(house.worker.metrics.leases_lost)["broker-timeout"] == 1
         await house.advance(24)
         assert [decision[0] for decision in house.decisions()] == ["u1"]
 

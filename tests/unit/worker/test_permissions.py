@@ -159,7 +159,7 @@ async def test_an_event_of_another_slot_keeps_its_publisher() -> None:
     async with running_worker(OPTIONS) as house:
         await say(house, "engine", turn_started(), routing_key("another"))
         await say(house, "gateway", turn_started("u2", "t1/2"), routing_key("another"))
-        assert house.worker.counts["moved"] == 1
+        assert house.worker.counts["rerouted"] == 1
         assert letters(house) == [(turn_started("u2", "t1/2"), "forbidden-publisher", "gateway")]
         assert await decided(house) == {"u1"}
 

@@ -58,7 +58,7 @@ async def test_a_message_in_the_wrong_slot_is_moved_once_and_counts() -> None:
     async with running_worker() as house:
         await house.publish_raw(turn_started(turn_seconds=5, to_call=0), routing_key("another"))
         await house.advance(6)
-        assert house.worker.counts["moved"] == 1
+        assert house.worker.counts["rerouted"] == 1
         assert house.decisions() == [("u1", "check", "turn-timeout", 5.0)]
 
 

@@ -36,7 +36,7 @@ async def test_events_are_counted_by_type_and_verdict_and_refusals_by_code() -> 
             ("turn.started", "ignored"): 1,
             ("turn.started", "refused"): 1,
             ("player.disconnected", "applied"): 1,
-            ("unread", "refused"): 1,
+            ("undecoded", "refused"): 1,
         }
         assert counts(figures.rejections) == {"invalid": 1, "malformed": 1}
 
@@ -44,7 +44,7 @@ async def test_events_are_counted_by_type_and_verdict_and_refusals_by_code() -> 
 async def test_a_type_that_nobody_knows_makes_no_label() -> None:
     async with running_worker() as house:
         await house.publish("made.up", {})
-        assert counts(house.worker.metrics.events) == {("unread", "refused"): 1}
+        assert counts(house.worker.metrics.events) == {("undecoded", "refused"): 1}
         assert counts(house.worker.metrics.rejections) == {"unknown-type": 1}
 
 
@@ -55,7 +55,7 @@ async def test_events_from_clocks_that_are_ahead_are_counted_and_their_senders_t
                 word = {"player_id": "p1", "session_id": "s1"}
                 await house.publish("player.connected", word, seconds=seconds)
             assert counts(house.worker.metrics.future_dated).total() == 2
-    [told] = [one for one in log if one["event"] == "a sender's clock is ahead"]
+    [told] = [one for one in log if one["event"] == "publisher_clock_ahead"]
     assert told["seconds"] == 2.1
 
 
@@ -192,7 +192,7 @@ async def test_a_shard_that_another_worker_takes_is_counted_as_that() -> None:
         await house.advance(1)
         house.broker.force_failover(QUEUE)
         await house.advance(3)
-        assert counts(house.worker.metrics.leases_lost) == {"taken-over": 1}
+        assert counts(house.worker.metrics.leases_lost) == {"fenced": 1}
         await end()
 
 
@@ -209,7 +209,7 @@ async def test_an_interruption_and_what_is_delivered_again_are_counted() -> None
         assert counts(figures.outages).total() == 1
         assert counts(figures.redeliveries).total() >= 1
         assert (
-            counts(house.worker.metrics.events)["unread", "known"]
+            counts(house.worker.metrics.events)["undecoded", "duplicate"]
             == counts(figures.redeliveries).total()
         )
 
@@ -224,7 +224,7 @@ async def test_what_is_not_committed_is_not_counted(monkeypatch: pytest.MonkeyPa
         monkeypatch.setattr("actors.worker.lease.Journal.commit", unanswered)
         await house.start_turn()
         figures = house.worker.metrics
-        assert counts(figures.leases_lost) == {"no-answer": 1}
+        assert counts(figures.leases_lost) == {"broker-timeout": 1}
         assert counts(figures.events) == {}
         await house.worker.ready.wait()
         assert counts(figures.events) == {("turn.started", "applied"): 1}

@@ -263,7 +263,7 @@ async def test_a_collector_that_hangs_holds_nobody_up(monkeypatch: pytest.Monkey
         await exporter.stop()
         hanging.let_go.set()
     warned = [call["event"] for call in log.calls]
-    assert warned.count("the last spans were not taken in time") == 1
+    assert warned.count("span_flush_timed_out") == 1
     dropped = [call for call in log.calls if "Queue full" in call.get("reason", "")]
     assert len(dropped) == 1, "told once"
 
