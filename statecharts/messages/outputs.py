@@ -354,8 +354,8 @@ class ConnectionStorm(Output):
     """
 
     one_of_them: str
-    """The `<table_id>/<seat>` of one affected player. It distinguishes the reports of different
-    shards.
+    """The `<table_id>/<seat>` of one disconnected player. It distinguishes the reports of
+    different shards.
     """
 
     def id(self) -> str:

@@ -13,7 +13,7 @@ from actors.broker.rabbitmq import RabbitTransport
 from actors.broker.transport import ConnectError, Delivery, Message, PublishResult, Queue, Topology
 from actors.cli.settings import load_settings
 from tests.integration.security.conftest import KEY_PASSWORD, Secured
-from tests.integration.transport.site import eventually
+from tests.integration.transport.harness import eventually
 from tests.support.rabbitmq.certificates import CertificateAuthority, KeyPair
 from tests.support.rabbitmq.proxy import Proxy
 

@@ -10,7 +10,7 @@ from tests.integration.transport.harness import Harness, MemoryHarness, RabbitHa
 
 @pytest.fixture(params=["memory", pytest.param("rabbitmq", marks=pytest.mark.broker)])
 async def harness(request: pytest.FixtureRequest) -> AsyncIterator[Harness]:
-    """An empty broker of each kind in turn."""
+    """Provide an empty broker of each kind in turn."""
     harness = (
         MemoryHarness()
         if request.param == "memory"
@@ -22,7 +22,7 @@ async def harness(request: pytest.FixtureRequest) -> AsyncIterator[Harness]:
 
 @pytest.fixture
 async def rabbit(broker: Broker) -> AsyncIterator[RabbitHarness]:
-    """An empty RabbitMQ virtual host, for behaviour that the in-memory broker does not model."""
+    """Provide an empty RabbitMQ virtual host, for behaviour that the in-memory broker lacks."""
     harness = RabbitHarness(broker)
     yield harness
     await harness.close()

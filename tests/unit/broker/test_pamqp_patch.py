@@ -14,12 +14,12 @@ from typer.testing import CliRunner
 strict = decode.METHODS["shortstr"]
 
 import actors.broker.rabbitmq
-from actors.cli.app import COMMANDS, program
+from actors.cli.app import COMMANDS, build_app
 
-program()
+build_app()
 assert decode.METHODS["shortstr"] is strict, "patched on import"
 for command in COMMANDS:
-    CliRunner().invoke(program(command), [command, "--help"])
+    CliRunner().invoke(build_app(command), [command, "--help"])
     assert decode.by_type(bytes([1, 255]), "shortstr") == (2, chr(0xFFFD)), command
     decode.METHODS["shortstr"] = strict
 """

@@ -123,12 +123,12 @@ def test_file_in_both_url_and_setting(authority: CertificateAuthority) -> None:
 
 @pytest.mark.parametrize("option", ["no_verify_ssl=1", "no_verify_ssl=0", "no_verify_ssl"])
 def test_verification_cannot_be_disabled(option: str) -> None:
-    assert "no_verify_ssl is not taken" in refused(amqp_url=f"{URL}?{option}")
+    assert "no_verify_ssl is not supported" in refused(amqp_url=f"{URL}?{option}")
 
 
 @pytest.mark.parametrize("option", ["capath=/etc", "cadata=AAAA"])
 def test_unsupported_url_options(option: str) -> None:
-    assert "put the certificates into one file" in refused(amqp_url=f"{URL}?{option}")
+    assert "?cafile=" in refused(amqp_url=f"{URL}?{option}")
 
 
 def test_publisher_checks_are_off_by_default() -> None:

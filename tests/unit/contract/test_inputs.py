@@ -22,8 +22,8 @@ DECODER_ONLY_ERRORS = (
     "bytes; the limit is 65536",
     "nested deeper than 16",
     "characters; the limit is 256",
-    "must lie between the years",
-    "must be a time that there is",
+    "1970",
+    "leap second",
     "a decimal string such as",  # 100.0, an integer to JSON Schema
     "a valid integer",
     "contributed is above the sum",
@@ -76,8 +76,12 @@ def test_statechart_rejections_are_documented() -> None:
     text = " ".join(EXTRA_CONSTRAINTS)
     assert all(f"`{code}`" in text for code in STATECHART_CODES)
     assert {*RejectionCode} - {*STATECHART_CODES} >= {
-        RejectionCode.MALFORMED, RejectionCode.UNKNOWN_TYPE, RejectionCode.INVALID, RejectionCode.TOO_LARGE, RejectionCode.FAILED,
-    }  # fmt: skip
+        RejectionCode.MALFORMED,
+        RejectionCode.UNKNOWN_TYPE,
+        RejectionCode.INVALID,
+        RejectionCode.TOO_LARGE,
+        RejectionCode.FAILED,
+    }
 
 
 def unusual_events() -> Iterator[Event]:
