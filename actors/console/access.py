@@ -52,7 +52,7 @@ class Access:
         )
 
     @property
-    def needs_token(self) -> bool:
+    def requires_token(self) -> bool:
         """Whether clients must authenticate."""
         return self._token is not None
 

@@ -24,7 +24,7 @@ from actors.console.views import Json
 from statecharts.base.states import State
 
 MAX_ID_LENGTH = 256
-MAX_TRY_BYTES = 64 * 1024
+MAX_SIMULATION_BYTES = 64 * 1024
 MAX_REDRIVE_BYTES = 256 * 1024
 MAX_STREAMS = 40
 """Well below the server's connection limit, to leave room for other requests."""
@@ -34,10 +34,6 @@ UPDATE_SECONDS = 1.0
 CACHE_SECONDS = 0.9
 """How long all viewers share one computed overview."""
 EVENT_STREAM = "text/event-stream"
-NO_TOKEN = (
-    "the console has no token: set SEATWARDEN_CONSOLE_TOKEN or SEATWARDEN_CONSOLE_TOKEN_FILE, and"  # noqa: S105
-    " start it again"
-)
 
 
 class Api:
@@ -46,7 +42,7 @@ class Api:
     def __init__(self, monitor: Monitor, access: Access) -> None:
         """Create the endpoints. Redriving is enabled only if `access` requires a token."""
         self._monitor = monitor
-        self._is_authenticated = access.needs_token
+        self._requires_token = access.requires_token
         self._dead_letters = DeadLetters(monitor.transport, monitor.clock, monitor.log)
         self._scenario_lock = asyncio.Lock()
         self._streams = 0
@@ -56,16 +52,16 @@ class Api:
     def routes(self) -> list[Route]:
         """Return the routes."""
         return [
-            Route("/api/me", self._me),
-            Route("/api/now", self._now),
+            Route("/api/info", self._info),
+            Route("/api/overview", self._overview),
             Route("/api/chart", self._chart),
             Route("/api/seats", self._seats),
             Route("/api/turns", self._turns),
             Route("/api/turn", self._turn),
             Route("/api/policies", self._policies),
-            Route("/api/try", self._try, methods=["POST"]),
-            Route("/api/letters", self._letters),
-            Route("/api/letters/redrive", self._redrive, methods=["POST"]),
+            Route("/api/simulate", self._simulate, methods=["POST"]),
+            Route("/api/dead-letters", self._list_dead_letters),
+            Route("/api/dead-letters/redrive", self._redrive, methods=["POST"]),
             Route("/api/live", self._live),
         ]
 
@@ -73,22 +69,19 @@ class Api:
         """End all event streams, which would otherwise prevent a graceful shutdown."""
         self._closed.set()
 
-    async def _me(self, _: Request) -> Response:
+    async def _info(self, _: Request) -> Response:
         return JSONResponse(
             {
                 "version": version("seatwarden"),
                 "policy": self._monitor.policies.default.name,
-                "states": list(State),
-                "may_redrive": self._is_authenticated,
-                "why_not": None if self._is_authenticated else NO_TOKEN,
-                "needs_token": self._is_authenticated,
-                "signed_in": self._is_authenticated,
+                "can_redrive": self._requires_token,
+                "requires_token": self._requires_token,
             }
         )
 
-    async def _now(self, _: Request) -> Response:
+    async def _overview(self, _: Request) -> Response:
         await self._monitor.catch_up()
-        return JSONResponse(self._overview())
+        return JSONResponse(self._cached_overview())
 
     async def _chart(self, _: Request) -> Response:
         await self._monitor.catch_up()
@@ -98,17 +91,19 @@ class Api:
         state = request.query_params.get("state", "")
         if state not in set(State):
             raise _invalid("state", f"one of {', '.join(State)}")
-        limit = _limit(request, default=200, maximum=1_000)
+        limit = _parse_limit(request, default=200, maximum=1_000)
         await self._monitor.catch_up()
         return JSONResponse(views.seats_in_state(self._monitor, State(state), limit))
 
     async def _turns(self, request: Request) -> Response:
-        text = _identifier(request, "q", strip=True)
-        limit = _limit(request, default=50, maximum=200)
-        return JSONResponse(await turns.find_turns(self._monitor, text, limit, _cursor(request)))
+        text = _parse_id(request, "q", strip=True)
+        limit = _parse_limit(request, default=50, maximum=200)
+        return JSONResponse(
+            await turns.find_turns(self._monitor, text, limit, _parse_cursor(request))
+        )
 
     async def _turn(self, request: Request) -> Response:
-        table_id, turn_id = _identifier(request, "table"), _identifier(request, "turn")
+        table_id, turn_id = _parse_id(request, "table"), _parse_id(request, "turn")
         return JSONResponse(await turns.get_turn(self._monitor, table_id, turn_id))
 
     async def _policies(self, _: Request) -> Response:
@@ -119,17 +114,22 @@ class Api:
         ]
         return JSONResponse({"policies": choices, "default": policies.default.name})
 
-    async def _try(self, request: Request) -> Response:
-        body = await read_body(request, MAX_TRY_BYTES)
+    async def _simulate(self, request: Request) -> Response:
+        body = await read_body(request, MAX_SIMULATION_BYTES)
         async with self._scenario_lock:
             return JSONResponse(await scenarios.run_request(body, self._monitor.policies))
 
-    async def _letters(self, _: Request) -> Response:
+    async def _list_dead_letters(self, _: Request) -> Response:
         return JSONResponse(await self._dead_letters.summary())
 
     async def _redrive(self, request: Request) -> Response:
-        if not self._is_authenticated:
-            raise ApiError(403, "no-token", NO_TOKEN, "Nothing was done.")
+        if not self._requires_token:
+            raise ApiError(
+                403,
+                "read-only",
+                "the console is read-only because it has no access token",
+                "Set SEATWARDEN_CONSOLE_TOKEN or SEATWARDEN_CONSOLE_TOKEN_FILE and restart it.",
+            )
         require_action_header(request, "redrive")
         body = await read_body(request, MAX_REDRIVE_BYTES)
         return JSONResponse(await self._dead_letters.redrive(body, client_address(request)))
@@ -138,7 +138,9 @@ class Api:
         if request.method == "HEAD":
             return Response(media_type=EVENT_STREAM)
         if self._streams >= MAX_STREAMS:
-            raise ApiError(503, "too-many", f"{MAX_STREAMS} pages are open", "Close some of them.")
+            raise ApiError(
+                503, "too-many-streams", f"{MAX_STREAMS} pages are open", "Close some of them."
+            )
         return StreamingResponse(
             self._events(with_chart="chart" in request.query_params.getlist("with")),
             media_type=EVENT_STREAM,
@@ -152,26 +154,26 @@ class Api:
         try:
             while loop.time() < deadline and not self._closed.is_set():
                 self._monitor.keep_alive()
-                yield _event("now", self._overview())
+                yield _format_event("overview", self._cached_overview())
                 if with_chart:
-                    yield _event("chart", views.chart(self._monitor))
+                    yield _format_event("chart", views.chart(self._monitor))
                 with suppress(TimeoutError):
                     await asyncio.wait_for(self._closed.wait(), UPDATE_SECONDS)
         finally:
             self._streams -= 1
 
-    def _overview(self) -> Json:
+    def _cached_overview(self) -> Json:
         now = asyncio.get_running_loop().time()
         if self._cache is None or now - self._cache[0] >= CACHE_SECONDS:
             self._cache = now, views.overview(self._monitor)
         return self._cache[1]
 
 
-def _event(name: str, data: Json) -> str:
+def _format_event(name: str, data: Json) -> str:
     return f"event: {name}\ndata: {json.dumps(data, separators=(',', ':'))}\n\n"
 
 
-def _identifier(request: Request, name: str, *, strip: bool = False) -> str:
+def _parse_id(request: Request, name: str, *, strip: bool = False) -> str:
     value = request.query_params.get(name, "")
     value = value.strip() if strip else value
     if not 1 <= len(value) <= MAX_ID_LENGTH:
@@ -179,22 +181,24 @@ def _identifier(request: Request, name: str, *, strip: bool = False) -> str:
     return value
 
 
-def _limit(request: Request, default: int, maximum: int) -> int:
+def _parse_limit(request: Request, default: int, maximum: int) -> int:
     value = request.query_params.get("limit", str(default))
     if not re.fullmatch(r"[0-9]{1,6}", value) or not 1 <= int(value) <= maximum:
         raise _invalid("limit", f"a number from 1 to {maximum}")
     return int(value)
 
 
-def _cursor(request: Request) -> Position | None:
+def _parse_cursor(request: Request) -> Position | None:
     value = request.query_params.get("before")
     if value is None:
         return None
     match = re.fullmatch(r"([0-9]{1,18})\.([0-9]{1,6})", value)
     if match is None:
-        raise _invalid("before", "the value of `older` in a previous response")
+        raise _invalid("before", "the value of `next_cursor` in a previous response")
     return Position(int(match[1]), int(match[2]))
 
 
 def _invalid(name: str, expected: str) -> ApiError:
-    return ApiError(422, "unusable", f"{name} must be {expected}", f"Correct the parameter {name}.")
+    return ApiError(
+        422, "invalid-request", f"{name} must be {expected}", f"Correct the parameter {name}."
+    )

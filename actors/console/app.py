@@ -49,7 +49,7 @@ async def serve_console(
         listener: A listening socket, which is closed on exit.
         access: Who may use the console.
         transport: The broker. The console connects only while it has viewers.
-        policies: The policies offered on the Try it page.
+        policies: The policies offered on the Simulator page.
         clock: The clock that countdowns follow.
         log: Receives sign-ins, redrives and errors.
     """
@@ -112,4 +112,4 @@ async def _error_response(_: Request, error: Exception) -> Response:
         return ApiError(status, code, status.phrase, advice, headers=error.headers).response()
     # The message may contain secrets. Starlette re-raises the exception, and the server logs it.
     detail = f"internal error ({type(error).__name__})"
-    return ApiError(500, "fault", detail, "See the console's log.").response()
+    return ApiError(500, "internal-error", detail, "See the console's log.").response()

@@ -61,7 +61,7 @@ class _Selection(BaseModel):
     @model_validator(mode="after")
     def _require_one_field(self) -> Self:
         if (self.code is None) == (self.ids is None):
-            raise ValueError("give either code or ids")
+            raise ValueError("provide either code or ids")
         return self
 
 
@@ -102,24 +102,28 @@ class DeadLetters:
             selection = _Selection.model_validate_json(body)
         except ValidationError as error:
             advice = 'Send {"code": ...} or {"ids": [...]}.'
-            raise ApiError(422, "unusable", format_errors(error, "body")[0], advice) from None
+            raise ApiError(
+                422, "invalid-request", format_errors(error, "body")[0], advice
+            ) from None
         async with self._lock:
             self._cache = None
-            # Cancellation between publishing and acknowledging would duplicate a letter.
+            # Cancellation between publishing and acknowledging would duplicate a message.
             return await asyncio.shield(self._redrive_and_log(selection, address))
 
     async def _summarize(self) -> Json:
         async with self._connect() as connection:
             if (count := await _queue_length(connection)) > MAX_DEAD_LETTERS:
                 reason = f"{_too_many(count)}. {USE_COMMAND}"
-                return {"total": count, "not_looked_at": count, "codes": [], "why": reason}
+                return {"total": count, "unread": count, "groups": [], "warning": reason}
             async with fetch_dead_letters(connection, Filter()) as held:
                 letters, unread = list(held.letters), held.unread
         now = self._clock.now()
         return {
             "total": len(letters) + unread,
-            "not_looked_at": unread,
-            "codes": [_describe_group(group, letters, now) for group in summarize_by_code(letters)],
+            "unread": unread,
+            "groups": [
+                _describe_group(group, letters, now) for group in summarize_by_code(letters)
+            ],
         }
 
     async def _redrive_and_log(self, selection: _Selection, address: str) -> Json:
@@ -130,13 +134,13 @@ class DeadLetters:
         except ApiError as error:
             log.warning("console_redrive_failed", reason=str(error))
             raise
-        log.info("console_redrive", redriven=result["redriven"], left=result["left"])
+        log.info("console_redrive", redriven=result["redriven"], remaining=result["remaining"])
         return result
 
     async def _redrive(self, criteria: Filter) -> Json:
         async with self._connect() as connection:
             if (count := await _queue_length(connection)) > MAX_DEAD_LETTERS:
-                raise ApiError(409, "too-many-letters", _too_many(count), USE_COMMAND)
+                raise ApiError(409, "queue-too-long", _too_many(count), USE_COMMAND)
             async with fetch_dead_letters(connection, criteria) as held:
                 plan = plan_redrive(
                     held.letters, criteria, self._clock.now(), include_redriven=False
@@ -144,12 +148,12 @@ class DeadLetters:
                 redriven = await redrive(connection, held.consumer, plan.to_send)
                 notes = [
                     *_count_reasons("skipped", plan.skipped),
-                    *_count_reasons("will be refused again", plan.expected_rejections),
+                    *_count_reasons("will be rejected again", plan.expected_rejections),
                 ]
                 return {
                     "redriven": redriven,
-                    "left": held.scanned + held.unread - redriven,
-                    "told": notes if held.letters else ["There are no letters of that kind."],
+                    "remaining": held.scanned + held.unread - redriven,
+                    "notes": notes if held.letters else ["No matching dead letters."],
                 }
 
     @asynccontextmanager
@@ -161,7 +165,7 @@ class DeadLetters:
             finally:
                 await connection.close()
         except (QueueUnavailableError, RedriveError) as error:
-            raise ApiError(409, "not-now", str(error), "Try again in a moment.") from error
+            raise ApiError(409, "queue-busy", str(error), "Try again in a moment.") from error
         except TransportError as error:
             raise broker_unavailable(error) from error
 
@@ -187,13 +191,13 @@ def _describe_group(group: Mapping[str, Any], letters: Iterable[DeadLetter], now
         "code": code,
         "count": group["letters"],
         "redriven": group["redriven"],
-        "what": DESCRIPTIONS.get(code, "This version does not know the error code."),
-        "do": group["to_do"],
-        "gets_better": code in RETRYABLE_CODES,
-        "refused_again": sum(
+        "description": DESCRIPTIONS.get(code, "Unknown error code."),
+        "advice": group["to_do"],
+        "retryable": code in RETRYABLE_CODES,
+        "expected_rejections": sum(
             1 for letter in members if not letter.redriven and predict_rejection(letter, now)
         ),
-        "letters": [_describe_letter(letter, now) for letter in members[:MAX_EXAMPLES]],
+        "examples": [_describe_letter(letter, now) for letter in members[:MAX_EXAMPLES]],
     }
 
 
@@ -209,7 +213,7 @@ def _describe_letter(letter: DeadLetter, now: int) -> Json:
         "table_id": letter.table,
         "detail": letter.detail,
         "redriven": letter.redriven,
-        "first_refused": letter.first_rejected or None,
-        "refused_again": predict_rejection(letter, now),
+        "first_rejected": letter.first_rejected or None,
+        "expected_rejection": predict_rejection(letter, now),
         "body": letter.body[:MAX_BODY_BYTES].decode(errors="replace"),
     }

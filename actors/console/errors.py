@@ -34,7 +34,7 @@ class ApiError(Exception):
         """
         super().__init__(detail)
         self._status = status
-        self._body = {"error": {"code": code, "detail": detail, "do": advice}, **(extra or {})}
+        self._body = {"error": {"code": code, "detail": detail, "advice": advice}, **(extra or {})}
         self._headers = headers
 
     def response(self) -> Response:
@@ -44,7 +44,7 @@ class ApiError(Exception):
 
 def broker_unavailable(error: Exception) -> ApiError:
     """Return the API error for a failed broker operation."""
-    return ApiError(503, "broker-away", str(error), "Try again, or run `seatwarden doctor`.")
+    return ApiError(503, "broker-unavailable", str(error), "Try again, or run `seatwarden doctor`.")
 
 
 async def read_body(request: Request, max_bytes: int) -> bytes:
@@ -62,5 +62,7 @@ async def read_body(request: Request, max_bytes: int) -> bytes:
                     413, "too-large", f"the body exceeds {max_bytes} bytes", "Send less at a time."
                 )
     except ClientDisconnect:  # Otherwise the server would log it as an internal error.
-        raise ApiError(400, "cut-short", "the request is incomplete", "Send it again.") from None
+        raise ApiError(
+            400, "incomplete-request", "the request is incomplete", "Send it again."
+        ) from None
     return bytes(body)

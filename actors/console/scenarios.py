@@ -1,4 +1,4 @@
-"""The Try it page: run a form or a scenario file on a temporary shard, without a broker."""
+"""The Simulator page: run a form or a scenario file on a temporary shard, without a broker."""
 
 from __future__ import annotations
 
@@ -61,7 +61,7 @@ class FormStep(_Model):
     """An event that occurs `at` seconds after the turn starts."""
 
     at: float = Field(ge=-3_600, le=3_600)
-    say: Annotated[str, AfterValidator(_validate_step_event)]
+    type: Annotated[str, AfterValidator(_validate_step_event)]
     data: dict[Name, Any] = Field(default_factory=dict, max_length=16)
 
 
@@ -85,7 +85,7 @@ class Form(_Model):
         """Return the form as a scenario's events, in time order."""
         events: list[list[Any]] = [[0, Trigger.TURN_STARTED.value, self._turn_data()]]
         events += [
-            [_simplify(step.at), step.say, STEP_DEFAULTS.get(step.say, {}) | step.data]
+            [_simplify(step.at), step.type, STEP_DEFAULTS.get(step.type, {}) | step.data]
             for step in self.steps
         ]
         return sorted(events, key=lambda event: event[0])
@@ -139,24 +139,24 @@ async def run_request(body: bytes, policies: Policies) -> Json:
         return _run_form(request.form, policies)
     if request.scenario is not None and request.form is None:
         return await _run_file(request.scenario, policies)
-    raise _invalid("body: give either form or scenario")
+    raise _invalid("body: provide either form or scenario")
 
 
 def _run_form(form: Form, policies: Policies) -> Json:
     policy = form.policy or policies.default.name
-    definition = {"name": "tried on the console", "events": form.events()}
+    definition = {"name": "exported from the console", "events": form.events()}
     try:
         scenario = Scenario.model_validate(definition)
     except ValidationError as error:
         raise _invalid(*format_errors(error, "form")) from None
     run, outputs = _run_scenario(scenario, _with_default(policy, policies))
-    if run["refused"]:
-        raise _invalid(*(refusal["detail"] for refusal in run["refused"]))
+    if run["rejections"]:
+        raise _invalid(*(rejection["detail"] for rejection in run["rejections"]))
     document = {
         "policy": policy,
         "scenarios": [{**definition, **scenarios.to_expectations(outputs)}],
     }
-    return {"faults": [], "runs": [run], "scenario": _to_yaml(document)}
+    return {"errors": [], "runs": [run], "scenario": _to_yaml(document)}
 
 
 async def _run_file(text: str, policies: Policies) -> Json:
@@ -169,7 +169,7 @@ async def _run_file(text: str, policies: Policies) -> Json:
         if not scenario.has_expectations:
             document["scenarios"][index] |= scenarios.to_expectations(outputs)
     is_unchanged = all(scenario.has_expectations for scenario in cases)
-    return {"faults": [], "runs": runs, "scenario": text if is_unchanged else _to_yaml(document)}
+    return {"errors": [], "runs": runs, "scenario": text if is_unchanged else _to_yaml(document)}
 
 
 def _parse_file(text: str, policies: Policies) -> tuple[Policies, tuple[Scenario, ...], Json]:
@@ -195,7 +195,7 @@ def _with_default(policy: str | Policy, policies: Policies) -> Policies:
         return Policies({**policies.by_name, policy.name: policy}, policy.name)
     if policy not in policies.by_name:
         names = ", ".join(sorted(policies.by_name))
-        raise _invalid(f"policy: there is no policy of this name; available: {names}")
+        raise _invalid(f"policy: unknown policy; available: {names}")
     return Policies(policies.by_name, policy)
 
 
@@ -208,12 +208,12 @@ def _run_scenario(scenario: Scenario, policies: Policies) -> tuple[Json, list[Ou
     run = {
         "name": scenario.name,
         "passed": not differences if scenario.has_expectations else None,
-        "expected_faults": [
-            f"{difference.kind}: expected {difference.expected}, came {difference.actual}"
+        "differences": [
+            f"{difference.kind}: expected {difference.expected}, got {difference.actual}"
             for difference in differences
         ],
         "decision": decision and {**decision.data(), "at_seconds": _elapsed(decision.at)},
-        "refused": [
+        "rejections": [
             {"at": _elapsed(output.at), "code": output.code.value, "detail": output.detail}
             for output in outputs
             if isinstance(output, EventRefused)
@@ -240,8 +240,8 @@ def _simplify(number: float) -> float:
 
 def _invalid(*messages: str) -> ApiError:
     advice = "Correct the input and try again."
-    extra = {"faults": messages, "runs": []}
-    return ApiError(422, "unusable", "; ".join(messages), advice, extra=extra)
+    extra = {"errors": messages, "runs": []}
+    return ApiError(422, "invalid-request", "; ".join(messages), advice, extra=extra)
 
 
 class _Dumper(yaml.SafeDumper):

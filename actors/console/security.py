@@ -15,8 +15,8 @@ from structlog.typing import FilteringBoundLogger
 from actors.console.access import SESSION_SECONDS, Access, RateLimiter
 from actors.console.errors import ApiError, read_body
 
-HOME = "/now"
-PAGES = (HOME, "/chart", "/turn", "/try", "/letters")
+HOME = "/overview"
+PAGES = (HOME, "/chart", "/turn", "/simulator", "/dead-letters")
 SIGN_IN = "/sign-in"
 COOKIE = "seatwarden-console"
 MAX_FORM_BYTES = 4_096
@@ -51,7 +51,7 @@ class Authenticator:
         Raises:
             ApiError: If the token is wrong and the client is rate limited.
         """
-        if not self.access.needs_token:
+        if not self.access.requires_token:
             return True
         if self.access.is_valid_session(request.cookies.get(COOKIE, "")):
             return True
@@ -60,7 +60,7 @@ class Authenticator:
 
     async def sign_in(self, request: Request) -> Response:
         """Exchange the token in a submitted form for a session cookie."""
-        if not self.access.needs_token:
+        if not self.access.requires_token:
             return RedirectResponse(HOME, HTTPStatus.SEE_OTHER)
         try:
             form = parse_qs((await read_body(request, MAX_FORM_BYTES)).decode(), max_num_fields=8)
@@ -68,7 +68,7 @@ class Authenticator:
             form = {}
         target = _safe_target(form.get("next", [HOME])[-1])
         if not self._check_token(form.get("token", [""])[-1], request):
-            return _redirect_to_sign_in(target, wrong="1")
+            return _redirect_to_sign_in(target, invalid="1")
         self._log.info("console_signed_in", address=client_address(request))
         response = RedirectResponse(target, HTTPStatus.SEE_OTHER)
         response.set_cookie(
@@ -90,16 +90,16 @@ class Authenticator:
         return response
 
     def _check_token(self, token: str, request: Request) -> bool:
-        # The right token always passes, so that clients behind one proxy cannot lock out others.
+        # A valid token always passes, so that clients behind one proxy cannot lock out others.
         if self.access.is_valid_token(token.strip()):
             return True
         address = client_address(request)
         if seconds := math.ceil(self._limiter.retry_after(address)):
             raise ApiError(
                 429,
-                "too-often",
-                "too many wrong tokens from this address",
-                f"Wait {seconds} s, or send the right one.",
+                "rate-limited",
+                "too many invalid tokens from this address",
+                f"Retry in {seconds} s, or send a valid token.",
                 headers={"retry-after": str(seconds)},
             )
         self._limiter.record_failure(address)
@@ -141,8 +141,8 @@ class SecurityMiddleware:
         if path.startswith("/api/"):
             raise ApiError(
                 401,
-                "sign-in",
-                "the console's token is needed",
+                "unauthenticated",
+                "authentication is required",
                 "Sign in at /sign-in, or send the token as Authorization: Bearer.",
             )
         query = request["query_string"].decode("latin-1")
@@ -158,7 +158,7 @@ def require_action_header(request: Request, action: str) -> None:
     if request.headers.get("x-seatwarden-console") != action:
         raise ApiError(
             403,
-            "no-proof",
+            "missing-header",
             f"the header X-Seatwarden-Console: {action} is missing",
             "Use the console's own page, or send the header.",
         )
@@ -175,20 +175,20 @@ def _check_source(request: Request, access: Access) -> None:
     if len(hosts) != 1 or not access.allows_host(hosts[0]):
         raise ApiError(
             421,
-            "wrong-host",
+            "host-not-allowed",
             "the console is not served under this host name",
             "Use the address it listens on, or add this one to SEATWARDEN_CONSOLE_ORIGIN.",
         )
     if request.method in ("GET", "HEAD"):
         return
     if request.method != "POST":
-        raise ApiError(405, "wrong-method", "unsupported method", "Use GET, HEAD or POST.")
+        raise ApiError(405, "method-not-allowed", "unsupported method", "Use GET, HEAD or POST.")
     origins = request.headers.getlist("origin")
     is_cross_site = request.headers.get("sec-fetch-site", "none") not in ("same-origin", "none")
     if len(origins) != 1 or is_cross_site or not access.allows_origin(origins[0], hosts[0]):
         raise ApiError(
             403,
-            "wrong-origin",
+            "origin-not-allowed",
             "cross-origin requests are not allowed",
             "Use the console's own pages, or send its address as Origin.",
         )

@@ -18,18 +18,17 @@ from actors.console.projections.search import (
     SearchResult,
     search,
 )
-from actors.console.views import Json, attribution, describe_seat, is_published
+from actors.console.views import Json, describe_rule_source, describe_seat
 from statecharts.base.digests import digest64
 from statecharts.base.time import to_rfc3339
 from statecharts.chart import OPEN_STATES
 
 NO_RECORD: Json = {
     "record": None,
-    "answer": None,
+    "explanation": [],
     "rule": None,
     "path": [],
-    "whose": None,
-    "is_published": False,
+    "rule_source": None,
     "sessions": [],
 }
 UNSUPPORTED_RECORD = "This record cannot be explained. A newer version may have written it."
@@ -44,7 +43,7 @@ async def find_turns(monitor: Monitor, text: str, limit: int, before: Position |
         monitor: The source of the data.
         text: One or more exact turn, hand, table or player ids, separated by spaces.
         limit: The page size.
-        before: The `older` cursor of the previous page, or None for the first page.
+        before: The `next_cursor` of the previous page, or None for the first page.
 
     Raises:
         ApiError: If the audit stream is unavailable.
@@ -61,14 +60,14 @@ async def find_turns(monitor: Monitor, text: str, limit: int, before: Position |
     remaining = limit - len(rows)
     rows += [summarize_record(match.record) for match in closed[:remaining]]
     rows.sort(key=lambda row: (row["open"], str(row["at"])), reverse=True)
-    older = _next_cursor(result, closed[remaining:])
+    cursor = _next_cursor(result, closed[remaining:])
     return {
         "q": text,
         "turns": rows,
-        "left_out": len(closed[remaining:]),
-        "looked_back_to": format_time(result.looked_back_to),
+        "omitted": len(closed[remaining:]),
+        "searched_since": format_time(result.searched_since),
         # A cursor that has not advanced would return the same page forever.
-        "older": None if older in (None, before) else str(older),
+        "next_cursor": None if cursor in (None, before) else str(cursor),
     }
 
 
@@ -85,19 +84,19 @@ async def get_turn(monitor: Monitor, table_id: str, turn_id: str) -> Json:
     result = await _search(monitor, Query.for_turn(table_id, turn_id), 1, None)
     if match := next(iter(result.matches.values()), None):
         return describe_record(match.record["data"])
-    since = format_time(result.looked_back_to) or "now"
+    since = format_time(result.searched_since) or "now"
     raise ApiError(
         404,
         "unknown-turn",
         f"no turn with these ids is open, and none has closed since {since}",
-        "Use the ids exactly as the engine sent them. `seatwarden explain` reads further back.",
+        "Use the ids exactly as the engine sent them. `seatwarden explain` finds older turns.",
     )
 
 
 def summarize_record(record: Record) -> Json:
     """Return an audit record as a row of the search results."""
     data = record["data"]
-    decision = _decision(data) or {}
+    decision = _find_decision(data) or {}
     return {
         **{name: data[name] for name in (*ID_FIELDS, "seat")},
         **{name: decision.get(name) for name in _SUMMARY_FIELDS},
@@ -108,7 +107,7 @@ def summarize_record(record: Record) -> Json:
 
 def describe_record(data: Record) -> Json:
     """Return an audit record's data with its explanation and its path through the statechart."""
-    decision = _decision(data)
+    decision = _find_decision(data)
     description = {
         **NO_RECORD,
         "record": data,
@@ -118,13 +117,13 @@ def describe_record(data: Record) -> Json:
     try:
         policy = (data["policy"]["name"], data["policy"]["digest"])
         return description | {
-            "answer": explain_outcome(data),
-            "whose": decision and attribution(*policy, decision["basis"], decision["clause"]),
-            "is_published": is_published(*policy),
-            "sessions": _sessions(data),
+            "explanation": [explain_outcome(data)],
+            "rule_source": decision
+            and describe_rule_source(*policy, decision["basis"], decision["clause"]),
+            "sessions": _describe_sessions(data),
         }
     except (LookupError, ValueError, TypeError):
-        return description | {"answer": UNSUPPORTED_RECORD}
+        return description | {"explanation": [UNSUPPORTED_RECORD]}
 
 
 async def _search(
@@ -162,11 +161,11 @@ def _next_cursor(result: SearchResult, omitted: Sequence[Match]) -> Position | N
     return Position(result.read_from, 0)
 
 
-def _decision(data: Record) -> Record | None:
+def _find_decision(data: Record) -> Record | None:
     return next((entry for entry in data["entries"] if entry["kind"] == "decision"), None)
 
 
-def _sessions(data: Record) -> list[Json]:
+def _describe_sessions(data: Record) -> list[Json]:
     """Return the player's sessions at the start of the turn.
 
     The record stores digests. A session's id is known only if an event in the turn contains it.
@@ -175,7 +174,7 @@ def _sessions(data: Record) -> list[Json]:
     by_digest = {f"{digest64(session_id):016x}": session_id for session_id in ids if session_id}
     return [
         {
-            "name": by_digest.get(session["session"]),
+            "id": by_digest.get(session["session"]),
             "digest": session["session"][:8],
             "status": session["status"],
             "since": session["since"],

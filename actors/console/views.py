@@ -1,4 +1,4 @@
-"""JSON views of the service's current state, for the Now and Chart pages."""
+"""JSON views of the service's current state, for the Overview and Statechart pages."""
 
 from __future__ import annotations
 
@@ -32,7 +32,7 @@ PAST_TURN_TIME = (State.TIME_BANK, State.BUFFER, State.DISCONNECTION_GRACE, Stat
 
 
 def overview(monitor: Monitor) -> Json:
-    """Return the data of the Now page."""
+    """Return the data of the Overview page."""
     now, stats = monitor.clock.now(), monitor.audit.stats
     waiting = [
         (shard, seat)
@@ -44,13 +44,13 @@ def overview(monitor: Monitor) -> Json:
     return {
         **_status(monitor, now),
         "workers": monitor.workers,
-        "letters": monitor.dead_letters,
+        "dead_letters": monitor.dead_letters,
         "seats": [describe_seat(shard, seat) for shard, seat in listed],
-        "seats_left_out": len(waiting) - len(listed),
+        "omitted_seats": len(waiting) - len(listed),
         "decisions": stats.decisions(now),
         "recent": stats.recent(now),
         "shards": [_describe_shard(journal, now) for journal in monitor.journals],
-        "interruptions": describe_outages(outages, stats.postponed, now),
+        "outages": describe_outages(outages, stats.postponed, now),
         "storms": [
             {**storm, "shard": _shard_of(monitor, storm["one_of_them"])}
             for storm in stats.storms(now)
@@ -59,12 +59,12 @@ def overview(monitor: Monitor) -> Json:
 
 
 def chart(monitor: Monitor) -> Json:
-    """Return the data of the Chart page."""
+    """Return the data of the Statechart page."""
     now, stats = monitor.clock.now(), monitor.audit.stats
     return {
         **_status(monitor, now),
         "since": format_time(stats.window_start(now)),
-        "lines": stats.transitions(now),
+        "transitions": stats.transitions(now),
     }
 
 
@@ -81,9 +81,9 @@ def _status(monitor: Monitor, now: int) -> Json:
     return {
         "at": to_rfc3339(now),
         "errors": monitor.errors,
-        "reading": monitor.loading,
-        "cut_off": monitor.is_disconnected,
-        "behind": monitor.read_lag,
+        "loading": monitor.loading,
+        "broker_unreachable": monitor.is_disconnected,
+        "read_lag_seconds": monitor.read_lag,
         "states": {
             state.value: sum(len(shard.by_state[state]) for shard in shards) for state in State
         },
@@ -106,7 +106,7 @@ def describe_seat(shard: ShardState, seat: Seat) -> Json:
     turn = seat.turn
     if turn is None:
         ids = dict.fromkeys(("player_id", "hand_id", "turn_id"))
-        details = dict.fromkeys(("policy", "since", "pot_big_blinds", "to_call", "next"))
+        details = dict.fromkeys(("policy", "since", "pot_big_blinds", "to_call", "pending"))
         return {**common, **ids, **details, "paused": False, "held": False}
     decision = forecast_decision(seat, shard.context(seat.table_id))
     return {
@@ -118,25 +118,20 @@ def describe_seat(shard: ShardState, seat: Seat) -> Json:
         "since": to_rfc3339(turn.started),
         "pot_big_blinds": _in_big_blinds(turn.pot, turn.big_blind),
         "to_call": None if turn.to_call is None else str(turn.to_call),
-        "next": None if decision is None else _describe_forecast(decision),
+        "pending": None if decision is None else _describe_forecast(decision),
         "paused": turn.paused_at is not None,
         # A storm hold no longer applies once the player has reconnected.
         "held": turn.is_held and seat.state is State.DISCONNECTION_GRACE,
     }
 
 
-def is_published(name: str, digest: str) -> bool:
-    """Return whether a policy is the unmodified default, whose clauses the rules cite."""
-    return name == DEFAULT and digest == load_bundled().by_name[name].digest
-
-
-def attribution(name: str, digest: str, basis: str, clause: str | None = None) -> str:
-    """Return a sentence that names the source of a rule in the given policy."""
-    if not is_published(name, digest):
-        return f"A rule of the policy {name}."
+def describe_rule_source(name: str, digest: str, basis: str, clause: str | None = None) -> str:
+    """Return a label for a rule's origin. Clauses apply only to the unmodified default policy."""
+    if name != DEFAULT or digest != load_bundled().by_name[name].digest:
+        return f"Policy {name}"
     if basis == Basis.TEXT:
-        return f"The published policy says so{f' ({clause})' if clause else ''}."
-    return "Our reading: the published policy leaves it open."
+        return f"Published policy, clause {clause}" if clause else "Published policy"
+    return "Assumption (not in the published policy)"
 
 
 def _describe_forecast(decision: DecisionMade) -> Json:
@@ -144,9 +139,11 @@ def _describe_forecast(decision: DecisionMade) -> Json:
         "at": to_rfc3339(decision.at),
         "action": decision.action.value,
         "rule": decision.rule.value,
-        "sentence": RATIONALES[decision.rule].sentence,
+        "player_message": RATIONALES[decision.rule].sentence,
         "basis": decision.basis.value,
-        "whose": attribution(decision.policy.name, decision.policy.digest, decision.basis),
+        "rule_source": describe_rule_source(
+            decision.policy.name, decision.policy.digest, decision.basis
+        ),
     }
 
 
@@ -190,7 +187,7 @@ def _describe_shard(journal: JournalFollower, now: int) -> Json:
         "since": to_rfc3339(owner.since) if owner else None,
         "backlog": journal.backlog,
         "lag_seconds": None if lag is None else round(lag, 1),
-        "problem": journal.error,
+        "error": journal.error,
     }
 
 
@@ -238,11 +235,11 @@ def _describe_outage(outage: _Outage, postponed: Mapping[TurnKey, int]) -> Json:
     turns = [key for key, deadline in postponed.items() if outage.start <= deadline <= outage.end]
     tables = sorted({table_id for table_id, _, _ in turns})
     return {
-        "from": to_rfc3339(outage.start),
-        "until": to_rfc3339(outage.end),
+        "start": to_rfc3339(outage.start),
+        "end": to_rfc3339(outage.end),
         "seconds": round((outage.end - outage.start) / SECOND, 1),
         "shards": sorted(outage.shards),
-        "moved": len(turns),
+        "postponed_turns": len(turns),
         "tables": tables[:MAX_OUTAGE_TABLES],
-        "tables_left_out": len(tables[MAX_OUTAGE_TABLES:]),
+        "omitted_tables": len(tables[MAX_OUTAGE_TABLES:]),
     }

@@ -71,7 +71,9 @@ def transitions_taken(data: Record) -> Iterator[tuple[str, int | None]]:
             yield transition, entry.get("late_ms")
         elif entry.get("verdict") == "applied":
             effects = takewhile(lambda later: later["kind"] != "event", entries[index + 1 :])
-            changes = [effect["transition_id"] for effect in effects if effect["kind"] == "transition"]
+            changes = [
+                effect["transition_id"] for effect in effects if effect["kind"] == "transition"
+            ]
             if transition not in changes:
                 yield transition, None
 
@@ -82,7 +84,7 @@ class _Bucket:
 
     decisions: Counter[str] = field(default_factory=Counter)
     late_decisions: int = 0
-    worst_late_ms: int = 0
+    max_late_ms: int = 0
     transitions: Counter[str] = field(default_factory=Counter)
     late_transitions: Counter[str] = field(default_factory=Counter)
 
@@ -113,7 +115,7 @@ class HourlyStats:
                 late_ms = int(event["data"]["late_ms"])
                 bucket.decisions[str(event["data"]["rule"])] += 1
                 bucket.late_decisions += late_ms > LATE_MS
-                bucket.worst_late_ms = max(bucket.worst_late_ms, late_ms)
+                bucket.max_late_ms = max(bucket.max_late_ms, late_ms)
             case "seatwarden.connection.storm.v1" if self._is_new(event["id"]):
                 self._storms.append((from_rfc3339(event["time"]), event["data"]))
             case "seatwarden.seat.changed.v1":
@@ -154,10 +156,10 @@ class HourlyStats:
         by_rule = sum((bucket.decisions for bucket in buckets), Counter[str]())
         return {
             "since": format_time(self.window_start(now)),
-            "is_whole": self.window_start(now) == now - HOUR,
+            "is_full_hour": self.window_start(now) == now - HOUR,
             "total": by_rule.total(),
             "late": sum(bucket.late_decisions for bucket in buckets),
-            "worst_late_ms": max((bucket.worst_late_ms for bucket in buckets), default=None),
+            "max_late_ms": max((bucket.max_late_ms for bucket in buckets), default=None),
             "by_rule": dict(by_rule.most_common()),
             "minutes": [
                 {

@@ -94,9 +94,9 @@ class Monitor:
         """A sentence for each source that is still being loaded."""
         notes = []
         if shards := [str(journal.shard) for journal in self.journals if not journal.is_loaded]:
-            notes.append(f"Still reading shard journals: {', '.join(shards)}.")
+            notes.append(f"Loading shard journals: {', '.join(shards)}.")
         if self._connection is not None and not (self.audit.is_loaded or self.audit.error):
-            notes.append("Still reading what was decided in the last hour.")
+            notes.append("Loading the last hour's decisions.")
         return notes
 
     @property

@@ -96,13 +96,13 @@ class SearchResult:
 
     Attributes:
         matches: The most complete record of each matching turn.
-        looked_back_to: The time in microseconds from which everything was scanned, if known.
+        searched_since: The time in microseconds from which everything was scanned, if known.
         read_from: The offset from which everything was scanned, if known.
         is_exhausted: Whether the stream holds nothing older.
     """
 
     matches: dict[TurnKey, Match] = field(default_factory=dict)
-    looked_back_to: int | None = None
+    searched_since: int | None = None
     read_from: int | None = None
     is_exhausted: bool = False
 
@@ -158,7 +158,7 @@ async def search(
                     end = segment.first_offset
                 elif isinstance(since, int):
                     end = since
-                result.looked_back_to = segment.first_time if start_time is None else start_time
+                result.searched_since = segment.first_time if start_time is None else start_time
                 result.read_from = end
                 if len(result.matches) >= limit or since == 0:
                     break

@@ -1,92 +1,43 @@
-/* Questions to the server. Whatever is not answered becomes a Fault with words for the reader. */
+/* A client for the console's JSON API. */
 
-import { byId, el, fill, shown } from "./dom.js";
+const TIMEOUT_MS = 20_000;
 
-const PATIENCE = 20_000; // milliseconds
-
-/** What went wrong, and what to do about it. */
-export class Fault extends Error {
-  constructor(status, detail, todo, answer) {
-    super(detail);
+/** A failed request. The status is 0 if there was no response. */
+export class ApiError extends Error {
+  constructor(status, message, advice = null, body = null) {
+    super(message);
     this.status = status;
-    this.todo = todo;
-    this.answer = answer;
-  }
-}
-
-/** Where to sign in, to come back to this page. */
-export const signInAddress = () =>
-  `/sign-in?${new URLSearchParams({ next: location.pathname + location.search })}`;
-
-/** Say whether the server wants to know who we are, which a stream cannot tell. */
-export async function isSignedOut() {
-  try {
-    const answer = await fetch("/api/me", { signal: AbortSignal.timeout(PATIENCE) });
-    return answer.status === 401;
-  } catch {
-    return false; // it does not answer at all
+    this.advice = advice;
+    this.body = body;
   }
 }
 
 export function get(path, parameters = {}) {
-  const asked = new URLSearchParams(parameters).toString();
-  return ask(asked ? `${path}?${asked}` : path, {});
+  const query = new URLSearchParams(parameters).toString();
+  return request(query ? `${path}?${query}` : path, {});
 }
 
-export function post(path, body, headers = {}) {
-  return ask(path, {
-    method: "POST",
-    headers: { "Content-Type": "application/json", ...headers },
-    body: JSON.stringify(body),
-  });
+/** Send a POST request. Endpoints with side effects require `action`, as CSRF protection. */
+export function post(path, body, action = null) {
+  const headers = { "Content-Type": "application/json" };
+  if (action) headers["X-Seatwarden-Console"] = action;
+  return request(path, { method: "POST", headers, body: JSON.stringify(body) });
 }
 
-/** Show a fault at the top of the page, or with null none. */
-export function showFault(fault) {
-  const box = byId("fault");
-  if (fault === null) {
-    box.hidden = true;
-    fill(box);
-    return;
-  }
-  if (!(fault instanceof Fault)) console.error(fault);
-  const text = fault instanceof Fault ? fault.message : `A fault of this page: ${fault.message}`;
-  const signIn =
-    fault.status === 401 ? el("p", {}, el("a", { href: signInAddress() }, "Sign in")) : null;
-  fill(
-    box,
-    el("p", {}, el("strong", {}, shown(text))),
-    fault.todo ? el("p", {}, shown(fault.todo)) : null,
-    signIn,
-  );
-  box.hidden = false;
-}
-
-async function ask(path, options) {
+async function request(path, options) {
   let response;
   try {
-    response = await fetch(path, { ...options, signal: AbortSignal.timeout(PATIENCE) });
+    response = await fetch(path, { ...options, signal: AbortSignal.timeout(TIMEOUT_MS) });
   } catch {
-    throw new Fault(
+    throw new ApiError(
       0,
-      "The server does not answer.",
-      "Is the worker running that serves this console, and is the network up? Any other worker's console shows the same.",
+      "Console server unreachable",
+      "Check the console process and the network.",
     );
   }
-  const answer = await response.json().catch(() => null);
-  if (response.ok && answer !== null) return answer;
-  if (response.status === 401) {
-    throw new Fault(
-      401,
-      "Your sign-in has ended.",
-      "Sign in with the console's token; you come back to this page.",
-    );
-  }
-  const told = answer?.error ?? {};
-  throw new Fault(
-    response.status,
-    told.detail ?? `The server answered ${response.status} and nothing that this page can read.`,
-    told.do ?? null,
-    answer,
-  );
+  const body = await response.json().catch(() => null);
+  if (response.ok && body !== null) return body;
+  if (response.status === 401) throw new ApiError(401, "Session expired");
+  const message = body?.error?.detail ?? `Unexpected response (HTTP ${response.status})`;
+  throw new ApiError(response.status, message, body?.error?.advice, body);
 }

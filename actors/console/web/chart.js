@@ -1,172 +1,110 @@
-/* The page Chart: the drawing, live, and the seats of a state. */
+/* The Statechart page: the diagram with live counts, and the seats in a selected state. */
 
-import { get, showFault } from "./api.js";
-import { byId, el, fill, keep, say, set, shown } from "./dom.js";
+import { get } from "./api.js";
+import { DataTable, renderId, showStats } from "./components.js";
 import { loadDiagram } from "./diagram.js";
-import { listen } from "./live.js";
-import { announce, me, showLetterCount, tried } from "./page.js";
-import { showSeats } from "./seats.js";
-import { isCurrent, showStatus } from "./status.js";
-import { counted, grouped, stateLabel, timeOfDay } from "./wording.js";
+import { byId, el, setAttribute, setText } from "./dom.js";
+import { NO_VALUE, formatMinute, formatNumber, formatState, pluralize, sum } from "./format.js";
+import { subscribe } from "./live.js";
+import { initPage, reportErrors } from "./page.js";
+import { SeatTable } from "./seats.js";
 
-const LIMIT = 200;
-const page = {
-  diagram: null,
-  now: null,
-  latest: null,
-  state: null,
-  buttons: new Map(),
-  asking: false,
-};
+const seatTable = new SeatTable(byId("seats"), "Seats in the selected state");
+const transitionTable = new DataTable(byId("transitions"), "Transition counts", [
+  { label: "Transition", render: ({ id }) => renderId(id) },
+  { label: "Count", render: ({ taken }) => formatNumber(taken) },
+  {
+    label: "Late (over 1 s)",
+    render: ({ late }) => el("span", { class: late > 0 && "error-text" }, formatNumber(late)),
+  },
+]);
+const stateButtons = new Map();
+let diagram = null;
+let decisions = null;
+let latestCounts = null;
+let selectedState = null;
+let pendingRequests = 0;
 
-function show(chart) {
-  page.latest = chart;
-  say(byId("since"), chart.since ? `since ${timeOfDay(chart.since)} UTC` : "lately");
-  const standing = { ...page.now, ...chart };
-  showSummary(standing);
-  if (page.now) showLetterCount(page.now.letters);
-  showButtons(chart.states);
-  showLines(chart.lines);
-  if (page.diagram) showNumbers(page.diagram, chart);
+function showCounts(counts) {
+  latestCounts = counts;
+  const transitions = Object.entries(counts.transitions).map(([id, count]) => ({ id, ...count }));
+  transitions.sort((a, b) => b.late - a.late || b.taken - a.taken || a.id.localeCompare(b.id));
+  const formatTotal = (total) => (counts.since ? formatNumber(total) : NO_VALUE);
+  showStats(byId("stats"), {
+    Seats: formatNumber(sum(Object.values(counts.states))),
+    Transitions: formatTotal(sum(transitions.map(({ taken }) => taken))),
+    "Late transitions": formatTotal(sum(transitions.map(({ late }) => late))),
+    "Late decisions": formatTotal(decisions.late),
+    "Counted since": formatMinute(counts.since),
+  });
+  transitionTable.update(transitions, counts.since ? "None" : "No data");
+  showStateButtons(counts.states);
+  if (diagram) showBadges(counts);
+  if (selectedState !== null && pendingRequests === 0) reportErrors(loadSeats);
 }
 
-function showSummary(standing) {
-  const { lines, states, recent, decisions } = standing;
-  // A change that was noticed late need not have made a decision late.
-  const late = decisions?.late ?? 0;
-  const lateLines = Object.values(lines).reduce((sum, line) => sum + line.late, 0);
-  const taken = Object.values(lines).reduce((sum, line) => sum + line.taken, 0);
-  const seats = Object.values(states).reduce((sum, one) => sum + one, 0);
-  const isOver = late && recent && !recent.late;
-  const lateness = late
-    ? `${counted(late, "decision")} late by more than 1 s${isOver ? `, none in the last ${recent.minutes} minutes` : ""}`
-    : isCurrent(standing)
-      ? "no decision late"
-      : "no late decision known";
-  const noticed = lateLines ? `, ${grouped(lateLines)} of them noticed more than 1 s late` : "";
-  const rest = `${counted(seats, "known seat")}. ${grouped(taken)} times a line was taken${noticed}; ${lateness}.`;
-  showStatus(byId("summary"), standing, rest);
-}
-
-function showNumbers(diagram, { states, lines }) {
-  for (const [state, g] of diagram.states) {
+function showBadges({ states, transitions }) {
+  for (const [state, node] of diagram.states) {
     if (!(state in states)) continue;
-    diagram.label(g, String(states[state]), "badge-state");
-    set(g, "aria-label", `${stateLabel(state)}: ${counted(states[state], "seat")}, list them`);
-    g.classList.toggle("has-seats", states[state] > 0 && state !== "idle");
+    diagram.label(node, String(states[state]), "badge-state");
+    setAttribute(node, "aria-label", `${formatState(state)}: ${pluralize(states[state], "seat")}`);
+    node.classList.toggle("has-seats", states[state] > 0 && state !== "idle");
   }
-  for (const { g, lines: ids } of diagram.edges) {
-    const [taken, late] = ["taken", "late"].map((name) =>
-      ids.reduce((sum, id) => sum + (lines[id]?.[name] ?? 0), 0),
-    );
-    diagram.label(
-      g,
-      taken ? (late ? `${taken}\n${late} late` : String(taken)) : "",
-      late ? "badge-late" : "badge-edge",
-    );
-    g.classList.toggle("late", late > 0);
+  for (const { g: edge, lines: ids } of diagram.edges) {
+    const taken = sum(ids.map((id) => transitions[id]?.taken ?? 0));
+    const late = sum(ids.map((id) => transitions[id]?.late ?? 0));
+    if (late > 0) diagram.label(edge, `${taken}\n${late} late`, "badge-late");
+    else diagram.label(edge, taken > 0 ? String(taken) : "", "badge-edge");
+    edge.classList.toggle("late", late > 0);
   }
 }
 
-function showButtons(states) {
-  for (const [state, number] of Object.entries(states)) {
-    if (!page.buttons.has(state)) {
+function showStateButtons(states) {
+  for (const [state, count] of Object.entries(states)) {
+    if (!stateButtons.has(state)) {
       const button = el("button", { type: "button", "aria-pressed": "false" });
-      button.addEventListener("click", () => choose(state));
-      page.buttons.set(state, button);
+      button.addEventListener("click", () => selectState(state));
+      stateButtons.set(state, button);
       byId("state-buttons").append(button);
     }
-    say(page.buttons.get(state), `${stateLabel(state)} ${number}`);
+    setText(stateButtons.get(state), `${formatState(state)} ${count}`);
   }
 }
 
-async function choose(state) {
-  page.state = state;
-  for (const [name, button] of page.buttons) set(button, "aria-pressed", String(name === state));
-  for (const [name, g] of page.diagram?.states ?? []) g.classList.toggle("chosen", name === state);
-  if (await tried(showChosen)) announce(`${stateLabel(state)}: ${byId("seats").total}`);
+function selectState(state) {
+  selectedState = state;
+  for (const [name, button] of stateButtons) setAttribute(button, "aria-pressed", name === state);
+  for (const [name, node] of diagram?.states ?? []) node.classList.toggle("chosen", name === state);
+  reportErrors(loadSeats);
 }
 
-async function showChosen() {
-  const { state } = page;
-  if (state === null || page.asking) return;
-  page.asking = true;
+async function loadSeats() {
+  pendingRequests += 1;
   try {
-    const { total, seats } = await get("/api/seats", { state, limit: LIMIT });
-    if (state !== page.state) return;
-    const label = stateLabel(state);
-    byId("seats").total = counted(total, "seat");
-    say(
-      byId("state-title"),
-      `${counted(total, "seat")} in the state ${label}${total > seats.length ? `, ${seats.length} of them shown` : ""}`,
-    );
-    showSeats(byId("seats"), seats, `Seats in the state ${label}`, "No seat is in this state.");
+    const { state, total, seats } = await get("/api/seats", { state: selectedState });
+    if (state !== selectedState) return;
+    const limitNote = total > seats.length ? ` (${seats.length} shown)` : "";
+    setText(byId("selection"), `${formatState(state)}: ${pluralize(total, "seat")}${limitNote}`);
+    seatTable.update(seats);
   } finally {
-    page.asking = false;
-    if (state !== page.state) showChosen().catch(showFault);
+    pendingRequests -= 1;
   }
-}
-
-function showLines(lines) {
-  const place = byId("lines");
-  if (!place.body) {
-    place.none = el("p", { class: "none" }, "None yet.");
-    place.body = el("tbody");
-    const head = el(
-      "tr",
-      {},
-      ["Line", "Taken", "Noticed late by more than 1 s"].map((text) => el("th", { scope: "col" }, text)),
-    );
-    place.table = el(
-      "table",
-      { class: "plain" },
-      el("caption", { class: "unseen" }, "Lines of the table, how often taken"),
-      el("thead", {}, head),
-      place.body,
-    );
-    fill(place, place.none, place.table);
-  }
-  const taken = Object.entries(lines).filter(([, line]) => line.taken);
-  taken.sort(
-    ([one, a], [other, b]) => b.late - a.late || b.taken - a.taken || (one < other ? -1 : 1),
-  );
-  place.none.hidden = taken.length > 0;
-  place.table.hidden = !taken.length;
-  keep(place.body, taken, ([id]) => id, lineRow);
-}
-
-function lineRow([id]) {
-  const [taken, late] = [el("td"), el("td")];
-  const node = el("tr", {}, el("th", { scope: "row", class: "id" }, shown(id)), taken, late);
-  function update([, line]) {
-    say(taken, String(line.taken));
-    say(late, String(line.late));
-    late.className = line.late ? "bad-text" : "";
-  }
-  return { node, update };
 }
 
 async function showDiagram() {
-  page.diagram = await loadDiagram(byId("diagram"));
-  page.diagram.choose(choose);
-  byId("smaller").addEventListener("click", () => page.diagram.enlarge(-1));
-  byId("larger").addEventListener("click", () => page.diagram.enlarge(1));
-  byId("fit").addEventListener("click", () => page.diagram.fit());
-  if (page.latest) showNumbers(page.diagram, page.latest);
+  diagram = await loadDiagram(byId("diagram"));
+  diagram.choose(selectState);
+  byId("zoom-out").addEventListener("click", () => diagram.enlarge(-1));
+  byId("zoom-in").addEventListener("click", () => diagram.enlarge(1));
+  byId("zoom-fit").addEventListener("click", () => diagram.fit());
+  if (latestCounts) showBadges(latestCounts);
 }
 
-me();
-tried(showDiagram);
-listen("/api/live?with=chart", {
-  now(data) {
-    page.now = data;
+initPage();
+reportErrors(showDiagram);
+subscribe("/api/live?with=chart", {
+  overview(overview) {
+    decisions = overview.decisions;
   },
-  chart(data) {
-    try {
-      show(data);
-    } catch (fault) {
-      showFault(fault);
-    }
-    showChosen().catch(() => {}); // that the server is silent is told by the stream
-  },
+  chart: showCounts,
 });

@@ -1,30 +1,34 @@
 /* The statechart as the server draws it, made one with the page: with numbers, a path, and states
    that can be chosen. */
 
-import { Fault } from "./api.js";
-import { fill, set, svg } from "./dom.js";
+import { ApiError } from "./api.js";
+import { setAttribute, setChildren, svg } from "./dom.js";
 
 const ENLARGE = 1.25;
 const LEAST = 46 * 15; // pixels: the drawing's letters can just be read
 
-/** Fetch the drawing into `place`; Fault where there is none. */
+/** Fetch the drawing into `place`; ApiError where there is none. */
 export async function loadDiagram(place) {
   const response = await fetch("/chart.svg").catch(() => null);
   if (!response?.ok)
-    throw new Fault(response?.status ?? 0, "The drawing of the chart could not be fetched.", null);
+    throw new ApiError(
+      response?.status ?? 0,
+      "The drawing of the chart could not be fetched.",
+      null,
+    );
   const drawn = new DOMParser().parseFromString(
     await response.text(),
     "image/svg+xml",
   ).documentElement;
   if (drawn.nodeName !== "svg")
-    throw new Fault(0, "The drawing of the chart cannot be read.", null);
+    throw new ApiError(0, "The drawing of the chart cannot be read.", null);
   const root = document.importNode(drawn, true);
   root.removeAttribute("width");
   root.removeAttribute("height");
-  set(root, "role", "group");
-  set(root, "aria-label", "Statechart of a seat");
+  setAttribute(root, "role", "group");
+  setAttribute(root, "aria-label", "Statechart of a seat");
   for (const title of root.querySelectorAll("title")) title.remove();
-  fill(place, root);
+  setChildren(place, root);
   return new Diagram(place, root);
 }
 
@@ -65,8 +69,8 @@ class Diagram {
   /** Let states be chosen with a click, Enter or the space bar. */
   choose(chosen) {
     for (const [state, g] of this.states) {
-      set(g, "tabindex", "0");
-      set(g, "role", "button");
+      setAttribute(g, "tabindex", "0");
+      setAttribute(g, "role", "button");
       g.classList.add("can-be-chosen");
       g.addEventListener("click", () => chosen(state));
       g.addEventListener("keydown", (event) => {
@@ -94,8 +98,12 @@ class Diagram {
     const written = lines.map((line, row) =>
       svg("text", { "text-anchor": "middle", y: 3.2 - height / 2 + LINE / 2 + row * LINE }, line),
     );
-    fill(badge.g, svg("rect", { rx: 4, x: -width / 2, y: -height / 2, width, height }), written);
-    set(badge.g, "class", text ? look : "none");
+    setChildren(
+      badge.g,
+      svg("rect", { rx: 4, x: -width / 2, y: -height / 2, width, height }),
+      written,
+    );
+    setAttribute(badge.g, "class", text ? look : "none");
   }
 
   /** Find a place where a badge of this size covers no word and no other badge. */
@@ -110,7 +118,7 @@ class Diagram {
     const [x, y] =
       g.dataset.lines === undefined ? corner(g, isFree) : beside(g, isFree, isFreeBeside, width);
     badge.box = { x: x - width / 2, y: y - height / 2, width, height };
-    set(badge.g, "transform", `translate(${x} ${y})`);
+    setAttribute(badge.g, "transform", `translate(${x} ${y})`);
   }
 
   /** Mark the way that a turn has taken: the edges by their turn in it, and the states. */

@@ -1,92 +1,85 @@
-/* Elements are made here and nowhere else, and only from texts: what others have chosen (ids, the
-   bodies of letters) can never become markup. */
+/* DOM helpers. Strings only ever become text nodes, so untrusted data cannot inject markup. */
 
-const SVG = "http://www.w3.org/2000/svg";
-const ADDRESSES = /^(\/(?!\/)|#)/;
+const SVG_NAMESPACE = "http://www.w3.org/2000/svg";
+const LOCAL_URL = /^(\/(?!\/)|#)/;
+const UNSAFE_ATTRIBUTE = /^(on|style$|srcdoc$)/i;
 const UNPRINTABLE = /[\p{Cc}\p{Cf}\p{Co}\p{Cs}\p{Zl}\p{Zp}]/gu;
-const UNPRINTABLE_BUT_LINES = /[^\P{Cc}\n\t]|[\p{Cf}\p{Co}\p{Cs}\p{Zl}\p{Zp}]/gu;
 
 export const byId = (id) => document.getElementById(id);
 
-/** Make an HTML element; children are texts or nodes, nothing is left out for null. */
+/** Create an HTML element. Children are strings, numbers, nodes or arrays of these.
+    Attributes and children that are null, undefined or false are skipped. */
 export function el(name, attributes = {}, ...children) {
-  return dressed(document.createElement(name), attributes, children);
+  return populate(document.createElement(name), attributes, children);
 }
 
-/** Make an SVG element. */
+/** Create an SVG element, with the same arguments as `el`. */
 export function svg(name, attributes = {}, ...children) {
-  return dressed(document.createElementNS(SVG, name), attributes, children);
+  return populate(document.createElementNS(SVG_NAMESPACE, name), attributes, children);
 }
 
-/** Put children in the place of what an element held. */
-export function fill(element, ...children) {
-  element.replaceChildren(...nodes(children));
-  return element;
+export function setChildren(element, ...children) {
+  element.replaceChildren(...flatten(children));
 }
 
-/** Set a text, if it is another one: what reads the page aloud is not disturbed for nothing. */
-export function say(element, text) {
+/** Replace the children only if they differ, which preserves focus and text selection. */
+export function updateChildren(element, ...children) {
+  const updated = element.cloneNode(false);
+  setChildren(updated, children);
+  if (!updated.isEqualNode(element)) element.replaceChildren(...updated.childNodes);
+}
+
+/** Replace the text only if it differs, so that screen readers do not repeat it. */
+export function setText(element, text) {
   if (element.textContent !== text) element.textContent = text;
 }
 
-/** Set an attribute from data. */
-export function set(element, name, value) {
-  if (/^(on|style$|srcdoc$)/i.test(name)) throw new Error(`${name} is not set from here`);
-  if (name === "href" && !ADDRESSES.test(value)) throw new Error(`no address of ours: ${value}`);
+/** Set an attribute. Throws for event handlers, inline styles and links to other sites. */
+export function setAttribute(element, name, value) {
+  if (UNSAFE_ATTRIBUTE.test(name)) throw new Error(`unsafe attribute: ${name}`);
+  if (name === "href" && !LOCAL_URL.test(value)) throw new Error(`not a local URL: ${value}`);
   element.setAttribute(name, value);
 }
 
-/** Write what others have chosen so that each of its letters is seen: none turns the line around. */
-export function shown(value) {
-  return String(value).replace(UNPRINTABLE, escaped);
+/** Escape invisible characters, such as right-to-left overrides, except those in `allowed`. */
+export function printable(value, allowed = "") {
+  return String(value).replace(UNPRINTABLE, (character) =>
+    allowed.includes(character) ? character : `\\u{${character.codePointAt(0).toString(16)}}`,
+  );
 }
 
-/** The same for a text of several lines. */
-export function shownLines(value) {
-  return String(value).replace(UNPRINTABLE_BUT_LINES, escaped);
+/** Call `draw(width)` once the element is laid out, and again whenever its width changes. */
+export function observeWidth(element, draw) {
+  let lastWidth = 0;
+  new ResizeObserver(([entry]) => {
+    const width = Math.floor(entry.contentRect.width);
+    if (width > 0 && width !== lastWidth) draw(width);
+    lastWidth = width;
+  }).observe(element);
 }
 
-/** An id of somebody else's, apart from the words around it. */
-export function id(value) {
-  return value === null || value === undefined
-    ? el("span", { class: "soft" }, "unknown")
-    : el("bdi", { class: "id" }, shown(value));
-}
-
-/** Keep one element for each item, by its key, so that focus and layout outlive an update.
-    `make(item)` gives {node, update(item)}. */
-export function keep(parent, items, key, make) {
-  const before = parent.kept ?? (fill(parent), new Map());
-  const now = new Map(items.map((item) => [key(item), null]));
-  for (const [name, row] of before) if (!now.has(name)) row.node.remove();
-  let place = parent.firstChild;
-  for (const item of items) {
-    const name = key(item);
-    const row = before.get(name) ?? make(item);
-    row.update(item);
-    now.set(name, row);
-    if (row.node === place) place = place.nextSibling;
-    else parent.insertBefore(row.node, place);
+/** Return an SVG `fill` value for diagonal stripes, coloured by a CSS class. */
+export function stripedFill(className) {
+  const id = `pattern-${className}`;
+  if (!byId(id)) {
+    const pattern = svg(
+      "pattern",
+      { id, width: 6, height: 6, patternUnits: "userSpaceOnUse", patternTransform: "rotate(45)" },
+      svg("rect", { width: 2, height: 6, class: className }),
+    );
+    document.body.append(svg("svg", { class: "visually-hidden", "aria-hidden": "true" }, pattern));
   }
-  parent.kept = now;
+  return `url(#${id})`;
 }
 
-function escaped(letter) {
-  return `\\u{${letter.codePointAt(0).toString(16)}}`;
-}
+const isPresent = (value) => value !== null && value !== undefined && value !== false;
 
-function dressed(element, attributes, children) {
+const flatten = (children) => children.flat(Infinity).filter(isPresent);
+
+function populate(element, attributes, children) {
   for (const [name, value] of Object.entries(attributes)) {
-    if (value === true) set(element, name, "");
-    else if (value !== null && value !== undefined && value !== false) set(element, name, value);
+    if (isPresent(value)) setAttribute(element, name, value === true ? "" : value);
   }
-  element.append(...nodes(children));
+  element.append(...flatten(children));
   return element;
-}
-
-function nodes(children) {
-  return children
-    .flat(Infinity)
-    .filter((child) => child !== null && child !== undefined && child !== false)
-    .map((child) => (child instanceof Node ? child : String(child)));
 }

@@ -1,129 +1,135 @@
-/* The stream of the server's words, for as long as the page is open.
+/* Live updates over server-sent events, with a warning whenever the displayed data is stale.
+   The health of the service itself is assessed by `seatwarden doctor` and the alerts. */
 
-   A stream may end, or stay open and say nothing (a laptop that slept, a worker that was killed).
-   Either way a new one is asked for, and the page says since when it has heard nothing. */
+import { get } from "./api.js";
+import { renderNotice } from "./components.js";
+import { setStale, syncClock } from "./countdown.js";
+import { byId, el, setText, updateChildren } from "./dom.js";
+import { formatDuration, formatTime } from "./format.js";
+import { announce, renderSignInLink, showDeadLetterCount, showError } from "./page.js";
 
-import { isSignedOut, signInAddress } from "./api.js";
-import { heard, now, silent } from "./clock.js";
-import { byId, el, fill, say } from "./dom.js";
-import { entitle, unsay } from "./page.js";
-import { timeOfDay } from "./wording.js";
+export const MAX_LAG_SECONDS = 5;
+const STALE_MS = 4000; // The server sends an update every second.
+const CHECK_INTERVAL_MS = 500;
+const MIN_RETRY_MS = 500;
+const MAX_RETRY_MS = 4000;
+const PAGE_TITLE = document.title;
 
-const SILENCE = 4000; // milliseconds; the server speaks each second
-const FIRST_WAIT = 500;
-const LONGEST_WAIT = 4000;
+/** Return whether the console has read everything that the workers have written. */
+export const isCurrent = (overview) => assessData(overview).severity === "success";
 
-/** Hear of the service: `takers` maps the stream's events to functions of their data. */
-export function listen(path, takers) {
-  const state = {
-    source: null,
-    last: performance.now(),
-    at: null,
-    wait: FIRST_WAIT,
-    timer: null,
-    live: null,
-    isSignedOut: false,
-  };
+/** Receive updates, and reconnect when the stream ends or stalls.
+    `handlers` maps event names to functions that take the event's data. */
+export function subscribe(path, handlers) {
+  let source = null;
+  let retryTimer = null;
+  let retryMs = MIN_RETRY_MS;
+  let connectedAt = 0;
+  let receivedAt = performance.now();
+  let lastTimestamp = null;
+  let isSignedOut = false;
 
-  function open() {
-    state.timer = null;
-    state.source?.close();
-    state.source = new EventSource(path);
-    for (const [name, take] of Object.entries(takers)) {
-      state.source.addEventListener(name, (event) => {
-        const data = JSON.parse(event.data);
-        heard(data.at);
-        Object.assign(state, {
-          last: performance.now(),
-          at: data.at,
-          wait: FIRST_WAIT,
-          isSignedOut: false,
-        });
-        tellHeard(data, state);
-        take(data);
-      });
-    }
-    state.source.addEventListener("error", refused);
+  function connect() {
+    retryTimer = null;
+    connectedAt = performance.now();
+    source = new EventSource(path);
+    source.addEventListener("error", handleStreamError);
+    addHandler("overview", recordUpdate);
+    for (const [name, handler] of Object.entries(handlers)) addHandler(name, handler);
   }
 
-  async function refused() {
-    again();
-    state.isSignedOut = await isSignedOut();
-    if (state.isSignedOut) tellSilence(state);
+  function addHandler(name, handler) {
+    source.addEventListener(name, (event) => {
+      try {
+        handler(JSON.parse(event.data));
+      } catch (error) {
+        showError(error);
+      }
+    });
   }
 
-  function again() {
-    state.source?.close();
-    state.source = null;
-    if (state.timer !== null) return;
-    state.timer = setTimeout(open, state.wait);
-    state.wait = Math.min(2 * state.wait, LONGEST_WAIT);
+  function recordUpdate(overview) {
+    receivedAt = performance.now();
+    lastTimestamp = overview.at;
+    retryMs = MIN_RETRY_MS;
+    isSignedOut = false;
+    syncClock(overview.at);
+    showOnline(overview);
   }
 
-  function watch() {
-    if (performance.now() - state.last < SILENCE) return;
-    tellSilence(state);
-    if (state.source && performance.now() - state.last > 2 * SILENCE) again();
+  async function handleStreamError() {
+    reconnect();
+    // EventSource does not expose the HTTP status, so a second request has to find it out.
+    isSignedOut = await get("/api/info").then(
+      () => false,
+      (error) => error.status === 401,
+    );
+    if (isSignedOut) showOffline(lastTimestamp, true);
   }
 
-  open();
-  setInterval(watch, 500);
-  // A page that is shown again from the browser's memory has lost its stream.
-  addEventListener("pageshow", (event) => event.persisted && again());
-  addEventListener("pagehide", () => state.source?.close());
+  function reconnect() {
+    source.close();
+    if (retryTimer !== null) return;
+    retryTimer = setTimeout(connect, retryMs);
+    retryMs = Math.min(2 * retryMs, MAX_RETRY_MS);
+  }
+
+  function checkForStall() {
+    const now = performance.now();
+    if (now - receivedAt > STALE_MS) showOffline(lastTimestamp, isSignedOut);
+    if (now - Math.max(receivedAt, connectedAt) > 2 * STALE_MS) reconnect();
+  }
+
+  connect();
+  setInterval(checkForStall, CHECK_INTERVAL_MS);
+  addEventListener("pagehide", () => source.close());
+  // A page restored from the back/forward cache needs a new stream.
+  addEventListener("pageshow", (event) => event.persisted && reconnect());
 }
 
-function tellHeard({ at, cut_off: isCutOff }, state) {
-  silent(Boolean(isCutOff)); // what has become of deadlines is not known then, either
-  document.body.classList.remove("silent");
-  byId("silence").hidden = true;
-  if (!isCutOff) state.live = at;
-  byId("link").className = isCutOff ? "link silent" : "link";
-  // Since when is only known to a page that has seen it come.
-  const since = state.live === null ? " from the broker" : ` since ${timeOfDay(state.live)} UTC`;
-  say(
-    byId("link"),
-    isCutOff ? `cut off${since}` : `live, ${timeOfDay(new Date(now()).toISOString())} UTC`,
-  );
+function assessData({ broker_unreachable: isUnreachable, errors, loading, read_lag_seconds: lag }) {
+  if (isUnreachable) return { label: "Broker unreachable", severity: "error" };
+  if (errors.length > 0) return { label: "Incomplete data", severity: "error" };
+  if (lag > MAX_LAG_SECONDS) return { label: "Delayed data", severity: "warning" };
+  if (loading.length > 0 || lag === null) return { label: "Loading", severity: "info" };
+  return { label: "Live", severity: "success" };
 }
 
-/** Said once: the time since when is in it, not how long that is, so it is not said again. */
-function tellSilence({ at, isSignedOut: isOver }) {
-  const box = byId("silence");
-  const since = at === null ? "yet" : `since ${timeOfDay(at)} UTC`;
-  byId("link").className = "link silent";
-  say(byId("link"), isOver ? "signed out" : `silent ${since}`);
-  entitle(isOver ? "(!) Signed out" : "(!) Silent");
-  if (!box.hidden && box.isOver === isOver) return;
-  box.isOver = isOver;
-  silent(true);
-  unsay();
-  document.body.classList.add("silent");
-  box.hidden = false;
-  const before =
-    at === null
-      ? ""
-      : "What stands below was true then, and countdowns go on by it; what has become of passed deadlines is not known. ";
-  fill(
-    box,
-    el(
-      "p",
-      {},
-      el("strong", {}, isOver ? "Your sign-in has ended." : `No word from the server ${since}.`),
-    ),
-    isOver
-      ? el(
-          "p",
-          {},
-          `It lasts for 12 hours, and no longer than the console keeps its token. No word ${since}. ${before}`,
-          el("a", { href: signInAddress() }, "Sign in again"),
-          "; signed in on another tab, this page goes on by itself.",
-        )
-      : el(
-          "p",
-          {},
-          before,
-          "This page asks again by itself. It cannot know whether the service still decides: if other workers run, they do, and the console of one of them shows it.",
-        ),
+function showOnline(overview) {
+  const { label, severity } = assessData(overview);
+  const messages = [...overview.errors, ...overview.loading];
+  if (overview.read_lag_seconds > MAX_LAG_SECONDS) {
+    messages.push(`The console is ${formatDuration(1000 * overview.read_lag_seconds)} behind.`);
+  }
+  byId("offline").hidden = true;
+  updateChildren(byId("warnings"), messages.length > 0 && renderNotice(severity, label, messages));
+  showStatus(label, severity, overview.at);
+  showDeadLetterCount(overview.dead_letters);
+  setStale(overview.broker_unreachable);
+  announce(label);
+}
+
+function showOffline(lastTimestamp, isSignedOut) {
+  const message = el(
+    "p",
+    {},
+    el("strong", {}, isSignedOut ? "Session expired. " : "Console server unreachable. "),
+    lastTimestamp && `Last update: ${formatTime(lastTimestamp)} UTC. `,
+    isSignedOut ? renderSignInLink() : "Reconnecting…",
   );
+  updateChildren(byId("offline"), message);
+  byId("offline").hidden = false;
+  showStatus(isSignedOut ? "Signed out" : "Offline", "error", lastTimestamp);
+  setStale(true);
+  announce(""); // The banner has role="alert", so it is announced already.
+}
+
+/** Update the indicator in the header. Problems also appear in the tab's title. */
+function showStatus(label, severity, timestamp) {
+  byId("status").className = `chip ${severity}`;
+  setText(byId("status"), timestamp ? `${label} · ${formatTime(timestamp)} UTC` : label);
+  const title = ["warning", "error"].includes(severity)
+    ? `(!) ${label} - ${PAGE_TITLE}`
+    : PAGE_TITLE;
+  if (document.title !== title) document.title = title;
 }

@@ -1,86 +1,82 @@
-/* What all pages have in common: who they talk with, and how they tell what has changed. */
+/* What all pages share: the header, the footer, the error banner and screen reader announcements. */
 
-import { get, showFault } from "./api.js";
-import { byId, el, fill, say, shown } from "./dom.js";
-import { offerSignOut } from "./sign-out.js";
-import { counted } from "./wording.js";
+import { ApiError, get, post } from "./api.js";
+import { byId, el, printable, setChildren, setText } from "./dom.js";
 
-const SELDOM = 8000; // milliseconds
-const TITLE = document.title;
-let toldAt = -SELDOM;
-let waiting = null;
-const standing = { words: null, kind: null };
+const SIGNED_OUT_URL = "/sign-in?signed-out=1";
+const signOutChannel = new BroadcastChannel("seatwarden-sign-out");
 
-/** Ask the server who it is; the footer tells. Null if it does not answer. */
-export async function me() {
+/** Set up the header and footer. Return the response of `/api/info`, or null if it failed. */
+export async function initPage() {
+  signOutChannel.onmessage = () => location.replace(SIGNED_OUT_URL);
+  byId("sign-out").onclick = signOut;
   try {
-    const one = await get("/api/me");
-    fill(
+    const info = await get("/api/info");
+    setChildren(
       byId("about"),
-      `seatwarden ${shown(one.version)}, policy `,
-      el("bdi", {}, shown(one.policy)),
-      ". All times are UTC. ",
-      one.may_redrive
-        ? "These pages only show; the one thing that can be done here is to redrive dead letters."
-        : "These pages only show: nothing can be changed here.",
+      `seatwarden ${printable(info.version)} · Default policy: `,
+      el("bdi", {}, printable(info.policy)),
+      " · Times in UTC",
+      !info.can_redrive && " · Read-only",
     );
-    if (one.needs_token && one.signed_in) offerSignOut();
-    return one;
-  } catch (fault) {
-    showFault(fault);
+    byId("sign-out").hidden = !info.requires_token;
+    return info;
+  } catch (error) {
+    showError(error);
     return null;
   }
 }
 
-/** Show in the navigation how many dead letters wait; none for 0 and for null, not known. */
-export function showLetterCount(number) {
-  const link = document.querySelector('nav a[href="/letters"]');
-  link.badge ??= el("span", { class: "nav-count" });
-  if (number) {
-    say(link.badge, String(number));
-    link.badge.title = `${counted(number, "refused message")} ${number === 1 ? "waits" : "wait"}`;
-    if (!link.badge.isConnected) link.append(" ", link.badge);
-  } else if (link.badge.isConnected) fill(link, "Dead letters");
-}
-
-/** Say in the title of the tab what must be seen from another one; null for nothing. */
-export function entitle(words) {
-  const title = words === null ? TITLE : `${shown(words)} - ${TITLE}`;
-  if (document.title !== title) document.title = title;
-}
-
-/** Tell those who listen to the page, at once; or what changes all the time not more often than
-    seldom: the last of several words. */
-export function announce(text, isSeldom = false) {
-  const wait = isSeldom ? Math.max(0, toldAt + SELDOM - performance.now()) : 0;
-  clearTimeout(waiting);
-  waiting = setTimeout(() => {
-    say(byId("told"), shown(text));
-    toldAt = performance.now();
-  }, wait);
-}
-
-/** Tell how all stands: another verdict at once, another number in it seldom, nothing twice. */
-export function announceStanding(words, kind) {
-  if (words === standing.words) return;
-  announce(words, kind === standing.kind);
-  Object.assign(standing, { words, kind });
-}
-
-/** Take back what was told of how all stands: nobody knows any more. */
-export function unsay() {
-  Object.assign(standing, { words: null, kind: null });
-  announce("");
-}
-
-/** Do something, with its fault told at the top of the page. True if it was done. */
-export async function tried(doing) {
+/** Sign out in all open tabs. */
+async function signOut() {
   try {
-    await doing();
-    showFault(null);
+    await post("/api/sign-out", {}, "sign-out");
+  } catch (error) {
+    if (error.status !== 401) {
+      showError(error);
+      return;
+    }
+  }
+  signOutChannel.postMessage("signed-out");
+  location.replace(SIGNED_OUT_URL);
+}
+
+/** Render a link to the sign-in page, which then redirects back to this page. */
+export function renderSignInLink() {
+  const query = new URLSearchParams({ next: location.pathname + location.search });
+  return el("a", { href: `/sign-in?${query}` }, "Sign in");
+}
+
+export function showDeadLetterCount(count) {
+  setText(byId("dead-letter-count"), count ? String(count) : "");
+}
+
+/** Announce a message to screen readers. */
+export function announce(message) {
+  setText(byId("announcement"), printable(message));
+}
+
+export function showError(error) {
+  const isExpected = error instanceof ApiError;
+  if (!isExpected) console.error(error);
+  const message = isExpected ? error.message : `Internal error: ${error.message}`;
+  setChildren(
+    byId("error"),
+    el("p", {}, el("strong", {}, printable(message))),
+    error.advice && el("p", {}, printable(error.advice)),
+    error.status === 401 && el("p", {}, renderSignInLink()),
+  );
+  byId("error").hidden = false;
+}
+
+/** Run an action and return whether it succeeded. The error banner reflects the outcome. */
+export async function reportErrors(action) {
+  try {
+    await action();
+    byId("error").hidden = true;
     return true;
-  } catch (fault) {
-    showFault(fault);
+  } catch (error) {
+    showError(error);
     return false;
   }
 }

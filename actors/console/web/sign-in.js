@@ -1,21 +1,18 @@
-/* The page Sign in: says that the token was wrong, and goes on to the page that was asked for. */
+/* The sign-in page. */
 
-import { byId, set } from "./dom.js";
+import { byId, setAttribute } from "./dom.js";
 
-const asked = new URLSearchParams(location.search);
-// Where to go from here; the server goes to pages of its own only.
-if (asked.has("next")) set(byId("next"), "value", asked.get("next"));
-if (asked.has("wrong")) {
-  const wrong = byId("wrong");
-  wrong.hidden = false;
-  wrong.textContent =
-    "That is not the console's token. Look for spaces at its ends, and for the worker's current setting.";
-  history.replaceState(null, "", `/sign-in${location.hash}`);
+const parameters = new URLSearchParams(location.search);
+// Browsers keep the fragment across redirects, so it reaches the page that was requested.
+const pageUrl = `/sign-in${location.hash}`;
+
+setAttribute(byId("form"), "action", pageUrl);
+// The server checks that this is one of the console's own pages.
+if (parameters.has("next")) setAttribute(byId("next"), "value", parameters.get("next"));
+
+for (const notice of ["invalid", "signed-out"]) {
+  if (!parameters.has(notice)) continue;
+  byId(notice).hidden = false;
+  history.replaceState(null, "", pageUrl); // Do not repeat the notice after a reload.
 }
-if (asked.has("out")) {
-  byId("out").hidden = false;
-  history.replaceState(null, "", `/sign-in${location.hash}`);
-}
-// A section of the page that was asked for: browsers carry it over to where they are sent.
-if (location.hash) set(byId("form"), "action", `/sign-in${location.hash}`);
 byId("token").focus();

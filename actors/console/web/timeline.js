@@ -1,282 +1,293 @@
-/* A turn drawn to scale, on one axis in seconds since its start: its states, his connection as it
-   was known, the words with when they were said and when they reached the broker, and deadlines. */
+/* A turn drawn to scale, with lanes for its states, connection, events and deadlines.
+   Numeric times are milliseconds since the start of the turn. Sizes are in pixels. */
 
-import { el, fill, shown, svg } from "./dom.js";
-import { fitted } from "./fitted.js";
-import { actionLabel, lasting, stateLabel } from "./wording.js";
+import { el, observeWidth, printable, setChildren, stripedFill, svg } from "./dom.js";
+import { LATE_MS, formatConnection, formatDuration, formatState, humanize } from "./format.js";
 
-const [MARGIN, RIGHT] = [10, 14];
-const LETTER = 7; // pixels, about
-const LANES = { axis: 18, states: 48, presence: 100, said: 146, rows: 174, row: 20 };
-const STEPS = [
-  100, 200, 500, 1000, 2000, 5000, 10_000, 20_000, 30_000, 60_000, 120_000, 300_000, 600_000,
-];
+const MARGIN = 12;
+const MIN_WIDTH = 300;
+const LANE_TOP = { axis: 22, state: 48, connection: 98, events: 148 };
+const BAND_HEIGHT = 24;
+const ROW_HEIGHT = 20;
+const CHARACTER_WIDTH = 7; // An estimate, which avoids measuring text.
+const MAX_LABEL_LENGTH = 24;
+const MIN_TICK_SPACING = 70;
+const TICK_SECONDS = [0.1, 0.2, 0.5, 1, 2, 5, 10, 20, 30, 60, 120, 300, 600];
+const STORM_HOLD_TRANSITION = /^storm-hold-/;
 
-/** Draw a story into a new element. */
-export function timelineOf(story) {
-  const place = el("div", { class: "panel timeline" });
-  fitted(place, (width) => fill(place, drawn(story, Math.max(300, width))));
-  return el(
-    "figure",
-    {},
-    place,
-    el(
-      "figcaption",
-      { class: "hint" },
-      "To scale; the numbers are those of the list below. A slanted line: said when it begins, reached the broker when it ends. What counts is when a word reached the broker.",
-    ),
-  );
+/** Return the timestamp of a history entry. For an event this is its arrival time. */
+export const getEntryTime = (entry) => entry.arrival ?? entry.at ?? entry.deadline ?? null;
+
+/** Return the timestamp at which a turn started, or else the first one in its history. */
+export function findStartTime(entries) {
+  const first = entries.find((entry) => entry.kind === "event") ?? entries[0] ?? {};
+  return first.type === "turn.started" ? first.effective_time : getEntryTime(first);
 }
 
-function drawn(story, width) {
-  const [from, to] = story.range;
-  made += 1;
-  const id = `hatch-${made}`;
-  const wide = width - MARGIN - RIGHT;
-  const x = (at) => MARGIN + (wide * (Math.min(Math.max(at, from), to) - from)) / (to - from || 1);
-  const dots = placed(
-    story.words.map((word) => ({ word, x: x(word.arrived), text: labelOf(word) })),
-    width,
+/** Render a turn's history entries, each of which must have a `number` to display. */
+export function renderTimeline(entries) {
+  const model = buildModel(entries);
+  const container = el("div", { class: "plot timeline" });
+  observeWidth(container, (width) =>
+    setChildren(container, draw(model, Math.max(MIN_WIDTH, width))),
   );
-  const rows = Math.max(1, ...dots.map((dot) => dot.row + 1));
-  const deadlines = LANES.rows + rows * LANES.row + 26;
-  const { flags, lines } = flagsOf(story, x, width);
-  const height = deadlines + 22 + lines * 18;
+  const caption = "Dot: event time · Numbered circle: arrival time";
+  return el("figure", {}, container, el("figcaption", { class: "muted" }, caption));
+}
+
+// Model
+
+function buildModel(entries) {
+  const start = Date.parse(findStartTime(entries));
+  const toElapsed = (timestamp) => (timestamp ? Date.parse(timestamp) - start : null);
+  const timed = entries.map((entry) => {
+    const at = toElapsed(getEntryTime(entry));
+    return {
+      ...entry,
+      at,
+      until: toElapsed(entry.until),
+      eventTime: toElapsed(entry.time) ?? at,
+      start: toElapsed(entry.start) ?? at,
+      end: toElapsed(entry.end) ?? at,
+    };
+  });
+  const model = {
+    events: timed.filter((entry) => entry.kind === "event"),
+    transitions: timed.filter((entry) => entry.kind === "transition"),
+    outages: timed.filter((entry) => entry.kind === "outage"),
+    decision: timed.find((entry) => entry.kind === "decision"),
+  };
+  const range = chooseRange(model);
+  return {
+    ...model,
+    range,
+    states: findStateIntervals(model.transitions, range.end),
+    connections: findConnectionIntervals(timed, range.end),
+  };
+}
+
+/** Choose the visible time range. Outliers would squash the turn, so they are drawn at the edge. */
+function chooseRange({ events, transitions, outages, decision }) {
+  const turnTimes = [
+    0,
+    ...transitions.filter(({ from }) => from !== "auto_action").map(({ at }) => at),
+    ...outages.flatMap(({ start, end }) => [start, end]),
+    decision ? decision.at + decision.late_ms : 0,
+  ];
+  const allTimes = [
+    ...turnTimes,
+    ...[...events, ...transitions].flatMap(({ at, eventTime }) => [at, eventTime]),
+  ];
+  const duration = Math.max(1000, ...turnTimes);
+  const maxLead = 0.3 * duration;
+  const maxTail = Math.max(5000, 0.25 * duration);
+  const start = Math.max(Math.min(...allTimes), -maxLead);
+  const end = clamp(Math.max(...allTimes), duration, duration + maxTail);
+  const padding = 0.02 * (end - start);
+  return { start, end: end + padding };
+}
+
+function findStateIntervals(transitions, end) {
+  const intervals = [];
+  for (const { at, to: state } of transitions) {
+    const previous = intervals.at(-1);
+    if (previous?.state === state) continue;
+    if (previous) previous.end = at;
+    intervals.push({ state, start: at, end });
+  }
+  return intervals.filter(({ state }) => state !== "idle");
+}
+
+/** Return when the player was connected, according to the events that had arrived at the time. */
+function findConnectionIntervals(entries, end) {
+  const intervals = [];
+  for (const { kind, connected, at } of entries) {
+    if (typeof connected !== "boolean" || kind === "decision") continue;
+    const previous = intervals.at(-1);
+    const start = Math.max(0, at);
+    if (!previous) {
+      intervals.push({ connected, start: kind === "transition" ? 0 : start, end });
+    } else if (kind === "event" && previous.connected !== connected) {
+      previous.end = start;
+      intervals.push({ connected, start, end });
+    }
+  }
+  return intervals.filter((interval) => interval.end >= interval.start);
+}
+
+const clamp = (value, minimum, maximum) => Math.min(Math.max(value, minimum), maximum);
+
+// Drawing
+
+function draw(model, width) {
+  const { start, end } = model.range;
+  const toX = (time) =>
+    MARGIN + ((width - 2 * MARGIN) * (clamp(time, start, end) - start)) / (end - start);
+  const events = layOutMarkers(model.events.map(labelEvent), toX, width);
+  const deadlines = layOutMarkers(listDeadlines(model), toX, width);
+  const deadlinesTop = LANE_TOP.events + measureRows(events) + 44;
+  const height = deadlinesTop + measureRows(deadlines) + MARGIN;
   return svg(
     "svg",
-    {
-      width,
-      height,
-      role: "img",
-      "aria-label": "The turn drawn to scale; the list below says the same in words",
-    },
-    hatch(id),
-    ticks(from, to, x, width, height),
-    title("The turn", LANES.states - 6),
-    story.moved.map((one) =>
-      svg("rect", {
-        class: "moved",
-        x: x(one.from),
-        y: LANES.states,
-        width: Math.max(1, x(one.to) - x(one.from)),
-        height: 28,
-      }),
-    ),
-    story.bands.map((band) =>
-      bandOf(
-        stateLabel(band.state),
-        `band state-${band.state}`,
-        x(band.from),
-        x(band.to),
-        LANES.states,
-      ),
-    ),
-    story.holds.map((hold) => holdOf(x(hold.from), x(hold.to), id)),
-    title("His connection, as we knew it", LANES.presence - 6),
-    story.presence.map((band) =>
-      bandOf(
-        band.connected ? "connected" : "away",
-        `band ${band.connected ? "is-there" : "is-away"}`,
-        x(band.from),
-        x(band.to),
-        LANES.presence,
-        20,
-        band.connected ? null : id,
-      ),
-    ),
-    title("Words: said, and heard", LANES.said - 6),
-    dots.map((dot) => wordOf(dot, x, story.range)),
-    title("Deadlines and decision", deadlines - 6),
-    flags.map((flag) => flagOf(flag, deadlines)),
+    { width, height, role: "img", "aria-label": "Timeline of the entries in the history table" },
+    drawAxis(model.range, toX, width, height),
+    drawLaneTitle("State", LANE_TOP.state),
+    drawStates(model, toX),
+    drawLaneTitle("Connection", LANE_TOP.connection),
+    model.connections.map((interval) => {
+      const label = formatConnection(interval.connected);
+      return drawBand(
+        label,
+        label,
+        toX(interval.start),
+        toX(interval.end),
+        LANE_TOP.connection,
+        !interval.connected,
+      );
+    }),
+    drawLaneTitle("Deadlines", deadlinesTop),
+    deadlines.map((deadline) => drawDeadline(deadline, toX, deadlinesTop)),
+    drawLaneTitle("Events", LANE_TOP.events),
+    events.map((event) => drawEvent(event, toX)),
   );
 }
 
-const title = (text, y) => svg("text", { x: MARGIN, y, class: "lane" }, text);
+const drawLaneTitle = (title, top) =>
+  svg("text", { x: MARGIN + 4, y: top - 7, class: "lane-title" }, title);
 
-let made = 0;
-
-function hatch(id) {
-  const bar = svg("rect", { width: 3, height: 8, class: "away-stripe" });
-  return svg(
-    "defs",
-    {},
-    svg(
-      "pattern",
-      { id, width: 8, height: 8, patternUnits: "userSpaceOnUse", patternTransform: "rotate(45)" },
-      bar,
-    ),
-  );
-}
-
-function ticks(from, to, x, width, height) {
-  const most = Math.max(3, Math.floor(width / 70));
-  const step =
-    STEPS.find((one) => (to - from) / one <= most) ??
-    Math.ceil((to - from) / most / 600_000) * 600_000;
+function drawAxis({ start, end }, toX, width, height) {
+  const minSeconds = (end - start) / 1000 / Math.floor(width / MIN_TICK_SPACING);
+  const seconds =
+    TICK_SECONDS.find((candidate) => candidate >= minSeconds) ?? Math.ceil(minSeconds / 600) * 600;
+  const step = 1000 * seconds;
   const ticks = [];
-  for (let at = Math.ceil(from / step) * step; at <= to; at += step) {
-    const text = `${Number((at / 1000).toFixed(1))} s`;
+  for (let time = Math.ceil(start / step) * step; time <= end; time += step) {
+    const x = toX(time);
+    const labelPosition = {
+      x: clamp(x, 20, width - 20),
+      y: LANE_TOP.axis - 6,
+      "text-anchor": "middle",
+    };
     ticks.push(
-      svg("line", {
-        class: at === 0 ? "grid zero" : "grid",
-        x1: x(at),
-        x2: x(at),
-        y1: LANES.axis + 4,
-        y2: height,
-      }),
-      svg(
-        "text",
-        {
-          x: x(at),
-          y: LANES.axis - 2,
-          "text-anchor": x(at) < 24 ? "start" : x(at) > width - 28 ? "end" : "middle",
-        },
-        text,
-      ),
+      svg("line", { class: "grid", x1: x, x2: x, y1: LANE_TOP.axis, y2: height }),
+      svg("text", labelPosition, `${time / 1000} s`),
     );
   }
   return ticks;
 }
 
-function bandOf(text, look, from, to, y, height = 28, hatched = null) {
-  const width = Math.max(2, to - from);
-  const fits = width > text.length * LETTER + 8;
-  return svg(
-    "g",
-    {},
-    svg("title", {}, text),
-    svg("rect", { class: look, x: from, y, width, height, rx: 2 }),
-    hatched ? svg("rect", { x: from, y, width, height, rx: 2, fill: `url(#${hatched})` }) : null,
-    fits ? svg("text", { x: from + 5, y: y + height / 2 + 4.5, class: "in-band" }, text) : null,
+function drawStates({ states, transitions, outages }, toX) {
+  const top = LANE_TOP.state;
+  const holds = transitions.filter(
+    ({ transition_id: id, until }) => STORM_HOLD_TRANSITION.test(id) && until !== null,
   );
-}
-
-/** The part of a state in which a storm holds the decision. */
-function holdOf(from, to, id) {
-  const [y, width] = [LANES.states, Math.max(2, to - from)];
-  const text = ["held by a storm", "held"].find((one) => width > one.length * LETTER + 8);
-  return svg(
-    "g",
-    { class: "hold" },
-    svg("title", {}, "held by a storm"),
-    svg("rect", { x: from, y, width, height: 28, fill: `url(#${id})` }),
-    svg("line", { x1: from, x2: from, y1: y, y2: y + 28 }),
-    text ? svg("text", { x: from + 5, y: y + 18.5, class: "in-band" }, text) : null,
-  );
-}
-
-const LABELS = {
-  "turn.started": "turn begins",
-  "turn.acted": "turn closed",
-  "turn.cancelled": "called off",
-  "turn.extended": "extended",
-  "player.connected": "connected",
-  "player.disconnected": "lost",
-  "player.away": "away",
-  "player.back": "back",
-  "gateway.reset": "gateway reset",
-};
-const LONGEST_LABEL = 24;
-
-function labelOf(word) {
-  const label = LABELS[word.type] ?? shown(word.type ?? "unreadable");
-  return label.length > LONGEST_LABEL ? `${label.slice(0, LONGEST_LABEL)}...` : label;
-}
-
-/** Give each word a row in which it touches no other; its label stands where there is room. */
-function placed(dots, width) {
-  const ends = [];
-  return [...dots]
-    .sort((one, other) => one.x - other.x)
-    .map((dot) => {
-      const wide = dot.text.length * LETTER + 14;
-      const left = dot.x + wide > width - 4;
-      const [from, to] = left ? [dot.x - wide, dot.x + 10] : [dot.x - 10, dot.x + wide];
-      let row = ends.findIndex((end) => end < from);
-      if (row < 0) row = ends.length;
-      ends[row] = to;
-      return { ...dot, row, left };
-    });
-}
-
-function wordOf({ word, x: heard, row, text, left }, x, [from, to]) {
-  const y = LANES.rows + row * LANES.row;
-  const said = x(word.said ?? word.arrived);
-  const beyond =
-    word.arrived > to
-      ? `, ${lasting(word.arrived)} after the start`
-      : word.arrived < from
-        ? `, ${lasting(-word.arrived)} before the start`
-        : "";
-  const look =
-    word.connected === false
-      ? "word lost"
-      : word.verdict === "applied"
-        ? "word"
-        : "word not-applied";
-  return svg(
-    "g",
-    { class: look },
-    svg(
-      "title",
-      {},
-      `${word.number}: ${shown(word.type ?? "a message that could not be read")}${beyond}`,
+  return [
+    states.map(({ state, start, end }) =>
+      drawBand(formatState(state), `state-${state}`, toX(start), toX(end), top),
     ),
-    svg("circle", { class: "said", cx: said, cy: LANES.said, r: 3 }),
-    svg("line", { x1: said, y1: LANES.said, x2: heard, y2: y - 9 }),
-    svg("circle", { cx: heard, cy: y, r: 9 }),
-    svg("text", { class: "number", x: heard, y: y + 4, "text-anchor": "middle" }, word.number),
-    svg(
-      "text",
-      { x: left ? heard - 13 : heard + 13, y: y + 4, "text-anchor": left ? "end" : "start" },
-      text,
-    ),
+    holds.map(({ at, until }) => {
+      const end =
+        transitions.find((later) => later.at > at && later.from !== later.to)?.at ?? until;
+      return drawBand("storm hold", "storm-hold", toX(at), toX(Math.min(until, end)), top, true);
+    }),
+    outages.map(({ start, end }) => drawBand("outage", "outage", toX(start), toX(end), top, true)),
+  ];
+}
+
+function drawBand(label, className, left, right, top, isStriped = false) {
+  const bounds = { x: left, y: top, width: Math.max(2, right - left), height: BAND_HEIGHT, rx: 2 };
+  const labelFits = bounds.width > label.length * CHARACTER_WIDTH + 8;
+  return svg(
+    "g",
+    { class: `band ${className}` },
+    svg("title", {}, label),
+    svg("rect", bounds),
+    isStriped && svg("rect", { ...bounds, fill: stripedFill("faint-stripe") }),
+    labelFits && svg("text", { x: left + 5, y: top + BAND_HEIGHT / 2 + 4 }, label),
   );
 }
 
-/** Deadlines and the decision, with their words, in lines in which none covers another. */
-function flagsOf(story, x, width) {
-  const { decision } = story;
-  const flags = story.deadlines
-    .filter((one) => !decision || one.until !== decision.at)
-    .map((one) => ({
-      at: x(one.until),
-      text: `${stateLabel(one.to)} until ${lasting(one.until)}`,
-      look: "deadline",
+function labelEvent(event) {
+  const type = printable(event.type ?? "malformed");
+  const label = type.length > MAX_LABEL_LENGTH ? `${type.slice(0, MAX_LABEL_LENGTH)}…` : type;
+  return { ...event, label };
+}
+
+function listDeadlines({ transitions, decision }) {
+  const deadlines = transitions
+    .filter(({ until }) => until !== null && until !== decision?.at)
+    .map(({ to, until }) => ({
+      at: until,
+      label: `${formatState(to)} until ${formatDuration(until)}`,
+      className: "deadline",
     }));
   if (decision) {
-    const late = lasting(decision.late_ms);
-    flags.push({
-      at: x(decision.at),
-      made: x(decision.noticed),
-      text: `${actionLabel(decision.action)} at ${lasting(decision.at)}, made ${late} after`,
-      look: decision.late_ms > 1000 ? "decision late" : "decision",
-    });
+    const { at, action, late_ms: lateMs } = decision;
+    const isLate = lateMs > LATE_MS;
+    const suffix = isLate ? `, ${formatDuration(lateMs)} late` : "";
+    const label = `${humanize(action)} at ${formatDuration(at)}${suffix}`;
+    deadlines.push({ at, label, lateMs, className: isLate ? "decision late" : "decision" });
   }
-  const ends = [];
-  for (const flag of flags.sort((one, other) => one.at - other.at)) {
-    const wide = flag.text.length * LETTER + 18;
-    flag.left = flag.at + wide > width;
-    const from = flag.left ? flag.at - wide : flag.at;
-    flag.line = ends.findIndex((end) => end < from);
-    if (flag.line < 0) flag.line = ends.length;
-    ends[flag.line] = from + wide;
-  }
-  return { flags, lines: Math.max(1, ends.length) };
+  return deadlines;
 }
 
-function flagOf({ at, made, text, look, left, line }, top) {
-  const y = top + 12 + line * 18;
+/** Assign each marker to the first row with room for it. Near the right edge, labels flip left. */
+function layOutMarkers(markers, toX, width) {
+  const rowEnds = [];
+  return [...markers]
+    .sort((a, b) => a.at - b.at)
+    .map((marker) => {
+      const x = toX(marker.at);
+      const labelWidth = marker.label.length * CHARACTER_WIDTH + 16;
+      const isFlipped = x + labelWidth > width;
+      const [left, right] = isFlipped ? [x - labelWidth, x + 10] : [x - 10, x + labelWidth];
+      const freeRow = rowEnds.findIndex((end) => end < left);
+      const row = freeRow < 0 ? rowEnds.length : freeRow;
+      rowEnds[row] = right;
+      return { ...marker, x, row, isFlipped };
+    });
+}
+
+const measureRows = (markers) => ROW_HEIGHT * (1 + Math.max(0, ...markers.map(({ row }) => row)));
+
+function drawMarkerLabel({ x, label, isFlipped }, y) {
+  const [offset, anchor] = isFlipped ? [-13, "end"] : [13, "start"];
+  return svg(
+    "text",
+    { class: "marker-label", x: x + offset, y: y + 4, "text-anchor": anchor },
+    label,
+  );
+}
+
+function drawEvent(event, toX) {
+  const { x, row, number } = event;
+  const y = LANE_TOP.events + 28 + row * ROW_HEIGHT;
+  const eventTimeX = toX(event.eventTime);
+  const group = svg(
+    "g",
+    { class: "event" },
+    svg("title", {}, `${event.label} at ${formatDuration(event.at)}`),
+    svg("circle", { class: "event-time", cx: eventTimeX, cy: LANE_TOP.events, r: 3 }),
+    svg("line", { x1: eventTimeX, y1: LANE_TOP.events, x2: x, y2: y - 9 }),
+    svg("circle", { cx: x, cy: y, r: 9 }),
+    svg("text", { class: "number", x, y: y + 4, "text-anchor": "middle" }, number),
+    drawMarkerLabel(event, y),
+  );
+  group.classList.toggle("disconnect", event.connected === false);
+  group.classList.toggle("not-applied", event.verdict !== "applied");
+  return group;
+}
+
+function drawDeadline(deadline, toX, top) {
+  const { at, x, row, lateMs, className } = deadline;
+  const y = top + 10 + row * ROW_HEIGHT;
   return svg(
     "g",
-    { class: look },
-    svg("line", { x1: at, x2: at, y1: LANES.states - 3, y2: y }),
-    made === undefined ? null : svg("line", { class: "made", x1: at, x2: made, y1: y, y2: y }),
-    svg("path", { d: `M${at - 5} ${y - 5} L${at + 5} ${y - 5} L${at} ${y + 4} Z` }),
-    svg(
-      "text",
-      { x: left ? at - 9 : at + 9, y: y + 3, "text-anchor": left ? "end" : "start" },
-      text,
-    ),
+    { class: className },
+    svg("line", { x1: x, x2: x, y1: LANE_TOP.state - 3, y2: y }),
+    lateMs > 0 &&
+      svg("line", { class: "delay", x1: x, x2: toX(at + lateMs), y1: y + 9, y2: y + 9 }),
+    svg("path", { d: `M${x - 5} ${y - 5} h10 l-5 9 z` }),
+    drawMarkerLabel(deadline, y),
   );
 }

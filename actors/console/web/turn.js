@@ -1,188 +1,143 @@
-/* The page Turn: a search, and one turn told in full; both have an address that can be shared. */
+/* The Turns page: search results or a single turn, depending on the URL. */
 
 import { get } from "./api.js";
-import { byId, el, fill, id, shown } from "./dom.js";
-import { announce, me, tried } from "./page.js";
-import { showSeats } from "./seats.js";
-import { toldTurn } from "./told.js";
-import { pagesOf } from "./paging.js";
-import { actionLabel, counted, exactly, lasting, turnAddress } from "./wording.js";
+import {
+  renderDecision,
+  renderDelay,
+  renderId,
+  renderNotice,
+  renderProperties,
+  renderTable,
+  renderTurnLink,
+} from "./components.js";
+import { byId, el, printable, setChildren } from "./dom.js";
+import { NO_VALUE, formatDateTime, pluralize } from "./format.js";
+import { renderTurn } from "./history.js";
+import { announce, initPage, reportErrors } from "./page.js";
+import { SeatTable } from "./seats.js";
 
-/** What an address may name beside or instead of what is searched for. */
-const IDS = ["table", "hand", "turn", "player"];
-const AGAIN = 2000; // milliseconds, while the turn is open
+const ID_PARAMETERS = ["table", "hand", "turn", "player"];
+const POLL_MS = 2000;
+const RESULT_COLUMNS = [
+  { label: "Time", render: (turn) => formatDateTime(turn.at) },
+  { label: "Turn", render: (turn) => renderTurnLink(turn, turn.turn_id) },
+  { label: "Table", render: (turn) => renderId(turn.table_id) },
+  { label: "Seat", render: (turn) => turn.seat },
+  { label: "Hand", render: (turn) => renderId(turn.hand_id) },
+  { label: "Player", render: (turn) => renderId(turn.player_id) },
+  { label: "Decision", render: renderOutcome },
+  {
+    label: "Delay",
+    tooltip: "Time from the deadline to the decision",
+    render: (turn) => renderDelay(turn.late_ms),
+  },
+];
 
-async function search(q, before) {
-  byId("q").value = q;
-  byId("results-part").hidden = false;
-  fill(byId("results"), el("p", {}, "Searching for ", id(q), " ... this may take some seconds."));
+/** The seat table of the displayed turn, or null unless that turn is open. */
+let openTurnTable = null;
+
+// Search
+
+/** Show a page of results. `cursors` has one cursor for each page after the first, up to this one. */
+async function search(query, cursors) {
+  byId("query").value = query;
+  document.title = `${printable(query)} - Turns - seatwarden`;
+  setChildren(byId("results"), el("p", {}, "Searching…"));
   announce("Searching");
-  let answer;
-  try {
-    answer = await get("/api/turns", { q, limit: 50, ...(before ? { before } : {}) });
-  } catch (fault) {
-    byId("results-part").hidden = true;
-    throw fault;
-  }
-  const { turns, left_out: leftOut, looked_back_to: since, older } = answer;
-  const back = since && !leftOut ? ` Looked back to ${exactly(since).slice(0, 16)}.` : "";
-  const kind = before ? "older turn" : "turn";
-  const found = turns.length
-    ? `${leftOut && !before ? "The latest " : ""}${counted(turns.length, kind)} of`
-    : before
-      ? "Nothing older found for"
-      : "Nothing found for";
-  const more = leftOut
-    ? " There are more; with a second id, such as table and hand, it becomes fewer."
-    : older
-      ? ""
-      : " The audit holds nothing older.";
-  const help = turns.length || before
-    ? null
-    : el(
-        "p",
-        {},
-        "Ids must be exact, capital letters too; of several, all must be the turn's. ",
-        older ? "What was closed earlier is found by looking further back." : null,
-      );
-  fill(
+  const parameters = cursors.length > 0 ? { q: query, before: cursors.at(-1) } : { q: query };
+  const page = await get("/api/turns", parameters).finally(() => setChildren(byId("results")));
+  const title = `${pluralize(page.turns.length, "turn")} found`;
+  setChildren(
     byId("results"),
-    el("p", {}, `${found} `, id(q), `.${more}${back}`),
-    help,
-    turns.length ? results(turns) : null,
-    pagesOf({ q, before, older, leftOut }),
+    el("div", { class: "heading" }, el("h2", {}, title), el("p", {}, describeCoverage(page))),
+    page.turns.length > 0
+      ? renderTable("Search results, newest first", RESULT_COLUMNS, page.turns)
+      : el("p", { class: "empty" }, "No exact, case-sensitive match for ", renderId(query)),
+    renderPagination(query, cursors, page.next_cursor),
   );
-  document.title = `${shown(q)} - Turn - seatwarden`;
-  announce(turns.length ? `${counted(turns.length, "turn")} found` : "Nothing found");
+  announce(title);
 }
 
-function results(turns) {
-  const columns = ["Closed", "Turn", "Table", "Seat", "Hand", "Player", "Decided", "Late by"];
-  const rows = turns.map((turn) => {
-    const decided = turn.action
-      ? [
-          el("strong", {}, actionLabel(turn.action)),
-          " by ",
-          el("span", { class: "id" }, shown(turn.rule ?? "?")),
-        ]
-      : turn.open
-        ? "nothing yet: it is open"
-        : "nothing: he acted, or the engine closed it";
-    const isLate = turn.late_ms > 1000;
-    const late =
-      turn.late_ms === null
-        ? "-"
-        : el("span", { class: isLate ? "bad-text" : null }, lasting(turn.late_ms));
-    const link = el("a", { href: turnAddress(turn.table_id, turn.turn_id) }, id(turn.turn_id));
-    const cells = [
-      turn.open ? `open, since ${exactly(turn.at).slice(0, 19)}` : exactly(turn.at).slice(0, 19),
-      link,
-      id(turn.table_id),
-      turn.seat,
-      id(turn.hand_id),
-      id(turn.player_id),
-      decided,
-      late,
-    ];
-    return el(
-      "tr",
-      {},
-      cells.map((cell, place) =>
-        el("td", { "data-column": columns[place] }, el("div", { class: "value" }, cell)),
-      ),
-    );
-  });
-  const head = el(
-    "tr",
-    {},
-    columns.map((text) => el("th", { scope: "col" }, text)),
-  );
+function describeCoverage({ omitted, next_cursor: nextCursor, searched_since: since }) {
+  if (omitted > 0) return "More results available";
+  if (!nextCursor) return "No older results";
+  return since && `Searched back to ${formatDateTime(since)}`;
+}
+
+function renderOutcome(turn) {
+  if (turn.open) return el("span", { class: "chip" }, "In progress");
+  return turn.action ? renderDecision(turn) : NO_VALUE;
+}
+
+function renderPagination(query, cursors, nextCursor) {
+  if (cursors.length === 0 && !nextCursor) return null;
   return el(
-    "div",
-    { class: "fits" },
-    el(
-      "table",
-      { class: "cards" },
-      el("caption", { class: "unseen" }, "Turns found, the latest first"),
-      el("thead", {}, head),
-      el("tbody", {}, rows),
-    ),
+    "nav",
+    { class: "row pagination", "aria-label": "Pagination" },
+    cursors.length > 0 && renderSearchLink("Newer", query, cursors.slice(0, -1)),
+    nextCursor && renderSearchLink("Older", query, [...cursors, nextCursor]),
   );
 }
 
-async function tell(table, turn) {
-  const told = await get("/api/turn", { table, turn });
-  document.title = `${shown(turn)} - Turn - seatwarden`;
-  if (told.record === null) {
-    showOpen(told.open, table, turn);
-    return;
+function renderSearchLink(label, query, cursors = []) {
+  const parameters = new URLSearchParams({ q: query });
+  for (const cursor of cursors) parameters.append("before", cursor);
+  return el("a", { href: `/turn?${parameters}` }, label);
+}
+
+// A single turn
+
+/** Show a turn, and reload it periodically for as long as it is open. */
+async function pollTurn(tableId, turnId) {
+  document.title = `${printable(turnId)} - Turns - seatwarden`;
+  await reportErrors(async () => {
+    const turn = await get("/api/turn", { table: tableId, turn: turnId });
+    if (turn.record === null) showOpenTurn(turn.open);
+    else await showClosedTurn(turn);
+  });
+  if (openTurnTable !== null) setTimeout(() => pollTurn(tableId, turnId), POLL_MS);
+}
+
+function showOpenTurn(seat) {
+  if (openTurnTable === null) {
+    const container = el("div");
+    openTurnTable = new SeatTable(container, "Turn in progress");
+    const properties = renderProperties({
+      Hand: renderId(seat.hand_id),
+      Turn: renderId(seat.turn_id),
+      Policy: renderId(seat.policy),
+      Started: formatDateTime(seat.since),
+    });
+    setChildren(byId("turn"), renderNotice("info", "Turn in progress"), properties, container);
   }
-  const { parts, draw } = toldTurn(told);
-  fill(
+  openTurnTable.update([seat]);
+}
+
+async function showClosedTurn(turn) {
+  openTurnTable = null;
+  const { content, drawDiagram } = renderTurn(turn);
+  const links = ["table", "hand", "player"].map((name) =>
+    renderSearchLink(`Same ${name}`, turn.record[`${name}_id`]),
+  );
+  setChildren(
     byId("turn"),
-    parts,
-    el(
-      "p",
-      {},
-      "Other turns of the ",
-      searchLink("table", told.record.table_id),
-      ", the ",
-      searchLink("hand", told.record.hand_id),
-      ", or the ",
-      searchLink("player", told.record.player_id),
-      ".",
-    ),
+    content,
+    el("h2", {}, "Related turns"),
+    el("p", { class: "row" }, links),
   );
-  announce("The turn is told below");
-  await draw();
+  announce(turn.explanation[0]);
+  await drawDiagram();
 }
 
-const searchLink = (what, q) =>
-  q === null || q === undefined
-    ? what
-    : el("a", { href: `/turn?${new URLSearchParams({ q })}` }, what);
-
-/** Which turn it is; `since` where the server tells since when it is open. */
-function factsOf(seat) {
-  const pair = (name, value) => el("div", {}, el("dt", {}, name), el("dd", {}, value));
-  return [
-    pair("Hand", id(seat.hand_id)),
-    pair("Turn", id(seat.turn_id)),
-    pair("Policy", id(seat.policy)),
-    seat.since ? pair("Open since", exactly(seat.since)) : null,
-  ];
+function route() {
+  const parameters = new URLSearchParams(location.search);
+  const [tableId, turnId] = [parameters.get("table"), parameters.get("turn")];
+  const ids = ID_PARAMETERS.map((name) => parameters.get(name)).filter(Boolean);
+  const query = parameters.get("q") ?? ids.join(" ");
+  if (tableId && turnId) pollTurn(tableId, turnId);
+  else if (query) reportErrors(() => search(query, parameters.getAll("before")));
+  else byId("query").focus();
 }
 
-function showOpen(seat, table, turn) {
-  const place = byId("turn");
-  if (!place.open) {
-    place.open = el("div");
-    place.facts = el("dl", { class: "facts-of" });
-    const share = "It is told here in full when it has closed.";
-    fill(
-      place,
-      el("div", { class: "box" }, el("p", {}, el("strong", {}, "This turn is open. "), share)),
-      place.facts,
-      place.open,
-    );
-  }
-  fill(place.facts, factsOf(seat));
-  showSeats(place.open, [seat], "The open turn", "");
-  setTimeout(async () => {
-    if (!(await tried(() => tell(table, turn))))
-      setTimeout(() => showOpen(seat, table, turn), AGAIN);
-  }, AGAIN);
-}
-
-function begin() {
-  const asked = new URLSearchParams(location.search);
-  const [q, table, turn] = ["q", "table", "turn"].map((name) => asked.get(name));
-  if (table && turn) return tried(() => tell(table, turn));
-  const ids = q ?? IDS.map((name) => asked.get(name)).filter(Boolean).join(" ");
-  if (ids) return tried(() => search(ids, asked.get("before")));
-  byId("q").focus();
-  return null;
-}
-
-me();
-begin();
+initPage();
+route();

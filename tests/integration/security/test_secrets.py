@@ -37,7 +37,15 @@ ENCODED = quote(PASSWORD, safe="")
 TIMEOUT = 60
 UNREACHABLE = f"amqp://planted:{ENCODED}@127.0.0.1:1/"
 PATHS = ("/live", "/ready", "/metrics", "/nowhere")
-PAGES = ("/", "/sign-in", "/api/now", "/api/chart", "/api/letters", "/api/policies", "/nowhere")
+PAGES = (
+    "/",
+    "/sign-in",
+    "/api/overview",
+    "/api/chart",
+    "/api/dead-letters",
+    "/api/policies",
+    "/nowhere",
+)
 
 
 @pytest.fixture(scope="module")
@@ -145,7 +153,7 @@ async def test_logs_pages_and_traces(
             Service(url, environment, command="console") as console,
         ):
             await wait_for_page(health_port, "/ready", '"ready":true')
-            await wait_for_page(console_port, "/api/now", "HTTP/1.1 401")
+            await wait_for_page(console_port, "/api/overview", "HTTP/1.1 401")
             await publish_events(url, log_format)
             await wait_for_page(health_port, "/metrics", "seatwarden_decisions_total{")
             for path in PATHS:
@@ -154,7 +162,7 @@ async def test_logs_pages_and_traces(
                 assert_no_secrets(await fetch(console_port, path, None), path)
                 assert_no_secrets(await fetch(console_port, path, CONSOLE_TOKEN), path)
             assert_no_secrets(
-                await fetch(console_port, "/api/now", CONSOLE_TOKEN + "x"), "wrong token"
+                await fetch(console_port, "/api/overview", CONSOLE_TOKEN + "x"), "wrong token"
             )
             for process in (worker, console):
                 assert await process.stop() == 0

@@ -122,7 +122,7 @@ async def running_console(
 
 
 def is_loaded(overview: Json) -> bool:
-    return bool(overview["shards"]) and not overview["errors"] and not overview["reading"]
+    return bool(overview["shards"]) and not overview["errors"] and not overview["loading"]
 
 
 def in_state(state: str, seats: int = 1) -> Callable[[Json], bool]:

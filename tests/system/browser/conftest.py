@@ -62,7 +62,7 @@ async def server() -> AsyncIterator[StubServer]:
 
 @pytest_asyncio.fixture(loop_scope="session")
 async def tab(context: BrowserContext, server: StubServer) -> AsyncIterator[Tab]:
-    """A tab on the stub server. Any unexpected browser error fails the test."""
+    """Open a tab on the stub server. Any unexpected browser error fails the test."""
     opened = Tab(await context.new_page(), server.address)
     yield opened
     for page in context.pages[1:]:

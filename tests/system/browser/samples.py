@@ -28,29 +28,28 @@ HOSTILE = (
 
 @dataclass
 class Dataset:
-    """What the stub server returns. Tests modify it while a page is open."""
+    """The stub server's data. Tests modify it while a page is open."""
 
     seats: list[Json] = field(default_factory=list)
-    left_out: int = 0
+    omitted_seats: int = 0
     shards: list[Json] = field(default_factory=lambda: [shard(number) for number in range(8)])
     workers: int | None = 2
     by_minute: list[dict[str, int]] = field(default_factory=lambda: [{}] * 60)
     hours: float = 1
-    """How much of the audit stream has been read."""
+    """How many hours of the audit stream have been read."""
     late: int = 0
-    lines: dict[str, Json] = field(default_factory=dict)
+    transitions: dict[str, Json] = field(default_factory=dict)
     storms: list[Json] = field(default_factory=list)
-    interruptions: list[Json] = field(default_factory=list)
+    outages: list[Json] = field(default_factory=list)
     errors: list[str] = field(default_factory=list)
-    reading: list[str] = field(default_factory=list)
-    cut_off: bool = False
-    behind: float | None = 0
+    loading: list[str] = field(default_factory=list)
+    broker_unreachable: bool = False
+    read_lag_seconds: float | None = 0
     record: Json = field(default_factory=lambda: record_turn(*histories.FOLDED))
     is_open: bool = False
     """Whether the turn in `record` is reported as still open."""
-    letters: list[Json] = field(default_factory=list)
-    why_not: str | None = None
-    """Why redriving is disabled, if it is."""
+    dead_letters: list[Json] = field(default_factory=list)
+    can_redrive: bool = True
     policy: str = "adda52"
 
     def overview(self) -> Json:
@@ -60,16 +59,16 @@ class Dataset:
         return {
             **self._status(),
             "workers": self.workers,
-            "letters": sum(group["count"] for group in self.letters),
+            "dead_letters": sum(group["count"] for group in self.dead_letters),
             "seats": self.seats,
-            "seats_left_out": self.left_out,
+            "omitted_seats": self.omitted_seats,
             "recent": {"minutes": 10, "decisions": 20, "late": 0},
             "decisions": {
                 "since": timestamp(now - timedelta(hours=self.hours)),
-                "is_whole": self.hours >= 1,
+                "is_full_hour": self.hours >= 1,
                 "total": by_rule.total(),
                 "late": self.late,
-                "worst_late_ms": 4210 if self.late else None,
+                "max_late_ms": 4210 if self.late else None,
                 "by_rule": by_rule,
                 "minutes": [
                     {"at": timestamp(first_minute + timedelta(minutes=index)), "by_rule": counts}
@@ -77,22 +76,22 @@ class Dataset:
                 ],
             },
             "shards": self.shards,
-            "interruptions": self.interruptions,
+            "outages": self.outages,
             "storms": self.storms,
         }
 
     def chart(self) -> Json:
         since = timestamp(datetime.now(UTC) - timedelta(hours=self.hours))
-        return {**self._status(), "since": since, "lines": self.lines}
+        return {**self._status(), "since": since, "transitions": self.transitions}
 
     def _status(self) -> Json:
         counts = Counter(row["state"] for row in self.seats)
         return {
             "at": timestamp(datetime.now(UTC)),
             "errors": self.errors,
-            "reading": self.reading,
-            "cut_off": self.cut_off,
-            "behind": self.behind,
+            "loading": self.loading,
+            "broker_unreachable": self.broker_unreachable,
+            "read_lag_seconds": self.read_lag_seconds,
             "states": {state: counts[state] for state in State},
         }
 
@@ -101,9 +100,9 @@ def timestamp(at: datetime) -> str:
     return at.isoformat(timespec="microseconds").replace("+00:00", "Z")
 
 
-def seat(number: int, state: str = State.DISCONNECTION_GRACE, lasts: float = 20) -> Json:
-    until = datetime.now(UTC) + timedelta(seconds=lasts)
-    waits = {State.BUFFER: 15, State.TIME_BANK: 18}.get(State(state), 0)
+def seat(number: int, state: str = State.DISCONNECTION_GRACE, seconds_left: float = 20) -> Json:
+    until = datetime.now(UTC) + timedelta(seconds=seconds_left)
+    extra_seconds = {State.BUFFER: 15, State.TIME_BANK: 18}.get(State(state), 0)
     rule = Rule.TURN_TIMEOUT if state == State.RETURNED else Rule.GRACE_EXPIRED
     return {
         "table_id": f"ring-{100 + number}",
@@ -120,28 +119,28 @@ def seat(number: int, state: str = State.DISCONNECTION_GRACE, lasts: float = 20)
         "pot_big_blinds": f"{3 + number * 0.5:g}",
         "to_call": "100",
         "shard": number % 8,
-        "next": {
-            "at": timestamp(until + timedelta(seconds=waits)),
+        "pending": {
+            "at": timestamp(until + timedelta(seconds=extra_seconds)),
             "action": "fold",
             "rule": rule,
-            "sentence": RATIONALES[rule].sentence,
+            "player_message": RATIONALES[rule].sentence,
             "basis": RATIONALES[rule].basis,
-            "whose": "The published policy says so.",
+            "rule_source": "Published policy",
         },
     }
 
 
-def shard(number: int, owner: str | None = "worker-a", **others: object) -> Json:
+def shard(number: int, owner: str | None = "worker-a", **overrides: object) -> Json:
     since = timestamp(datetime.now(UTC) - timedelta(hours=5))
-    health = {"backlog": 0, "lag_seconds": 0.012, "problem": None}
-    place = {"shard": number, "slots": f"{number * 32}-{number * 32 + 31}"}
-    return {**place, "owner": owner, "since": since, **health, **others}
+    health = {"backlog": 0, "lag_seconds": 0.012, "error": None}
+    identity = {"shard": number, "slots": f"{number * 32}-{number * 32 + 31}"}
+    return {**identity, "owner": owner, "since": since, **health, **overrides}
 
 
-def letter_group(code: str, what: str, todo: str, count: int, detail: str) -> Json:
-    gets_better = code in RETRYABLE_CODES
+def dead_letter_group(code: str, description: str, advice: str, count: int, detail: str) -> Json:
+    retryable = code in RETRYABLE_CODES
     received = timestamp(datetime.now(UTC) - timedelta(minutes=12))
-    letters = [
+    examples = [
         {
             "id": f"letter-{code}-{number}",
             "received": received,
@@ -152,27 +151,27 @@ def letter_group(code: str, what: str, todo: str, count: int, detail: str) -> Js
             "table_id": "ring-104",
             "detail": detail,
             "redriven": 0,
-            "first_refused": received,
-            "refused_again": None if gets_better else code,
+            "first_rejected": received,
+            "expected_rejection": None if retryable else code,
             "body": '{\n  "specversion": "1.0",\n  "type": "seatwarden.turn.started.v1"\n}',
         }
         for number in range(min(count, 3))
     ]
-    details = {"what": what, "do": todo, "redriven": 0, "gets_better": gets_better}
-    details["refused_again"] = 0 if gets_better else count
-    return {"code": code, "count": count, **details, "letters": letters}
+    details = {"description": description, "advice": advice, "redriven": 0, "retryable": retryable}
+    details["expected_rejections"] = 0 if retryable else count
+    return {"code": code, "count": count, **details, "examples": examples}
 
 
-def interruption(seconds: float, ago: float, shards: list[int], moved: int = 3) -> Json:
+def outage(seconds: float, ago: float, shards: list[int], postponed: int = 3) -> Json:
     at = datetime.now(UTC) - timedelta(seconds=ago)
     return {
-        "from": timestamp(at - timedelta(seconds=seconds)),
-        "until": timestamp(at),
+        "start": timestamp(at - timedelta(seconds=seconds)),
+        "end": timestamp(at),
         "seconds": seconds,
         "shards": shards,
-        "moved": moved,
-        "tables": [f"ring-{100 + n}" for n in range(min(moved, 10))],
-        "tables_left_out": max(0, moved - 10),
+        "postponed_turns": postponed,
+        "tables": [f"ring-{100 + n}" for n in range(min(postponed, 10))],
+        "omitted_tables": max(0, postponed - 10),
     }
 
 
@@ -201,7 +200,7 @@ def normal() -> Dataset:
     return Dataset(
         seats=seats,
         by_minute=[{rule: n for rule, n in item.items() if n} for item in by_minute],
-        lines={
+        transitions={
             "turn-begins": {"taken": 1893, "late": 0},
             "acted:acting": {"taken": 1544, "late": 0},
             "buffer-begins:acting": {"taken": 61, "late": 0},
@@ -209,15 +208,15 @@ def normal() -> Dataset:
             "grace-over": {"taken": 22, "late": 0},
             "buffer-begins-connected:acting": {"taken": 12, "late": 0},
         },
-        letters=[
-            letter_group(
+        dead_letters=[
+            dead_letter_group(
                 "invalid",
-                "A field is missing, or is not of its kind.",
-                "the detail says which field; the sender must put it right; then drop them",
+                "A field is missing or has an invalid value.",
+                "Fix the publisher, then drop the messages.",
                 12,
-                "data.pots: must be given",
+                "data.pots: is required",
             ),
-            letter_group(
+            dead_letter_group(
                 "failed",
                 "Internal error.",
                 "redrive after upgrading",
@@ -232,13 +231,13 @@ def degraded() -> Dataset:
     """Return data with an unreadable journal, late decisions, an outage and a storm."""
     data = normal()
     data.errors = ["Shard 5 cannot be shown: its journal is missing."]
-    data.shards[5] = shard(5, None, problem="its journal is missing", lag_seconds=None)
-    data.late = data.lines["grace-over"]["late"] = 2
-    paused = {**seat(20, State.BUFFER), "paused": True, "until": None, "next": None}
-    data.seats += [seat(21, lasts=-7), paused]
+    data.shards[5] = shard(5, None, error="its journal is missing", lag_seconds=None)
+    data.late = data.transitions["grace-over"]["late"] = 2
+    paused = {**seat(20, State.BUFFER), "paused": True, "until": None, "pending": None}
+    data.seats += [seat(21, seconds_left=-7), paused]
     data.storms = [storm(gateway="eu-1")]
-    data.interruptions = [interruption(38, 60, [0, 1])]
-    data.why_not = "The console was started without a token."
+    data.outages = [outage(38, 60, [0, 1])]
+    data.can_redrive = False
     return data
 
 
@@ -246,42 +245,45 @@ def hostile() -> Dataset:
     """Return data in which every externally supplied string is an injection attempt."""
     data = degraded()
     texts = cycle(HOSTILE)
-    data.interruptions[0]["tables"] = [*HOSTILE]
+    data.outages[0]["tables"] = [*HOSTILE]
     for item in (*data.seats, *data.shards, *data.storms):
-        _poison(item, texts, {"table_id", "player_id", "hand_id", "turn_id", "policy"})
-        _poison(item, texts, {"owner", "problem", "gateway"})
+        _inject(item, texts, {"table_id", "player_id", "hand_id", "turn_id", "policy"})
+        _inject(item, texts, {"owner", "error", "gateway"})
     for item in data.seats[:3]:
-        item["next"] = {**item["next"], "rule": next(texts), "sentence": next(texts)}
-        item["next"]["action"] = next(texts)
+        item["pending"] = {**item["pending"], "rule": next(texts), "player_message": next(texts)}
+        item["pending"]["action"] = next(texts)
     data.errors = [*HOSTILE]
     data.by_minute[50] = dict.fromkeys(HOSTILE, 1)
-    data.lines = {text: {"taken": 3, "late": 1} for text in HOSTILE}
+    data.transitions = {text: {"taken": 3, "late": 1} for text in HOSTILE}
     ids = {"table_id", "player_id", "hand_id", "turn_id", "id", "source", "session_id"}
-    chosen = {"reason", "name", "why", "sentence", "point", "rule", "trigger", "code", "digest"}
-    _poison(data.record, texts, ids | chosen)
+    free_text = {"reason", "name", "player_message", "clause", "rule", "trigger", "code", "digest"}
+    _inject(data.record, texts, ids | free_text)
     for entry in data.record["entries"]:
         if entry["kind"] == "event":
             entry["type"] = next(texts)
             entry["payload"][next(texts)] = next(texts)
-    data.letters = [
-        _poison(copy.deepcopy(item), texts, {"code", "what", "do", "detail", "body", "source"})
-        for item in data.letters
+    data.dead_letters = [
+        _inject(
+            copy.deepcopy(item),
+            texts,
+            {"code", "description", "advice", "detail", "body", "source"},
+        )
+        for item in data.dead_letters
     ]
-    for item in data.letters:
-        _poison(item, texts, {"id", "type", "event_id", "table_id", "received"})
+    for item in data.dead_letters:
+        _inject(item, texts, {"id", "type", "event_id", "table_id", "received"})
     data.policy = HOSTILE[0]
-    data.why_not = HOSTILE[1]
     return data
 
 
-def _poison(value: Json, texts: Iterator[str], names: Iterable[str]) -> Json:
+def _inject(value: Json, texts: Iterator[str], names: Iterable[str]) -> Json:
     for name, item in value.items():
         if isinstance(item, dict):
-            _poison(item, texts, names)
+            _inject(item, texts, names)
         elif isinstance(item, list):
-            for each in item:
-                if isinstance(each, dict):
-                    _poison(each, texts, names)
+            for element in item:
+                if isinstance(element, dict):
+                    _inject(element, texts, names)
         elif name in names and isinstance(item, str):
             value[name] = next(texts)
     return value

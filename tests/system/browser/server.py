@@ -23,10 +23,9 @@ from actors.console.security import Authenticator
 from actors.console.turns import NO_RECORD, describe_record, summarize_record
 from actors.console.views import Json
 from actors.worker.health import serve_app
-from statecharts.base.states import State
 from tests.system.browser import samples
 
-SCENARIO = "policy: adda52\nscenarios:\n  - name: tried\n    events: []\n    decisions: []\n"
+SCENARIO = "policy: adda52\nscenarios:\n  - name: example\n    events: []\n    decisions: []\n"
 LOG = structlog.wrap_logger(structlog.ReturnLogger())
 MANY_TURNS = 120
 """The number of results when searching for "many"."""
@@ -37,10 +36,10 @@ class StubServer:
 
     def __init__(self) -> None:
         self.data = samples.normal()
-        self.is_silent = False
+        self.is_stalled = False
         self.redriven: list[Json] = []
-        self.tried: list[Json] = []
-        self.refused: list[Json] = []
+        self.simulations: list[Json] = []
+        self.rejections: list[Json] = []
         self._port = 0
         self._running: AsyncExitStack | None = None
         self.set_token(None)
@@ -53,15 +52,15 @@ class StubServer:
         """Change the token, which ends all sessions and event streams."""
         self._access = Access("127.0.0.1", token)
         routes = [
-            Route("/api/me", self._me),
+            Route("/api/info", self._info),
             Route("/api/live", self._live),
             Route("/api/seats", self._seats),
             Route("/api/turns", self._turns),
             Route("/api/turn", self._turn),
             Route("/api/policies", self._policies),
-            Route("/api/try", self._try, methods=["POST"]),
-            Route("/api/letters", self._letters),
-            Route("/api/letters/redrive", self._redrive, methods=["POST"]),
+            Route("/api/simulate", self._simulate, methods=["POST"]),
+            Route("/api/dead-letters", self._list_dead_letters),
+            Route("/api/dead-letters/redrive", self._redrive, methods=["POST"]),
         ]
         self._app = create_app(routes, Authenticator(self._access, LOG))
 
@@ -79,16 +78,13 @@ class StubServer:
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         await self._app(scope, receive, send)
 
-    async def _me(self, _: Request) -> Response:
+    async def _info(self, _: Request) -> Response:
         return JSONResponse(
             {
                 "version": "0.1.0",
                 "policy": self.data.policy,
-                "states": list(State),
-                "may_redrive": self.data.why_not is None,
-                "why_not": self.data.why_not,
-                "needs_token": self._access.needs_token,
-                "signed_in": self._access.needs_token,
+                "can_redrive": self.data.can_redrive,
+                "requires_token": self._access.requires_token,
             }
         )
 
@@ -97,8 +93,8 @@ class StubServer:
 
     async def _events(self, access: Access) -> AsyncIterator[str]:
         while self._running is not None and access is self._access:
-            if not self.is_silent:
-                yield f"event: now\ndata: {json.dumps(self.data.overview())}\n\n"
+            if not self.is_stalled:
+                yield f"event: overview\ndata: {json.dumps(self.data.overview())}\n\n"
                 yield f"event: chart\ndata: {json.dumps(self.data.chart())}\n\n"
             await asyncio.sleep(0.3)
 
@@ -111,24 +107,30 @@ class StubServer:
         text, before = request.query_params["q"], request.query_params.get("before")
         now = samples.timestamp(datetime.now(UTC))
         row = summarize_record({"data": self.data.record, "time": now})
-        page: Json = {"q": text, "turns": [], "left_out": 0, "looked_back_to": now, "older": None}
+        page: Json = {
+            "q": text,
+            "turns": [],
+            "omitted": 0,
+            "searched_since": now,
+            "next_cursor": None,
+        }
         if text == "many":
             first = int(float(before or 0))
             end = min(first + 50, MANY_TURNS)
             page["turns"] = [{**row, "turn_id": f"m{number}"} for number in range(first, end)]
             page |= {
-                "left_out": MANY_TURNS - end,
-                "older": f"{end}.0" if end < MANY_TURNS else None,
+                "omitted": MANY_TURNS - end,
+                "next_cursor": f"{end}.0" if end < MANY_TURNS else None,
             }
         elif Query.for_text(text).matches(row):
             page["turns"] = [{**row, "open": self.data.is_open}]
         elif before is None:
-            page["older"] = "7.0"
+            page["next_cursor"] = "7.0"
         return JSONResponse(page)
 
     async def _turn(self, request: Request) -> Response:
         if request.query_params["turn"] != self.data.record["turn_id"]:
-            raise ApiError(404, "unknown-turn", "This turn is not known.", "Search for its hand.")
+            raise ApiError(404, "unknown-turn", "Turn not found.", "Search for its hand.")
         if self.data.is_open:
             seat = {**samples.seat(1), "since": "2026-03-01T20:15:00.000000Z"}
             return JSONResponse({**NO_RECORD, "open": seat})
@@ -138,40 +140,40 @@ class StubServer:
         name = self.data.policy
         return JSONResponse({"policies": [{"name": name, "title": None}], "default": name})
 
-    async def _try(self, request: Request) -> Response:
+    async def _simulate(self, request: Request) -> Response:
         body = await request.json()
-        self.tried.append(body)
+        self.simulations.append(body)
         if body.get("scenario") == "broken":
-            return JSONResponse({"faults": ["line 1: invalid"], "runs": []}, 422)
+            return JSONResponse({"errors": ["line 1: invalid"], "runs": []}, 422)
         if body.get("form", {}).get("to_call") == "-1":
-            faults = ["form.to_call: must not be negative", "form.steps.0.at: is too late"]
-            return JSONResponse({"faults": [*faults, "policy: is unknown"], "runs": []}, 422)
+            errors = ["form.to_call: must not be negative", "form.steps.0.at: is too late"]
+            return JSONResponse({"errors": [*errors, "policy: is unknown"], "runs": []}, 422)
         run: Json = {
-            "name": "tried",
+            "name": "example",
             "passed": None,
-            "expected_faults": [],
-            "refused": self.refused,
+            "differences": [],
+            "rejections": self.rejections,
         }
         run |= describe_record(self.data.record)
         runs = [run]
         if "scenario" in body:
-            failed = ["decisions: expected none, one came"]
-            runs = [{**run, "passed": True}, {**run, "passed": False, "expected_faults": failed}]
-        return JSONResponse({"faults": [], "runs": runs, "scenario": SCENARIO})
+            failed = ["decisions: expected none, got one"]
+            runs = [{**run, "passed": True}, {**run, "passed": False, "differences": failed}]
+        return JSONResponse({"errors": [], "runs": runs, "scenario": SCENARIO})
 
-    async def _letters(self, _: Request) -> Response:
-        if self.data.cut_off:
-            raise ApiError(503, "broker-away", "The broker does not answer.", "Try again.")
-        total = sum(group["count"] for group in self.data.letters)
-        return JSONResponse({"total": total, "not_looked_at": 0, "codes": self.data.letters})
+    async def _list_dead_letters(self, _: Request) -> Response:
+        if self.data.broker_unreachable:
+            raise ApiError(503, "broker-unavailable", "Connection refused.", "Try again.")
+        total = sum(group["count"] for group in self.data.dead_letters)
+        return JSONResponse({"total": total, "unread": 0, "groups": self.data.dead_letters})
 
     async def _redrive(self, request: Request) -> Response:
         body = await request.json()
         self.redriven.append(body)
         if "ids" in body:
-            return JSONResponse({"redriven": 1, "left": 12, "told": []})
-        [group] = (group for group in self.data.letters if group["code"] == body["code"])
-        self.data.letters.remove(group)
+            return JSONResponse({"redriven": 1, "remaining": 12, "notes": []})
+        [group] = (group for group in self.data.dead_letters if group["code"] == body["code"])
+        self.data.dead_letters.remove(group)
         return JSONResponse(
-            {"redriven": group["count"], "left": 0, "told": ["All were published."]}
+            {"redriven": group["count"], "remaining": 0, "notes": ["All were published."]}
         )

@@ -1,4 +1,4 @@
-"""A browser tab that records errors, and steps that bring each page to its full state."""
+"""A browser tab that records errors, and functions that open each page with all its content."""
 
 from __future__ import annotations
 
@@ -12,6 +12,7 @@ from tests.system.browser.contrast import low_contrast_texts
 
 DESKTOP = ViewportSize(width=1280, height=900)
 PHONE = ViewportSize(width=390, height=844)
+NO_VALUE = "\N{EN DASH}"
 TURN = "/turn?table=t1&turn=h77-12"
 
 
@@ -38,6 +39,10 @@ class Tab:
     async def expect_text(self, selector: str, text: str | re.Pattern[str]) -> None:
         await expect(self.page.locator(selector)).to_contain_text(text)
 
+    async def expect_stat(self, label: str, value: str) -> None:
+        """Wait for the status figure with this label to have a value."""
+        await expect(self.page.locator(f'.stats dt:text-is("{label}") + dd')).to_have_text(value)
+
     def expect_errors(self, text: str) -> None:
         """Allow the errors that contain `text`, such as the status of a failed request."""
         self.allowed_error = text
@@ -59,21 +64,21 @@ class Tab:
 
 
 async def open_form(tab: Tab) -> Page:
-    page = await tab.open("/try")
+    page = await tab.open("/simulator")
     await page.locator("#policy option").first.wait_for(state="attached")
     return page
 
 
-async def open_now(tab: Tab) -> None:
-    await tab.open("/now")
-    await tab.expect_text("#summary", "known seats")
+async def open_overview(tab: Tab) -> None:
+    await tab.open("/overview")
+    await tab.page.locator(".stats").wait_for()
 
 
 async def open_chart(tab: Tab) -> None:
     page = await tab.open("/chart")
-    await tab.expect_text("#summary", "known seats")
+    await tab.page.locator(".stats").wait_for()
     await page.get_by_role("button", name="grace", exact=False).first.click()
-    await tab.expect_text("#state-title", "in the state grace")
+    await tab.expect_text("#selection", "grace period:")
 
 
 async def open_search(tab: Tab) -> None:
@@ -83,34 +88,34 @@ async def open_search(tab: Tab) -> None:
 
 async def open_turn(tab: Tab) -> None:
     await tab.open(TURN)
-    await tab.expect_text("#turn", "Folded at")
+    await tab.expect_text("#turn", "Folded")
     await tab.page.locator(".badge-step").first.wait_for()
 
 
-async def open_try(tab: Tab) -> None:
+async def open_simulator(tab: Tab) -> None:
     page = await open_form(tab)
-    await page.get_by_role("button", name="Play this turn").click()
-    await tab.expect_text("#came", "Folded at")
+    await page.get_by_role("button", name="Simulate").click()
+    await tab.expect_text("#result", "Folded")
     await page.locator(".badge-step").first.wait_for()
 
 
-async def open_letters(tab: Tab) -> None:
-    await tab.open("/letters")
-    await tab.expect_text("#summary", "13 dead letters of 2 codes.")
-    await tab.page.locator(".letters summary").first.click()
+async def open_dead_letters(tab: Tab) -> None:
+    await tab.open("/dead-letters")
+    await tab.expect_stat("Dead letters", "13")
+    await tab.page.locator(".dead-letters summary").first.click()
 
 
 async def open_sign_in(tab: Tab) -> None:
-    await tab.open("/sign-in?wrong=1")
-    await tab.expect_text("#wrong", "not the console's token")
+    await tab.open("/sign-in?invalid=1")
+    await tab.expect_text("#invalid", "Invalid token")
 
 
 OPEN_PAGE = {
-    "now": open_now,
+    "overview": open_overview,
     "chart": open_chart,
     "search": open_search,
     "turn": open_turn,
-    "try": open_try,
-    "letters": open_letters,
+    "simulator": open_simulator,
+    "dead-letters": open_dead_letters,
     "sign-in": open_sign_in,
 }

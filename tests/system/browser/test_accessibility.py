@@ -26,50 +26,49 @@ async def test_layout_and_contrast(tab: Tab, server: StubServer, name: str) -> N
 @pytest.mark.parametrize("path", PAGES)
 async def test_landmarks_and_labels(tab: Tab, path: str) -> None:
     page = await tab.open(path)
-    await tab.expect_text("footer", "seatwarden 0.1.0, policy adda52")
+    await tab.expect_text("footer", "adda52")
     assert re.fullmatch(r".+ - seatwarden", await page.title())
     assert await page.locator("html").get_attribute("lang") == "en"
     await expect(page.get_by_role("heading", level=1)).to_have_count(1)
     for landmark in ("banner", "navigation", "main", "contentinfo"):
         await expect(page.get_by_role(landmark)).to_have_count(1)
-    marked = page.locator('header [aria-current="page"]')
-    await expect(marked).to_have_attribute("href", path)
-    nameless = await page.evaluate(
+    current_link = page.locator('header [aria-current="page"]')
+    await expect(current_link).to_have_attribute("href", path)
+    unlabelled = await page.evaluate(
         """() => [...document.querySelectorAll("input, select, textarea, button, a[href]")]
-             .filter((one) => !one.labels?.length && !one.textContent.trim()
-                              && !one.getAttribute("aria-label")).map((one) => one.outerHTML)"""
+             .filter((node) => !node.labels?.length && !node.textContent.trim()
+                              && !node.getAttribute("aria-label")).map((node) => node.outerHTML)"""
     )
-    assert nameless == []
-    ids = "[...document.querySelectorAll('[id]')].map((item) => item.id)"
-    found = await page.evaluate(ids)
-    assert len(found) == len(set(found))
+    assert unlabelled == []
+    ids = await page.evaluate("[...document.querySelectorAll('[id]')].map((node) => node.id)")
+    assert len(ids) == len(set(ids))
 
 
-async def tab_to(page: Page, what: str) -> None:
+async def tab_to(page: Page, label: str) -> None:
     for _ in range(80):
         await page.keyboard.press("Tab")
-        found: dict[str, str] = await page.evaluate(
+        focused: dict[str, str] = await page.evaluate(
             """() => {
-              const one = document.activeElement;
-              const label = one.labels?.[0]?.textContent;
+              const node = document.activeElement;
+              const label = node.labels?.[0]?.textContent;
               return {
-                text: one.getAttribute("aria-label") ?? label ?? one.textContent,
-                ring: getComputedStyle(one).outlineStyle,
-                stroke: getComputedStyle(one.querySelector("path") ?? one).strokeWidth,
+                text: node.getAttribute("aria-label") ?? label ?? node.textContent,
+                ring: getComputedStyle(node).outlineStyle,
+                stroke: getComputedStyle(node.querySelector("path") ?? node).strokeWidth,
               };
             }"""
         )
-        if found["text"].strip().startswith(what):
-            assert found["ring"] != "none" or found["stroke"] == "4px"
+        if focused["text"].strip().startswith(label):
+            assert focused["ring"] != "none" or focused["stroke"] == "4px"
             return
-    raise AssertionError(f"Tab does not lead to {what}")
+    raise AssertionError(f"{label} is not reachable with the Tab key")
 
 
 async def test_turn_lookup_by_keyboard(tab: Tab) -> None:
-    page = await tab.open("/now")
-    await tab.expect_text("#summary", "known seats")
+    page = await tab.open("/overview")
+    await tab.page.locator(".stats").wait_for()
     await page.keyboard.press("Tab")
-    await expect(page.get_by_role("link", name="Skip to the content")).to_be_focused()
+    await expect(page.get_by_role("link", name="Skip to content")).to_be_focused()
     await page.keyboard.press("Enter")
     await expect(page.locator("main")).to_be_focused()
     await page.reload()
@@ -82,50 +81,54 @@ async def test_turn_lookup_by_keyboard(tab: Tab) -> None:
     await tab.expect_text("#results", "h77-12")
     await tab_to(page, "h77-12")
     await page.keyboard.press("Enter")
-    await tab.expect_text(".answer", "Folded at")
+    await tab.expect_text(".outcome", "Folded")
 
 
 async def test_state_selection_by_keyboard(tab: Tab) -> None:
     page = await tab.open("/chart")
-    await tab.expect_text("#summary", "known seats")
+    await tab.page.locator(".stats").wait_for()
     await page.locator(".badge-state").first.wait_for()
-    await tab_to(page, "grace: 3 seats, list them")
+    await tab_to(page, "grace period: 3 seats")
     await page.keyboard.press("Space")
-    await tab.expect_text("#state-title", "3 seats in the state grace")
+    await tab.expect_text("#selection", "grace period: 3 seats")
 
 
 async def test_form_by_keyboard(tab: Tab, server: StubServer) -> None:
-    page = await tab.open("/try")
+    page = await tab.open("/simulator")
     await page.locator("#policy option").first.wait_for(state="attached")
     await tab_to(page, "Remove")
     await page.keyboard.press("Enter")
-    await expect(page.get_by_role("button", name="Add a step")).to_be_focused()
+    await expect(page.get_by_role("button", name="Add event")).to_be_focused()
     await page.keyboard.press("Enter")
-    await expect(page.get_by_label("At, s")).to_be_focused()
-    await tab_to(page, "Play this turn")
+    await expect(page.get_by_label("At (s)")).to_be_focused()
+    await tab_to(page, "Simulate")
     await page.keyboard.press("Enter")
-    await tab.expect_text("#came", "Folded at")
-    assert server.tried[0]["form"]["steps"] == [{"at": 5, "say": "player.connected"}]
+    await tab.expect_text("#result", "Folded")
+    assert server.simulations[0]["form"]["steps"] == [{"at": 5, "type": "player.connected"}]
 
 
 async def test_redrive_by_keyboard(tab: Tab, server: StubServer) -> None:
-    page = await tab.open("/letters")
-    await tab.expect_text("#summary", "13 dead letters")
-    await tab_to(page, "Redrive it ...")
+    page = await tab.open("/dead-letters")
+    await tab.expect_stat("Dead letters", "13")
+    await tab_to(page, "Redrive all (1)")
     await page.keyboard.press("Enter")
-    await expect(page.get_by_role("button", name="No, leave them")).to_be_focused()
+    await expect(page.get_by_role("button", name="Cancel")).to_be_focused()
     await page.keyboard.press("Tab")
     await page.keyboard.press("Enter")
-    await tab.expect_text("#done", "1 redriven.")
-    await expect(page.locator("#done")).to_be_focused()
+    await tab.expect_text("#result", "1 redriven")
+    await expect(page.locator("#result")).to_be_focused()
     assert server.redriven == [{"code": "failed"}]
 
 
 async def test_only_status_changes_are_announced(tab: Tab, server: StubServer) -> None:
-    page = await tab.open("/now")
-    await tab.expect_text("#told", "6 players")
+    page = await tab.open("/overview")
+    await tab.expect_text("#announcement", "Live")
     regions = page.locator("[role=status], [role=alert], [aria-live]")
-    assert await regions.evaluate_all("all => all.map((e) => e.id)") == ["silence", "fault", "told"]
-    server.data.cut_off = True
-    await tab.expect_text("#told", "Cut off from the broker")
-    await expect(page).to_have_title("(!) Cut off from the broker - Now - seatwarden")
+    assert await regions.evaluate_all("all => all.map((e) => e.id)") == [
+        "error",
+        "offline",
+        "announcement",
+    ]
+    server.data.broker_unreachable = True
+    await tab.expect_text("#announcement", "Broker unreachable")
+    await expect(page).to_have_title("(!) Broker unreachable - Overview - seatwarden")

@@ -1,4 +1,4 @@
-"""The Chart page."""
+"""The Statechart page."""
 
 from __future__ import annotations
 
@@ -14,10 +14,10 @@ from tests.system.browser.tab import PHONE, Tab
 async def test_clicking_a_state_lists_its_seats(tab: Tab) -> None:
     page = await tab.open("/chart")
     await page.locator('[data-state="disconnection_grace"][aria-label]').click()
-    await tab.expect_text("#state-title", "3 seats in the state grace")
+    await tab.expect_text("#selection", "grace period: 3 seats")
     await expect(page.locator("#seats tbody tr")).to_have_count(3)
     await tab.expect_text("#seats", "ring-101")
-    await expect(page.get_by_role("button", name="grace 3")).to_have_attribute(
+    await expect(page.get_by_role("button", name="grace period 3")).to_have_attribute(
         "aria-pressed", "true"
     )
 
@@ -26,47 +26,48 @@ async def test_state_without_seats(tab: Tab, server: StubServer) -> None:
     server.data = samples.Dataset()
     page = await tab.open("/chart")
     await page.get_by_role("button", name="returned 0").click()
-    await tab.expect_text("#seats", "No seat is in this state.")
-    await tab.expect_text("#lines", "None yet.")
+    await tab.expect_text("#seats", "None")
+    await tab.expect_text("#transitions", "None")
 
 
 async def test_transition_counts_update(tab: Tab, server: StubServer) -> None:
     page = await tab.open("/chart")
     await expect(page.locator(".badge-edge text", has_text="1893")).to_be_visible()
     await expect(page.locator(".badge-late")).to_have_count(0)
-    server.data.lines["grace-over"] = {"taken": 23, "late": 1}
+    server.data.transitions["grace-over"] = {"taken": 23, "late": 1}
     server.data.late = 1
     await expect(page.locator(".badge-late text")).to_have_text(["23", "1 late"])
     await expect(page.locator(".edge.late")).to_have_count(1)
-    await expect(page.locator("#summary")).to_contain_text("1 decision late")
-    await expect(page.locator("#lines tbody tr").first).to_have_text(
+    await tab.expect_stat("Late decisions", "1")
+    await expect(page.locator("#transitions tbody tr").first).to_have_text(
         re.compile(r"^grace-over\s*23\s*1$")
     )
 
 
 async def test_late_transition_is_not_a_late_decision(tab: Tab, server: StubServer) -> None:
-    server.data.lines["buffer-begins-connected:acting"] = {"taken": 12, "late": 1}
+    server.data.transitions["buffer-begins-connected:acting"] = {"taken": 12, "late": 1}
     await tab.open("/chart")
-    await tab.expect_text("#summary", "1 of them noticed more than 1 s late; no decision late.")
-    await tab.open("/now")
-    await tab.expect_text("#decisions", "none later than 1 s")
+    await tab.expect_stat("Late transitions", "1")
+    await tab.expect_stat("Late decisions", "0")
+    await tab.open("/overview")
+    await tab.expect_text("#decision-totals", " 0 late")
 
 
 async def test_badges_do_not_cover_labels(tab: Tab, server: StubServer) -> None:
     server.data = samples.degraded()
     page = await tab.open("/chart")
     await page.locator(".badge-late").wait_for()
-    server.data.lines["grace-begins"] = {"taken": 12_345_678, "late": 0}
+    server.data.transitions["grace-begins"] = {"taken": 12_345_678, "late": 0}
     await page.locator(".badge-edge text", has_text="12345678").wait_for()
     covered = await page.evaluate(
         """() => {
-          const box = (one) => one.getBoundingClientRect();
-          const words = [...document.querySelectorAll("#diagram text:not(.badges *)")].map(box);
-          const badges = [...document.querySelectorAll(".badges rect")].filter((one) =>
-            one.checkVisibility()).map(box);
+          const box = (node) => node.getBoundingClientRect();
+          const labels = [...document.querySelectorAll("#diagram text:not(.badges *)")].map(box);
+          const badges = [...document.querySelectorAll(".badges rect")].filter((node) =>
+            node.checkVisibility()).map(box);
           const touches = (a, b) => a.left < b.right && b.left < a.right
             && a.top < b.bottom && b.top < a.bottom;
-          return badges.filter((badge) => words.some((word) => touches(badge, word))).length;
+          return badges.filter((badge) => labels.some((label) => touches(badge, label))).length;
         }"""
     )
     assert covered == 0
@@ -75,47 +76,47 @@ async def test_badges_do_not_cover_labels(tab: Tab, server: StubServer) -> None:
 async def test_labels_do_not_overlap_edges_or_each_other(tab: Tab) -> None:
     page = await tab.open("/chart")
     await page.locator("#diagram svg .graph").wait_for()
-    found = await page.evaluate(
+    overlaps = await page.evaluate(
         """() => {
           const root = document.querySelector("#diagram svg");
-          const words = [...root.querySelectorAll("text:not(.badges *)")].map((one) => [
-            one.textContent, one.getBBox()]);
-          const bad = [];
+          const labels = [...root.querySelectorAll("text:not(.badges *)")].map((node) => [
+            node.textContent, node.getBBox()]);
+          const overlaps = [];
           for (const path of root.querySelectorAll("path")) {
             const hit = new Set();
             for (let at = 0; at <= path.getTotalLength(); at += 1) {
               const { x, y } = path.getPointAtLength(at);
-              for (const [text, box] of words)
+              for (const [text, box] of labels)
                 if (x > box.x - 1 && x < box.x + box.width + 1 && y > box.y + 1
                   && y < box.y + box.height - 1) hit.add(text);
             }
-            bad.push(...hit);
+            overlaps.push(...hit);
           }
           const { width, height } = root.viewBox.baseVal;
           const { e: left, f: top } = root.querySelector(".graph").transform.baseVal
             .consolidate().matrix;
-          for (const [text, box] of words) {
+          for (const [text, box] of labels) {
             if (box.x < 1 - left || box.x + box.width > width - left - 1 || box.y < 1 - top
-              || box.y + box.height > height - top - 1) bad.push(text);
-            for (const [other, its] of words)
-              if (box !== its && box.x < its.x + its.width && its.x < box.x + box.width
-                && box.y < its.y + its.height - 3 && its.y < box.y + box.height - 3)
-                bad.push(`${text} / ${other}`);
+              || box.y + box.height > height - top - 1) overlaps.push(text);
+            for (const [other, rect] of labels)
+              if (box !== rect && box.x < rect.x + rect.width && rect.x < box.x + box.width
+                && box.y < rect.y + rect.height - 3 && rect.y < box.y + box.height - 3)
+                overlaps.push(`${text} / ${other}`);
           }
-          return bad;
+          return overlaps;
         }"""
     )
-    assert found == []
+    assert overlaps == []
 
 
 async def test_zoom_on_a_phone(tab: Tab) -> None:
     await tab.page.set_viewport_size(PHONE)
     page = await tab.open("/chart")
-    drawing = page.locator("#diagram svg")
-    await drawing.wait_for()
-    before = await drawing.evaluate("item => item.getBoundingClientRect().width")
-    await page.get_by_role("button", name="Larger").click()
-    assert await drawing.evaluate("item => item.getBoundingClientRect().width") > 1.2 * before
+    diagram = page.locator("#diagram svg")
+    await diagram.wait_for()
+    before = await diagram.evaluate("item => item.getBoundingClientRect().width")
+    await page.get_by_role("button", name="Zoom in").click()
+    assert await diagram.evaluate("item => item.getBoundingClientRect().width") > 1.2 * before
     assert await page.locator("#diagram").evaluate("item => item.scrollWidth > item.clientWidth")
-    await page.get_by_role("button", name="Fit the page").click()
-    assert await drawing.evaluate("item => item.getBoundingClientRect().width") == before
+    await page.get_by_role("button", name="Fit").click()
+    assert await diagram.evaluate("item => item.getBoundingClientRect().width") == before

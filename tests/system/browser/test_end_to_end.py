@@ -50,9 +50,10 @@ async def test_console_follows_a_failover(tab: Tab, broker: Broker, tmp_path: Pa
         Service(broker.url, access, command="console") as console,
     ):
         tab.address = f"http://127.0.0.1:{(await console.wait_for('console_listening'))['port']}"
-        page = await tab.open("/now")
+        page = await tab.open("/overview")
         await tab.sign_in(TOKEN)
-        await tab.expect_text("#shards", re.compile(r"2 workers.*all at work"))
+        await tab.expect_stat("Workers", "2")
+        await tab.expect_stat("Active shards", "2 / 2")
         owned = page.locator("#shards td", has_text=re.compile(rf"-{victim.pid}$"))
         await expect(owned).to_have_count(1)
 
@@ -64,7 +65,7 @@ async def test_console_follows_a_failover(tab: Tab, broker: Broker, tmp_path: Pa
 
         await check_chart(tab)
         await check_turn_lookup(tab)
-        await check_try_it(tab)
+        await check_simulator(tab)
         await start_turns(broker.url, ["invalid"], big_blind=0)
         await check_redrive(tab)
         await page.close()
@@ -82,10 +83,10 @@ async def test_demo_serves_the_console_until_interrupted(tab: Tab, tmp_path: Pat
         assert demo.stdout is not None
         output = await asyncio.wait_for(demo.stdout.readuntil(b"Ctrl-C"), 120)
         tab.address = re.findall(r"http://127\.0\.0\.1:\d+", output.decode())[0]
-        await tab.open("/now")
-        await tab.expect_text("#shards", "all at work")
+        await tab.open("/overview")
+        await tab.expect_stat("Active shards", "1 / 1")
         await tab.open("/chart")
-        await tab.expect_text("#lines", "turn-begins")
+        await tab.expect_text("#transitions", "turn-begins")
         tab.expect_errors("ERR_")  # The page stays open while its server stops.
         demo.send_signal(signal.SIGINT)
         assert await asyncio.wait_for(demo.wait(), 30) == 0
@@ -118,9 +119,7 @@ async def start_turns(url: str, tables: Iterable[str], big_blind: int = 100) -> 
 async def check_chart(tab: Tab) -> None:
     page = await tab.open("/chart")
     state = page.locator('[data-state="auto_action"][aria-label]')
-    await expect(state).to_have_attribute(
-        "aria-label", f"auto action: {len(TABLES)} seats, list them"
-    )
+    await expect(state).to_have_attribute("aria-label", f"auto action: {len(TABLES)} seats")
     await state.click()
     await expect(page.locator(".seats tbody tr")).to_have_count(len(TABLES))
 
@@ -132,30 +131,31 @@ async def check_turn_lookup(tab: Tab) -> None:
     links = page.locator("#results a")
     await expect(links).to_have_count(len(TABLES))
     await page.get_by_role("link", name=f"t-{TABLES[0]}", exact=True).click()
-    await expect(page.locator(".answer")).to_contain_text("the grace was over")
+    await expect(page.locator(".outcome")).to_contain_text("Folded")
+    await tab.expect_text(".history", "grace-expired")
     await page.locator(".badge-step").first.wait_for()
 
 
-async def check_try_it(tab: Tab) -> None:
-    page = await tab.open("/try")
+async def check_simulator(tab: Tab) -> None:
+    page = await tab.open("/simulator")
     await page.locator("#policy option").first.wait_for(state="attached")
     await page.get_by_label("Policy", exact=True).select_option("adda52")
-    await page.get_by_role("button", name="Play this turn").click()
-    await expect(page.locator(".answer")).to_contain_text("the grace was over")
-    scenario = await page.get_by_label("Save it as a file").input_value()
+    await page.get_by_role("button", name="Simulate").click()
+    await expect(page.locator(".outcome")).to_contain_text("Folded")
+    scenario = await page.get_by_label("Scenario file for").input_value()
     assert "grace-expired" in scenario
-    await page.get_by_text("Or play a scenario file").click()
-    await page.get_by_label("The text of a file").fill(scenario)
-    await page.get_by_role("button", name="Play the scenarios").click()
-    await tab.expect_text("#came", "Passed: all came as the scenario expects.")
+    await page.get_by_text("Use a scenario file").click()
+    await page.get_by_label("Scenario YAML").fill(scenario)
+    await page.get_by_role("button", name="Run scenarios").click()
+    await tab.expect_text("#result", "Passed")
 
 
 async def check_redrive(tab: Tab) -> None:
-    page = await tab.open("/letters")
+    page = await tab.open("/dead-letters")
     async with asyncio.timeout(30):
-        while "1 dead letter of 1 code" not in await page.locator("#summary").inner_text():
-            await page.get_by_role("button", name="Look again").click()
+        while not await page.locator(".dead-letters").count():
+            await page.get_by_role("button", name="Refresh").click()
             await asyncio.sleep(0.5)
-    await page.get_by_role("button", name="Redrive it all the same ...").click()
-    await page.get_by_role("button", name="Yes, redrive").click()
-    await tab.expect_text("#done", "1 redriven")
+    await page.get_by_role("button", name="Redrive all (1)").click()
+    await page.get_by_role("button", name="Redrive", exact=True).click()
+    await tab.expect_text("#result", "1 redriven")

@@ -17,17 +17,17 @@ IMAGE, SCRIPT, _, INVISIBLE, _, _ = samples.HOSTILE
 
 async def test_sign_in_and_sign_out_of_all_tabs(tab: Tab, server: StubServer) -> None:
     server.set_token(TOKEN)
-    page = await tab.open("/letters")
+    page = await tab.open("/dead-letters")
     await tab.sign_in("wrong")
-    await expect(page.locator("#wrong")).to_be_visible()
+    await expect(page.locator("#invalid")).to_be_visible()
     await tab.sign_in(TOKEN)
-    await expect(page).to_have_url(f"{tab.address}/letters")
+    await expect(page).to_have_url(f"{tab.address}/dead-letters")
     other = await page.context.new_page()
     await other.goto(f"{tab.address}/turn")
     await expect(other.get_by_role("button", name="Sign out")).to_be_visible()
     await page.get_by_role("button", name="Sign out").click()
     for signed_out in (page, other):
-        await expect(signed_out.locator("#out")).to_be_visible()
+        await expect(signed_out.locator("#signed-out")).to_be_visible()
     assert await page.context.cookies() == []
 
 
@@ -38,24 +38,24 @@ async def test_failed_sign_out_is_reported(tab: Tab, server: StubServer) -> None
     await page.get_by_role("button", name="Sign out").wait_for()
     await server.stop()
     await page.get_by_role("button", name="Sign out").click()
-    await expect(page.locator("#fault")).to_be_visible()
+    await expect(page.locator("#error")).to_be_visible()
     tab.expect_errors("ERR_")
 
 
 async def test_expired_session_is_reported(tab: Tab, server: StubServer) -> None:
-    page = await tab.open("/now?x=1")
-    await tab.expect_text("#link", "live")
+    page = await tab.open("/overview?x=1")
+    await tab.expect_text("#status", "Live")
     server.set_token(TOKEN)
-    await tab.expect_text("#silence", "Your sign-in has ended.")
-    await expect(page.locator("#silence")).not_to_contain_text("asks again")
-    await expect(page).to_have_title("(!) Signed out - Now - seatwarden")
-    await tab.expect_text("#link", "signed out")
-    link = page.get_by_role("link", name="Sign in again")
-    await expect(link).to_have_attribute("href", "/sign-in?next=%2Fnow%3Fx%3D1")
-    await tab.check_layout("now-signed-out")
+    await tab.expect_text("#offline", "Session expired")
+    await expect(page.locator("#offline")).not_to_contain_text("Reconnecting")
+    await expect(page).to_have_title("(!) Signed out - Overview - seatwarden")
+    await tab.expect_text("#status", "Signed out")
+    link = page.get_by_role("link", name="Sign in")
+    await expect(link).to_have_attribute("href", "/sign-in?next=%2Foverview%3Fx%3D1")
+    await tab.check_layout("overview-signed-out")
     server.set_token(None)
-    await expect(page.locator("#silence")).to_be_hidden()
-    await expect(page).to_have_title("Now - seatwarden")
+    await expect(page.locator("#offline")).to_be_hidden()
+    await expect(page).to_have_title("Overview - seatwarden")
     tab.expect_errors("401")
 
 
@@ -68,7 +68,7 @@ async def assert_not_executed(tab: Tab) -> None:
     assert not set(text) & set("\u202e\u2066\u200b\x1b")
 
 
-@pytest.mark.parametrize("name", ["now", "chart", "letters"])
+@pytest.mark.parametrize("name", ["overview", "chart", "dead-letters"])
 async def test_injection_in_api_data(tab: Tab, server: StubServer, name: str) -> None:
     server.data = samples.hostile()
     await tab.page.set_viewport_size(PHONE)
@@ -85,10 +85,10 @@ async def test_injection_in_a_turn_record(tab: Tab, server: StubServer) -> None:
     for id_ in ("table_id", "hand_id", "player_id", "turn_id"):
         await page.get_by_role("searchbox").fill(server.data.record[id_])
         await page.keyboard.press("Enter")
-        await tab.expect_text("#results", "1 turn of")
+        await tab.expect_text("#results", "1 turn found")
         await assert_not_executed(tab)
     await page.locator("#results a").first.click()
-    await page.locator(".answer").wait_for()
+    await page.locator(".outcome").wait_for()
     await page.locator(".badges").wait_for(state="attached")
     await assert_not_executed(tab)
     await tab.check_layout("hostile-turn")
@@ -98,24 +98,24 @@ async def test_injection_in_the_url(tab: Tab) -> None:
     await tab.page.set_viewport_size(PHONE)
     for text in samples.HOSTILE:
         await tab.open("/turn?" + urlencode({"q": text}))
-        await tab.expect_text("#results", "Nothing found for")
+        await tab.expect_text("#results", "0 turns found")
         await assert_not_executed(tab)
 
 
 async def test_injection_in_the_form(tab: Tab, server: StubServer) -> None:
     server.data = samples.hostile()
     await tab.page.set_viewport_size(PHONE)
-    page = await tab.open("/try")
+    page = await tab.open("/simulator")
     await page.locator("#policy option").first.wait_for(state="attached")
     await page.get_by_label("Variant").fill(IMAGE)
-    await page.get_by_role("button", name="Play this turn").click()
-    await page.locator("#came .answer").wait_for()
+    await page.get_by_role("button", name="Simulate").click()
+    await page.locator("#result .outcome").wait_for()
     await assert_not_executed(tab)
-    assert server.tried[0]["form"]["policy"] == IMAGE
-    await tab.check_layout("hostile-try")
+    assert server.simulations[0]["form"]["policy"] == IMAGE
+    await tab.check_layout("hostile-simulator")
 
 
 async def test_invisible_characters_are_escaped(tab: Tab, server: StubServer) -> None:
     server.data.seats = [{**samples.seat(1), "player_id": INVISIBLE}]
-    await tab.open("/now")
+    await tab.open("/overview")
     await tab.expect_text(".seats", "\\u{202e}gnp.exe\\u{2066}\\u{200b}\\u{1b}[31m\\u{0}")

@@ -35,14 +35,14 @@ async def house() -> AsyncIterator[WorkerHarness]:
 
 @pytest.fixture
 async def console(house: WorkerHarness) -> AsyncIterator[Client]:
-    """A console without a token."""
+    """Run a console without a token."""
     async with running_console(house) as client:
         yield client
 
 
 @pytest.fixture
 async def secured(house: WorkerHarness) -> AsyncIterator[Client]:
-    """A console that requires a token, and a client that has not signed in."""
+    """Run a console that requires a token. The client has not signed in."""
     origins = ("https://console.example.org",)
     async with running_console(house, token=TOKEN, origins=origins) as client:
         yield client

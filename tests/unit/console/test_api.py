@@ -23,17 +23,17 @@ from tests.support.console.client import ORIGIN, TOKEN, Client
 async def test_invalid_parameters_are_rejected(console: Client, path: str) -> None:
     response = await console.get(path)
     assert response.status == 422
-    assert response.json["error"]["code"] == "unusable"
-    assert response.json["error"]["do"]
+    assert response.json["error"]["code"] == "invalid-request"
+    assert response.json["error"]["advice"]
 
 
 @pytest.mark.parametrize(
     ("method", "path"),
     [
-        ("GET", "/api/try"),
+        ("GET", "/api/simulate"),
         ("GET", "/api/sign-out"),
-        ("POST", "/api/now"),
-        ("GET", "/api/letters/redrive"),
+        ("POST", "/api/overview"),
+        ("GET", "/api/dead-letters/redrive"),
     ],
 )
 async def test_wrong_method_is_rejected(secured: Client, method: str, path: str) -> None:
@@ -44,10 +44,12 @@ async def test_wrong_method_is_rejected(secured: Client, method: str, path: str)
 @pytest.mark.parametrize("before", ["", "1", "-1.0", "1.-1", "1.0.0", "x", "1" * 30 + ".0"])
 async def test_invalid_cursor_is_rejected(console: Client, before: str) -> None:
     response = await console.get(f"/api/turns?q=p1&before={before}")
-    assert (response.status, response.json["error"]["code"]) == (422, "unusable")
+    assert (response.status, response.json["error"]["code"]) == (422, "invalid-request")
 
 
-@pytest.mark.parametrize(("query", "names"), [("", {"now"}), ("?with=chart", {"now", "chart"})])
+@pytest.mark.parametrize(
+    ("query", "names"), [("", {"overview"}), ("?with=chart", {"overview", "chart"})]
+)
 async def test_event_stream(
     console: Client, monkeypatch: pytest.MonkeyPatch, query: str, names: set[str]
 ) -> None:
@@ -75,7 +77,7 @@ async def test_number_of_streams_is_limited(
             await asyncio.sleep(0.01)
     response = await console.get("/api/live")
     assert response.status == 503
-    assert response.json["error"]["code"] == "too-many"
+    assert response.json["error"]["code"] == "too-many-streams"
     first.cancel()
     with pytest.raises(asyncio.CancelledError):
         await first

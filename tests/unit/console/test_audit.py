@@ -18,10 +18,15 @@ from statecharts.base.time import SECOND
 from tests.support.workers import WorkerHarness
 
 
-def decision(number: int, at: int, late_ms: int) -> dict[str, Any]:
-    stamp = f"2026-03-01T12:{at:02}:00Z"
+def decision(number: int, minute: int, late_ms: int) -> dict[str, Any]:
+    timestamp = f"2026-03-01T12:{minute:02}:00Z"
     data = {"rule": "grace-expired", "late_ms": late_ms}
-    return {"id": f"d{number}", "type": "seatwarden.decision.made.v1", "time": stamp, "data": data}
+    return {
+        "id": f"d{number}",
+        "type": "seatwarden.decision.made.v1",
+        "time": timestamp,
+        "data": data,
+    }
 
 
 def test_decisions_are_deduplicated_and_expire() -> None:
@@ -31,16 +36,16 @@ def test_decisions_are_deduplicated_and_expire() -> None:
         for _ in range(2):
             stats.add_output(decision(number, number, late_ms))
     data = stats.decisions(start + 5 * MINUTE)
-    assert (data["total"], data["late"], data["worst_late_ms"]) == (4, 2, 5_000)
+    assert (data["total"], data["late"], data["max_late_ms"]) == (4, 2, 5_000)
     assert [item["by_rule"] for item in data["minutes"][-6:]] == [{"grace-expired": 1}] * 4 + [
         {},
         {},
     ]
     assert data["since"] == "2026-03-01T12:00:00.000000Z"
     later = stats.decisions(start + 62 * MINUTE)
-    assert (later["total"], later["worst_late_ms"]) == (1, 5_000)
+    assert (later["total"], later["max_late_ms"]) == (1, 5_000)
     assert later["since"] == "2026-03-01T12:02:00.000000Z"
-    assert stats.decisions(start + 200 * MINUTE)["worst_late_ms"] is None
+    assert stats.decisions(start + 200 * MINUTE)["max_late_ms"] is None
 
 
 def test_late_transitions_are_counted() -> None:
@@ -61,7 +66,7 @@ def test_decisions_before_the_start_are_ignored() -> None:
     assert stats.decisions(since)["total"] == 0
 
 
-def test_input_and_its_state_change_count_as_one_transition() -> None:
+def test_event_and_its_state_change_count_as_one_transition() -> None:
     entries = [
         {"kind": "event", "transition_id": "a", "verdict": "applied"},
         {"kind": "transition", "transition_id": "a"},
@@ -88,13 +93,13 @@ async def minutes_read(
     broker = MemoryBroker(house.clock)
     connection = await MemoryTransport(broker).connect()
     await connection.declare(Topology(queues=(Queue(AUDIT, "stream"),)))
-    instants = []
+    publish_times = []
     for ago, count, size in sorted(traffic, reverse=True):
         for step in accumulate([MINUTE / count] * count, initial=0):
             if step < MINUTE:
-                instants.append(now - ago * MINUTE + step)
+                publish_times.append(now - ago * MINUTE + step)
                 await connection.publish(Message("", AUDIT, b"x" * size))
-    monkeypatch.setattr(audit, "to_datetime", lambda at: bisect_left(instants, at))
+    monkeypatch.setattr(audit, "to_datetime", lambda at: bisect_left(publish_times, at))
     monkeypatch.setattr(audit, "MAX_BYTES", budget)
     since = await audit.choose_start(connection, now)
     await connection.close()

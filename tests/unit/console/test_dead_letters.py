@@ -20,11 +20,11 @@ from tests.support.console.client import TOKEN, Client, Response, running_consol
 from tests.support.dead_letters import NOW, make_dead_letter, make_event, make_turn_started
 from tests.support.workers import WorkerHarness, running_worker, settle
 
-ALLOWED = {"authorization": f"Bearer {TOKEN}", "x_seatwarden_console": "redrive"}
+REDRIVE_HEADERS = {"authorization": f"Bearer {TOKEN}", "x_seatwarden_console": "redrive"}
 
 
 @asynccontextmanager
-async def with_letters(
+async def console_with_dead_letters(
     letters: Iterable[Message], token: str | None = TOKEN
 ) -> AsyncIterator[tuple[WorkerHarness, Client]]:
     async with running_worker() as house, running_console(house, token=token) as console:
@@ -39,7 +39,9 @@ async def with_letters(
 
 
 async def redrive(console: Client, body: object, **headers: str) -> Response:
-    response = await console.post("/api/letters/redrive", body, **{**ALLOWED, **headers})
+    response = await console.post(
+        "/api/dead-letters/redrive", body, **{**REDRIVE_HEADERS, **headers}
+    )
     await settle()
     return response
 
@@ -48,32 +50,32 @@ def redriven_ids(house: WorkerHarness) -> list[str]:
     return [json.loads(item.body)["id"] for item in house.broker.messages("redriven")]
 
 
-async def test_letters_are_grouped_by_code() -> None:
+async def test_messages_are_grouped_by_code() -> None:
     letters = [
         make_dead_letter(make_event(id_="e1")),
         make_dead_letter(make_event(id_="e2"), RejectionCode.STALE, 1),
         make_dead_letter(make_event(id_="e3"), seconds=2, redriven=1),
         make_dead_letter(b"\xff no JSON" + b"x" * 9_000, RejectionCode.MALFORMED, 3),
     ]
-    async with with_letters(letters) as (house, console):
-        data = (await console.get("/api/letters")).json
-        assert (data["total"], data["not_looked_at"]) == (4, 0)
-        assert [(item["code"], item["count"]) for item in data["codes"]] == [
+    async with console_with_dead_letters(letters) as (house, console):
+        data = (await console.get("/api/dead-letters")).json
+        assert (data["total"], data["unread"]) == (4, 0)
+        assert [(item["code"], item["count"]) for item in data["groups"]] == [
             ("failed", 2), ("malformed", 1), ("stale", 1),
         ]  # fmt: skip
-        failed, malformed, _ = data["codes"]
-        assert failed["what"] == dead_letters.DESCRIPTIONS["failed"]
-        assert failed["letters"][0] == {
-            "id": failed["letters"][0]["id"], "received": "2026-03-01T20:15:00.000000Z",
+        failed, malformed, _ = data["groups"]
+        assert failed["description"] == dead_letters.DESCRIPTIONS["failed"]
+        assert failed["examples"][0] == {
+            "id": failed["examples"][0]["id"], "received": "2026-03-01T20:15:00.000000Z",
             "source": "/engines/ring-3", "type": "seatwarden.seat.vacated.v1", "event_id": "e1",
-            "time": "2026-03-01T20:15:00.000000Z", "refused_again": None,
+            "time": "2026-03-01T20:15:00.000000Z", "expected_rejection": None,
             "table_id": "t1", "detail": "the detail of failed", "redriven": 0,
-            "first_refused": "2026-03-01T20:15:00.000000Z",
+            "first_rejected": "2026-03-01T20:15:00.000000Z",
             "body": make_event(id_="e1").decode(),
         }  # fmt: skip
-        assert len(malformed["letters"][0]["body"]) == 4_096
+        assert len(malformed["examples"][0]["body"]) == 4_096
         assert house.broker.depth(DEAD_LETTERS) == 4
-        again = (await console.get("/api/letters")).json
+        again = (await console.get("/api/dead-letters")).json
         assert again == data
 
 
@@ -84,32 +86,34 @@ async def test_repeated_rejection_is_predicted() -> None:
         make_dead_letter(make_event(id_="e3"), RejectionCode.FAILED),
         make_dead_letter(b"no JSON", RejectionCode.MALFORMED),
     ]
-    async with with_letters(letters) as (_, console):
-        codes = (await console.get("/api/letters")).json["codes"]
-        result = {item["code"]: (item["gets_better"], item["refused_again"]) for item in codes}
+    async with console_with_dead_letters(letters) as (_, console):
+        groups = (await console.get("/api/dead-letters")).json["groups"]
+        result = {item["code"]: (item["retryable"], item["expected_rejections"]) for item in groups}
         assert result == {"stale": (False, 1), "failed": (True, 0), "malformed": (False, 1)}
-        reasons = {item["code"]: item["letters"][0]["refused_again"] for item in codes}
+        reasons = {item["code"]: item["examples"][0]["expected_rejection"] for item in groups}
         assert reasons == {"stale": "stale", "failed": None, "malformed": "malformed"}
 
 
 async def test_examples_are_limited() -> None:
     many = [make_dead_letter(make_event(id_=f"e{number}")) for number in range(30)]
-    async with with_letters(many) as (_, console):
-        [code] = (await console.get("/api/letters")).json["codes"]
-        assert (code["count"], len(code["letters"])) == (30, 20)
+    async with console_with_dead_letters(many) as (_, console):
+        [group] = (await console.get("/api/dead-letters")).json["groups"]
+        assert (group["count"], len(group["examples"])) == (30, 20)
 
 
 async def test_long_queue_is_not_read(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(dead_letters, "MAX_DEAD_LETTERS", 2)
-    async with with_letters([make_dead_letter(make_event(id_=f"e{n}")) for n in range(3)]) as (
+    async with console_with_dead_letters(
+        [make_dead_letter(make_event(id_=f"e{n}")) for n in range(3)]
+    ) as (
         house,
         console,
     ):
-        data = (await console.get("/api/letters")).json
-        assert (data["total"], data["not_looked_at"], data["codes"]) == (3, 3, [])
-        assert "`seatwarden dead-letters`" in data["why"]
+        data = (await console.get("/api/dead-letters")).json
+        assert (data["total"], data["unread"], data["groups"]) == (3, 3, [])
+        assert "`seatwarden dead-letters`" in data["warning"]
         response = await redrive(console, {"code": "failed"})
-        assert (response.status, response.json["error"]["code"]) == (409, "too-many-letters")
+        assert (response.status, response.json["error"]["code"]) == (409, "queue-too-long")
         assert redriven_ids(house) == []
 
 
@@ -117,12 +121,12 @@ async def test_redrive_preserves_order_and_is_logged() -> None:
     letters = [
         make_dead_letter(make_event(id_=f"e{number}"), seconds=number) for number in range(5)
     ]
-    async with with_letters(
+    async with console_with_dead_letters(
         [*letters, make_dead_letter(make_event(id_="x"), RejectionCode.STALE)]
     ) as (house, console):
         response = await redrive(console, {"code": "failed"})
         assert response.status == 200
-        assert response.json == {"redriven": 5, "left": 1, "told": []}
+        assert response.json == {"redriven": 5, "remaining": 1, "notes": []}
         assert redriven_ids(house) == [f"e{number}" for number in range(5)]
         assert house.broker.depth(DEAD_LETTERS) == 1
         entry = console.log.entries[-1]
@@ -135,27 +139,30 @@ async def test_concurrent_requests_redrive_once() -> None:
     letters = [
         make_dead_letter(make_event(id_=f"e{number}"), seconds=number) for number in range(5)
     ]
-    async with with_letters(letters) as (house, console):
-        answers = await asyncio.gather(*(redrive(console, {"code": "failed"}) for _ in range(3)))
-        assert sorted(item.json["redriven"] for item in answers) == [0, 0, 5]
+    async with console_with_dead_letters(letters) as (house, console):
+        responses = await asyncio.gather(*(redrive(console, {"code": "failed"}) for _ in range(3)))
+        assert sorted(item.json["redriven"] for item in responses) == [0, 0, 5]
         assert len(redriven_ids(house)) == 5
 
 
 async def test_redrive_by_id() -> None:
-    async with with_letters(
+    async with console_with_dead_letters(
         [make_dead_letter(make_event(id_="a")), make_dead_letter(make_event(id_="b"))]
     ) as (house, console):
-        [code] = (await console.get("/api/letters")).json["codes"]
-        name = next(item["id"] for item in code["letters"] if item["event_id"] == "b")
+        [group] = (await console.get("/api/dead-letters")).json["groups"]
+        name = next(item["id"] for item in group["examples"] if item["event_id"] == "b")
         assert (await redrive(console, {"ids": [name]})).json["redriven"] == 1
         assert redriven_ids(house) == ["b"]
 
 
-async def test_previously_redriven_letter_is_skipped() -> None:
-    async with with_letters([make_dead_letter(make_event(), redriven=1)]) as (house, console):
+async def test_previously_redriven_message_is_skipped() -> None:
+    async with console_with_dead_letters([make_dead_letter(make_event(), redriven=1)]) as (
+        house,
+        console,
+    ):
         response = (await redrive(console, {"code": "failed"})).json
-        assert (response["redriven"], response["left"]) == (0, 1)
-        assert response["told"][0].startswith("1 skipped")
+        assert (response["redriven"], response["remaining"]) == (0, 1)
+        assert response["notes"][0].startswith("1 skipped")
         assert redriven_ids(house) == []
 
 
@@ -174,21 +181,24 @@ async def test_previously_redriven_letter_is_skipped() -> None:
     ],
 )
 async def test_redrive_needs_token_origin_and_header(headers: dict[str, str], status: int) -> None:
-    async with with_letters([make_dead_letter(make_event())]) as (house, console):
+    async with console_with_dead_letters([make_dead_letter(make_event())]) as (house, console):
         assert (await redrive(console, {"code": "failed"}, **headers)).status == status
-        assert (await console.get("/api/letters/redrive", **ALLOWED)).status == 405
+        assert (await console.get("/api/dead-letters/redrive", **REDRIVE_HEADERS)).status == 405
         assert redriven_ids(house) == []
         assert house.broker.depth(DEAD_LETTERS) == 1
 
 
 async def test_console_without_a_token_is_read_only() -> None:
-    async with with_letters([make_dead_letter(make_event())], token=None) as (house, console):
-        me = (await console.get("/api/me")).json
-        assert me["may_redrive"] is False
-        assert "SEATWARDEN_CONSOLE_TOKEN" in me["why_not"]
-        assert (await console.get("/api/letters")).json["total"] == 1
+    async with console_with_dead_letters([make_dead_letter(make_event())], token=None) as (
+        house,
+        console,
+    ):
+        info = (await console.get("/api/info")).json
+        assert info["can_redrive"] is False
+        assert (await console.get("/api/dead-letters")).json["total"] == 1
         response = await redrive(console, {"code": "failed"})
-        assert (response.status, response.json["error"]["code"]) == (403, "no-token")
+        assert (response.status, response.json["error"]["code"]) == (403, "read-only")
+        assert "SEATWARDEN_CONSOLE_TOKEN" in response.json["error"]["advice"]
         assert redriven_ids(house) == []
 
 
@@ -198,26 +208,26 @@ async def test_console_without_a_token_is_read_only() -> None:
      {"code": "failed", "ids": ["a"]}, {"all": True}, {"code": "x" * 300}],
 )  # fmt: skip
 async def test_invalid_selection_is_rejected(body: Any) -> None:
-    async with with_letters([make_dead_letter(make_event())]) as (house, console):
+    async with console_with_dead_letters([make_dead_letter(make_event())]) as (house, console):
         response = await redrive(console, body)
-        assert (response.status, response.json["error"]["code"]) == (422, "unusable")
+        assert (response.status, response.json["error"]["code"]) == (422, "invalid-request")
         assert redriven_ids(house) == []
 
 
 async def test_queue_held_by_another_client() -> None:
-    async with with_letters([make_dead_letter(make_event())]) as (house, console):
+    async with console_with_dead_letters([make_dead_letter(make_event())]) as (house, console):
         other = await MemoryTransport(house.broker).connect()
         async with fetch_dead_letters(other, Filter()):
-            response = await console.get("/api/letters")
-            assert (response.status, response.json["error"]["code"]) == (409, "not-now")
+            response = await console.get("/api/dead-letters")
+            assert (response.status, response.json["error"]["code"]) == (409, "queue-busy")
             assert (await redrive(console, {"code": "failed"})).status == 409
         await other.close()
-        assert (await console.get("/api/letters")).json["total"] == 1
+        assert (await console.get("/api/dead-letters")).json["total"] == 1
 
 
 async def test_broker_unavailable() -> None:
-    async with with_letters([]) as (house, console):
+    async with console_with_dead_letters([]) as (house, console):
         house.broker.stop()
-        assert (await console.get("/api/letters")).status == 503
+        assert (await console.get("/api/dead-letters")).status == 503
         assert (await redrive(console, {"code": "failed"})).status == 503
         house.broker.start()

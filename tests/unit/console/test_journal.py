@@ -64,8 +64,8 @@ async def test_truncated_journal_is_reported(house: WorkerHarness) -> None:
     small = MemoryBroker(house.clock)
     connection = await MemoryTransport(small).connect()
     newest = house.broker.messages(JOURNAL)[-4:]
-    most = sum(len(item.body) for item in newest)
-    stream = Queue(JOURNAL, "stream", max_bytes=most)
+    max_bytes = sum(len(item.body) for item in newest)
+    stream = Queue(JOURNAL, "stream", max_bytes=max_bytes)
     await connection.declare(Topology(queues=(stream,)))
     for message in house.broker.messages(JOURNAL):
         await connection.publish(message)

@@ -55,13 +55,15 @@ async def test_seats_remain_visible_after_failover(
     running = {name: asyncio.create_task(worker.run(stop)) for name, worker in workers.items()}
     async with running_console(house) as console:
         await console.wait_for(
-            lambda now: is_loaded(now) and {item["owner"] for item in now["shards"]} == {"a", "b"}
+            lambda view: (
+                is_loaded(view) and {item["owner"] for item in view["shards"]} == {"a", "b"}
+            )
         )
         for table in ("t1", "t2", "t3", "t4"):
             await house.start_turn(f"u-{table}", f"{table}/1", connected=False)
         await house.advance(21)
         data = await console.wait_for(
-            lambda now: in_state("buffer", 4)(now) and now["workers"] == 2
+            lambda view: in_state("buffer", 4)(view) and view["workers"] == 2
         )
         assert {item["shard"] for item in data["seats"]} == {0, 1}
         running["a"].cancel()
@@ -70,7 +72,9 @@ async def test_seats_remain_visible_after_failover(
         data = await console.wait_for(in_state("disconnection_grace", 4))
         assert {item["owner"] for item in data["shards"]} == {"b"}
         await house.advance(20)
-        await console.wait_for(lambda now: in_state("auto_action", 4)(now) and now["workers"] == 1)
+        await console.wait_for(
+            lambda view: in_state("auto_action", 4)(view) and view["workers"] == 1
+        )
         assert len(house.decisions()) == 4
         stop.set()
         await running["b"]
@@ -114,7 +118,7 @@ async def test_follows_resharding(
     await house.worker.ready.wait()
     await house.advance(2)
     data = await console.wait_for(
-        lambda now: is_loaded(now) and len(now["shards"]) == 5 and now["states"]["acting"] == 2
+        lambda view: is_loaded(view) and len(view["shards"]) == 5 and view["states"]["acting"] == 2
     )
     assert {item["owner"] for item in data["shards"]} == {"worker"}
 
@@ -141,10 +145,10 @@ async def test_unreadable_journal_affects_only_its_shard() -> None:
         }
         body = b'{"version": 99}'
         await connection.publish(Message("", stream, body, kind=RECORD, headers=headers))
-        data = await console.wait_for(lambda now: now["shards"][0]["problem"])
-        assert "version 99" in data["shards"][0]["problem"]
+        data = await console.wait_for(lambda view: view["shards"][0]["error"])
+        assert "version 99" in data["shards"][0]["error"]
         assert len(data["errors"]) == 1
-        assert data["shards"][1]["problem"] is None
+        assert data["shards"][1]["error"] is None
         assert data["states"]["acting"] >= 1
         await connection.close()
     await house.kill()
@@ -155,18 +159,18 @@ async def test_missing_journal_is_reported(house: WorkerHarness) -> None:
     await house.stop()
     house.broker.delete(JOURNAL)
     async with running_console(house) as console:
-        data = await console.wait_for(lambda now: now["shards"] and now["shards"][0]["problem"])
+        data = await console.wait_for(lambda view: view["shards"] and view["shards"][0]["error"])
         assert JOURNAL in data["errors"][0]
-        assert (await console.get("/api/now")).status == 200
+        assert (await console.get("/api/overview")).status == 200
     house.mark_stopped()
 
 
 async def test_missing_layout_is_reported() -> None:
     house = WorkerHarness()
     async with running_console(house) as console:
-        data = await console.wait_for(lambda now: now["errors"])
+        data = await console.wait_for(lambda view: view["errors"])
         assert "layout" in data["errors"][0]
-        assert not data["cut_off"]
+        assert not data["broker_unreachable"]
         assert data["seats"] == []
 
 
@@ -177,7 +181,7 @@ async def test_keeps_its_data_until_the_broker_returns(
     await house.advance(1)
     await console.wait_for(in_state("acting"))
     house.broker.stop()
-    data = await console.wait_for(lambda now: now["cut_off"])
+    data = await console.wait_for(lambda view: view["broker_unreachable"])
     assert "2026-03-01T12:00:01" in data["errors"][0]
     assert data["states"]["acting"] == 1
     house.broker.start()
@@ -193,8 +197,8 @@ async def test_shows_the_last_state_without_workers(house: WorkerHarness) -> Non
     house.clock.advance(3_600_000_000)
     async with running_console(house) as console:
         data = await console.wait_for(
-            lambda now: now["states"]["acting"] == 1 and now["workers"] == 0
-            and not now["reading"]
+            lambda view: view["states"]["acting"] == 1 and view["workers"] == 0
+            and not view["loading"]
         )  # fmt: skip
         [shard] = data["shards"]
         assert (shard["owner"], data["workers"]) == ("worker", 0)
@@ -210,4 +214,4 @@ async def test_read_lag_is_not_attributed_to_the_worker(
     monkeypatch.setattr(StreamReader, "backlog_seconds", 7.0)
     console.monitor.shard_states[0].last_heartbeat = house.clock.now() - 9 * SECOND
     overview = views.overview(console.monitor)
-    assert (overview["behind"], overview["shards"][0]["lag_seconds"]) == (7, 2)
+    assert (overview["read_lag_seconds"], overview["shards"][0]["lag_seconds"]) == (7, 2)

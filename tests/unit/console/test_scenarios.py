@@ -1,4 +1,4 @@
-"""Running forms and scenario files from the Try it page."""
+"""Running forms and scenario files from the Simulator page."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ FORM: dict[str, Any] = {
     "policy": "adda52", "format": "cash", "variant": None, "kind": "betting", "to_call": "100",
     "contributed": "50", "pots": ["450"], "big_blind": "100", "turn_seconds": 20,
     "time_bank_seconds": 0, "connected": None,
-    "steps": [{"at": 5, "say": "player.disconnected"}],
+    "steps": [{"at": 5, "type": "player.disconnected"}],
 }  # fmt: skip
 TOO_MANY_SCENARIOS = "scenarios: [" + ", ".join(
     f"{{name: s{n}, events: [[0, turn.started, {{}}]]}}" for n in range(26)
@@ -26,7 +26,7 @@ YAML_BOMB = "a: &a [x, x]\nb: &b [*a, *a]\nscenarios: [*b, *b]"
 
 async def run_request(body: object, status: int = 200) -> Any:
     async with running_console(WorkerHarness()) as console:
-        response = await console.post("/api/try", body)
+        response = await console.post("/api/simulate", body)
         assert response.status == status, response.body
         return response.json
 
@@ -34,9 +34,9 @@ async def run_request(body: object, status: int = 200) -> Any:
 async def test_form_returns_the_decision_and_its_history() -> None:
     data = await run_request({"form": FORM})
     [run] = data["runs"]
-    assert data["faults"] == []
+    assert data["errors"] == []
     assert (run["decision"]["action"], run["decision"]["at_seconds"]) == ("fold", 38)
-    assert run["answer"].startswith("Folded at 00:00:38.000: the grace was over.")
+    assert "00:00:38.000" in run["explanation"][0]
     assert run["path"][-1] == "grace-over"
     assert run["record"]["turn_id"] == "h1-1"
     assert run["passed"] is None
@@ -47,23 +47,23 @@ async def test_form_returns_the_decision_and_its_history() -> None:
     [
         {},
         {"steps": []},
-        {"steps": [{"at": 3, "say": "turn.acted"}]},
+        {"steps": [{"at": 3, "type": "turn.acted"}]},
         {"to_call": 0, "connected": False, "steps": []},
         {"to_call": "0.50", "contributed": 0.25, "pots": [2, "1.5"], "big_blind": 1},
         {"policy": None, "kind": "discard"},
-        {"kind": "discard", "steps": [{"at": 2, "say": "card.chosen"}]},
+        {"kind": "discard", "steps": [{"at": 2, "type": "card.chosen"}]},
         {"kind": "draw"},
         {"format": "tournament", "policy": "ninestacks-tournament"},
         {"format": "tournament"},
-        {"time_bank_seconds": 10.5, "steps": [{"at": -4, "say": "player.disconnected"}]},
-        {"steps": [{"at": 1, "say": "table.paused"}]},
-        {"steps": [{"at": 1, "say": "turn.extended"}, {"at": 2, "say": "gateway.reset"},
-                   {"at": 0, "say": "player.connected", "data": {"sole": True}}]},
+        {"time_bank_seconds": 10.5, "steps": [{"at": -4, "type": "player.disconnected"}]},
+        {"steps": [{"at": 1, "type": "table.paused"}]},
+        {"steps": [{"at": 1, "type": "turn.extended"}, {"at": 2, "type": "gateway.reset"},
+                   {"at": 0, "type": "player.connected", "data": {"sole": True}}]},
     ],
 )  # fmt: skip
 async def test_form_exports_a_passing_scenario(changes: dict[str, Any], tmp_path: Path) -> None:
     text = (await run_request({"form": {**FORM, **changes}}))["scenario"]
-    file = tmp_path / "tried.yaml"
+    file = tmp_path / "exported.yaml"
     file.write_text(text)
     result = invoke("policy", "test", str(file))
     assert result.stdout == "1 passed, 0 failed\n", text
@@ -76,8 +76,10 @@ async def test_failed_expectation_is_reported() -> None:
     text = "scenarios: [{name: a, events: [[0, turn.started, {}]], decisions: [[20, fold]]}]"
     [run] = (await run_request({"scenario": text}))["runs"]
     assert run["passed"] is False
-    [fault] = run["expected_faults"]
-    assert fault.startswith("decisions: expected [[20, 'fold']], came [[20.0, 'check', {'rule': ")
+    [difference] = run["differences"]
+    assert difference.startswith(
+        "decisions: expected [[20, 'fold']], got [[20.0, 'check', {'rule': "
+    )
 
 
 async def test_missing_expectations_are_filled_in(tmp_path: Path) -> None:
@@ -108,13 +110,13 @@ scenarios:
     [
         (b"", "Invalid JSON"),
         (b"[]", "an object"),
-        ({}, "give either form or scenario"),
-        ({"form": FORM, "scenario": "a"}, "give either form or scenario"),
+        ({}, "provide either form or scenario"),
+        ({"form": FORM, "scenario": "a"}, "provide either form or scenario"),
         ({"form": {**FORM, "turn_seconds": -1}}, "turn_seconds: Input should be greater than 0"),
         ({"form": {**FORM, "turn_seconds": "NaN"}}, "turn_seconds"),
-        ({"form": {**FORM, "policy": "/etc/passwd"}}, "there is no policy of this name"),
-        ({"form": {**FORM, "steps": [{"at": 1, "say": "boo"}]}}, "steps.0.say"),
-        ({"form": {**FORM, "steps": [{"at": 1, "say": "turn.acted"}] * 101}}, "at most 100"),
+        ({"form": {**FORM, "policy": "/etc/passwd"}}, "unknown policy"),
+        ({"form": {**FORM, "steps": [{"at": 1, "type": "boo"}]}}, "steps.0.type"),
+        ({"form": {**FORM, "steps": [{"at": 1, "type": "turn.acted"}] * 101}}, "at most 100"),
         ({"form": {**FORM, "big_blind": 0}}, "big_blind must be above 0"),
         ({"form": {**FORM, "contributed": 999}}, "contributed is above the sum of pots"),
         ({"form": {**FORM, "to_call": "a lot"}}, "to_call"),
@@ -132,9 +134,9 @@ scenarios:
 )
 async def test_invalid_request_is_rejected(body: object, message: str) -> None:
     response = await run_request(body, 422)
-    assert response["faults"]
-    assert message in " ".join(response["faults"])
-    assert response["error"]["code"] == "unusable"
+    assert response["errors"]
+    assert message in " ".join(response["errors"])
+    assert response["error"]["code"] == "invalid-request"
     assert response["runs"] == []
 
 
@@ -143,23 +145,23 @@ async def test_oversized_body_is_rejected() -> None:
     assert response["error"]["code"] == "too-large"
 
 
-async def test_scenario_may_expect_a_refusal() -> None:
+async def test_scenario_may_expect_a_rejection() -> None:
     text = "scenarios: [{name: a, events: [[0, nonsense, {}]], refused: [[0, unknown-type]]}]"
     [run] = (await run_request({"scenario": text}))["runs"]
     assert run["passed"] is True
-    assert (run["decision"], run["record"], run["answer"], run["path"]) == (None, None, None, [])
+    assert (run["decision"], run["record"], run["explanation"], run["path"]) == (None, None, [], [])
 
 
-async def test_refusals_are_listed() -> None:
+async def test_rejections_are_listed() -> None:
     text = """
 scenarios:
 - name: a
   events: [[0, turn.started, {big_blind: 0}], [1.5, nonsense, {}]]
 """
     [run] = (await run_request({"scenario": text}))["runs"]
-    assert [(item["at"], item["code"]) for item in run["refused"]] == [
+    assert [(item["at"], item["code"]) for item in run["rejections"]] == [
         (0, "invalid"), (1.5, "unknown-type"),
     ]  # fmt: skip
-    assert "big_blind must be above 0" in run["refused"][0]["detail"]
+    assert "big_blind must be above 0" in run["rejections"][0]["detail"]
     [run] = (await run_request({"form": FORM}))["runs"]
-    assert run["refused"] == []
+    assert run["rejections"] == []

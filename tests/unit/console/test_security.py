@@ -26,7 +26,9 @@ async def sign_in(client: Client) -> str:
     return response.headers["set-cookie"].partition(";")[0]
 
 
-@pytest.mark.parametrize("path", ["/", "/now", "/api/me", "/chart.svg", "/static/now.js", "/none"])
+@pytest.mark.parametrize(
+    "path", ["/", "/overview", "/api/info", "/chart.svg", "/static/overview.js", "/none"]
+)
 async def test_every_response_has_security_headers(
     console: Client, secured: Client, path: str
 ) -> None:
@@ -67,23 +69,24 @@ async def test_pages_redirect_to_sign_in(secured: Client, path: str) -> None:
 
 async def test_sign_in_returns_to_the_requested_page(secured: Client) -> None:
     response = await secured.get("/turn?table=t1&turn=u%201")
-    wanted = "next=%2Fturn%3Ftable%3Dt1%26turn%3Du%25201"
-    assert response.headers["location"] == f"/sign-in?{wanted}"
-    wrong = await secured.post("/sign-in", f"token=wrong&{wanted}".encode())
-    assert wrong.headers["location"] == f"/sign-in?wrong=1&{wanted}"
-    right = await secured.post("/sign-in", f"token={TOKEN}&{wanted}".encode())
+    target = "next=%2Fturn%3Ftable%3Dt1%26turn%3Du%25201"
+    assert response.headers["location"] == f"/sign-in?{target}"
+    wrong = await secured.post("/sign-in", f"token=wrong&{target}".encode())
+    assert wrong.headers["location"] == f"/sign-in?invalid=1&{target}"
+    right = await secured.post("/sign-in", f"token={TOKEN}&{target}".encode())
     assert right.headers["location"] == "/turn?table=t1&turn=u%201"
 
 
 @pytest.mark.parametrize(
-    "wanted",
-    ["https://evil.example/", "//evil.example/now", "/\\evil.example", "/static/x.js", "now", "",
-     "/api/me", "/now/../x", "javascript:alert(1)", "/sign-in", "/now\r\nx: y"],
+    "target",
+    ["https://evil.example/", "//evil.example/overview", "/\\evil.example", "/static/x.js",
+     "overview", "", "/api/info", "/overview/../x", "javascript:alert(1)", "/sign-in",
+     "/overview\r\nx: y"],
 )  # fmt: skip
-async def test_sign_in_is_not_an_open_redirect(secured: Client, wanted: str) -> None:
-    body = urlencode({"token": TOKEN, "next": wanted}).encode()
+async def test_sign_in_is_not_an_open_redirect(secured: Client, target: str) -> None:
+    body = urlencode({"token": TOKEN, "next": target}).encode()
     response = await secured.post("/sign-in", body)
-    assert (response.status, response.headers["location"]) == (303, "/now")
+    assert (response.status, response.headers["location"]) == (303, "/overview")
 
 
 async def test_sign_in_sets_a_session_cookie(secured: Client) -> None:
@@ -91,15 +94,15 @@ async def test_sign_in_sets_a_session_cookie(secured: Client) -> None:
     assert form.status == 200
     assert form.headers["referrer-policy"] == "same-origin"
     response = await secured.post("/sign-in", f"token={TOKEN}".encode())
-    assert (response.status, response.headers["location"]) == (303, "/now")
+    assert (response.status, response.headers["location"]) == (303, "/overview")
     cookie = response.headers["set-cookie"]
     assert TOKEN not in cookie
     assert {"HttpOnly", "SameSite=strict", "Path=/"} <= set(cookie.split("; "))
     assert "Secure" not in cookie
     session = cookie.partition(";")[0]
-    assert (await secured.get("/now", cookie=session)).status == 200
-    me = (await secured.get("/api/me", cookie=session)).json
-    assert (me["signed_in"], me["may_redrive"], me["why_not"]) == (True, True, None)
+    assert (await secured.get("/overview", cookie=session)).status == 200
+    info = (await secured.get("/api/info", cookie=session)).json
+    assert (info["requires_token"], info["can_redrive"]) == (True, True)
 
 
 async def test_cookie_is_secure_behind_an_https_proxy(secured: Client) -> None:
@@ -116,7 +119,7 @@ async def test_cookie_is_secure_behind_an_https_proxy(secured: Client) -> None:
 async def test_http_origin_is_rejected_for_an_https_host(secured: Client) -> None:
     host, body = "console.example.org", f"token={TOKEN}".encode()
     response = await secured.post("/sign-in", body, host=host, origin=f"http://{host}")
-    assert (response.status, response.json["error"]["code"]) == (403, "wrong-origin")
+    assert (response.status, response.json["error"]["code"]) == (403, "origin-not-allowed")
     assert (await secured.post("/sign-in", body, host=host, origin=PROXY)).status == 303
     assert (await secured.post("/sign-in", body)).status == 303
 
@@ -124,16 +127,16 @@ async def test_http_origin_is_rejected_for_an_https_host(secured: Client) -> Non
 async def test_rate_limit_applies_only_to_wrong_tokens(secured: Client) -> None:
     for _ in range(10):
         response = await secured.post("/sign-in", b"token=wrong")
-        assert response.headers["location"] == "/sign-in?wrong=1"
+        assert response.headers["location"] == "/sign-in?invalid=1"
         assert "set-cookie" not in response.headers
     wrong = await secured.post("/sign-in", b"token=wrong")
     assert wrong.status == 429
     assert 0 < int(wrong.headers["retry-after"]) <= 61
-    bearer = await secured.get("/api/me", authorization="Bearer wrong")
-    assert (bearer.status, bearer.json["error"]["code"]) == (429, "too-often")
-    assert (await secured.get("/api/me", authorization=f"Bearer {TOKEN}")).status == 200
+    bearer = await secured.get("/api/info", authorization="Bearer wrong")
+    assert (bearer.status, bearer.json["error"]["code"]) == (429, "rate-limited")
+    assert (await secured.get("/api/info", authorization=f"Bearer {TOKEN}")).status == 200
     right = f"token={TOKEN}".encode()
-    assert (await secured.post("/sign-in", right)).headers["location"] == "/now"
+    assert (await secured.post("/sign-in", right)).headers["location"] == "/overview"
     secured.address = "10.0.0.7"
     assert (await secured.post("/sign-in", b"token=wrong")).status == 303
     data = [(item["event"], item["address"]) for item in secured.log.entries if "address" in item]
@@ -149,28 +152,29 @@ async def test_rate_limit_applies_only_to_wrong_tokens(secured: Client) -> None:
 @pytest.mark.parametrize("body", [b"", b"token=", b"\xff\xfe", b"token=%ff", b"a=1&" * 9])
 async def test_malformed_sign_in_form_is_rejected(secured: Client, body: bytes) -> None:
     response = await secured.post("/sign-in", body)
-    assert response.headers["location"] == "/sign-in?wrong=1"
+    assert response.headers["location"] == "/sign-in?invalid=1"
     assert (await secured.post("/sign-in", b"x" * 5_000)).status == 413
 
 
 @pytest.mark.parametrize("host", ["evil.example", "127.0.0.1.evil.example", "10.0.0.1", ""])
-@pytest.mark.parametrize("path", ["/api/now", "/now", "/sign-in", "/static/frame.css"])
+@pytest.mark.parametrize("path", ["/api/overview", "/overview", "/sign-in", "/static/console.css"])
 async def test_forged_host_is_rejected(house: WorkerHarness, host: str, path: str) -> None:
     for token in (None, TOKEN):
         async with running_console(house, token=token) as console:
             response = await console.get(path, host=host, authorization=f"Bearer {TOKEN}")
             assert response.status == 421
-            assert response.json["error"]["code"] == "wrong-host"
+            assert response.json["error"]["code"] == "host-not-allowed"
 
 
 @pytest.mark.parametrize("origin", ["null", "http://evil.example", f"https://{HOST}", ""])
 @pytest.mark.parametrize(
-    "path", ["/api/try", "/api/letters/redrive", "/sign-in", "/api/sign-out", "/api/now"]
+    "path",
+    ["/api/simulate", "/api/dead-letters/redrive", "/sign-in", "/api/sign-out", "/api/overview"],
 )
 async def test_forged_origin_is_rejected(secured: Client, origin: str, path: str) -> None:
     response = await secured.post(path, {}, origin=origin, authorization=f"Bearer {TOKEN}")
     assert response.status == 403
-    assert response.json["error"]["code"] == "wrong-origin"
+    assert response.json["error"]["code"] == "origin-not-allowed"
 
 
 async def test_sign_out_clears_the_cookie(secured: Client) -> None:
@@ -184,34 +188,34 @@ async def test_sign_out_clears_the_cookie(secured: Client) -> None:
 @pytest.mark.parametrize(
     ("headers", "status", "code"),
     [
-        ({"origin": "http://evil.example"}, 403, "wrong-origin"),
-        ({"origin": "null"}, 403, "wrong-origin"),
-        ({"origin": ""}, 403, "wrong-origin"),
-        ({"sec-fetch-site": "cross-site"}, 403, "wrong-origin"),
-        ({"x-seatwarden-console": ""}, 403, "no-proof"),
-        ({"x-seatwarden-console": "redrive"}, 403, "no-proof"),
-        ({"cookie": ""}, 401, "sign-in"),
+        ({"origin": "http://evil.example"}, 403, "origin-not-allowed"),
+        ({"origin": "null"}, 403, "origin-not-allowed"),
+        ({"origin": ""}, 403, "origin-not-allowed"),
+        ({"sec-fetch-site": "cross-site"}, 403, "origin-not-allowed"),
+        ({"x-seatwarden-console": ""}, 403, "missing-header"),
+        ({"x-seatwarden-console": "redrive"}, 403, "missing-header"),
+        ({"cookie": ""}, 401, "unauthenticated"),
     ],
 )
 async def test_sign_out_cannot_be_forged(
     secured: Client, headers: dict[str, str], status: int, code: str
 ) -> None:
-    given = {"cookie": await sign_in(secured), **SIGN_OUT, **headers}
-    response = await secured.post("/api/sign-out", {}, **given)
+    merged = {"cookie": await sign_in(secured), **SIGN_OUT, **headers}
+    response = await secured.post("/api/sign-out", {}, **merged)
     assert (response.status, response.json["error"]["code"]) == (status, code)
     assert "set-cookie" not in response.headers
 
 
-@pytest.mark.parametrize("name", ["../app.py", "../api/me", "/etc/passwd", "a\0.css", ".", ""])
+@pytest.mark.parametrize("name", ["../app.py", "../api/info", "/etc/passwd", "a\0.css", ".", ""])
 async def test_static_files_are_confined_to_their_directory(secured: Client, name: str) -> None:
-    assert (await secured.get("/static/frame.css")).status == 200
+    assert (await secured.get("/static/console.css")).status == 200
     assert (await secured.get(f"/static/{name}")).status == 404
 
 
 async def test_internal_error_hides_its_message(console: Client) -> None:
     del console.monitor.policies
     with pytest.raises(AttributeError, match="policies"):
-        await console.get("/api/me")
+        await console.get("/api/info")
     assert console.last is not None
     assert console.last.status == 500
     assert b"policies" not in console.last.body

@@ -8,7 +8,7 @@ from urllib.parse import urlencode
 
 import pytest
 
-from actors.audit.answer import explain_outcome as explain
+from actors.audit.answer import explain_sentences
 from actors.broker.memory import MemoryTransport
 from actors.broker.topology import AUDIT
 from actors.broker.transport import Message
@@ -27,8 +27,8 @@ async def play_decided_turn(house: WorkerHarness, turn_id: str = "u1", **changes
     await house.start_turn(turn_id, connected=False, turn_seconds=1, to_call=0, **changes)
     await house.advance(5)
     hand = changes.get("hand_id", "h1")
-    played = {"hand_id": hand, "turn_id": turn_id, "by": "decision", "action": "check"}
-    await house.publish("turn.acted", played)
+    applied = {"hand_id": hand, "turn_id": turn_id, "by": "decision", "action": "check"}
+    await house.publish("turn.acted", applied)
     await house.advance(1)
 
 
@@ -46,7 +46,7 @@ async def all_pages(console: Client, id_: str, limit: int) -> list[list[str]]:
         response = await console.get(f"/api/turns?q={id_}&limit={limit}{before}")
         assert response.status == 200, response.body
         pages.append([item["turn_id"] for item in response.json["turns"]])
-        if response.json["older"] is None:
+        if response.json["next_cursor"] is None:
             return pages
         before = f"&before={response.json['older']}"
     raise AssertionError(pages)
@@ -62,21 +62,21 @@ async def test_finds_a_turn_by_any_id(house: WorkerHarness, console: Client, id_
         "at": "2026-03-01T12:00:05.000000Z", "action": "check", "rule": "check-available",
         "late_ms": turn["late_ms"], "open": False,
     }  # fmt: skip
-    assert (result["q"], result["left_out"]) == (id_, 0)
-    assert result["looked_back_to"] == "2026-01-30T12:00:06.000000Z"
+    assert (result["q"], result["omitted"]) == (id_, 0)
+    assert result["searched_since"] == "2026-01-30T12:00:06.000000Z"
 
 
-@pytest.mark.parametrize("typed", ["t1 h1", "h1  t1", "t1 u1 p1", "h1 t1 s 1"])
+@pytest.mark.parametrize("query", ["t1 h1", "h1  t1", "t1 u1 p1", "h1 t1 s 1"])
 async def test_finds_a_turn_by_several_ids(
-    house: WorkerHarness, console: Client, typed: str
+    house: WorkerHarness, console: Client, query: str
 ) -> None:
     await play_decided_turn(house)
     await play_decided_turn(house, "u2", hand_id="h2")
     await house.start_turn("u3", hand_id="h1")
     await house.advance(1)
-    result = (await console.get(f"/api/turns?{urlencode({'q': typed})}")).json["turns"]
+    result = (await console.get(f"/api/turns?{urlencode({'q': query})}")).json["turns"]
     expected = {"t1 h1": ["u3", "u1"], "h1  t1": ["u3", "u1"], "t1 u1 p1": ["u1"]}
-    assert [item["turn_id"] for item in result] == expected.get(typed, [])
+    assert [item["turn_id"] for item in result] == expected.get(query, [])
 
 
 @pytest.mark.parametrize("id_", ["u", "u11", "U1", "1", "adda52", "/engine", '"'])
@@ -102,10 +102,10 @@ async def test_closed_turn_has_an_explanation(house: WorkerHarness, console: Cli
     await play_decided_turn(house)
     data = (await console.get("/api/turn?table=t1&turn=u1")).json
     assert data["record"]["turn_id"] == "u1"
-    assert data["answer"] == explain(data["record"])
+    assert data["explanation"] == explain_sentences(data["record"])
     assert (data["rule"]["action"], data["rule"]["rule"]) == ("check", "check-available")
     assert (data["path"][0], data["path"][-1]) == ("turn-begins", "decision-applied")
-    assert set(data["path"]) <= {line.id for line in TABLE}
+    assert set(data["path"]) <= {entry.id for entry in TABLE}
 
 
 async def test_open_turn_is_returned_as_its_seat(house: WorkerHarness, console: Client) -> None:
@@ -133,23 +133,22 @@ async def test_broker_unavailable(
     monkeypatch.setattr(monitor, "WAIT_SECONDS", 0.05)
     house.broker.stop()
     response = await console.get("/api/turns?q=u1")
-    assert (response.status, response.json["error"]["code"]) == (503, "broker-away")
+    assert (response.status, response.json["error"]["code"]) == (503, "broker-unavailable")
     house.broker.start()
 
 
 def test_record_description() -> None:
     description = describe_record(record_turn(*histories.FOLDED))
-    assert description["is_published"]
-    assert "I.ii.B" in description["whose"]
+    assert "I.ii.B" in description["rule_source"]
     [session] = description["sessions"]
-    assert (session["name"], session["status"]) == ("s-31", "live")
+    assert (session["id"], session["status"]) == ("s-31", "live")
 
 
 def test_unsupported_record_is_returned_without_an_explanation() -> None:
     data = record_turn(*histories.FOLDED)
     del data["policy"]
     description = describe_record(data)
-    assert (description["record"], description["answer"]) == (data, UNSUPPORTED_RECORD)
+    assert (description["record"], description["explanation"]) == (data, [UNSUPPORTED_RECORD])
 
 
 async def test_most_complete_record_wins(house: WorkerHarness) -> None:
@@ -161,8 +160,10 @@ async def test_most_complete_record_wins(house: WorkerHarness) -> None:
     )
     connection = await MemoryTransport(house.broker).connect()
     result = await search.search(connection, Query.for_text("p1"), house.clock.now(), 9)
-    fullest = {key[2]: len(item.record["data"]["entries"]) for key, item in result.matches.items()}
-    assert fullest == {"u1": 3, "u2": 1}
+    entry_counts = {
+        key[2]: len(item.record["data"]["entries"]) for key, item in result.matches.items()
+    }
+    assert entry_counts == {"u1": 3, "u2": 1}
     await connection.close()
 
 
@@ -174,7 +175,7 @@ async def test_search_stops_at_the_byte_limit(
     monkeypatch.setattr(search, "MAX_BYTES", 1_000)
     await write_audit(house, *([stub_record(f"u{number}")] for number in range(20)))
     result = (await console.get("/api/turns?q=p1")).json
-    assert result["looked_back_to"] is None
+    assert result["searched_since"] is None
     assert 0 < len(result["turns"]) < 20
 
 
@@ -183,7 +184,7 @@ async def test_search_stops_at_the_time_limit(
 ) -> None:
     monkeypatch.setattr(search, "MAX_SECONDS", 0.0)
     await write_audit(house, [stub_record("u1")])
-    assert (await console.get("/api/turns?q=p1")).json["looked_back_to"] is None
+    assert (await console.get("/api/turns?q=p1")).json["searched_since"] is None
 
 
 async def test_stalled_scan_is_incomplete(
@@ -192,23 +193,23 @@ async def test_stalled_scan_is_incomplete(
     monkeypatch.setattr(search, "STALL_SECONDS", 0.05)
     await write_audit(house, [stub_record("u1")], [stub_record("u2")])
     connection = await MemoryTransport(house.broker).connect()
-    wanted, now = Query.for_text("p1"), house.clock.now()
+    query, now = Query.for_text("p1"), house.clock.now()
     end = house.broker.depth(AUDIT)
-    whole = await search.search(connection, wanted, now, 9, end)
-    assert whole.looked_back_to is not None
-    cut = await search.search(connection, wanted, now, 9, end + 1)
-    assert cut.looked_back_to is None
-    assert len(cut.matches) == len(whole.matches) == 2
+    complete = await search.search(connection, query, now, 9, end)
+    assert complete.searched_since is not None
+    stalled = await search.search(connection, query, now, 9, end + 1)
+    assert stalled.searched_since is None
+    assert len(stalled.matches) == len(complete.matches) == 2
     await connection.close()
 
 
 async def test_search_stops_with_enough_matches(house: WorkerHarness, console: Client) -> None:
     await write_audit(house, [stub_record("u1")])
     result = (await console.get("/api/turns?q=p1&limit=1")).json
-    assert result["looked_back_to"] == "2026-03-01T11:50:00.000000Z"
+    assert result["searched_since"] == "2026-03-01T11:50:00.000000Z"
 
 
-async def test_foreign_messages_are_skipped(house: WorkerHarness, console: Client) -> None:
+async def test_unrecognized_messages_are_skipped(house: WorkerHarness, console: Client) -> None:
     connection = await MemoryTransport(house.broker).connect()
     for kind in (KIND, "seatwarden.outputs", None):
         for body in (b"p1", b"[]", b'{"p1": 1}', b'["p1", {"type": "p1"}]'):
@@ -217,7 +218,7 @@ async def test_foreign_messages_are_skipped(house: WorkerHarness, console: Clien
     await play_decided_turn(house)
     result = (await console.get("/api/turns?q=p1")).json
     assert [item["turn_id"] for item in result["turns"]] == ["u1"]
-    data = (await console.get("/api/now")).json
+    data = (await console.get("/api/overview")).json
     assert data["decisions"]["total"] == 1
     assert len(data["errors"]) == 1
 
@@ -233,7 +234,7 @@ async def test_pages_contain_each_turn_once(
     await house.start_turn("u7", hand_id="h1")
     await house.advance(1)
     pages = await all_pages(console, "h1", limit)
-    assert [turn for item in pages for turn in item] == [f"u{n}" for n in range(7, 0, -1)]
+    assert [turn for page in pages for turn in page] == [f"u{n}" for n in range(7, 0, -1)]
     assert all(len(item) <= limit for item in pages)
     assert len(pages[:-1]) == -(-7 // limit) - 1 or pages[-1] == []
 
@@ -262,7 +263,7 @@ async def test_newest_matches_are_retained(
     result = (await console.get("/api/turns?q=p1&limit=3")).json
     assert [item["turn_id"] for item in result["turns"]] == ["u29", "u28", "u27"]
     pages = await all_pages(console, "p1", 3)
-    assert [turn for item in pages for turn in item] == [f"u{n}" for n in range(29, -1, -1)]
+    assert [turn for page in pages for turn in page] == [f"u{n}" for n in range(29, -1, -1)]
 
 
 @pytest.mark.parametrize(("before", "turns"), [("0.0", 0), ("0.9", 1), ("999999999.0", 1)])

@@ -1,4 +1,4 @@
-"""The data of the Now and Chart pages."""
+"""The data of the Overview and Statechart pages."""
 
 from __future__ import annotations
 
@@ -16,7 +16,9 @@ async def test_forecast_matches_the_later_decision(house: WorkerHarness, console
     await house.start_turn()
     await house.disconnect_player()
     await house.advance(21)
-    await console.wait_for(lambda now: is_loaded(now) and now["shards"][0]["backlog"] is not None)
+    await console.wait_for(
+        lambda view: is_loaded(view) and view["shards"][0]["backlog"] is not None
+    )
     data = await console.wait_for(in_state("buffer"))
     [seat] = data["seats"]
     assert seat == {
@@ -25,10 +27,10 @@ async def test_forecast_matches_the_later_decision(house: WorkerHarness, console
         "connected": False,
         "until": "2026-03-01T12:00:23.000000Z", "paused": False, "pot_big_blinds": "1.5",
         "to_call": "100", "shard": 0, "held": False,
-        "next": {
+        "pending": {
             "at": "2026-03-01T12:00:38.000000Z", "action": "fold", "rule": "grace-expired",
-            "sentence": seat["next"]["sentence"], "basis": "text",
-            "whose": "The published policy says so.",
+            "player_message": seat["pending"]["player_message"], "basis": "text",
+            "rule_source": "Published policy",
         },
     }  # fmt: skip
     assert data["workers"] == 1
@@ -36,7 +38,7 @@ async def test_forecast_matches_the_later_decision(house: WorkerHarness, console
         {
             "shard": 0, "slots": "0-255", "owner": "worker",
             "since": "2026-03-01T12:00:00.000000Z", "backlog": 0,
-            "lag_seconds": data["shards"][0]["lag_seconds"], "problem": None,
+            "lag_seconds": data["shards"][0]["lag_seconds"], "error": None,
         }
     ]  # fmt: skip
     assert data["shards"][0]["lag_seconds"] <= 2
@@ -44,7 +46,7 @@ async def test_forecast_matches_the_later_decision(house: WorkerHarness, console
     data = await console.wait_for(in_state("auto_action"))
     assert data["seats"] == []
     [decision] = house.payloads("decision.made")
-    forecast = seat["next"]
+    forecast = seat["pending"]
     assert (decision["deadline"], decision["rule"]) == (forecast["at"], forecast["rule"])
 
 
@@ -54,11 +56,11 @@ async def test_decisions_are_counted_by_rule_and_minute(
     await house.start_turn()
     await house.disconnect_player()
     await house.advance(40)
-    data = await console.wait_for(lambda now: is_loaded(now) and now["decisions"]["total"])
+    data = await console.wait_for(lambda view: is_loaded(view) and view["decisions"]["total"])
     decisions = data["decisions"]
     assert decisions["by_rule"] == {"grace-expired": 1}
     assert decisions["late"] == 0
-    assert 0 <= decisions["worst_late_ms"] <= 60
+    assert 0 <= decisions["max_late_ms"] <= 60
     assert len(decisions["minutes"]) == 60
     assert decisions["minutes"][-1] == {
         "at": "2026-03-01T12:00:00.000000Z", "by_rule": {"grace-expired": 1},
@@ -72,19 +74,19 @@ async def test_transitions_are_counted_once_despite_duplicate_records(
     await house.start_turn()
     await house.disconnect_player()
     await house.advance(40)
-    await console.wait_for(lambda now: is_loaded(now) and now["decisions"]["total"])
-    lines = ("turn-begins", "presence-recorded:acting:player.disconnected",
+    await console.wait_for(lambda view: is_loaded(view) and view["decisions"]["total"])
+    transitions = ("turn-begins", "presence-recorded:acting:player.disconnected",
              "buffer-begins:acting", "grace-begins", "grace-over")  # fmt: skip
-    once = {line: {"taken": 1, "late": 0} for line in lines}
-    assert views.chart(console.monitor)["lines"] == once
-    played = {"hand_id": "h1", "turn_id": "u1", "by": "decision", "action": "fold"}
-    await house.publish("turn.acted", played)
+    once = {transition: {"taken": 1, "late": 0} for transition in transitions}
+    assert views.chart(console.monitor)["transitions"] == once
+    applied = {"hand_id": "h1", "turn_id": "u1", "by": "decision", "action": "fold"}
+    await house.publish("turn.acted", applied)
     await house.advance(1)
     await console.wait_for(in_state("idle"))
     both = {**once, "decision-applied": {"taken": 1, "late": 0}}
     for _ in range(2):
         await settle()
-        assert views.chart(console.monitor)["lines"] == both
+        assert views.chart(console.monitor)["transitions"] == both
         connection = await MemoryTransport(house.broker).connect()
         for message in house.broker.messages(AUDIT):
             await connection.publish(message)
@@ -100,7 +102,7 @@ async def test_storm_is_listed(house: WorkerHarness, console: Client) -> None:
         await house.publish("player.disconnected", session, subject=f"t{number}/1")
     await house.advance(2)
     storms = house.payloads("connection.storm")
-    data = await console.wait_for(lambda now: is_loaded(now) and now["storms"])
+    data = await console.wait_for(lambda view: is_loaded(view) and view["storms"])
     assert {(item["lost"], item["open_turns"], item["gateway"]) for item in data["storms"]} == {
         (item["lost"], item["open_turns"], item["gateway"]) for item in storms
     }
@@ -115,8 +117,8 @@ async def test_seats_are_limited_to_the_earliest_deadlines(
         subject = f"t{number}/1"
         await house.start_turn(f"u{number}", subject, turn_seconds=1 + number % 7, connected=False)
     await house.advance(8.5)
-    data = await console.wait_for(lambda now: is_loaded(now) and len(now["seats"]) == 200)
-    assert data["seats_left_out"] == 5
+    data = await console.wait_for(lambda view: is_loaded(view) and len(view["seats"]) == 200)
+    assert data["omitted_seats"] == 5
     until = [item["until"] for item in data["seats"]]
     assert until == sorted(until)
     seats = (await console.get("/api/seats?state=disconnection_grace&limit=3")).json
@@ -131,7 +133,7 @@ async def test_idle_seat_has_no_turn_fields(house: WorkerHarness, console: Clien
     await console.wait_for(in_state("idle"))
     [seat] = (await console.get("/api/seats?state=idle")).json["seats"]
     assert (seat["table_id"], seat["seat"], seat["state"]) == ("t1", 1, "idle")
-    names = ("player_id", "turn_id", "until", "next", "connected", "to_call")
+    names = ("player_id", "turn_id", "until", "pending", "connected", "to_call")
     assert [seat[name] for name in names] == [None] * len(names)
 
 
@@ -143,7 +145,7 @@ async def test_paused_seat_has_no_forecast(house: WorkerHarness, console: Client
     await console.wait_for(in_state("acting"))
     [seat] = (await console.get("/api/seats?state=acting")).json["seats"]
     assert seat["paused"]
-    assert (seat["until"], seat["next"]) == (None, None)
+    assert (seat["until"], seat["pending"]) == (None, None)
 
 
 async def test_seats_past_their_turn_time_come_first(house: WorkerHarness, console: Client) -> None:
@@ -155,19 +157,19 @@ async def test_seats_past_their_turn_time_come_first(house: WorkerHarness, conso
     await house.advance(2)
     await house.publish("table.paused", {}, subject="t5")
     await house.advance(1)
-    data = await console.wait_for(lambda now: is_loaded(now) and len(now["seats"]) == 4)
+    data = await console.wait_for(lambda view: is_loaded(view) and len(view["seats"]) == 4)
     assert [item["turn_id"] for item in data["seats"]] == ["u3", "u2", "u1", "u5"]
     assert [item["connected"] for item in data["seats"]] == [False] * 4
     session = {"player_id": "q1", "session_id": "s"}
     await house.publish("player.connected", session, subject="t1/1")
     await house.advance(1)
-    data = await console.wait_for(lambda now: len(now["seats"]) == 3)
+    data = await console.wait_for(lambda view: len(view["seats"]) == 3)
     assert "u1" not in [item["turn_id"] for item in data["seats"]]
 
 
 async def test_outage_is_listed_for_an_hour(house: WorkerHarness, console: Client) -> None:
-    data = await console.wait_for(lambda now: is_loaded(now) and now["workers"])
-    assert data["interruptions"] == []
+    data = await console.wait_for(lambda view: is_loaded(view) and view["workers"])
+    assert data["outages"] == []
     await house.start_turn()
     await house.advance(3)
     await house.stop()
@@ -175,13 +177,13 @@ async def test_outage_is_listed_for_an_hour(house: WorkerHarness, console: Clien
     house.restart()
     await house.worker.ready.wait()
     await house.advance(2)
-    data = await console.wait_for(lambda now: is_loaded(now) and now["interruptions"])
-    [item] = data["interruptions"]
+    data = await console.wait_for(lambda view: is_loaded(view) and view["outages"])
+    [item] = data["outages"]
     assert item["seconds"] >= 38
-    assert item["from"].startswith("2026-03-01T12:00:0")
-    assert (item["shards"], item["moved"], item["tables"]) == ([0], 1, ["t1"])
+    assert item["start"].startswith("2026-03-01T12:00:0")
+    assert (item["shards"], item["postponed_turns"], item["tables"]) == ([0], 1, ["t1"])
     house.clock.advance(3_700_000_000)
-    await console.wait_for(lambda now: now["interruptions"] == [])
+    await console.wait_for(lambda view: view["outages"] == [])
 
 
 async def test_overlapping_outages_are_merged() -> None:
@@ -189,9 +191,9 @@ async def test_overlapping_outages_are_merged() -> None:
         0: [Outage(10 * SECOND, 20 * SECOND)],
         1: [Outage(12 * SECOND, 25 * SECOND), Outage(90 * SECOND, 95 * SECOND)],
     }
-    moved = {("t1", 1, "u1"): 25 * SECOND, ("t1", 2, "u2"): 20 * SECOND, ("t9", 1, "u9"): 3}
-    data = views.describe_outages(by_shard, moved, 100 * SECOND)
-    assert [(item["shards"], item["moved"], item["tables"]) for item in data] == [
+    postponed = {("t1", 1, "u1"): 25 * SECOND, ("t1", 2, "u2"): 20 * SECOND, ("t9", 1, "u9"): 3}
+    data = views.describe_outages(by_shard, postponed, 100 * SECOND)
+    assert [(item["shards"], item["postponed_turns"], item["tables"]) for item in data] == [
         ([1], 0, []), ([0, 1], 2, ["t1"]),
     ]  # fmt: skip
     assert [item["seconds"] for item in data] == [5, 15]
@@ -199,6 +201,6 @@ async def test_overlapping_outages_are_merged() -> None:
 
 def test_only_the_unmodified_default_policy_is_cited() -> None:
     digest = load_bundled().by_name[DEFAULT].digest
-    assert "I.ii.B" in views.attribution(DEFAULT, digest, "text", "I.ii.B")
-    assert "I.ii.B" not in views.attribution(DEFAULT, digest, "ours", "I.ii.B")
-    assert "I.ii.B" not in views.attribution(DEFAULT, "modified", "text", "I.ii.B")
+    assert "I.ii.B" in views.describe_rule_source(DEFAULT, digest, "text", "I.ii.B")
+    assert "I.ii.B" not in views.describe_rule_source(DEFAULT, digest, "ours", "I.ii.B")
+    assert "I.ii.B" not in views.describe_rule_source(DEFAULT, "modified", "text", "I.ii.B")

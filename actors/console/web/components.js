@@ -1,0 +1,137 @@
+/* Interface components that several pages share. */
+
+import { el, printable, setChildren, setText, updateChildren } from "./dom.js";
+import {
+  LATE_MS,
+  NO_VALUE,
+  STATE_DESCRIPTIONS,
+  formatDuration,
+  formatState,
+  humanize,
+} from "./format.js";
+
+/** Render an untrusted identifier, isolated so that it cannot reorder the surrounding text. */
+export function renderId(value) {
+  if (value === null || value === undefined) return NO_VALUE;
+  return el("bdi", { class: "id" }, printable(value));
+}
+
+export function renderTurnLink({ table_id: table, turn_id: turn }, label) {
+  return el("a", { href: `/turn?${new URLSearchParams({ table, turn })}` }, renderId(label));
+}
+
+export function renderState(state) {
+  const title = STATE_DESCRIPTIONS[state];
+  return el(
+    "span",
+    { class: `chip state-${title ? state : "unknown"}`, title },
+    formatState(state),
+  );
+}
+
+export function renderDecision({ action, card, rule }) {
+  return [el("strong", {}, humanize(action), card && ` ${printable(card)}`), " ", renderId(rule)];
+}
+
+/** Render the time between a deadline and its processing, highlighted if that was late. */
+export function renderDelay(ms) {
+  if (ms === null) return NO_VALUE;
+  return el("span", { class: ms > LATE_MS && "error-text" }, formatDuration(ms));
+}
+
+/** Render an object as labels and values. Null and undefined values are skipped. */
+export function renderProperties(properties, className = "properties") {
+  const items = Object.entries(properties)
+    .filter(([, value]) => value !== null && value !== undefined)
+    .map(([label, value]) => el("div", {}, el("dt", {}, printable(label)), el("dd", {}, value)));
+  return el("dl", { class: className }, items);
+}
+
+/** Show a row of status figures, given as an object of labels and values. */
+export function showStats(container, stats) {
+  updateChildren(container, renderProperties(stats, "stats"));
+}
+
+/** Render a box with a title and a list of messages.
+    The severity is "info", "success", "warning" or "error". */
+export function renderNotice(severity, title, messages = []) {
+  const items = messages.map((message) => el("li", {}, printable(message)));
+  return el(
+    "div",
+    { class: `notice ${severity}` },
+    el("p", {}, el("strong", {}, printable(title))),
+    items.length > 0 && el("ul", {}, items),
+  );
+}
+
+/** A table that is updated in place. On narrow screens its rows are displayed as cards. */
+export class DataTable {
+  #columns;
+  #getKey;
+  #table;
+  #rows = new Map();
+  #body = el("tbody");
+  #placeholder = el("p", { class: "empty", hidden: true });
+
+  /**
+   * @param container The element to render into.
+   * @param caption The table's name for screen readers.
+   * @param columns Objects with `label`, `render(item)`, and optionally `className` and `tooltip`.
+   * @param getKey Identifies an item across updates. The default is its position.
+   */
+  constructor(container, caption, columns, getKey = (_, index) => index) {
+    this.#columns = columns;
+    this.#getKey = getKey;
+    const headers = columns.map(({ label, className, tooltip }) =>
+      el("th", { scope: "col", class: className, title: tooltip }, label),
+    );
+    this.#table = el(
+      "table",
+      { hidden: true },
+      el("caption", { class: "visually-hidden" }, caption),
+      el("thead", {}, el("tr", {}, headers)),
+      this.#body,
+    );
+    setChildren(container, el("div", { class: "data-table" }, this.#table, this.#placeholder));
+  }
+
+  /** Show one row per item, or `emptyText` if there are none. */
+  update(items, emptyText = "None") {
+    this.#table.hidden = items.length === 0;
+    this.#placeholder.hidden = items.length > 0;
+    setText(this.#placeholder, items.length > 0 ? "" : emptyText);
+
+    const itemsByKey = new Map(items.map((item, index) => [this.#getKey(item, index), item]));
+    for (const [key, row] of this.#rows) {
+      if (itemsByKey.has(key)) continue;
+      row.remove();
+      this.#rows.delete(key);
+    }
+    let nextRow = this.#body.firstChild;
+    for (const [key, item] of itemsByKey) {
+      const row = this.#rows.get(key) ?? this.#createRow(key);
+      this.#columns.forEach(({ render }, index) =>
+        updateChildren(row.cells[index].firstChild, render(item)),
+      );
+      // Moving a row makes it lose focus, so rows that are already in position stay untouched.
+      if (row === nextRow) nextRow = nextRow.nextSibling;
+      else this.#body.insertBefore(row, nextRow);
+    }
+  }
+
+  #createRow(key) {
+    const cells = this.#columns.map(({ label, className }) =>
+      el("td", { class: className, "data-label": label }, el("div")),
+    );
+    const row = el("tr", {}, cells);
+    this.#rows.set(key, row);
+    return row;
+  }
+}
+
+/** Render a table whose content never changes. */
+export function renderTable(caption, columns, items) {
+  const container = el("div");
+  new DataTable(container, caption, columns).update(items);
+  return container;
+}

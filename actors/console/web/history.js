@@ -1,0 +1,209 @@
+/* A turn's audit record: its outcome, timeline, history table and path through the statechart. */
+
+import {
+  renderDecision,
+  renderDelay,
+  renderId,
+  renderNotice,
+  renderProperties,
+  renderState,
+  renderTable,
+} from "./components.js";
+import { loadDiagram } from "./diagram.js";
+import { el, printable } from "./dom.js";
+import {
+  LATE_MS,
+  NO_VALUE,
+  formatConnection,
+  formatDateTime,
+  formatDuration,
+  formatPreciseTime,
+  humanize,
+} from "./format.js";
+import { findStartTime, getEntryTime, renderTimeline } from "./timeline.js";
+
+const SESSION_STATUSES = { live: "open", gone: "expired" };
+const SESSION_COLUMNS = [
+  {
+    label: "Session",
+    render: ({ id, digest }) => (id === null ? [renderId(digest), " (hash)"] : renderId(id)),
+  },
+  { label: "Status", render: (session) => SESSION_STATUSES[session.status] ?? "closed" },
+  { label: "Since", render: (session) => formatDateTime(session.since) },
+];
+
+/** Render a response of `/api/turn`, using `headingTag` for its sections.
+    Add the returned `content` to the page before calling `drawDiagram`, which measures it. */
+export function renderTurn(turn, headingTag = "h2") {
+  const { record, path, sessions } = turn;
+  const entries = record.entries.map((entry, index) => ({ ...entry, number: index + 1 }));
+  const decision = entries.find((entry) => entry.kind === "decision");
+  const [headline, ...reasons] = turn.explanation;
+  const severity = decision?.late_ms > LATE_MS ? "error" : "info";
+  const diagramContainer = el("div", {
+    class: "diagram",
+    tabindex: 0,
+    role: "region",
+    "aria-label": "Statechart path",
+  });
+  const content = [
+    el("div", { class: "outcome" }, renderNotice(severity, headline, reasons)),
+    renderProperties({
+      Player: renderId(record.player_id),
+      Table: renderId(record.table_id),
+      Seat: record.seat,
+      Hand: renderId(record.hand_id),
+      Turn: renderId(record.turn_id),
+      Started: formatDateTime(findStartTime(entries)),
+      Policy: renderId(record.policy?.name),
+      Decision: decision && renderDecision(decision),
+      "Rule source": turn.rule_source && printable(turn.rule_source),
+      Delay: decision && renderDelay(decision.late_ms),
+    }),
+    sessions.length > 0 && renderSessions(sessions),
+    el(headingTag, {}, "Timeline"),
+    renderTimeline(entries),
+    el(headingTag, {}, "History"),
+    renderEntries(entries),
+    record.omitted_entries > 0 &&
+      el("p", { class: "muted" }, `Entries omitted from the middle: ${record.omitted_entries}`),
+    el(headingTag, {}, "Statechart path"),
+    diagramContainer,
+  ];
+
+  async function drawDiagram() {
+    const transitions = entries.filter((entry) => entry.kind === "transition");
+    const diagram = await loadDiagram(diagramContainer);
+    diagram.showPath(path, new Set(transitions.flatMap(({ from, to }) => [from, to])));
+  }
+
+  return { content, drawDiagram };
+}
+
+function renderSessions(sessions) {
+  return el(
+    "details",
+    { class: "sessions" },
+    el("summary", {}, `Sessions at turn start (${sessions.length})`),
+    renderTable("Sessions", SESSION_COLUMNS, sessions),
+  );
+}
+
+function renderEntries(entries) {
+  const start = Date.parse(findStartTime(entries));
+  const formatElapsed = (time) =>
+    time ? `${((Date.parse(time) - start) / 1000).toFixed(3)} s` : NO_VALUE;
+  const columns = [
+    { label: "#", className: "nowrap", render: ({ entry }) => entry.number },
+    {
+      label: "Elapsed",
+      className: "nowrap",
+      render: ({ entry }) => formatElapsed(getEntryTime(entry)),
+    },
+    { label: "Entry", className: "column-entry", render: ({ title }) => title },
+    {
+      label: "Details",
+      className: "column-details",
+      render: ({ entry, properties }) =>
+        el(
+          "details",
+          {},
+          el("summary", {}, printable(entry.reason ?? "Details")),
+          renderProperties(properties),
+          renderProperties(formatValues(entry.payload ?? {})),
+        ),
+    },
+  ];
+  const rows = entries.map((entry) => ({ entry, ...describeEntry(entry) }));
+  return el("div", { class: "history" }, renderTable("Turn history", columns, rows));
+}
+
+/** Return an entry's `title`, and the `properties` that are shown when it is expanded. */
+function describeEntry(entry) {
+  const { kind, number, ...fields } = entry;
+  switch (kind) {
+    case "event":
+      return describeEvent(entry);
+    case "transition":
+      return describeTransition(entry);
+    case "decision":
+      return describeDecision(entry);
+    case "outage":
+      return describeOutage(entry);
+    case "advice":
+      return { title: `Advice: ${humanize(entry.advice)}`, properties: formatValues(fields) };
+    case "uncovered":
+      return { title: "Not covered by the policy", properties: formatValues(fields) };
+    default:
+      return { title: printable(kind), properties: formatValues(fields) };
+  }
+}
+
+function describeEvent(event) {
+  const verdict = event.verdict === "refused" ? "rejected" : printable(event.verdict);
+  return {
+    title: [
+      event.type ? renderId(event.type) : "Malformed message",
+      verdict !== "applied" && [" ", el("span", { class: "chip warning" }, verdict)],
+    ],
+    properties: {
+      Source: renderId(event.source),
+      "Event time": formatPreciseTime(event.time),
+      "Arrival time": formatPreciseTime(event.arrival),
+      Latency: event.time && formatDuration(Date.parse(event.arrival) - Date.parse(event.time)),
+      Processed: event.processed_at && formatPreciseTime(event.processed_at),
+      "Error code": event.code && renderId(event.code),
+    },
+  };
+}
+
+function describeTransition({ from, to, at, until, trigger, transition_id: id, late_ms: lateMs }) {
+  const duration = until && ` for ${formatDuration(Date.parse(until) - Date.parse(at))}`;
+  return {
+    title:
+      from === to
+        ? [renderState(to), duration ?? " paused"]
+        : [renderState(from), " → ", renderState(to), duration],
+    properties: {
+      Transition: renderId(id),
+      Trigger: renderId(trigger),
+      Deadline: until && formatPreciseTime(until),
+      Delay: lateMs === undefined ? null : renderDelay(lateMs),
+    },
+  };
+}
+
+function describeDecision(decision) {
+  return {
+    title: ["Decision: ", renderDecision(decision)],
+    properties: {
+      Deadline: formatPreciseTime(decision.deadline),
+      Processed: formatPreciseTime(decision.processed_at),
+      Delay: renderDelay(decision.late_ms),
+      Player: formatConnection(decision.connected),
+      Message: printable(decision.player_message),
+    },
+  };
+}
+
+function describeOutage({ start, end, until }) {
+  return {
+    title: "Service outage",
+    properties: {
+      Start: formatPreciseTime(start),
+      End: formatPreciseTime(end),
+      "New deadline": formatPreciseTime(until),
+    },
+  };
+}
+
+/** Prepare arbitrary JSON fields for `renderProperties`. */
+function formatValues(fields) {
+  const formatted = Object.entries(fields)
+    .filter(([, value]) => value !== null)
+    .map(([name, value]) => [
+      name,
+      renderId(typeof value === "object" ? JSON.stringify(value) : value),
+    ]);
+  return Object.fromEntries(formatted);
+}

@@ -1,0 +1,186 @@
+/* The Overview page: status figures, waiting players, decisions, shards, outages and storms. */
+
+import { DataTable, renderId, renderState, showStats } from "./components.js";
+import { DecisionsChart } from "./decisions.js";
+import { byId, el, printable, setText, updateChildren } from "./dom.js";
+import { NO_VALUE, formatDuration, formatMinute, formatNumber, formatTime, sum } from "./format.js";
+import { MAX_LAG_SECONDS, isCurrent, subscribe } from "./live.js";
+import { initPage } from "./page.js";
+import { SeatTable } from "./seats.js";
+
+const STORM_MERGE_MS = 60_000;
+
+const decisionsChart = new DecisionsChart(byId("decisions"));
+const seatTable = new SeatTable(byId("seats"), "Waiting players");
+
+const ruleTable = new DataTable(byId("rules"), "Rules of the pending actions", [
+  { label: "Rule", render: (pending) => renderId(pending.rule) },
+  { label: "Source", render: (pending) => printable(pending.rule_source) },
+  { label: "Message to the player", render: (pending) => printable(pending.player_message) },
+]);
+
+const shardTable = new DataTable(byId("shards"), "Shards", [
+  { label: "Shard", render: (shard) => shard.shard },
+  {
+    label: "Status",
+    render: ({ status, severity, error }) => [
+      el("span", { class: `chip ${severity}` }, status),
+      error && ` ${printable(error)}`,
+    ],
+  },
+  { label: "Worker", tooltip: "The last known owner", render: (shard) => renderId(shard.owner) },
+  { label: "Owned since", render: (shard) => formatTime(shard.since) },
+  {
+    label: "Backlog",
+    tooltip: "Messages waiting in the shard's queue",
+    render: (shard) => formatNumber(shard.backlog),
+  },
+  {
+    label: "Lag",
+    tooltip: "Time since the worker's last heartbeat",
+    render: ({ lag }) => (lag === null ? NO_VALUE : formatDuration(1000 * lag)),
+  },
+  { label: "Slots", tooltip: "Each table id hashes to a slot", render: (shard) => shard.slots },
+]);
+
+const outageTable = new DataTable(byId("outages"), "Outages", [
+  { label: "Start", render: (outage) => formatTime(outage.start) },
+  { label: "End", render: (outage) => formatTime(outage.end) },
+  { label: "Duration", render: (outage) => formatDuration(1000 * outage.seconds) },
+  { label: "Shards", render: (outage) => outage.shards.join(", ") },
+  {
+    label: "Postponed turns",
+    tooltip: "Turns whose deadline moved to the end of the outage",
+    render: (outage) => formatNumber(outage.postponed_turns),
+  },
+  { label: "Tables", render: (outage) => renderIds(outage.tables, outage.omitted_tables) },
+]);
+
+const stormTable = new DataTable(byId("storms"), "Disconnect storms", [
+  { label: "Time", render: (storm) => formatTime(storm.at) },
+  {
+    label: "Disconnected",
+    tooltip: "Out of the players with an open turn on these shards",
+    render: (storm) => `${formatNumber(storm.disconnected)} of ${formatNumber(storm.openTurns)}`,
+  },
+  { label: "Shards", render: (storm) => storm.shards.join(", ") },
+  { label: "Gateways", render: (storm) => renderIds(storm.gateways) },
+  { label: "Policy", render: (storm) => renderId(storm.policy) },
+  { label: "Decisions held until", render: (storm) => formatTime(storm.heldUntil) },
+]);
+
+function showOverview(overview) {
+  const shards = overview.shards.map((shard) => assessShard(shard, overview));
+  // An empty list of seats is reliable only if both the console and the workers are keeping up.
+  const isComplete = isCurrent(overview) && shards.every(isActive);
+  const emptyText = isCurrent(overview) ? "None" : "No data";
+  showFigures(overview, shards, isComplete);
+  showSeats(overview, isComplete);
+  showDecisions(overview.decisions);
+  shards.sort((a, b) => isActive(a) - isActive(b) || a.shard - b.shard);
+  shardTable.update(shards, "No data");
+  outageTable.update(overview.outages, emptyText);
+  stormTable.update(mergeStorms(overview.storms), emptyText);
+}
+
+function showFigures(overview, shards, isComplete) {
+  const { states, recent, workers } = overview;
+  const formatCount = (count) => (count > 0 || isComplete ? formatNumber(count) : NO_VALUE);
+  const highlight = (text, isProblem) => el("span", { class: isProblem && "error-text" }, text);
+  const backlogs = shards.map((shard) => shard.backlog).filter((backlog) => backlog !== null);
+  showStats(byId("stats"), {
+    "Open turns": formatCount(sum(Object.values(states)) - states.idle),
+    "Waiting players": formatCount(overview.seats.length + overview.omitted_seats),
+    [`Decisions (${recent.minutes} min)`]: formatCount(recent.decisions),
+    [`Late (${recent.minutes} min)`]: highlight(formatCount(recent.late), recent.late > 0),
+    Workers: highlight(formatNumber(workers), workers === 0),
+    "Active shards": highlight(
+      `${shards.filter(isActive).length} / ${shards.length}`,
+      shards.some((shard) => shard.severity === "error"),
+    ),
+    Backlog: backlogs.length > 0 ? formatNumber(sum(backlogs)) : NO_VALUE,
+  });
+  const stateCounts = Object.entries(states).map(([state, count]) =>
+    el("li", {}, renderState(state), el("strong", {}, ` ${formatCount(count)}`)),
+  );
+  updateChildren(byId("states"), stateCounts);
+}
+
+function showSeats({ seats, omitted_seats: omitted }, isComplete) {
+  seatTable.update(seats, isComplete ? "None" : "No data");
+  setText(byId("omitted-seats"), omitted > 0 ? `${formatNumber(omitted)} more not shown` : "");
+  const rules = new Map();
+  for (const { pending } of seats) {
+    if (pending) rules.set(`${pending.rule} ${pending.rule_source}`, pending);
+  }
+  ruleTable.update([...rules.values()].sort((a, b) => a.rule.localeCompare(b.rule)));
+}
+
+function showDecisions(decisions) {
+  const { since, is_full_hour: isFullHour, total, late, max_late_ms: maxLateMs } = decisions;
+  const figures = [
+    isFullHour ? "Last hour" : `Since ${formatMinute(since)}`,
+    `${formatNumber(total)} total`,
+    `${formatNumber(late)} late (over 1 s)`,
+  ];
+  if (late > 0) figures.push(`longest delay ${formatDuration(maxLateMs)}`);
+  setText(byId("decision-totals"), since ? figures.join(" · ") : "");
+  decisionsChart.update(decisions);
+}
+
+const isActive = (shard) => shard.status === "Active";
+
+/** Return the shard with its `status`, that status's `severity`, and its `lag` in seconds. */
+function assessShard(shard, { broker_unreachable: isUnreachable, workers }) {
+  const lag = isUnreachable ? null : shard.lag_seconds;
+  const withStatus = (status, severity) => ({ ...shard, lag, status, severity });
+  if (shard.error !== null) return withStatus("Error", "error");
+  if (workers === 0 && !isUnreachable) return withStatus("No worker", "error");
+  if (lag === null || workers === null) return withStatus("Unknown", "info");
+  if (shard.owner === null) return withStatus("No worker", "error");
+  if (lag > MAX_LAG_SECONDS) return withStatus("Lagging", "warning");
+  return withStatus("Active", "success");
+}
+
+/** Merge the reports that shards publish separately about the same storm, newest storm first. */
+function mergeStorms(reports) {
+  const groups = [];
+  for (const report of [...reports].sort((a, b) => Date.parse(a.at) - Date.parse(b.at))) {
+    const group = groups.findLast(([first]) => first.policy === report.policy);
+    const isSameStorm =
+      group && Date.parse(report.at) - Date.parse(group.at(-1).at) <= STORM_MERGE_MS;
+    if (isSameStorm) group.push(report);
+    else groups.push([report]);
+  }
+  return groups.map(summarizeStorm).reverse();
+}
+
+function summarizeStorm(reports) {
+  // A shard-wide report includes the players of per-gateway reports, so count only the largest.
+  const largestByShard = new Map();
+  for (const report of reports) {
+    const largest = largestByShard.get(report.shard);
+    if (!largest || report.open_turns >= largest.open_turns)
+      largestByShard.set(report.shard, report);
+  }
+  const counted = [...largestByShard.values()];
+  const distinct = (field) => [...new Set(reports.flatMap((report) => report[field] ?? []))];
+  return {
+    at: reports[0].at,
+    policy: reports[0].policy,
+    disconnected: sum(counted.map((report) => report.lost)),
+    openTurns: sum(counted.map((report) => report.open_turns)),
+    shards: distinct("shard").sort((a, b) => a - b),
+    gateways: distinct("gateway"),
+    heldUntil: distinct("held_until").sort().at(-1),
+  };
+}
+
+function renderIds(ids, omitted = 0) {
+  if (ids.length === 0) return NO_VALUE;
+  const list = ids.map((id, index) => [index > 0 && ", ", renderId(id)]);
+  return [list, omitted > 0 && ` and ${formatNumber(omitted)} more`];
+}
+
+initPage();
+subscribe("/api/live", { overview: showOverview });
