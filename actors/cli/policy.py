@@ -15,7 +15,7 @@ import yaml
 from actors import policy as policies
 from actors.cli.common import EXIT_USAGE, PolicyDirectoryOption, exit_with_error
 from actors.cli.simulate import run_scenarios
-from actors.policy import PolicyError, comparison, report
+from actors.policy import PolicyError, comparison, reference, report
 from actors.policy.descriptions import describe_policy
 from actors.policy.diff import diff_policies
 from actors.policy.registry import SUFFIXES, read_file, read_folder
@@ -24,27 +24,27 @@ from statecharts.base.time import from_seconds
 from statecharts.policies.policy import Policy
 
 _WIDTH = 100
-_INDENT = 22
-_ROOM_ASSUMPTIONS = "Not told by the room, assumed here (not to be quoted as its words):"
-_FILE_ASSUMPTIONS = "Left out by the file, or named there as assumed:"
-_INSTEAD = " (instead of the bundled one)"
+_INDENT = 24
+_ROOM_TITLES = ("Published rules", "Assumptions (not stated by the room)")
+_FILE_TITLES = ("Configured rules", "Assumptions (defaults and built-in behaviour)")
+_OVERRIDE_NOTE = " (overrides the bundled policy)"
 
-Name = Annotated[str, typer.Argument(metavar="NAME|FILE", help="A policy, or a policy file.")]
+Name = Annotated[str, typer.Argument(metavar="NAME|FILE", help="A policy name or file.")]
 
 
 def list_(folder: PolicyDirectoryOption = None) -> None:
     """List policies with their game formats and source."""
     try:
-        own = policies.load_custom(folder)
+        custom = policies.load_custom(folder)
     except PolicyError as error:
         exit_with_error(str(error))
     bundled = policies.load_bundled().by_name
-    width = max(map(len, {**bundled, **own}))
-    for name in sorted({**bundled, **own}):
-        policy = own[name].policy if name in own else bundled[name]
+    width = max(map(len, {**bundled, **custom}))
+    for name in sorted({**bundled, **custom}):
+        policy = custom[name].policy if name in custom else bundled[name]
         source = policy.source
-        if name in own:
-            source = f"{own[name].path}{_INSTEAD if name in bundled else ''}"
+        if name in custom:
+            source = f"{custom[name].path}{_OVERRIDE_NOTE if name in bundled else ''}"
         typer.echo(f"{name:<{width}}  {', '.join(policy.covers_formats):<16}  {source}")
 
 
@@ -52,7 +52,7 @@ def show(policy: Name, folder: PolicyDirectoryOption = None) -> None:
     """Print a policy as YAML, including default values."""
     loaded = _load(policy, folder)
     keys = loaded.model_dump(mode="json")
-    keys["grace"] = [step.model_dump(mode="json", exclude_none=True) for step in loaded.grace]
+    keys["grace"] = [tier.model_dump(mode="json", exclude_none=True) for tier in loaded.grace]
     typer.echo(f"# digest {loaded.digest}")
     for key, value in keys.items():  # Dump keys separately to keep short lists inline.
         flow = None if isinstance(value, list) else False
@@ -64,52 +64,52 @@ def show(policy: Name, folder: PolicyDirectoryOption = None) -> None:
 def explain(policy: Name, folder: PolicyDirectoryOption = None) -> None:
     """Describe a policy in sentences, separating the room's rules from assumptions."""
     loaded = _load(policy, folder)
-    typer.echo(f"{loaded.name}{f'  ({loaded.source})' if loaded.source else ''}")
-    for heading, text in describe_policy(loaded, assumed=False):
-        typer.echo(_wrap(heading, text))
-    typer.echo(f"\n{_ROOM_ASSUMPTIONS if loaded.source else _FILE_ASSUMPTIONS}")
-    for heading, text in describe_policy(loaded, assumed=True):
-        typer.echo(_wrap(heading, text))
+    typer.echo(f"Policy: {loaded.name}")
+    if loaded.source:
+        typer.echo(f"Source: {loaded.source}")
+    titles = _ROOM_TITLES if loaded.source else _FILE_TITLES
+    for title, assumed in zip(titles, (False, True), strict=True):
+        typer.echo(f"\n{title}")
+        for heading, text in describe_policy(loaded, assumed=assumed):
+            typer.echo(_wrap(f"  {heading}", text))
 
 
 def check(
-    path: Annotated[
-        str, typer.Argument(metavar="FILE|DIR", help="A policy file, or a folder of such.")
-    ],
+    path: Annotated[str, typer.Argument(metavar="FILE|DIR", help="A policy file or folder.")],
 ) -> None:
     """Validate a policy file or folder. Exit status 2 means that there are errors."""
     if not path:
-        exit_with_error("give a policy file or a folder of such: . is this one")
+        exit_with_error("the path is empty; use . for the current folder")
     is_folder = os.path.isdir(path)  # noqa: PTH112 - Path.is_dir raises PermissionError
     if is_folder:
-        files, faults = read_folder(Path(path))
+        files, problems = read_folder(Path(path))
     else:
-        file, faults = read_file(Path(path))
+        file, problems = read_file(Path(path))
         files = (file,) if file else ()
-    for fault in faults:
-        typer.echo(str(fault))
+    for problem in problems:
+        typer.echo(str(problem))
     for file in files:
         name, digest = file.policy.name, file.policy.digest
-        instead = _INSTEAD if is_folder and name in policies.load_bundled().by_name else ""
-        typer.echo(f"{file.path}: fine; policy {name}, digest {digest}{instead}")
-    if not files and not faults:
+        note = _OVERRIDE_NOTE if is_folder and name in policies.load_bundled().by_name else ""
+        typer.echo(f"{file.path}: valid; policy {name}, digest {digest}{note}")
+    if not files and not problems:
         typer.echo(f"{path}: no policy files (*{', *'.join(SUFFIXES)})")
-    if faults or not files:
+    if problems or not files:
         raise typer.Exit(EXIT_USAGE)
 
 
-def diff(one: Name, other: Name, folder: PolicyDirectoryOption = None) -> None:
+def diff(a: Name, b: Name, folder: PolicyDirectoryOption = None) -> None:
     """Show how two policies differ and which rules are affected."""
-    left, right = _load(one, folder), _load(other, folder)
-    different = [*diff_policies(left, right)]
-    if not different:
-        typer.echo(f"{one} and {other} have the same rules: they decide alike.")
-    for difference in different:
+    left, right = _load(a, folder), _load(b, folder)
+    differences = [*diff_policies(left, right)]
+    if not differences:
+        typer.echo(f"{a} and {b} have the same rules.")
+    for difference in differences:
         typer.echo(f"{difference.heading} ({', '.join(difference.keys)})")
-        names = (left.name, right.name) if left.name != right.name else (one, other)
+        names = (left.name, right.name) if left.name != right.name else (a, b)
         for name, text in zip(names, (difference.a, difference.b), strict=True):
             typer.echo(_wrap(f"  {name}", text))
-        typer.echo(_wrap("  rules", ", ".join(difference.rules) or "none"))
+        typer.echo(_wrap("  Affected rules", ", ".join(difference.rules) or "none"))
 
 
 def compare(
@@ -160,12 +160,17 @@ def compare(
         typer.echo("\n".join(report.as_text(result, examples)))
 
 
+def print_keys() -> None:
+    """Print the reference of all policy keys as Markdown."""
+    typer.echo(reference.render_reference(), nl=False)
+
+
 def schema() -> None:
     """Print the JSON Schema of policy files, for editors."""
     document = {
         "$schema": "https://json-schema.org/draft/2020-12/schema",
         **Policy.model_json_schema(),
-        "title": "A disconnection policy of seatwarden",
+        "title": "seatwarden disconnection policy",
     }
     typer.echo(json.dumps(document, indent=2))
 
@@ -175,9 +180,9 @@ def _drop_zero_fractions(value: object) -> object:
     if isinstance(value, float) and value == int(value):
         return int(value)
     if isinstance(value, list):
-        return [_drop_zero_fractions(one) for one in value]
+        return [_drop_zero_fractions(item) for item in value]
     if isinstance(value, dict):
-        return {key: _drop_zero_fractions(one) for key, one in value.items()}
+        return {key: _drop_zero_fractions(item) for key, item in value.items()}
     return value
 
 
@@ -202,5 +207,6 @@ policy.command()(explain)
 policy.command()(check)
 policy.command()(diff)
 policy.command()(compare)
+policy.command("keys")(print_keys)
 policy.command()(schema)
 policy.command("test")(run_scenarios)

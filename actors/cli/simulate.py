@@ -1,10 +1,10 @@
-"""The commands `simulate` and `policy test`."""
+"""The `seatwarden simulate` and `seatwarden policy test` commands."""
 
 from __future__ import annotations
 
 import sys
 from pathlib import Path
-from typing import Annotated, BinaryIO
+from typing import Annotated
 
 import typer
 
@@ -26,39 +26,40 @@ def simulate(
     max_clock_lag: Annotated[
         float | None,
         typer.Option(
-            min=0, max=600, help="Seconds that a start may reach back before its arrival, at most."
+            min=0,
+            max=600,
+            help="Start a turn's timer at most this many seconds before the event arrives. "
+            "Default: no limit.",
         ),
     ] = None,
 ) -> None:
-    """Play events in virtual time: CloudEvents in, in order of arrival, CloudEvents out."""
+    """Run events in virtual time and print the output events."""
     if sys.stdout is None:
         exit_with_error("standard output is closed")
-    out = typer.get_binary_stream("stdout")
+    stdout = typer.get_binary_stream("stdout")
     try:
-        known = policies.find(policies.DEFAULT if policy is None else policy, folder)
+        available = policies.find(policies.DEFAULT if policy is None else policy, folder)
     except PolicyError as error:
         exit_with_error(f"policy: {error}")
-    if max_clock_lag is not None and not max_clock_lag >= 0:  # not a number passes for any
+    if max_clock_lag is not None and not max_clock_lag >= 0:  # NaN passes range checks.
         exit_with_error("--max-clock-lag: must be a number from 0 to 600")
     lag = None if max_clock_lag is None else from_seconds(max_clock_lag)
     try:
-        lines = _opened(file)
+        lines = sys.stdin.buffer if file == "-" else Path(file).open("rb")
     except OSError as error:
-        exit_with_error(f"{file or 'the file of events'}: {error.strerror}")
-    read = InputCounts()
+        exit_with_error(f"{file or 'input file'}: {error.strerror}")
+    counts = InputCounts()
     with lines:
         try:
-            for line in run(lines, Shard(known, max_clock_lag=lag), read):
-                out.write(line)
-            out.flush()
+            for line in run(lines, Shard(available, max_clock_lag=lag), counts):
+                stdout.write(line)
+            stdout.flush()
         except BrokenPipeError:
-            raise  # who reads has had enough, as `head` does: the command ends without a word
+            raise  # The reader, such as `head`, has closed the pipe. Typer exits silently.
         except OSError as error:
-            exit_with_error(f"cannot go on: {error.strerror}")
-    if read.messages and read.messages == read.malformed:
-        exit_with_error(
-            f"{file}: none of its {read.messages} lines is an event; the output says why"
-        )
+            exit_with_error(f"I/O error: {error.strerror}")
+    if counts.messages and counts.messages == counts.malformed:
+        exit_with_error(f"{file}: no line is a valid event; see the output for details")
 
 
 def run_scenarios(
@@ -67,7 +68,10 @@ def run_scenarios(
     ],
     folder: PolicyDirectoryOption = None,
 ) -> None:
-    """Play scenario files in virtual time.  Exit 0 all pass, 1 one fails, 2 one is unreadable."""
+    """Run scenario files in virtual time.
+
+    The exit status is 1 if a scenario fails and 2 if a file is invalid.
+    """
     loaded = []
     for file in files:
         try:
@@ -75,22 +79,18 @@ def run_scenarios(
         except (ScenarioError, PolicyError) as error:
             exit_with_error(str(error))
     passed = failed = 0
-    for file, known, cases in loaded:
+    for file, available, cases in loaded:
         for case in cases:
-            differences = scenarios.run_scenario(case, known)
-            if not differences:
+            mismatches = scenarios.run_scenario(case, available)
+            if not mismatches:
                 passed += 1
                 continue
             failed += 1
             typer.echo(f"FAIL {file}: {case.name}")
-            for difference in differences:
-                if difference.expected != difference.actual:
-                    typer.echo(f"  {difference.kind} expected: {difference.expected}")
-                typer.echo(f"  {difference.kind} came:     {difference.actual}")
+            for mismatch in mismatches:
+                if mismatch.expected != mismatch.actual:
+                    typer.echo(f"  {mismatch.kind} expected: {mismatch.expected}")
+                typer.echo(f"  {mismatch.kind} actual:   {mismatch.actual}")
     typer.echo(f"{passed} passed, {failed} failed")
     if failed:
         raise typer.Exit(EXIT_FAILURE)
-
-
-def _opened(file: str) -> BinaryIO:
-    return sys.stdin.buffer if file == "-" else Path(file).open("rb")

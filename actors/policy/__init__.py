@@ -22,4 +22,4 @@ __all__ = [
     "parse",
     "parse_embedded",
     "with_default",
-]  # fmt: skip
+]

@@ -18,7 +18,6 @@ class ComparedTurn:
 
     Attributes:
         causes: If the outcomes differ, the headings of the policy differences responsible.
-
     """
 
     turn: Turn
@@ -49,12 +48,12 @@ class ComparedTurn:
 
 @dataclass(frozen=True, slots=True)
 class Comparison:
-    """The turns under both policies, and the line and reason of each event refused under A."""
+    """The turns under both policies, and the line and reason of each event rejected under A."""
 
     a: Policy
     b: Policy
     turns: Sequence[ComparedTurn]
-    refused: Sequence[tuple[int, str]]
+    rejected: Sequence[tuple[int, str]]
 
     def outcome_counts(self) -> list[tuple[Outcome, int, int]]:
         """Return each outcome with its counts under A and B, most frequent first."""
@@ -100,7 +99,6 @@ def compare(
         a: The baseline policy.
         b: The alternative.
         acts_after: See `replay`.
-
     """
     under_a, under_b = replay(recording, a, acts_after), replay(recording, b, acts_after)
     turns = []
@@ -110,7 +108,7 @@ def compare(
             turn = max(under_a.turns[key], under_b.turns[key], key=lambda seen: len(seen.presence))
             turns.append(ComparedTurn(turn, under_a.endings[key], under_b.endings[key]))
     _assign_causes([item for item in turns if item.is_changed], recording, a, b, acts_after)
-    return Comparison(a, b, turns, under_a.refused)
+    return Comparison(a, b, turns, under_a.rejected)
 
 
 def _assign_causes(

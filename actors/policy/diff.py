@@ -1,4 +1,4 @@
-"""Two policies beside each other: the keys that differ, in plain words, and the rules concerned."""
+"""Find the keys in which two policies differ and the decision rules that they affect."""
 
 from __future__ import annotations
 
@@ -16,15 +16,15 @@ _AFTER_GRACE = (
     Rule.NO_FREE_CHECK,
     Rule.TURN_TIMEOUT,
 )
-_AT_ONCE = (Rule.CHECK_AVAILABLE, Rule.NOTHING_IN_POT, Rule.AWAY_BEFORE_TURN, Rule.NO_GRACE)
+_WITHOUT_GRACE = (Rule.CHECK_AVAILABLE, Rule.NOTHING_IN_POT, Rule.AWAY_BEFORE_TURN, Rule.NO_GRACE)
 
 KEY_IMPACT: Mapping[str, tuple[str, tuple[Rule, ...]]] = {
     "covers_formats": ("Games", tuple(Rule)),
     "covers_bring_ins": ("Bring-ins and draws", (Rule.BRING_IN_POSTED,)),
     "covers_draws": ("Bring-ins and draws", (Rule.STOOD_PAT,)),
     "covers_discards": ("Discards", _DISCARDS),
-    "grace": ("Extra time", (*_AFTER_GRACE, *_AT_ONCE)),
-    "grace_starts_at": ("Extra time", (*_AFTER_GRACE, Rule.GRACE_USED_UP)),
+    "grace": ("Grace period", (*_AFTER_GRACE, *_WITHOUT_GRACE)),
+    "grace_starts_at": ("Grace period", (*_AFTER_GRACE, Rule.GRACE_USED_UP)),
     "grace_uses_per_turn": ("Limits", _AFTER_GRACE),
     "grace_uses_per_hand": ("Limits", (*_AFTER_GRACE, Rule.GRACE_USED_UP)),
     "budget": ("Budget", (*_AFTER_GRACE, Rule.GRACE_USED_UP)),
@@ -32,25 +32,25 @@ KEY_IMPACT: Mapping[str, tuple[str, tuple[Rule, ...]]] = {
         "All-in protection",
         (Rule.ALL_IN_PROTECTED, Rule.GRACE_EXPIRED, Rule.GRACE_USED_UP, Rule.NO_GRACE),
     ),
-    "grace_pot_basis": ("Extra time", _AFTER_GRACE),
+    "grace_pot_basis": ("Grace period", _AFTER_GRACE),
     "buffer_seconds": ("Buffer", _AFTER_GRACE),
     "buffer_for": ("Buffer", (Rule.TURN_TIMEOUT, Rule.GRACE_EXPIRED)),
-    "grace_eligibility": ("Money in the pot", (Rule.NOTHING_IN_POT, *_AFTER_GRACE)),
-    "time_bank_while_disconnected": ("Time bank", (*_AT_ONCE, *_AFTER_GRACE)),
-    "min_seconds_after_return": ("On return", _AFTER_GRACE),
-    "max_seconds_after_return": ("On return", _AFTER_GRACE),
-    "free_check": ("When it is over", (Rule.CHECK_AVAILABLE, *_AFTER_GRACE)),
-    "disconnected_before_turn": ("Away before the turn", (Rule.AWAY_BEFORE_TURN, *_AFTER_GRACE)),
-    "away_status": ("Says he is away", tuple(Rule)),
-    "on_connected_timeout": ("Connected but silent", (Rule.TURN_TIMEOUT, *_DISCARDS)),
-    "advice": ("Afterwards", ()),
-    "storm": ("Many at once", (*_AT_ONCE, *_AFTER_GRACE)),
+    "grace_eligibility": ("Eligibility", (Rule.NOTHING_IN_POT, *_AFTER_GRACE)),
+    "time_bank_while_disconnected": ("Time bank", (*_WITHOUT_GRACE, *_AFTER_GRACE)),
+    "min_seconds_after_return": ("Reconnect", _AFTER_GRACE),
+    "max_seconds_after_return": ("Reconnect", _AFTER_GRACE),
+    "free_check": ("Automatic action", (Rule.CHECK_AVAILABLE, *_AFTER_GRACE)),
+    "disconnected_before_turn": ("Earlier disconnect", (Rule.AWAY_BEFORE_TURN, *_AFTER_GRACE)),
+    "away_status": ("Away status", tuple(Rule)),
+    "on_connected_timeout": ("Connected timeout", (Rule.TURN_TIMEOUT, *_DISCARDS)),
+    "advice": ("Absent players", ()),
+    "storm": ("Mass disconnects", (*_WITHOUT_GRACE, *_AFTER_GRACE)),
 }
-"""For each key the heading that tells of it, and the rules whose decisions it may change."""
+"""For each key, its heading in a policy description and the decision rules that it can affect."""
 
 
 class Difference(NamedTuple):
-    """What is different under a heading; the sentences are of the one policy and of the other."""
+    """The differing keys under one heading, described for policies `a` and `b`."""
 
     heading: str
     keys: tuple[str, ...]
@@ -59,54 +59,56 @@ class Difference(NamedTuple):
     rules: tuple[Rule, ...]
 
 
-def diff_policies(one: Policy, other: Policy) -> Iterator[Difference]:
-    """Yield what differs, heading by heading; `name`, `source` and `assumed` are no difference."""
-    possible = possible_rules(one) | possible_rules(other)
+def diff_policies(a: Policy, b: Policy) -> Iterator[Difference]:
+    """Yield the differences by heading, ignoring `name`, `source` and `assumed`."""
+    possible = possible_rules(a) | possible_rules(b)
     for heading in HEADINGS:
         keys = tuple(
             key
-            for key, (where, _) in KEY_IMPACT.items()
-            if where == heading and getattr(one, key) != getattr(other, key)
+            for key, (key_heading, _) in KEY_IMPACT.items()
+            if key_heading == heading and getattr(a, key) != getattr(b, key)
         )
         if keys:
-            concerned = {rule for key in keys for rule in _concerned(key, one, other)}
-            rules = tuple(rule for rule in Rule if rule in concerned & possible)
+            affected = {rule for key in keys for rule in _affected_rules(key, a, b)}
+            rules = tuple(rule for rule in Rule if rule in affected & possible)
             yield Difference(
                 heading,
                 keys,
-                describe_section(heading, one),
-                describe_section(heading, other),
+                describe_section(heading, a),
+                describe_section(heading, b),
                 rules,
             )
 
 
-def _concerned(key: str, one: Policy, other: Policy) -> tuple[Rule, ...]:
+def _affected_rules(key: str, a: Policy, b: Policy) -> tuple[Rule, ...]:
     """Return the rules whose decisions may change with a key."""
     rules = KEY_IMPACT[key][1]
-    if key == "grace" and one.grace and other.grace:  # who has none is not concerned
-        return tuple(rule for rule in rules if rule not in _AT_ONCE)
-    if key == "storm" and not (one.storm.hold_seconds or other.storm.hold_seconds):
+    if key == "grace" and a.grace and b.grace:  # Only the length of the grace period differs.
+        return tuple(rule for rule in rules if rule not in _WITHOUT_GRACE)
+    if key == "storm" and not (a.storm.hold_seconds or b.storm.hold_seconds):
         return ()
     return rules
 
 
 def possible_rules(policy: Policy) -> frozenset[Rule]:
-    """Return the rules by which a policy can decide at all."""
-    some_have_no_grace = (
+    """Return the rules that decisions under a policy can carry."""
+    is_grace_conditional = (
         policy.grace_eligibility != "nothing" or policy.disconnected_before_turn != "same"
     )
-    holds = policy.storm.hold_seconds > 0
+    has_storm_hold = policy.storm.hold_seconds > 0
     limited = (policy.budget, policy.grace_uses_per_hand) != (None, None)
-    can_be = {
+    conditions = {
         Rule.CHECK_AVAILABLE: policy.free_check == "at_turn_end"
-        or (policy.free_check == "after_grace" and some_have_no_grace),
+        or (policy.free_check == "after_grace" and is_grace_conditional),
         Rule.NOTHING_IN_POT: bool(policy.grace) and policy.grace_eligibility != "nothing",
-        Rule.GRACE_EXPIRED: bool(policy.grace) or holds,
-        Rule.TURN_TIMEOUT: bool(policy.grace) or holds or policy.on_connected_timeout != "engine",
+        Rule.GRACE_EXPIRED: bool(policy.grace) or has_storm_hold,
+        Rule.TURN_TIMEOUT: bool(policy.grace)
+        or has_storm_hold
+        or policy.on_connected_timeout != "engine",
         Rule.AWAY_BEFORE_TURN: policy.disconnected_before_turn != "same",
         Rule.NO_GRACE: not policy.grace,
         Rule.CHECK_AFTER_GRACE: policy.free_check == "after_grace"
-        or (holds and policy.free_check == "at_turn_end"),
+        or (has_storm_hold and policy.free_check == "at_turn_end"),
         Rule.NO_FREE_CHECK: policy.free_check == "never",
         Rule.CHOSEN_CARD: True,
         Rule.RIGHTMOST_CARD: True,
@@ -117,4 +119,4 @@ def possible_rules(policy: Policy) -> frozenset[Rule]:
         Rule.ALL_IN_PROTECTED: policy.all_in_protection is not None,
         Rule.AWAY_STATUS: policy.away_status != "not_offered",
     }
-    return frozenset(rule for rule, is_possible in can_be.items() if is_possible)
+    return frozenset(rule for rule, is_possible in conditions.items() if is_possible)

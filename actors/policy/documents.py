@@ -1,11 +1,12 @@
-"""Read YAML files safely, keeping line numbers for error messages."""
+"""Read YAML files within size limits, keeping line numbers for error messages."""
 
 from __future__ import annotations
 
 import os
 import re
 import stat
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
+from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, NamedTuple
 
@@ -14,18 +15,29 @@ import yaml
 KeyPath = tuple[str | int, ...]
 """The path to a value: mapping keys and list indexes."""
 
+MAX_DEPTH = 50
 
-MAX_BYTES = 256 * 1024
-_TEXT = "tag:yaml.org,2002:str"
+# The C parser is several times faster, but PyYAML can be built without it.
+_LOADER = yaml.CSafeLoader if yaml.__with_libyaml__ else yaml.SafeLoader
 
-_NUMBERS = ("tag:yaml.org,2002:int", "tag:yaml.org,2002:float")
+_STRING_TAG = "tag:yaml.org,2002:str"
+_NUMBER_TAGS = ("tag:yaml.org,2002:int", "tag:yaml.org,2002:float")
 
 _DECIMAL = re.compile(r"-?(0|[1-9][0-9]*)(\.[0-9]+)?|[-+]?\.(inf|nan)", re.IGNORECASE)
-"""Infinity and NaN match because the model rejects them with a better message."""
+"""Infinity and NaN match because the policy model rejects them with a better message."""
 
 
 class UnreadableFileError(Exception):
     """A file cannot be read. The message gives the reason but not the path."""
+
+
+class DocumentError(Exception):
+    """The text is not valid YAML, or exceeds a limit. Lines count from 1."""
+
+    def __init__(self, line: int, reason: str) -> None:
+        super().__init__(f"line {line}: {reason}")
+        self.line = line
+        self.reason = reason
 
 
 class Problem(NamedTuple):
@@ -36,129 +48,88 @@ class Problem(NamedTuple):
     reason: str
 
 
-class DocumentError(Exception):
-    """The text is not valid YAML, or uses an unsupported feature."""
-
-    def __init__(self, line: int, reason: str) -> None:
-        """`line` counts from 1."""
-        super().__init__(f"line {line}: {reason}")
-        self.line = line
-        self.reason = reason
-
-
 class Scalar(NamedTuple):
-    """A scalar as it was written and as YAML interprets it."""
+    """A scalar's source text and the value that YAML gives it."""
 
     path: KeyPath
     line: int
-    written: str
+    text: str
     value: object
 
 
 class Document(NamedTuple):
-    """A parsed value and its YAML node tree. Both are None for an empty document."""
+    """A parsed YAML document.
+
+    Attributes:
+        value: The data, or None if the document is empty. Aliases share one object.
+        root: The node tree, with merge keys resolved.
+        duplicate_keys: Repeated keys, of which PyYAML silently keeps the last.
+    """
 
     value: Any
     root: yaml.Node | None
+    duplicate_keys: tuple[Problem, ...] = ()
 
-    def line_of(self, place: KeyPath) -> int:
+    def line_of(self, path: KeyPath) -> int:
         """Return the line of a key or, if it is missing, of its nearest ancestor."""
-        node, line = self.root, 0
-        if node is not None:
-            line = node.start_mark.line
-        for part in place:
-            if isinstance(node, yaml.MappingNode):
-                pair = next((pair for pair in node.value if pair[0].value == str(part)), None)
-                if pair is None:
-                    break
-                line, node = pair[0].start_mark.line, pair[1]
-            elif isinstance(node, yaml.SequenceNode) and isinstance(part, int):
-                if part >= len(node.value):
-                    break
-                node = node.value[part]
-                line = node.start_mark.line
-        return line + 1
-
-    def duplicate_keys(self) -> Iterator[Problem]:
-        """Yield repeated keys, of which YAML silently keeps the last."""
-        for _, node in _mappings(self.root, ()):
-            lines: dict[str, int] = {}
-            for key, _ in node.value:
-                name, line = _key(key), key.start_mark.line + 1
-                if name in lines:
-                    yield Problem(line, name, f"stands in line {lines[name]} already")
-                lines.setdefault(name, line)
+        return self._locate(path)[1]
 
     def non_decimal_numbers(self, within: KeyPath = ()) -> Iterator[Scalar]:
         """Yield numbers that are not plain decimals: YAML reads 1:30 as 90 and 010 as 8."""
-        for place, node in _scalars(self.root, ()):
-            if place[: len(within)] != within or node.tag not in _NUMBERS:
-                continue
-            if not _DECIMAL.fullmatch(node.value):
-                value = yaml.SafeLoader("").construct_document(node)
-                yield Scalar(place[len(within) :], node.start_mark.line + 1, node.value, value)
+        for path, node in _walk(self._locate(within)[0]):
+            is_number = isinstance(node, yaml.ScalarNode) and node.tag in _NUMBER_TAGS
+            if is_number and not _DECIMAL.fullmatch(node.value):
+                yield Scalar(path, _line(node), node.value, _construct(node))
 
     def non_string_keys(self, within: KeyPath = ()) -> Iterator[Scalar]:
         """Yield keys that YAML does not read as strings, such as `5` or `on`."""
-        for place, node in _mappings(self.root, ()):
-            for key, _ in node.value:
-                if place[: len(within)] == within and key.tag != _TEXT:
-                    value = yaml.SafeLoader("").construct_document(key)
-                    yield Scalar(place[len(within) :], key.start_mark.line + 1, key.value, value)
+        for path, node in _walk(self._locate(within)[0]):
+            if isinstance(node, yaml.MappingNode):
+                for key, _ in node.value:
+                    if key.tag != _STRING_TAG:
+                        yield Scalar(path, _line(key), _key_text(key), _construct(key))
+
+    def _locate(self, path: KeyPath) -> tuple[yaml.Node | None, int]:
+        """Return the last node that exists along a path, and the line of its key."""
+        node = self.root
+        line = 1 if node is None else _line(node)
+        for part in path:
+            if isinstance(node, yaml.MappingNode):
+                pairs = [pair for pair in node.value if pair[0].value == str(part)]
+                if not pairs:
+                    break
+                key, node = pairs[-1]  # A mapping's own keys follow and override merged ones.
+                line = _line(key)
+            elif isinstance(node, yaml.SequenceNode) and isinstance(part, int):
+                if part >= len(node.value):
+                    break
+                node, line = node.value[part], _line(node.value[part])
+        return node, line
 
 
-class _UnsupportedError(yaml.MarkedYAMLError):
-    """Valid YAML that this loader rejects."""
-
-
-class _Loader(yaml.SafeLoader):
-    """Rejects aliases, with which a short text can expand to a huge value."""
-
-    def compose_node(self, parent: yaml.Node | None, index: int) -> yaml.Node | None:
-        event = self.peek_event()  # type: ignore[no-untyped-call]
-        if name := getattr(event, "anchor", None):
-            sign = "*" if isinstance(event, yaml.AliasEvent) else "&"
-            raise _UnsupportedError(
-                problem=f"anchors and aliases ({sign}{name}) are not taken here: write it out",
-                problem_mark=event.start_mark if event else None,
-            )
-        return super().compose_node(parent, index)
-
-    def flatten_mapping(self, node: yaml.MappingNode) -> None:
-        for key, _ in node.value:
-            if key.tag == "tag:yaml.org,2002:merge":
-                raise _UnsupportedError(
-                    problem="merge keys (<<) are not taken here: write the keys out",
-                    problem_mark=key.start_mark,
-                )
-        super().flatten_mapping(node)
-
-
-def read_text(path: Path) -> str:
-    """Read a regular UTF-8 file of at most `MAX_BYTES`, without blocking on a pipe.
+def read_text(path: Path, max_size: int) -> str:
+    """Read a regular UTF-8 file of at most `max_size` bytes, without blocking on a pipe.
 
     Raises:
         UnreadableFileError: If the path is anything else or cannot be read.
-
     """
     try:
-        # A path with a NUL in it is a ValueError.
         descriptor = os.open(path, os.O_RDONLY | os.O_NONBLOCK | os.O_CLOEXEC)
-    except (OSError, ValueError) as error:
+    except (OSError, ValueError) as error:  # ValueError: the path contains a NUL.
         raise UnreadableFileError(f"cannot be read: {describe_os_error(error)}") from None
     try:
         mode = os.fstat(descriptor).st_mode
         if not stat.S_ISREG(mode):
-            what = "a folder" if stat.S_ISDIR(mode) else "a pipe, a socket or a device"
-            raise UnreadableFileError(f"cannot be read: it is {what}, and no file")
+            reason = "it is a folder" if stat.S_ISDIR(mode) else "not a regular file"
+            raise UnreadableFileError(f"cannot be read: {reason}")
         with os.fdopen(descriptor, "rb", closefd=False) as file:
-            content = file.read(MAX_BYTES + 1)
+            content = file.read(max_size + 1)
     except OSError as error:
         raise UnreadableFileError(f"cannot be read: {describe_os_error(error)}") from None
     finally:
         os.close(descriptor)
-    if len(content) > MAX_BYTES:
-        raise UnreadableFileError(f"is larger than {MAX_BYTES // 1024} KiB, and so not read")
+    if len(content) > max_size:
+        raise UnreadableFileError(f"exceeds the size limit of {max_size // 1024} KiB")
     try:
         return content.decode()
     except UnicodeDecodeError as error:
@@ -170,53 +141,116 @@ def describe_os_error(error: OSError | ValueError) -> str:
     return (error.strerror if isinstance(error, OSError) else None) or str(error)
 
 
-def load(text: str) -> Document:
-    """Parse a YAML document.
+def load(text: str, max_size: int) -> Document:
+    """Parse a YAML document, which may use anchors, aliases and merge keys.
+
+    Args:
+        text: The YAML source.
+        max_size: The size limit after expanding aliases, counting one for each node and one for
+            each character of a scalar.
 
     Raises:
-        DocumentError: If it is invalid or uses anchors, aliases or merge keys.
-
+        DocumentError: If the document is invalid, too large, too deeply nested or circular.
     """
-    loader = None
     try:
-        loader = _Loader(text)
-        root = loader.get_single_node()
-        return Document(None if root is None else loader.construct_document(root), root)
+        _check_limits(yaml.parse(text, _LOADER), max_size)
+        root = yaml.compose(text, _LOADER)
+        # Construction inlines merged keys, after which an override looks like a duplicate.
+        duplicates = tuple(_find_duplicate_keys(root))
+        return Document(None if root is None else _construct(root), root, duplicates)
     except yaml.YAMLError as error:
         mark = getattr(error, "problem_mark", None)
-        problem = getattr(error, "problem", None) or str(error).partition("\n")[0]
-        reason = problem if isinstance(error, _UnsupportedError) else f"not YAML: {problem}"
-        raise DocumentError(mark.line + 1 if mark else 1, reason) from None
-    except RecursionError:
-        raise DocumentError(1, "not YAML that can be read: nested too deeply") from None
+        details = (getattr(error, "context", None), getattr(error, "problem", None))
+        reason = ", ".join(filter(None, details)) or str(error).partition("\n")[0]
+        raise DocumentError(mark.line + 1 if mark else 1, f"invalid YAML: {reason}") from None
     except (ArithmeticError, AttributeError, LookupError, TypeError, ValueError) as error:
         # PyYAML raises these for invalid scalars, such as the date 2026-02-31.
-        raise DocumentError(1, f"not YAML that can be read: {error}") from None
-    finally:
-        if loader is not None:
-            loader.dispose()
+        raise DocumentError(1, f"invalid YAML value: {error}") from None
 
 
-def _nodes(node: yaml.Node | None, place: KeyPath) -> Iterator[tuple[KeyPath, yaml.Node]]:
-    """Yield a node and its descendants, each with its path."""
-    if node is None:
+@dataclass(slots=True)
+class _Extent:
+    """The size and nesting depth of a node with its aliases expanded."""
+
+    size: int = 1
+    depth: int = 0
+    is_open: bool = False
+
+
+def _check_limits(events: Iterable[yaml.Event], max_size: int) -> None:
+    """Measure a document from parser events, before any nodes are built.
+
+    Nested aliases can expand exponentially, and deep nesting overflows the C parser's stack.
+    """
+    anchors: dict[str | None, _Extent] = {}
+    parents = [_Extent(size=0)]
+    for event in events:
+        line = event.start_mark.line + 1 if event.start_mark else 1
+        if isinstance(event, yaml.ScalarEvent):
+            node = anchors[event.anchor] = _Extent(size=1 + len(event.value))
+        elif isinstance(event, yaml.CollectionStartEvent):
+            node = anchors[event.anchor] = _Extent(depth=1, is_open=True)
+        elif isinstance(event, yaml.CollectionEndEvent):
+            node = parents.pop()
+            node.is_open = False
+        elif isinstance(event, yaml.AliasEvent):
+            if event.anchor not in anchors or anchors[event.anchor].is_open:
+                raise DocumentError(line, f"alias *{event.anchor} is undefined or circular")
+            node = anchors[event.anchor]
+        else:
+            continue
+        _add_node(node, parents, line, max_size)
+
+
+def _add_node(node: _Extent, parents: list[_Extent], line: int, max_size: int) -> None:
+    """Enter an open collection, or add a complete node to its parent's totals."""
+    if len(parents) - 1 + node.depth > MAX_DEPTH:
+        raise DocumentError(line, f"nested too deeply (more than {MAX_DEPTH} levels)")
+    if node.is_open:
+        parents.append(node)
         return
-    yield place, node
-    if isinstance(node, yaml.MappingNode):
-        for key, value in node.value:
-            yield from _nodes(value, (*place, _key(key)))
-    elif isinstance(node, yaml.SequenceNode):
-        for number, child in enumerate(node.value):
-            yield from _nodes(child, (*place, number))
+    parent = parents[-1]
+    parent.size += node.size
+    parent.depth = max(parent.depth, node.depth + 1)
+    if parent.size > max_size:
+        reason = f"exceeds the size limit of {max_size // 1024} KiB after expanding aliases"
+        raise DocumentError(line, reason)
 
 
-def _key(node: yaml.Node) -> str:
+def _find_duplicate_keys(root: yaml.Node | None) -> Iterator[Problem]:
+    for _, node in _walk(root):
+        if isinstance(node, yaml.MappingNode):
+            lines: dict[str, int] = {}
+            for key, _ in node.value:
+                name, line = _key_text(key), _line(key)
+                if name in lines:
+                    yield Problem(line, name, f"duplicate key, first set on line {lines[name]}")
+                lines.setdefault(name, line)
+
+
+def _walk(root: yaml.Node | None) -> Iterator[tuple[KeyPath, yaml.Node]]:
+    """Yield a node and its descendants with their paths, visiting aliased nodes only once."""
+    pending: list[tuple[KeyPath, yaml.Node]] = [] if root is None else [((), root)]
+    visited = set()
+    while pending:
+        path, node = pending.pop()
+        if node in visited:
+            continue
+        visited.add(node)
+        yield path, node
+        if isinstance(node, yaml.MappingNode):
+            pending += reversed([((*path, _key_text(key)), value) for key, value in node.value])
+        elif isinstance(node, yaml.SequenceNode):
+            pending += reversed([((*path, index), item) for index, item in enumerate(node.value)])
+
+
+def _construct(node: yaml.Node) -> object:
+    return yaml.SafeLoader("").construct_document(node)
+
+
+def _key_text(node: yaml.Node) -> str:
     return node.value if isinstance(node, yaml.ScalarNode) else "?"
 
 
-def _scalars(node: yaml.Node | None, place: KeyPath) -> Iterator[tuple[KeyPath, yaml.ScalarNode]]:
-    return ((at, child) for at, child in _nodes(node, place) if isinstance(child, yaml.ScalarNode))
-
-
-def _mappings(node: yaml.Node | None, place: KeyPath) -> Iterator[tuple[KeyPath, yaml.MappingNode]]:
-    return ((at, child) for at, child in _nodes(node, place) if isinstance(child, yaml.MappingNode))
+def _line(node: yaml.Node) -> int:
+    return int(node.start_mark.line) + 1

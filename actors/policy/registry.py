@@ -26,8 +26,8 @@ class FileProblem(NamedTuple):
     reason: str
 
     def __str__(self) -> str:
-        place = f"{self.file}:{self.line}: {self.key}" if self.line else self.file
-        return f"{place}: {self.reason}"
+        location = f"{self.file}:{self.line}: {self.key}" if self.line else self.file
+        return f"{location}: {self.reason}"
 
 
 class PolicyFile(NamedTuple):
@@ -37,10 +37,10 @@ class PolicyFile(NamedTuple):
     policy: Policy
     line: int
 
-    def clashes_with(self, other: PolicyFile) -> FileProblem:
+    def duplicate_name_problem(self, other: PolicyFile) -> FileProblem:
         """Return the error for two files that define the same policy name."""
         name = self.policy.name
-        reason = f"{name} is the policy in {other.path} already, and a name stands for one file"
+        reason = f"{name} is already defined in {other.path}; policy names must be unique"
         return FileProblem(str(self.path), self.line, "name", reason)
 
 
@@ -61,7 +61,7 @@ class PolicyError(Exception):
 
 @cache  # An upgrade may replace the files while the process is running.
 def load_bundled() -> Policies:
-    """Return the policies that come with the product."""
+    """Return the policies that ship with seatwarden."""
     folder = resources.files("statecharts") / "policies"
     policies = [
         parse(file.read_text("utf-8"), file.name)
@@ -76,7 +76,6 @@ def load_custom(folder: Path | None) -> Mapping[str, PolicyFile]:
 
     Raises:
         PolicyError: If the folder or any policy in it is invalid.
-
     """
     contents = Folder((), ()) if folder is None else read_folder(folder)
     if contents.problems:
@@ -92,27 +91,26 @@ def find(
     Args:
         name_or_path: A policy name, or a file, which overrides any policy of the same name.
         folder: The operator's policies, which override bundled ones of the same name.
-        beside: The base for a relative path; by default the working directory.
+        relative_to: The base for a relative path; by default the working directory.
 
     Raises:
         PolicyError: If the policy does not exist or any file is invalid.
-
     """
     return _resolve(name_or_path, load_custom(folder), relative_to)[0]
 
 
 def load_for_service(name_or_path: str, folder: Path | None = None) -> Policies:
-    """Like `find`, but reject a file whose policy name is already used in `folder`."""
+    """Load policies as `find` does, but reject a file whose policy name is used in `folder`."""
     custom = load_custom(folder)
     policies, file = _resolve(name_or_path, custom, None)
     other = custom.get(policies.default.name)
     if file and other and file.path.resolve() != other.path.resolve():
-        raise PolicyError([file.clashes_with(other)])
+        raise PolicyError([file.duplicate_name_problem(other)])
     return policies
 
 
 def with_default(policy: Policy, folder: Path | None = None) -> Policies:
-    """Like `find`, but with a policy object as the default."""
+    """Return the bundled policies and those in `folder`, adding `policy` as the default."""
     return _add_default(policy, _available(load_custom(folder)))
 
 
@@ -121,7 +119,6 @@ def parse(text: str, file: str) -> Policy:
 
     Raises:
         PolicyError: If the policy is invalid.
-
     """
     policy, problems = validation.validate_text(text)
     if policy is None:
@@ -130,7 +127,11 @@ def parse(text: str, file: str) -> Policy:
 
 
 def parse_embedded(document: Document, within: KeyPath, file: str) -> Policy:
-    """Like `parse`, but for a policy embedded in a document at the path `within`."""
+    """Parse the policy at the path `within` of a document, using `file` in error messages.
+
+    Raises:
+        PolicyError: If the policy is invalid.
+    """
     policy, problems = validation.validate_document(document, within)
     if policy is None:
         raise PolicyError([FileProblem(file, *problem) for problem in problems])
@@ -140,48 +141,48 @@ def parse_embedded(document: Document, within: KeyPath, file: str) -> Policy:
 def read_file(path: Path) -> tuple[PolicyFile | None, tuple[FileProblem, ...]]:
     """Return a policy file, or None and all of its problems."""
     try:
-        text = documents.read_text(path)
+        text = documents.read_text(path, validation.MAX_POLICY_SIZE)
     except documents.UnreadableFileError as error:
         return None, (FileProblem(str(path), 0, "", str(error)),)
     policy, problems = validation.validate_text(text)
-    faults = tuple(FileProblem(str(path), *problem) for problem in problems)
     if policy is None:
-        return None, faults
-    return PolicyFile(path, policy, validation.line_of("name", text)), faults
+        return None, tuple(FileProblem(str(path), *problem) for problem in problems)
+    line = documents.load(text, validation.MAX_POLICY_SIZE).line_of(("name",))
+    return PolicyFile(path, policy, line), ()
 
 
 def read_folder(folder: Path) -> Folder:
     """Read the YAML files in a folder in name order, skipping hidden files and subfolders."""
     files: dict[str, PolicyFile] = {}
-    faults: list[FileProblem] = []
+    problems: list[FileProblem] = []
     try:
         paths = sorted(path for path in folder.iterdir() if _is_policy_file(path))
     except (OSError, ValueError) as error:
         reason = f"cannot be read: {documents.describe_os_error(error)}"
         return Folder((), (FileProblem(str(folder), 0, "", reason),))
     for path in paths:
-        file, problems = read_file(path)
-        faults += problems
+        file, file_problems = read_file(path)
+        problems += file_problems
         if file is not None:
             other = files.setdefault(file.policy.name, file)
             if other is not file:
-                faults.append(file.clashes_with(other))
-    return Folder(tuple(files.values()), tuple(faults))
+                problems.append(file.duplicate_name_problem(other))
+    return Folder(tuple(files.values()), tuple(problems))
 
 
 def _resolve(
-    name_or_path: str, custom: Mapping[str, PolicyFile], beside: Path | None
+    name_or_path: str, custom: Mapping[str, PolicyFile], relative_to: Path | None
 ) -> tuple[Policies, PolicyFile | None]:
     """Return the policies and, if the default was given as a path, its file."""
     available = _available(custom)
     if name_or_path in available:
         return Policies(available, name_or_path), None
-    file, problems = read_file((beside or Path()) / name_or_path)
+    file, problems = read_file((relative_to or Path()) / name_or_path)
     if file is not None:
         return _add_default(file.policy, available), file
     if not problems[0].line:  # Not a readable file, so probably a mistyped name.
         names = ", ".join(sorted(available))
-        reason = f"there is no such policy ({names}), and as a file it {problems[0].reason}"
+        reason = f"no such policy (available: {names}), and the file {problems[0].reason}"
         problems = (FileProblem(name_or_path, 0, "", reason),)
     raise PolicyError(problems)
 

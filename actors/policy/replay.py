@@ -86,7 +86,6 @@ class Turn:
         event: Its `turn.started`.
         started: The time from which the turn timer runs.
         presence: `(time, connected)` at the start and after each change.
-
     """
 
     event: Event
@@ -125,11 +124,11 @@ class Turn:
 
 @dataclass(slots=True)
 class Replay:
-    """The turns in starting order, their endings, and the line and reason of each refused event."""
+    """The turns in starting order, their endings, and each rejected event's line and reason."""
 
     turns: dict[TurnKey, Turn] = field(default_factory=dict)
     endings: dict[TurnKey, Ending] = field(default_factory=dict)
-    refused: list[tuple[int, str]] = field(default_factory=list)
+    rejected: list[tuple[int, str]] = field(default_factory=list)
 
 
 def read_recording(
@@ -144,7 +143,6 @@ def read_recording(
 
     Raises:
         RecordingError: If a line is not a valid event, or there are no turns.
-
     """
     overrides = {"policy": None, **({"format": as_format} if as_format else {})}
     recording = []
@@ -154,8 +152,8 @@ def read_recording(
             continue
         try:
             event = decode(line.strip())
-        except EventRejectedError as refusal:
-            raise RecordingError(f"{file}:{number}: {refusal}") from None
+        except EventRejectedError as error:
+            raise RecordingError(f"{file}:{number}: {error}") from None
         now = max(now, event.timestamp if event.arrival is None else event.arrival)
         if event.name is Trigger.TURN_STARTED:
             event = replace(event, data=event.data.model_copy(update=overrides))
@@ -173,7 +171,6 @@ def replay(recording: Sequence[RecordedEvent], policy: Policy, acts_after: int) 
         policy: The policy for every turn.
         acts_after: How long a reconnected player is assumed to need to act, if the recorded
             turn ended before they could.
-
     """
     replayer = _Replayer(policy, acts_after)
     for item in recording:
@@ -201,7 +198,7 @@ class _Replayer:
         if self._shard.internal_errors:
             raise self._shard.internal_errors[0]
         if applied.rejection is not None:
-            self._result.refused.append((item.line, str(applied.rejection)))
+            self._result.rejected.append((item.line, str(applied.rejection)))
         if event.name is Trigger.TURN_STARTED and applied.verdict is Verdict.APPLIED:
             self._start(event)
         self._collect(applied.outputs, event)

@@ -28,7 +28,7 @@ def as_json(comparison: Comparison) -> dict[str, Any]:
         "hands": len(waiting["a"]),
         "turns": len(comparison.turns),
         "changed": sum(item.is_changed for item in comparison.turns),
-        "refused": [{"line": line, "reason": reason} for line, reason in comparison.refused],
+        "rejected": [{"line": line, "reason": reason} for line, reason in comparison.rejected],
         "outcomes": [
             {**_outcome_json(outcome), "a": count_a, "b": count_b}
             for outcome, count_a, count_b in comparison.outcome_counts()
@@ -114,9 +114,9 @@ def _overview(comparison: Comparison) -> Iterator[str]:
     yield f"Turns with a different outcome: {changed} of {len(comparison.turns)}"
     if delays := comparison.retimed():
         yield f"Same outcome at a different time: {len(delays)}; {_describe_delays(delays)}"
-    if comparison.refused:
-        line, reason = comparison.refused[0]
-        yield _wrap(f"Refused events: {len(comparison.refused)}; first at line {line}: {reason}")
+    if comparison.rejected:
+        line, reason = comparison.rejected[0]
+        yield _wrap(f"Rejected events: {len(comparison.rejected)}; first at line {line}: {reason}")
     wrong_format = Outcome(OutcomeKind.UNCOVERED, detail="format")
     if any(wrong_format in item.category for item in comparison.turns):
         yield "Some turns have a game format that a policy does not cover; --format overrides it."

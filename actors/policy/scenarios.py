@@ -1,9 +1,7 @@
-"""Scenario files: an operator's tests of his policy, played in virtual time.
+"""Load and run scenario files, which test a policy in virtual time.
 
-What is in one: (statecharts/policies/README.md, "Test a policy").
-
-`load` reads a file, `play` runs one scenario through the same decoding, shard and chart as the
-service and says what differs from what was expected.
+Scenarios use the same decoder, shard and statechart as the service. The policy guide describes
+the format (statecharts/policies/README.md, "Test a policy").
 """
 
 from __future__ import annotations
@@ -14,7 +12,15 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Annotated, Any
 
-from pydantic import BaseModel, ConfigDict, Field, TypeAdapter, ValidationError, field_validator
+from pydantic import (
+    BaseModel,
+    ConfigDict,
+    Field,
+    TypeAdapter,
+    ValidationError,
+    field_validator,
+    model_validator,
+)
 
 from actors.policy import documents, registry
 from actors.policy.documents import Document
@@ -37,42 +43,53 @@ from statecharts.messages.payloads import EVENT_TYPES, Scope
 from statecharts.policies.policy import Policies, Policy
 
 START = from_rfc3339("2026-01-01T00:00:00Z")
+"""The virtual time at second 0 of a scenario, in microseconds since the epoch."""
+
+MAX_SCENARIO_FILE_SIZE = 8 * 1024 * 1024
+_MAX_REPORTED_ERRORS = 20
+_YEAR = 365 * 86_400
+
+Seconds = Annotated[float, Field(allow_inf_nan=False, ge=-_YEAR, le=_YEAR)]
+EventEntry = tuple[Seconds, str, dict[str, Any]]
+"""An event's time, type and data."""
+
+Entry = list[Any]
+"""An output in scenario notation: positional values, then a mapping of attributes."""
+
+Expectation = Annotated[tuple[Any, ...], Field(min_length=1)]
+"""An expected entry, which may omit trailing values and attributes."""
+
+_ARRIVAL = TypeAdapter(Seconds)
+_DEFAULT_SEAT = {"seat": 1, "table": "t1"}
 
 
 class ScenarioError(Exception):
-    """A scenario file that cannot be played; the message names file, place and reason."""
-
-
-Seconds = Annotated[float, Field(allow_inf_nan=False, ge=-31_536_000, le=31_536_000)]
-
-
-_INSTANT = TypeAdapter(Seconds)
-EventEntry = tuple[Seconds, str, dict[str, Any]]
+    """A scenario file is unreadable or invalid. The message has one line per problem."""
 
 
 class Scenario(BaseModel):
-    """One scenario.  Expectations left out are not compared."""
+    """Input events and expected outputs. Omitted expectations are not checked."""
 
     model_config = ConfigDict(extra="forbid")
 
     name: str
     events: tuple[EventEntry, ...]
-    decisions: tuple[tuple[Any, ...], ...] | None = None
-    states: tuple[tuple[Any, ...], ...] | None = None
+    decisions: tuple[Expectation, ...] | None = None
+    states: tuple[Expectation, ...] | None = None
     uncovered: tuple[tuple[Seconds, str], ...] | None = None
     refused: tuple[tuple[Seconds, str], ...] | None = None
     time_bank_used: tuple[tuple[Seconds, Seconds], ...] | None = None
-    advice: tuple[tuple[Any, ...], ...] | None = None
-    storms: tuple[tuple[Any, ...], ...] | None = None
+    advice: tuple[Expectation, ...] | None = None
+    storms: tuple[Expectation, ...] | None = None
 
     @property
     def has_expectations(self) -> bool:
-        """Whether anything is expected."""
-        return any(getattr(self, kind) is not None for kind in _KINDS)
+        """Whether the scenario checks at least one kind of output."""
+        return any(getattr(self, kind) is not None for kind in _COLLECTORS)
 
     @field_validator("events", mode="before")
     @classmethod
-    def _data_may_be_left_out(cls, events: object) -> object:
+    def _add_missing_data(cls, events: object) -> object:
         if not isinstance(events, list):
             return events
         return [
@@ -84,39 +101,48 @@ class Scenario(BaseModel):
 
     @field_validator("events")
     @classmethod
-    def _arrive(cls, events: tuple[EventEntry, ...]) -> tuple[EventEntry, ...]:
-        for number, (_, _, data) in enumerate(events):
+    def _check_event_data(cls, events: tuple[EventEntry, ...]) -> tuple[EventEntry, ...]:
+        for index, (_, _, data) in enumerate(events):
             try:
-                _INSTANT.validate_python(data.get("arrives", 0), strict=True)
+                _ARRIVAL.validate_python(data.get("arrives", 0), strict=True)
             except ValidationError:
-                limit = "a number of seconds since the start, at most a year from it"
-                raise ValueError(f"event {number}: arrives must be {limit}") from None
+                limit = "a number of seconds within a year of the start"
+                raise ValueError(f"event {index}: arrives must be {limit}") from None
             try:
                 json.dumps(data)
             except (TypeError, ValueError):
-                msg = f"event {number}: its data are not those of a message (a date needs quotes)"
+                msg = f"event {index}: data must contain only JSON values; put dates in quotes"
                 raise ValueError(msg) from None
         return events
 
 
-class _File(BaseModel):
+class _ScenarioFile(BaseModel):
     model_config = ConfigDict(extra="forbid")
 
     policy: Any = registry.DEFAULT
-    scenarios: Annotated[tuple[Scenario, ...], Field(min_length=1)]
+    # Stop at the first invalid scenario: aliases can repeat an error thousands of times.
+    scenarios: Annotated[tuple[Scenario, ...], Field(min_length=1, fail_fast=True)]
+
+    @model_validator(mode="before")
+    @classmethod
+    def _drop_extension_keys(cls, keys: object) -> object:
+        """Ignore `x-` keys, which exist to hold YAML anchors."""
+        if not isinstance(keys, dict):
+            return keys
+        return {key: value for key, value in keys.items() if not str(key).startswith("x-")}
 
     @field_validator("policy")
     @classmethod
-    def _names_or_tells(cls, policy: object) -> object:
+    def _check_policy_type(cls, policy: object) -> object:
         if not isinstance(policy, str | dict):
-            msg = "must be a policy's name, a path, or a mapping of keys"
-            raise ValueError(msg)  # noqa: TRY004 - told as a fault of the file
+            msg = "must be a policy name, a path or an inline policy"
+            raise ValueError(msg)  # noqa: TRY004 - pydantic does not catch TypeError
         return policy
 
 
 @dataclass(frozen=True, slots=True)
 class Mismatch:
-    """What a scenario expected of one kind of output, and what came."""
+    """The expected and actual entries for one kind of output."""
 
     kind: str
     expected: list[Any]
@@ -124,108 +150,141 @@ class Mismatch:
 
 
 def load(path: Path, folder: Path | None = None) -> tuple[Policies, tuple[Scenario, ...]]:
-    """Read a file, which may name the policies of a folder; raises ScenarioError, PolicyError."""
+    """Load a scenario file.
 
-    def choose(policy: str | Policy) -> Policies:
+    Args:
+        path: The file. Each scenario in it must have an expectation.
+        folder: A folder of custom policies that the file may name.
+
+    Returns:
+        The available policies, with the file's policy as the default, and the scenarios.
+
+    Raises:
+        ScenarioError: If the file is unreadable or invalid.
+        PolicyError: If its policy is unknown or invalid.
+    """
+
+    def select_policy(policy: str | Policy) -> Policies:
         if isinstance(policy, str):
             return registry.find(policy, folder, relative_to=path.parent)
         return registry.with_default(policy, folder)
 
     try:
-        text = documents.read_text(path)
+        text = documents.read_text(path, MAX_SCENARIO_FILE_SIZE)
     except documents.UnreadableFileError as error:
         raise ScenarioError(f"{path}: {error}") from None
-    known, found = read(parse_document(text, str(path)), str(path), choose)
-    for scenario in found:
+    policies, scenarios = read(parse_document(text, str(path)), str(path), select_policy)
+    for scenario in scenarios:
         if not scenario.has_expectations:
-            kinds = ", ".join(_KINDS)
-            raise ScenarioError(f"{path}: {scenario.name!r} expects nothing: give one of {kinds}")
-    return known, found
+            kinds = ", ".join(_COLLECTORS)
+            raise ScenarioError(
+                f"{path}: {scenario.name!r} has no expectations; add any of {kinds}"
+            )
+    return policies, scenarios
 
 
-def parse_document(text: str, name: str) -> Document:
-    """Read the text of a file (see `documents.load`); raises ScenarioError."""
+def parse_document(text: str, name: str, max_size: int = MAX_SCENARIO_FILE_SIZE) -> Document:
+    """Parse the YAML of a scenario file.
+
+    Args:
+        text: The YAML source.
+        name: The file name to use in error messages.
+        max_size: The size limit after expanding aliases; see `documents.load`.
+
+    Raises:
+        ScenarioError: If the YAML is invalid, exceeds the limit or has a duplicate key.
+    """
     try:
-        document = documents.load(text)
+        document = documents.load(text, max_size)
     except documents.DocumentError as error:
-        raise ScenarioError(f"{name}:{error.line}: cannot be read: {error.reason}") from None
-    for line, key, reason in document.duplicate_keys():
+        raise ScenarioError(f"{name}:{error.line}: {error.reason}") from None
+    for line, key, reason in document.duplicate_keys:
         raise ScenarioError(f"{name}:{line}: {key}: {reason}")
     return document
 
 
 def read(
-    document: Document, name: str, choose: Callable[[str | Policy], Policies]
+    document: Document, name: str, select_policy: Callable[[str | Policy], Policies]
 ) -> tuple[Policies, tuple[Scenario, ...]]:
-    """Read a file; raises ScenarioError, PolicyError, which begin with its `name`.
+    """Validate a parsed scenario file and return the policies and scenarios.
 
-    `choose` gives the policies at hand with one as the default: that of a name, or one written out.
+    Args:
+        document: The result of `parse_document`.
+        name: The file name to use in error messages.
+        select_policy: Returns the available policies with the given one as the default.
+
+    Raises:
+        ScenarioError: If the file is invalid.
+        PolicyError: If its policy is unknown or invalid.
     """
     try:
-        file = _File.model_validate(document.value)
+        file = _ScenarioFile.model_validate(document.value)
     except ValidationError as error:
-        told = [
-            f"{name}:{document.line_of(place)}: {what}"
-            for place, what in format_errors_with_paths(error, "file")
+        details = [
+            f"{name}:{document.line_of(path)}: {reason}"
+            for path, reason in format_errors_with_paths(error, "file")[:_MAX_REPORTED_ERRORS]
         ]
-        raise ScenarioError("\n".join(told)) from None
+        raise ScenarioError("\n".join(details)) from None
     if isinstance(file.policy, str):
-        return choose(file.policy), file.scenarios
-    return choose(registry.parse_embedded(document, ("policy",), name)), file.scenarios
+        return select_policy(file.policy), file.scenarios
+    return select_policy(registry.parse_embedded(document, ("policy",), name)), file.scenarios
 
 
-def run_scenario(scenario: Scenario, known: Policies) -> list[Mismatch]:
-    """Play one scenario; an empty list means that all came as expected."""
-    outputs = [output for outputs in run_events(scenario, Shard(known)) for output in outputs]
+def run_scenario(scenario: Scenario, policies: Policies) -> list[Mismatch]:
+    """Run a scenario and return its mismatches. An empty list means that it passed."""
+    outputs = [output for batch in run_events(scenario, Shard(policies)) for output in batch]
     return find_mismatches(scenario, outputs)
 
 
 def find_mismatches(scenario: Scenario, outputs: list[Output]) -> list[Mismatch]:
-    """Say what came otherwise than was expected.
+    """Compare outputs with a scenario's expectations.
 
-    What was refused is told with any other difference: it is often the reason for it.
+    If anything differs, rejected events are listed too, because they are often the cause.
     """
-    found = []
-    for kind, collect in _KINDS.items():
+    mismatches = []
+    for kind, collect in _COLLECTORS.items():
         expected = getattr(scenario, kind)
         if expected is None:
             continue
-        came = collect(outputs)
-        if len(expected) != len(came) or not all(map(_agrees, expected, came)):
-            found.append(Mismatch(kind, [list(one) for one in expected], came))
-    refusals = [one for one in outputs if isinstance(one, EventRefused)]
-    if found and refusals:
-        told = [[_seconds(one.at), one.code.value, one.detail] for one in refusals]
-        found.append(Mismatch("refusals", [], told))
-    return found
+        actual = collect(outputs)
+        if len(expected) != len(actual) or not all(map(_matches, expected, actual)):
+            mismatches.append(Mismatch(kind, [list(entry) for entry in expected], actual))
+    rejections = [output for output in outputs if isinstance(output, EventRefused)]
+    if mismatches and rejections:
+        details = [[_elapsed(output.at), output.code.value, output.detail] for output in rejections]
+        mismatches.append(Mismatch("rejections", [], details))
+    return mismatches
 
 
 def to_expectations(outputs: list[Output]) -> dict[str, list[Any]]:
-    """Return what came as a file expects it, without what goes without saying."""
-    came = {kind: collect(outputs) for kind, collect in _KINDS.items()}
-    if not any(used for _, used, _ in came["time_bank_used"]):
-        del came["time_bank_used"]
-    told = {kind: [_shortened(one) for one in entries] for kind, entries in came.items() if entries}
-    return told or {"decisions": []}
+    """Convert outputs to the expectations of a scenario that would pass."""
+    actual = {kind: collect(outputs) for kind, collect in _COLLECTORS.items()}
+    if not any(used for _, used, _ in actual["time_bank_used"]):
+        del actual["time_bank_used"]
+    compact = {
+        kind: [_compact(entry) for entry in entries] for kind, entries in actual.items() if entries
+    }
+    return compact or {"decisions": []}
 
 
 def run_events(scenario: Scenario, shard: Shard) -> Iterator[list[Output]]:
-    """Play the events in order of arrival, then all the deadlines that are left.
+    """Apply a scenario's events in arrival order, then fire the remaining timers.
 
-    Yields what each event, and at last the end, has brought.
+    Yields:
+        One list of outputs per event, and a final list for the remaining timers.
     """
     arrivals = []
-    for number, (seconds, name, data) in enumerate(scenario.events):
+    for index, (seconds, name, data) in enumerate(scenario.events):
         arrival = START + from_seconds(data.get("arrives", seconds))
         arrivals.append(
-            (arrival, encode_event(str(number), START + from_seconds(seconds), name, data))
+            (arrival, encode_event(str(index), START + from_seconds(seconds), name, data))
         )
     for arrival, message in sorted(arrivals, key=lambda pair: pair[0]):
         fired = shard.fire(arrival)
         try:
             event = decode(message)
-        except EventRejectedError as refusal:
-            yield [*fired, build_rejection_notice(refusal, arrival)]
+        except EventRejectedError as error:
+            yield [*fired, build_rejection_notice(error, arrival)]
         else:
             yield [*fired, *shard.apply(event, arrival).outputs]
     yield shard.fire(END_OF_TIME)
@@ -233,24 +292,24 @@ def run_events(scenario: Scenario, shard: Shard) -> Iterator[list[Output]]:
         raise shard.internal_errors[0]
 
 
-def encode_event(id_: str, stamp: int, name: str, given: Mapping[str, Any]) -> bytes:
-    """Write an event as the CloudEvent that a publisher would send, what was left out filled in."""
-    data = {key: value for key, value in given.items() if key not in ("arrives", "source")}
+def encode_event(id_: str, timestamp: int, name: str, overrides: Mapping[str, Any]) -> bytes:
+    """Encode a scenario event as a CloudEvent, filling in defaults for omitted fields."""
+    data = {key: value for key, value in overrides.items() if key not in ("arrives", "source")}
     table, seat = data.pop("table", "t1"), data.pop("seat", 1)
     is_table_event = name in EVENT_TYPES and EVENT_TYPES[name].scope is Scope.TABLE
     envelope = {
         "specversion": "1.0",
         "id": id_,
-        "source": given.get("source", "/scenario"),
+        "source": overrides.get("source", "/scenario"),
         "type": f"seatwarden.{name}.v1",
-        "time": to_rfc3339(stamp),
+        "time": to_rfc3339(timestamp),
         "subject": f"{table}" if is_table_event else f"{table}/{seat}",
-        "data": {**_left_out(name, data, seat), **data},
+        "data": {**_default_payload(name, data, seat), **data},
     }
     return json.dumps(envelope).encode()
 
 
-def _left_out(name: str, data: Mapping[str, Any], seat: object) -> dict[str, Any]:
+def _default_payload(name: str, data: Mapping[str, Any], seat: object) -> dict[str, Any]:
     """Return defaults for the payload fields that a scenario may omit."""
     fields = EVENT_TYPES[name].model.model_fields if name in EVENT_TYPES else {}
     hand_id = data.get("hand_id", "h1")
@@ -269,123 +328,128 @@ def _left_out(name: str, data: Mapping[str, Any], seat: object) -> dict[str, Any
     return defaults
 
 
-# Each kind of output, as entries of a file: places in order, then attributes by name.
-
-Entry = list[Any]
-
-
-def _agrees(expected: tuple[Any, ...], came: Entry) -> bool:
-    """Say whether what came is what was expected; what an expectation leaves out is free."""
-    *came_places, came_attributes = came
-    *places, last = expected
+def _matches(expected: tuple[Any, ...], actual: Entry) -> bool:
+    """Return whether an entry has all the values and attributes that are expected."""
+    *actual_values, actual_attributes = actual
+    *values, last = expected
     attributes = last
     if not isinstance(last, dict):
-        places, attributes = list(expected), {}
-    if came_attributes.keys() == _SEAT_1.keys():
-        attributes = {**_SEAT_1, **attributes}
-    return came_places[: len(places)] == places and attributes.items() <= came_attributes.items()
+        values, attributes = list(expected), {}
+    if actual_attributes.keys() == _DEFAULT_SEAT.keys():  # `states` entries default to seat 1.
+        attributes = {**_DEFAULT_SEAT, **attributes}
+    return (
+        actual_values[: len(values)] == values and attributes.items() <= actual_attributes.items()
+    )
 
 
-def _shortened(came: Entry) -> Entry:
-    """Return an entry without the attributes that a file's events have by themselves."""
-    *places, attributes = came
-    if _SEAT_1.items() <= attributes.items():
-        usual = _SEAT_1.keys() | ({"turn_id"} if attributes.get("turn_id") == "h1-1" else set())
-        attributes = {name: value for name, value in attributes.items() if name not in usual}
-    plain = [int(one) if isinstance(one, float) and one.is_integer() else one for one in places]
-    return [*plain, attributes] if attributes else plain
+def _compact(actual: Entry) -> Entry:
+    """Drop default attributes from an entry and write whole numbers as integers."""
+    *values, attributes = actual
+    if _DEFAULT_SEAT.items() <= attributes.items():
+        defaults = _DEFAULT_SEAT.keys() | (
+            {"turn_id"} if attributes.get("turn_id") == "h1-1" else set()
+        )
+        attributes = {name: value for name, value in attributes.items() if name not in defaults}
+    values = [
+        int(item) if isinstance(item, float) and item.is_integer() else item for item in values
+    ]
+    return [*values, attributes] if attributes else values
 
 
-def _seconds(instant: int) -> float:
-    return (instant - START) / SECOND
+def _elapsed(timestamp: int) -> float:
+    return (timestamp - START) / SECOND
 
 
-def _decisions(outputs: list[Output]) -> list[Entry]:
+def _collect_decisions(outputs: list[Output]) -> list[Entry]:
     return [
         [
-            _seconds(one.at),
-            one.action.value,
+            _elapsed(output.at),
+            output.action.value,
             {
-                "rule": one.rule.value,
-                **({"card": one.card} if one.card else {}),
-                "turn_id": one.turn_id,
-                "seat": one.seat,
-                "table": one.table_id,
+                "rule": output.rule.value,
+                **({"card": output.card} if output.card else {}),
+                "turn_id": output.turn_id,
+                "seat": output.seat,
+                "table": output.table_id,
             },
         ]
-        for one in outputs
-        if isinstance(one, DecisionMade)
+        for output in outputs
+        if isinstance(output, DecisionMade)
     ]
 
 
-def _states(outputs: list[Output]) -> list[Entry]:
+def _collect_states(outputs: list[Output]) -> list[Entry]:
     return [
         [
-            _seconds(one.at),
-            one.to.value,
-            None if one.until is None else _seconds(one.until),
-            {"seat": one.seat, "table": one.table_id},
+            _elapsed(output.at),
+            output.to.value,
+            None if output.until is None else _elapsed(output.until),
+            {"seat": output.seat, "table": output.table_id},
         ]
-        for one in outputs
-        if isinstance(one, SeatChanged)
+        for output in outputs
+        if isinstance(output, SeatChanged)
     ]
 
 
-def _uncovered(outputs: list[Output]) -> list[Entry]:
+def _collect_uncovered(outputs: list[Output]) -> list[Entry]:
     return [
-        [_seconds(one.at), one.turn_id, {}] for one in outputs if isinstance(one, TurnUncovered)
+        [_elapsed(output.at), output.turn_id, {}]
+        for output in outputs
+        if isinstance(output, TurnUncovered)
     ]
 
 
-def _storms(outputs: list[Output]) -> list[Entry]:
+def _collect_storms(outputs: list[Output]) -> list[Entry]:
     return [
         [
-            _seconds(one.at),
-            one.lost,
-            one.open_turns,
+            _elapsed(output.at),
+            output.lost,
+            output.open_turns,
             {
-                "gateway": one.gateway,
-                "held_until": None if one.held_until is None else _seconds(one.held_until),
+                "gateway": output.gateway,
+                "held_until": None if output.held_until is None else _elapsed(output.held_until),
             },
         ]
-        for one in outputs
-        if isinstance(one, ConnectionStorm)
+        for output in outputs
+        if isinstance(output, ConnectionStorm)
     ]
 
 
-def _how(one: SeatAdvice) -> dict[str, Any]:
-    most = {} if one.at_most_seconds is None else {"at_most_seconds": one.at_most_seconds}
-    return {"when": one.when, **most, "seat": one.seat, "table": one.table_id}
+def _advice_attributes(output: SeatAdvice) -> dict[str, Any]:
+    limit = {} if output.at_most_seconds is None else {"at_most_seconds": output.at_most_seconds}
+    return {"when": output.when, **limit, "seat": output.seat, "table": output.table_id}
 
 
-def _advice(outputs: list[Output]) -> list[Entry]:
+def _collect_advice(outputs: list[Output]) -> list[Entry]:
     return [
-        [_seconds(one.at), one.advice, _how(one)] for one in outputs if isinstance(one, SeatAdvice)
+        [_elapsed(output.at), output.advice, _advice_attributes(output)]
+        for output in outputs
+        if isinstance(output, SeatAdvice)
     ]
 
 
-def _refused(outputs: list[Output]) -> list[Entry]:
+def _collect_rejections(outputs: list[Output]) -> list[Entry]:
     return [
-        [_seconds(one.at), one.code.value, {}] for one in outputs if isinstance(one, EventRefused)
+        [_elapsed(output.at), output.code.value, {}]
+        for output in outputs
+        if isinstance(output, EventRefused)
     ]
 
 
-def _time_bank_used(outputs: list[Output]) -> list[Entry]:
+def _collect_time_bank_used(outputs: list[Output]) -> list[Entry]:
     return [
-        [_seconds(one.at), one.time_bank_used_ms / 1000, {}]
-        for one in outputs
-        if isinstance(one, SeatChanged) and one.time_bank_used_ms is not None
+        [_elapsed(output.at), output.time_bank_used_ms / 1000, {}]
+        for output in outputs
+        if isinstance(output, SeatChanged) and output.time_bank_used_ms is not None
     ]
 
 
-_SEAT_1 = {"seat": 1, "table": "t1"}
-"""Whom an entry of `states` is about unless it says so itself."""
-_KINDS: Mapping[str, Callable[[list[Output]], list[Entry]]] = {
-    "decisions": _decisions,
-    "states": _states,
-    "uncovered": _uncovered,
-    "refused": _refused,
-    "time_bank_used": _time_bank_used,
-    "advice": _advice,
-    "storms": _storms,
+_COLLECTORS: Mapping[str, Callable[[list[Output]], list[Entry]]] = {
+    "decisions": _collect_decisions,
+    "states": _collect_states,
+    "uncovered": _collect_uncovered,
+    "refused": _collect_rejections,
+    "time_bank_used": _collect_time_bank_used,
+    "advice": _collect_advice,
+    "storms": _collect_storms,
 }

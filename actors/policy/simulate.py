@@ -1,7 +1,4 @@
-"""The same machine in virtual time: events in order of arrival, deadlines at their instants.
-
-For programs (`seatwarden simulate`): CloudEvents in, one per line, CloudEvents out, one per line.
-"""
+"""Run a stream of events through a shard in virtual time, without a broker."""
 
 from __future__ import annotations
 
@@ -19,19 +16,14 @@ END_OF_TIME = 1 << 62
 
 @dataclass(slots=True)
 class InputCounts:
-    """What has been read so far."""
+    """The number of messages read, and how many of them were malformed."""
 
     messages: int = 0
     malformed: int = 0
 
 
 def run(lines: Iterable[bytes], shard: Shard, counts: InputCounts | None = None) -> Iterator[bytes]:
-    """Play messages, one CloudEvent a line, and all deadlines after them; yields lines.
-
-    A message arrives at its extension attribute `arrival`, else at its `time`, but never before the
-    one that stands before it: the order of the lines is the order of arrival.  Blank lines are
-    skipped.  `read` counts them.
-    """
+    """Yield the results of `run_outputs` as JSON lines."""
     for output in run_outputs(lines, shard, counts):
         yield output.encode() + b"\n"
 
@@ -39,7 +31,16 @@ def run(lines: Iterable[bytes], shard: Shard, counts: InputCounts | None = None)
 def run_outputs(
     lines: Iterable[bytes], shard: Shard, counts: InputCounts | None = None
 ) -> Iterator[Output]:
-    """Do the same, yielding outputs; raises an error of ours if the shard has met one."""
+    """Apply events to a shard, fire all remaining timers, and yield the outputs.
+
+    An event arrives at its `arrival` attribute, or else at its `time`, but never before the
+    preceding event. If the shard had an internal error, it is raised after the last output.
+
+    Args:
+        lines: One CloudEvent per line, in arrival order. Blank lines are skipped.
+        shard: The shard that processes the events.
+        counts: Updated as the lines are read.
+    """
     now, counts = 0, counts or InputCounts()
     for line in lines:
         if not line.strip():
@@ -47,9 +48,9 @@ def run_outputs(
         counts.messages += 1
         try:
             event = decode(line.strip())
-        except EventRejectedError as refusal:
-            counts.malformed += refusal.code is RejectionCode.MALFORMED
-            yield build_rejection_notice(refusal, now, digest128(line.hex()))
+        except EventRejectedError as error:
+            counts.malformed += error.code is RejectionCode.MALFORMED
+            yield build_rejection_notice(error, now, digest128(line.hex()))
             continue
         now = max(now, event.timestamp if event.arrival is None else event.arrival)
         yield from shard.fire(now)

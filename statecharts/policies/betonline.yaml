@@ -1,16 +1,20 @@
-# BetOnline, ring games: 30 seconds for who has chips in the pot, then a check or a fold.
+# BetOnline cash games: 30 seconds for a player with money in the pot, then check or fold.
 name: betonline
 source: https://help.betonline.ag/knowledge-base/disconnection-policy/
-assumed: [covers_discards, time_bank_while_disconnected]
 
-covers_formats: [cash]           # "in a ring game"
-covers_discards: []              # the page knows no game with a discard
+# Published rules
+covers_formats: [cash]
+grace: [{seconds: 30}]  # "30 additional seconds"
+grace_starts_at: turn_end
+grace_eligibility: any_chip  # "while having chips invested in the pot"
+free_check: after_grace
 
-grace: [{seconds: 30}]           # "30 additional seconds"
-grace_starts_at: turn_end      # additional to the turn's
-grace_eligibility: any_chip            # "while having chips invested in the pot"
-buffer_seconds: 0                # the 30 seconds begin at once
-min_seconds_after_return: 0      # back within them, he has the rest
+# Assumptions
+covers_discards: []
+buffer_seconds: 0
+time_bank_while_disconnected: if_grace_eligible
+min_seconds_after_return: 0
 max_seconds_after_return: null
-free_check: after_grace          # not back in the 30 seconds: checked, or folded to a bet
-time_bank_while_disconnected: if_grace_eligible  # the page says nothing: as adda52 has it
+
+assumed: [covers_discards, buffer_seconds, time_bank_while_disconnected, min_seconds_after_return,
+  max_seconds_after_return]

@@ -1,6 +1,6 @@
 """Field types and nested sections of a policy file, with their validators.
 
-Docstrings of the models and their fields become descriptions in the JSON Schema.
+Field docstrings are user documentation: they appear in the JSON Schema and in `keys.md`.
 """
 
 from __future__ import annotations
@@ -28,13 +28,17 @@ from pydantic_core import CoreSchema, PydanticCustomError, core_schema
 from statecharts.base.time import from_seconds
 
 MIN_SECONDS: Final = 0.001
-"""The shortest non-zero duration, in seconds."""
+"""The shortest non-zero duration."""
 
 HOUR: Final = 3600
 DAY: Final = 86_400
 
-JOURNAL_CONTEXT: Final = {"kept": True}
+JOURNAL_CONTEXT: Final = {"from_journal": True}
 """Validation context for a policy from the journal, which was validated when first loaded."""
+
+_POT_LIMITS = "pot_below_big_blinds or pot_at_most_big_blinds"
+
+T = TypeVar("T", bound=Hashable)
 
 
 def is_from_journal(info: ValidationInfo) -> bool:
@@ -45,53 +49,46 @@ def is_from_journal(info: ValidationInfo) -> bool:
 class NestedProblem(NamedTuple):
     """A validation error and its path within a value. An empty path means the whole value."""
 
-    place: tuple[str | int, ...]
+    path: tuple[str | int, ...]
     reason: str
 
 
 class NestedValueError(ValueError):
     """One or more validation errors within a value."""
 
-    def __init__(self, found: Iterable[NestedProblem]) -> None:
-        """`found` must not be empty."""
-        self.found = tuple(found)
-        super().__init__("; ".join(error.reason for error in self.found))
-
-
-T = TypeVar("T", bound=Hashable)
+    def __init__(self, problems: Iterable[NestedProblem]) -> None:
+        self.problems = tuple(problems)
+        super().__init__("; ".join(problem.reason for problem in self.problems))
 
 
 def check_unique(values: tuple[T, ...], info: ValidationInfo) -> tuple[T, ...]:
     """Validate that a list has no duplicates.
 
     Raises:
-        PlacedFaults: With one entry for each duplicate.
+        NestedValueError: With one entry for each duplicate.
     """
-    found = [
-        NestedProblem((number,), f"{value} stands there already")
-        for number, value in enumerate(values)
-        if value in values[:number]
+    problems = [
+        NestedProblem((index,), f"duplicate entry {value}")
+        for index, value in enumerate(values)
+        if value in values[:index]
     ]
-    if found and not is_from_journal(info):
-        raise NestedValueError(found)
+    if problems and not is_from_journal(info):
+        raise NestedValueError(problems)
     return values
 
 
 def normalize_variant(variant: str) -> str:
-    """Normalize a variant's name to lowercase letters and digits.
+    """Reduce a game variant's name to lowercase letters and digits.
 
-    >>> variant_name("Crazy Pineapple"), variant_name("crazy_pineapple"), variant_name("Hi/Lo")
-    ('crazypineapple', 'crazypineapple', 'hilo')
+    >>> normalize_variant("Crazy Pineapple Hi/Lo"), normalize_variant("crazy_pineapple")
+    ('crazypineapplehilo', 'crazypineapple')
     """
     return "".join(letter for letter in variant.casefold() if letter.isalnum())
 
 
 @dataclass(frozen=True, slots=True)
 class Duration:
-    """Bounds for a duration in seconds, to catch values given in milliseconds by mistake.
-
-    `most` is the maximum, and `or_none` allows zero.
-    """
+    """Bounds for a duration in seconds, to catch values given in milliseconds by mistake."""
 
     maximum: int = HOUR
     allow_zero: bool = False
@@ -102,53 +99,49 @@ class Duration:
         """Return the validation schema."""
         del source, handler
         number = core_schema.float_schema(strict=True, allow_inf_nan=False, ge=0, le=DAY)
-        return core_schema.with_info_after_validator_function(self._sensible, number)
+        return core_schema.with_info_after_validator_function(self._check_range, number)
 
     def __get_pydantic_json_schema__(
         self, schema: CoreSchema, handler: GetJsonSchemaHandler
     ) -> JsonSchemaValue:
-        """Return the schema that editors use."""
+        """Return the JSON Schema."""
         del schema, handler
         number: dict[str, Any] = {"type": "number", "minimum": MIN_SECONDS, "maximum": self.maximum}
         if self.allow_zero:
-            number |= {
-                "minimum": 0,
-                "not": {"exclusiveMinimum": 0, "exclusiveMaximum": MIN_SECONDS},
-            }
+            number["minimum"] = 0
+            number["not"] = {"exclusiveMinimum": 0, "exclusiveMaximum": MIN_SECONDS}
         return number
 
-    def _sensible(self, value: float, info: ValidationInfo) -> float:
-        if (
-            is_from_journal(info)
-            or MIN_SECONDS <= value <= self.maximum
-            or (self.allow_zero and not value)
-        ):
+    def _check_range(self, value: float, info: ValidationInfo) -> float:
+        is_in_range = MIN_SECONDS <= value <= self.maximum or (self.allow_zero and not value)
+        if is_in_range or is_from_journal(info):
             return value
-        raise PydanticCustomError("duration", "is no sensible duration")
+        raise PydanticCustomError("duration", "duration is out of range")
 
 
 Seconds = Annotated[float, Duration(allow_zero=True)]
 PositiveSeconds = Annotated[float, Duration()]
-
-
 BigBlinds = Annotated[float, Field(gt=0, le=1_000_000, allow_inf_nan=False, strict=True)]
 Factor = Annotated[float, Field(gt=0, le=100, allow_inf_nan=False, strict=True)]
-
-
 Count = Annotated[int, Field(ge=1, le=10_000, strict=True)]
 DisconnectReason = Literal["closed", "ping-timeout", "background", "kicked"]
+
 DISCONNECT_REASONS: tuple[str, ...] = get_args(DisconnectReason)
-"""The recognized disconnect reasons."""
+UNIQUE_ITEMS = Field(json_schema_extra={"uniqueItems": True})
 
 
 class Section(BaseModel):
-    """Keys of a policy file; their descriptions are those that an editor shows."""
+    """An immutable mapping in a policy file. Unknown keys are errors."""
 
     model_config = ConfigDict(extra="forbid", frozen=True, use_attribute_docstrings=True)
 
 
 class GraceTier(Section):
-    """One step of the ladder: a time, and the pots that it is for."""
+    """The grace period for a range of pot sizes.
+
+    Each tier sets either `seconds` or `turn_time_factor`. Every tier except the last also sets one
+    pot limit, and the limits must increase.
+    """
 
     model_config = ConfigDict(
         json_schema_extra={
@@ -158,26 +151,26 @@ class GraceTier(Section):
     )
 
     seconds: Seconds | None = None
-    """The disconnection time in seconds.  A step has this or `turn_time_factor`."""
+    """The length of the grace period."""
 
     turn_time_factor: Factor | None = None
-    """The disconnection time as a multiple of the turn time: 2 is twice the turn time."""
+    """The length of the grace period as a multiple of the turn time."""
 
     pot_below_big_blinds: BigBlinds | None = None
-    """The step is for pots smaller than so many big blinds; a pot of exactly that is beyond it."""
+    """The tier applies to pots smaller than this."""
 
     pot_at_most_big_blinds: BigBlinds | None = None
-    """The step is for pots of up to so many big blinds; a pot of exactly that is within it."""
+    """The tier applies to pots up to and including this size."""
 
     @model_validator(mode="after")
-    def _one_of_each(self) -> Self:
-        found = []
+    def _check_exclusive_keys(self) -> Self:
+        reasons = []
         if (self.seconds is None) == (self.turn_time_factor is None):
-            found.append("a step has either seconds or turn_time_factor, and one of them")
+            reasons.append("set exactly one of seconds and turn_time_factor")
         if None not in (self.pot_below_big_blinds, self.pot_at_most_big_blinds):
-            found.append("a step has pot_below_big_blinds or pot_at_most_big_blinds, not both")
-        if found:
-            raise NestedValueError(NestedProblem((), reason) for reason in found)
+            reasons.append(f"set {_POT_LIMITS}, not both")
+        if reasons:
+            raise NestedValueError(NestedProblem((), reason) for reason in reasons)
         return self
 
     @property
@@ -198,11 +191,11 @@ class GraceTier(Section):
         """Return whether a pot of this many big blinds is within the tier's limit."""
         if self.bound is None:
             return True
-        limit, is_within = self.bound
-        return size < limit or (is_within and size == limit)
+        limit, is_inclusive = self.bound
+        return size < limit or (is_inclusive and size == limit)
 
     def duration(self, turn_time: int) -> int:
-        """Return the grace in microseconds, for a turn time in microseconds."""
+        """Return the grace period for a turn time. Both are in microseconds."""
         if self.turn_time_factor is not None:
             return round(turn_time * Fraction(str(self.turn_time_factor)))
         return from_seconds(self.seconds or 0)
@@ -212,10 +205,10 @@ def check_tiers(tiers: tuple[GraceTier, ...], info: ValidationInfo) -> tuple[Gra
     """Validate that the grace tiers cover every pot and that each tier is reachable.
 
     Raises:
-        PlacedFaults: With one entry for each problem.
+        NestedValueError: With one entry for each problem.
     """
-    if not is_from_journal(info) and (found := tuple(find_tier_problems(tiers))):
-        raise NestedValueError(found)
+    if not is_from_journal(info) and (problems := tuple(find_tier_problems(tiers))):
+        raise NestedValueError(problems)
     return tiers
 
 
@@ -224,59 +217,45 @@ def find_tier_problems(tiers: Sequence[GraceTier | None]) -> Iterator[NestedProb
     if not tiers:
         return
     last = len(tiers) - 1
-    known = [(number, step) for number, step in enumerate(tiers) if step is not None]
-    for number, step in known:
-        if number == last and step.bound is not None:
-            yield NestedProblem(
-                (number,),
-                "the last step is for all larger pots: it has neither pot_below_big_blinds nor "
-                "pot_at_most_big_blinds",
-            )
-        elif number < last and step.bound is None:
-            yield NestedProblem(
-                (number,),
-                "every step but the last needs pot_below_big_blinds or pot_at_most_big_blinds",
-            )
-    bounded = [(number, step, step.bound) for number, step in known if step.bound is not None]
-    for (_, _, bound), (number, step, next_bound) in pairwise(bounded):
-        if bound >= next_bound:
-            key = "pot_below" if step.pot_below_big_blinds is not None else "pot_at_most"
-            yield NestedProblem(
-                (number, f"{key}_big_blinds"),
-                "must grow from step to step: no pot comes to this one",
-            )
-    for (number, step), (after, next_step) in pairwise(known):
-        if after == number + 1 and step.time == next_step.time:
-            yield NestedProblem(
-                (after,), "gives the same time as the step before it: one step is enough"
-            )
-    if len(known) == len(tiers) and not any(
-        step.seconds or step.turn_time_factor for step in tiers if step
-    ):
-        yield NestedProblem(
-            (), "no step gives any time; [] is the ladder of a room without a grace"
-        )
+    valid = [(index, tier) for index, tier in enumerate(tiers) if tier is not None]
+    for index, tier in valid:
+        if index == last and tier.bound is not None:
+            reason = f"the last tier covers all remaining pots and must not set {_POT_LIMITS}"
+            yield NestedProblem((index,), reason)
+        elif index < last and tier.bound is None:
+            yield NestedProblem((index,), f"every tier except the last needs {_POT_LIMITS}")
+    bounds = [(index, tier.bound) for index, tier in valid if tier.bound is not None]
+    for (_, previous_bound), (index, (limit, is_inclusive)) in pairwise(bounds):
+        if previous_bound >= (limit, is_inclusive):
+            key = "pot_at_most_big_blinds" if is_inclusive else "pot_below_big_blinds"
+            yield NestedProblem((index, key), "must be greater than the previous tier's limit")
+    for (previous_index, previous), (index, tier) in pairwise(valid):
+        if index == previous_index + 1 and previous.time == tier.time:
+            yield NestedProblem((index,), "has the same duration as the previous tier; merge them")
+    if all(tier is not None and not any(tier.time) for tier in tiers):
+        yield NestedProblem((), "every tier is 0 seconds; use [] for no grace period")
 
 
 class Budget(Section):
-    """How much disconnection time a player has at a table, over all his turns.
+    """A limit on a player's total grace time at one table.
 
-    What a turn takes of it is from where its grace counts (`grace_starts_at`) until the turn is
-    closed, by the player or by a decision.
+    Time is charged from the start of a grace period until it expires or the turn closes, even if
+    the player has reconnected. Time while the table is paused is free.
     """
 
     seconds: PositiveSeconds
-    """What he has when it is full."""
+    """The initial and maximum size of the budget."""
 
     per: Literal["hand", "session", "table"]
-    """For what it is: new for each `hand`; for the `session`, until he leaves the seat; or for the
-    `table`, also when he leaves and takes a seat again."""
+    """When the budget resets: when the hand changes (`hand`), when the player leaves the seat
+    (`session`), or only when the table closes (`table`)."""
 
     refill_every_hands: Count | None = None
-    """Some of it comes back each time that he has played so many hands; null is never."""
+    """Refill the budget each time the player completes this many hands after using it. A
+    `hand.ended` event that arrives after 16 newer ones may not count. `null` disables refills."""
 
     refill_seconds: PositiveSeconds | None = None
-    """How much comes back then, never above `seconds`; null is all of it."""
+    """The time added by each refill. `null` restores the full budget."""
 
     @cached_property
     def capacity(self) -> int:
@@ -285,89 +264,89 @@ class Budget(Section):
 
     def remaining(self, spent: int, hands: int) -> int:
         """Return the microseconds left after spending `spent` and then playing `hands` hands."""
+        unspent = max(0, self.capacity - spent)
         if self.refill_every_hands is None:
-            return max(0, self.capacity - spent)
-        each = self.capacity if self.refill_seconds is None else from_seconds(self.refill_seconds)
-        return min(
-            self.capacity, max(0, self.capacity - spent) + hands // self.refill_every_hands * each
-        )
+            return unspent
+        refill = self.capacity if self.refill_seconds is None else from_seconds(self.refill_seconds)
+        return min(self.capacity, unspent + hands // self.refill_every_hands * refill)
 
     def hands_since_refill(self, spent: int, hands: int) -> int:
-        """Return the hands since the last refill, which go on counting when more is spent."""
+        """Return the hands that count towards the next refill, or 0 if the budget is full."""
         if self.refill_every_hands is None or self.remaining(spent, hands) == self.capacity:
             return 0
         return hands % self.refill_every_hands
 
 
 class AllInProtection(Section):
-    """Who faces a bet and is away when his time is over plays on for what he has paid for."""
+    """Treats a disconnected player as all-in for their current contribution instead of folding.
+
+    The player must face a bet and have money in the pot.
+    """
 
     uses: Count
-    """How often for each player at a table, until `protection.reset`; where the engine says
-    `protection_left`, that counts instead."""
+    """Uses per player and table, restored by `protection.reset`. The `protection_left` field of
+    `turn.started` overrides this count."""
 
     not_for_reasons: Annotated[
-        tuple[DisconnectReason, ...],
-        AfterValidator(check_unique),
-        Field(json_schema_extra={"uniqueItems": True}),
+        tuple[DisconnectReason, ...], AfterValidator(check_unique), UNIQUE_ITEMS
     ] = ()
-    """Losses that are no disconnections, by the `reason` of the `player.disconnected`.  Every
-    other loss is one, that of no reason or of one that is not known here too."""
+    """Values of `reason` in `player.disconnected` that do not qualify. A missing or unknown reason
+    always qualifies."""
 
 
 class StormRule(Section):
-    """When it is a storm (`connection.storm`) that players lose their connection, and what then.
+    """Detects a disconnect storm, in which many players disconnect at once.
 
-    Counted in each shard, of the players on turn under the policy: all of them, and those of each
-    gateway.  A turn counts until the engine closes it, decided or not: what an interruption keeps
-    undecided changes no count.
+    Each shard counts the players under this policy whose turns the engine has not closed, both in
+    total and per gateway. It publishes `connection.storm` when both thresholds are met.
     """
 
     share: Annotated[float, Field(gt=0, lt=1, allow_inf_nan=False, strict=True)] = 0.5
-    """More than this share of them."""
+    """More than this fraction of the counted players must disconnect."""
 
     within_seconds: Annotated[float, Duration(maximum=600)] = 10
-    """Lost within so many seconds."""
+    """The time window in which disconnects are counted."""
 
     at_least_players: Count = 20
-    """And at least so many: few players are no storm."""
+    """At least this many players must disconnect."""
 
     hold_seconds: Annotated[float, Duration(maximum=600, allow_zero=True)] = 0
-    """What would be decided for those who are away is held until so many seconds after the storm
-    began, once in a turn; 0 holds nothing."""
+    """Postpone decisions for disconnected players until this long after the storm starts, at most
+    once per turn. With 0, storms are only reported."""
 
 
 class Advice(Section):
-    """Advice to the backend (`seat.advice`), given once until the player acts himself again.
+    """Advises the engine, through `seat.advice`, to sit out or remove an absent player.
 
-    It counts the decisions made for him while he was away, from his last action on.
+    Each entry sets either `after_decisions` or `after_hands` and fires once. Only decisions made
+    while the player is disconnected or marked away count. An action by the player resets the
+    counts and allows the entry to fire again.
     """
 
     advise: Literal["sit_out", "vacate"]
-    """To have him sit out, or to give his seat to others."""
+    """Whether the engine should sit the player out or free the seat."""
 
     after_decisions: Count | None = None
-    """After so many decisions.  An advice has this or `after_hands`."""
+    """Publish the advice after this many decisions."""
 
     after_hands: Count | None = None
-    """After decisions in so many hands."""
+    """Publish the advice after decisions in this many hands."""
 
     when: Literal["at_once", "hand_end"] = "at_once"
-    """When the backend should follow it."""
+    """When the engine should apply the advice."""
 
     at_most_seconds: Annotated[float, Duration(maximum=DAY)] | None = None
-    """For how long he may sit out before his seat is given to others; null is not said."""
+    """With `sit_out`, how long the engine should reserve the seat. `null` sets no limit."""
 
     @model_validator(mode="after")
-    def _counts_one(self) -> Self:
-        found = []
+    def _check_exclusive_keys(self) -> Self:
+        problems = []
         if (self.after_decisions is None) == (self.after_hands is None):
-            message = "an advice has either after_decisions or after_hands, and one of them"
-            found.append(NestedProblem((), message))
+            problems.append(NestedProblem((), "set exactly one of after_decisions and after_hands"))
         if self.at_most_seconds is not None and self.advise != "sit_out":
-            found.append(NestedProblem(("at_most_seconds",), "is of sit_out alone"))
-        if found:
-            raise NestedValueError(found)
+            problems.append(NestedProblem(("at_most_seconds",), "requires `advise: sit_out`"))
+        if problems:
+            raise NestedValueError(problems)
         return self
 
     def comes_before(self, other: Advice) -> bool:
@@ -375,7 +354,7 @@ class Advice(Section):
         if self.when == "hand_end" and other.when == "at_once":
             return False
         decisions, hands = self.after_decisions, self.after_hands
-        if decisions is None:  # a hand with a decision in it has one decision at the least
+        if decisions is None:  # Any number of decisions can occur within the first hand.
             return hands is not None and (
                 hands == 1 if other.after_hands is None else hands <= other.after_hands
             )

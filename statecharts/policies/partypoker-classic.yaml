@@ -1,19 +1,21 @@
-# PartyPoker as it was: no extra time, but all-in protection. Who loses his connection while he is
-# in a pot plays on for the part of it that he has paid for, if he has protection left.
-# How often is not told; it is finite, and the room gives it back (protection.reset).
+# PartyPoker's former rules: a disconnected player with money in the pot is treated as all-in, a
+# limited number of times.
 name: partypoker-classic
 source: https://www.partypoker.es/how_to_play/using-our-poker-table/game_fairness_and_security/disconnection_and_cancellation_policy.html
-assumed: [covers_formats, covers_discards, all_in_protection.uses,
-  all_in_protection.not_for_reasons, time_bank_while_disconnected]
 
-covers_formats: [cash]           # ours: the page makes no difference
-covers_discards: []              # the page knows no game with a discard
-
-grace: []                        # none: the hand goes on at once
+# Published rules
+free_check: at_turn_end
 all_in_protection:
-  uses: 1                        # ours: the page gives no number; the engine may tell its own
-  # "designed to assess if a player has a genuine disconnection": which losses are genuine is ours.
-  # One that was closed is: a crash closes connections too. So is one for no reason that we know.
+  uses: 1  # assumed: the source gives no number
+  # Assumed: the source requires a "genuine disconnection" without defining it.
+  # A closed connection qualifies because a crash also closes the connection.
   not_for_reasons: [background, kicked]
-free_check: at_turn_end          # not protected: a check if it is free, else a fold
-time_bank_while_disconnected: never      # the page says nothing of one
+
+# Assumptions
+covers_formats: [cash]
+covers_discards: []
+grace: []
+time_bank_while_disconnected: never
+
+assumed: [covers_formats, covers_discards, grace, time_bank_while_disconnected,
+  all_in_protection.uses, all_in_protection.not_for_reasons]

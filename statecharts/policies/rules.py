@@ -1,8 +1,7 @@
-"""The rules that a decision can be answered with: their ids, and the sentence behind each.
+"""The actions and rules that decisions carry, and their explanations for players.
 
-The sources `I.i` to `D7` are paragraphs of adda52's published policy; `ours` is what its text
-leaves open and we settle (`policies/adda52.md`), or what other rooms have and it has not.  The
-sentences are true under every policy.
+Clause labels such as `I.i` refer to adda52's published policy; see `adda52.md`. The explanations
+must hold under every policy.
 """
 
 from __future__ import annotations
@@ -13,7 +12,7 @@ from enum import StrEnum
 
 
 class Action(StrEnum):
-    """What is done for the player."""
+    """An automatic action taken on a player's behalf."""
 
     CHECK = "check"
     FOLD = "fold"
@@ -24,14 +23,14 @@ class Action(StrEnum):
 
 
 class Basis(StrEnum):
-    """Whether the published text says so, or our reading of what it leaves open."""
+    """Whether a decision follows from adda52's published text or from an assumption."""
 
     TEXT = "text"
     ASSUMPTION = "ours"
 
 
 class Rule(StrEnum):
-    """The id that a decision carries."""
+    """The reason for a decision, published in its `rule` field."""
 
     CHECK_AVAILABLE = "check-available"
     NOTHING_IN_POT = "nothing-in-pot"
@@ -52,119 +51,112 @@ class Rule(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class Rationale:
-    """Why a rule holds: the policy's paragraph, and a sentence for the player."""
+    """The justification for a rule.
 
-    basis: Basis
+    Attributes:
+        source: The clause of the published policy, or `ASSUMPTION` if no clause applies.
+        sentence: An explanation addressed to the player.
+    """
+
     source: str
     sentence: str
 
+    @property
+    def basis(self) -> Basis:
+        """Whether the rule is published or assumed."""
+        return Basis.ASSUMPTION if self.source == ASSUMPTION else Basis.TEXT
+
+
+ASSUMPTION = "assumption"
 
 RATIONALES: Mapping[Rule, Rationale] = {
     Rule.CHECK_AVAILABLE: Rationale(
-        Basis.TEXT,
         "I.i",
-        "You were disconnected when your time ran out and a check was free, so you were checked.",
+        "You were disconnected when your time ran out. There was no bet to call, so you checked "
+        "automatically.",
     ),
     Rule.NOTHING_IN_POT: Rationale(
-        Basis.TEXT,
         "I.ii.A",
-        "You were disconnected when your time ran out, faced a bet and had no money in the pot "
-        "that counts for the disconnection time, so you were folded.",
+        "You were disconnected and facing a bet when your time ran out. You had no money in the "
+        "pot that qualified for a grace period, so your hand was folded.",
     ),
     Rule.GRACE_EXPIRED: Rationale(
-        Basis.TEXT,
         "I.ii.B",
-        "You were disconnected when your time ran out and faced a bet; you were still away when "
-        "the disconnection time was over, so you were folded.",
+        "You were disconnected and facing a bet when the grace period ended, so your hand was "
+        "folded.",
     ),
     Rule.TURN_TIMEOUT: Rationale(
-        Basis.ASSUMPTION,
-        "ours",
-        "You were connected and did not act before your time ran out: a check where it was free, "
-        "else a fold.",
+        ASSUMPTION,
+        "You were connected but did not act in time. The automatic action is to check if possible"
+        " and otherwise fold.",
     ),
     Rule.AWAY_BEFORE_TURN: Rationale(
-        Basis.ASSUMPTION,
-        "ours",
-        "You were away before your turn began and did not come back during it; this room gives no "
-        "disconnection time then, so you were folded.",
+        ASSUMPTION,
+        "You disconnected before your turn and did not reconnect during it. No grace period "
+        "applies in that case, so your hand was folded.",
     ),
     Rule.NO_GRACE: Rationale(
-        Basis.ASSUMPTION,
-        "ours",
-        "You were disconnected when your time ran out and faced a bet; this room gives no "
-        "disconnection time, so you were folded.",
+        ASSUMPTION,
+        "You were disconnected and facing a bet when your time ran out. This game has no grace "
+        "period, so your hand was folded.",
     ),
     Rule.CHECK_AFTER_GRACE: Rationale(
-        Basis.ASSUMPTION,
-        "ours",
-        "You were disconnected when your time ran out and still away when the disconnection time "
-        "was over; a check was free, so you were checked.",
+        ASSUMPTION,
+        "You were disconnected when the grace period ended. There was no bet to call, so you "
+        "checked automatically.",
     ),
     Rule.NO_FREE_CHECK: Rationale(
-        Basis.ASSUMPTION,
-        "ours",
-        "You were disconnected and did not come back in time; this room folds a disconnected "
-        "player also where a check is free, so you were folded.",
+        ASSUMPTION,
+        "You did not reconnect in time, so your hand was folded. In this game, that applies even "
+        "when there is no bet to call.",
     ),
     Rule.CHOSEN_CARD: Rationale(
-        Basis.TEXT,
         "D6a",
         "Your discard time ran out, so the card that you had chosen was discarded.",
     ),
     Rule.RIGHTMOST_CARD: Rationale(
-        Basis.TEXT,
         "D6b",
         "Your discard time ran out with no card chosen, so your rightmost card was discarded.",
     ),
     Rule.BRING_IN_POSTED: Rationale(
-        Basis.ASSUMPTION,
-        "ours",
-        "Your time ran out, and the bring-in was yours to post, so it was posted.",
+        ASSUMPTION,
+        "Your time ran out, so your bring-in was posted automatically.",
     ),
     Rule.STOOD_PAT: Rationale(
-        Basis.ASSUMPTION,
-        "ours",
+        ASSUMPTION,
         "Your time to draw ran out, so you kept your cards.",
     ),
     Rule.GRACE_USED_UP: Rationale(
-        Basis.ASSUMPTION,
-        "ours",
-        "You were disconnected when your time ran out and faced a bet; the disconnection time "
-        "that you had was used up, so you were folded.",
+        ASSUMPTION,
+        "You were disconnected and facing a bet when your time ran out. You had no grace time "
+        "left, so your hand was folded.",
     ),
     Rule.AWAY_STATUS: Rationale(
-        Basis.ASSUMPTION,
-        "ours",
-        "You had said that you were away, so your turn was answered at once: as the room says, "
-        "with a check where it was free, or a fold.",
+        ASSUMPTION,
+        "You were marked away, so the automatic action was taken immediately.",
     ),
     Rule.ALL_IN_PROTECTED: Rationale(
-        Basis.ASSUMPTION,
-        "ours",
-        "You were disconnected when your time was over and faced a bet; you had all-in protection "
-        "left, so you play on for the part of the pot that you have paid for.",
+        ASSUMPTION,
+        "You were disconnected and facing a bet when your time ran out. All-in protection kept "
+        "you in the hand for the part of the pot that you had matched.",
     ),
 }
 
-_BY_ACTION: Mapping[tuple[Rule, Action], str] = {
+_SENTENCES_BY_ACTION: Mapping[tuple[Rule, Action], str] = {
     (Rule.TURN_TIMEOUT, Action.CHECK): (
-        "You were connected and did not act before your time ran out; a check was free, so you "
-        "were checked."
+        "You were connected but did not act in time. There was no bet to call, so you checked "
+        "automatically."
     ),
     (Rule.TURN_TIMEOUT, Action.FOLD): (
-        "You were connected and did not act before your time ran out, so you were folded."
+        "You were connected but did not act in time, so your hand was folded."
     ),
     (Rule.AWAY_STATUS, Action.CHECK): (
-        "You had said that you were away, so your turn was answered at once; a check was free, so "
-        "you were checked."
+        "You were marked away and there was no bet to call, so you checked automatically."
     ),
-    (Rule.AWAY_STATUS, Action.FOLD): (
-        "You had said that you were away, so your turn was answered at once, with a fold."
-    ),
+    (Rule.AWAY_STATUS, Action.FOLD): ("You were marked away, so your hand was folded immediately."),
 }
 
 
 def explain_to_player(rule: Rule, action: Action) -> str:
-    """Return what a player is told of a decision: what was done, not what may be done."""
-    return _BY_ACTION.get((rule, action), RATIONALES[rule].sentence)
+    """Return an explanation of a decision that can be shown to the player."""
+    return _SENTENCES_BY_ACTION.get((rule, action), RATIONALES[rule].sentence)

@@ -1,20 +1,24 @@
-# Sportsbook.ag, ring games: 30 seconds, 60 if the pot is large, then a fold.
-# Afterwards he sits out, for ten minutes at the most.
+# Sportsbook.ag cash games: 30 seconds, or 60 in a large pot. The player is then folded and sits out
+# for up to ten minutes.
 name: sportsbook
 source: https://www.sportsbook.ag/kb/disconnection-policy
-assumed: [covers_discards, grace_eligibility, time_bank_while_disconnected]
 
-covers_formats: [cash]           # tournaments: see sportsbook-tournament
-covers_discards: []              # the page knows no game with a discard
-
+# Published rules
+covers_formats: [cash]
 grace:
-  - {pot_at_most_big_blinds: 100, seconds: 30}  # a pot of exactly 100 is not "more than 100 times"
-  - {seconds: 60}
-grace_starts_at: turn_end      # extra time, after the turn's
-grace_eligibility: any_chip            # "while involved in a pot": that any chip makes him so is ours
-buffer_seconds: 0                # the seconds begin at once
-min_seconds_after_return: 0      # back within them, he has the rest
+  - {pot_at_most_big_blinds: 100, seconds: 30}
+  - {seconds: 60}  # "more than 100 times" the big blind
+grace_starts_at: turn_end
+free_check: never  # the source mentions only folding
+advice: [{advise: sit_out, after_decisions: 1, at_most_seconds: 600}]
+
+# Assumptions
+covers_discards: []
+grace_eligibility: any_chip  # the source does not define "involved in a pot"
+buffer_seconds: 0
+time_bank_while_disconnected: if_grace_eligible
+min_seconds_after_return: 0
 max_seconds_after_return: null
-free_check: never                # it speaks of no check
-time_bank_while_disconnected: if_grace_eligible  # the page says nothing: as adda52 has it
-advice: [{advise: sit_out, after_decisions: 1, at_most_seconds: 600}]  # ten minutes
+
+assumed: [covers_discards, grace_eligibility, buffer_seconds, time_bank_while_disconnected,
+  min_seconds_after_return, max_seconds_after_return]

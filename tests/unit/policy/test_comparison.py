@@ -21,14 +21,14 @@ from statecharts.policies.policy import Policy
 from tests.support.cli import app
 from tests.support.recordings import demo_recording
 
-KNOWN = policies.load_bundled().by_name
+POLICIES = policies.load_bundled().by_name
 START = from_rfc3339("2026-03-01T20:00:00Z")
 LONGER = Policy.model_validate({"name": "longer", "grace": [{"seconds": 60}]})
 
 EventSpec = tuple[float, str, dict[str, Any]]
 
 
-def lines(*events: EventSpec) -> Iterator[bytes]:
+def encode_events(*events: EventSpec) -> Iterator[bytes]:
     """Yield a recording. Events default to turn h1-1 at seat 1."""
     hand = {"hand_id": "h1"}
     turn = {**hand, "turn_id": "h1-1"}
@@ -45,8 +45,8 @@ def lines(*events: EventSpec) -> Iterator[bytes]:
         "seat.vacated": {"player_id": "p1"},
         "gateway.reset": {},
     }  # fmt: skip
-    for number, (at, name, given) in enumerate(events):
-        data = dict(given)
+    for number, (at, name, overrides) in enumerate(events):
+        data = dict(overrides)
         seat, source = data.pop("seat", 1), data.pop("source", "/engine")
         event = {
             "specversion": "1.0",
@@ -60,12 +60,12 @@ def lines(*events: EventSpec) -> Iterator[bytes]:
         yield json.dumps(event).encode()
 
 
-def compared(
-    events: Sequence[EventSpec], one: str | Policy, other: str | Policy, acts_after: float = 3
+def run_comparison(
+    events: Sequence[EventSpec], a: str | Policy, b: str | Policy, acts_after: float = 3
 ) -> Comparison:
-    recorded, after = read_recording(lines(*events), "events"), from_seconds(acts_after)
-    found = [KNOWN[each] if isinstance(each, str) else each for each in (one, other)]
-    return compare(recorded, found[0], found[1], after)
+    recorded, after = read_recording(encode_events(*events), "events"), from_seconds(acts_after)
+    policy_a, policy_b = [POLICIES[item] if isinstance(item, str) else item for item in (a, b)]
+    return compare(recorded, policy_a, policy_b, after)
 
 
 def endings(comparison: Comparison, turn: str = "h1-1") -> list[tuple[str, float]]:
@@ -84,12 +84,12 @@ FOLDED: list[EventSpec] = [
 
 
 def test_original_policy_reproduces_the_decision() -> None:
-    one, other = endings(compared(FOLDED, "adda52", "adda52"))
-    assert one == other == ("fold, grace-expired", 38)
+    a, b = endings(run_comparison(FOLDED, "adda52", "adda52"))
+    assert a == b == ("fold, grace-expired", 38)
 
 
 def test_applied_decision_does_not_end_a_longer_grace_period() -> None:
-    comparison = compared(FOLDED, "adda52", "sportsbook")  # 30 s from the turn end on
+    comparison = run_comparison(FOLDED, "adda52", "sportsbook")  # 30 s from the end of the turn
     assert endings(comparison) == [("fold, grace-expired", 38), ("fold, grace-expired", 50)]
     assert comparison.changes() == []
     assert comparison.retimed() == [12 * SECOND]
@@ -109,35 +109,38 @@ def test_applied_decision_does_not_end_a_longer_grace_period() -> None:
     ],
 )
 def test_game_progress_does_not_end_a_longer_grace_period(progress: EventSpec) -> None:
-    comparison = compared([*FOLDED[:3], progress], "adda52", "sportsbook")
+    comparison = run_comparison([*FOLDED[:3], progress], "adda52", "sportsbook")
     assert endings(comparison) == [("fold, grace-expired", 38), ("fold, grace-expired", 50)]
 
 
 def test_player_who_reconnects_in_the_longer_grace_period_acts() -> None:
     events = [*FOLDED, (40, "hand.ended", {}), (45, "player.connected", {"session_id": "s2"})]
-    comparison = compared(events, "adda52", "sportsbook")
+    comparison = run_comparison(events, "adda52", "sportsbook")
     assert endings(comparison) == [("fold, grace-expired", 38), ("player acted", 48)]
     [[changed]] = comparison.changes()
-    assert (changed.delay, changed.causes) == (10 * SECOND, ("Extra time",))
+    assert (changed.delay, changed.causes) == (10 * SECOND, ("Grace period",))
 
 
 def test_action_exactly_at_the_deadline_counts() -> None:
     events = [*FOLDED, (45, "player.connected", {"session_id": "s2"})]
-    assert endings(compared(events, "adda52", "sportsbook", 5))[1] == ("player acted", 50)
-    assert endings(compared(events, "adda52", "sportsbook", 5.001))[1] == ("fold, turn-timeout", 50)
+    assert endings(run_comparison(events, "adda52", "sportsbook", 5))[1] == ("player acted", 50)
+    assert endings(run_comparison(events, "adda52", "sportsbook", 5.001))[1] == (
+        "fold, turn-timeout",
+        50,
+    )
 
 
 def test_second_disconnect_cancels_the_assumed_action() -> None:
-    back = (45, "player.connected", {"session_id": "s2"})
-    gone = (47, "player.disconnected", {"session_id": "s2"})
-    assert endings(compared([*FOLDED, back, gone], "adda52", "sportsbook"))[1] == (
+    reconnect = (45, "player.connected", {"session_id": "s2"})
+    disconnect = (47, "player.disconnected", {"session_id": "s2"})
+    assert endings(run_comparison([*FOLDED, reconnect, disconnect], "adda52", "sportsbook"))[1] == (
         "fold, grace-expired", 50,
     )  # fmt: skip
 
 
 def test_player_who_had_time_to_act_is_not_assumed_to_act() -> None:
     events = [*FOLDED[:3], (30, "player.connected", {"session_id": "s2"}), FOLDED[3]]
-    assert endings(compared(events, "adda52", "sportsbook")) == [
+    assert endings(run_comparison(events, "adda52", "sportsbook")) == [
         ("fold, turn-timeout", 38),
         ("fold, turn-timeout", 50),
     ]
@@ -145,7 +148,7 @@ def test_player_who_had_time_to_act_is_not_assumed_to_act() -> None:
 
 def test_player_who_reconnects_just_before_the_decision_acts() -> None:
     events = [*FOLDED[:3], (37, "player.connected", {"session_id": "s2"}), FOLDED[3]]
-    assert endings(compared(events, "adda52", "sportsbook"))[1] == ("player acted", 40)
+    assert endings(run_comparison(events, "adda52", "sportsbook"))[1] == ("player acted", 40)
 
 
 def test_detached_turn_receives_gateway_resets() -> None:
@@ -154,7 +157,7 @@ def test_detached_turn_receives_gateway_resets() -> None:
         (45, "player.connected", {"session_id": "s2"}),
         (46, "gateway.reset", {"gateway": "/gateway"}),
     ]
-    assert endings(compared(events, "adda52", "sportsbook"))[1] == ("fold, grace-expired", 50)
+    assert endings(run_comparison(events, "adda52", "sportsbook"))[1] == ("fold, grace-expired", 50)
 
 
 def test_recorded_action_counts_only_before_the_decision() -> None:
@@ -163,18 +166,18 @@ def test_recorded_action_counts_only_before_the_decision() -> None:
         (40, "player.connected", {"session_id": "s2"}),
         (44, "turn.acted", {"by": "player", "action": "call"}),
     ]
-    assert endings(compared(events, "adda52", "sportsbook")) == [
+    assert endings(run_comparison(events, "adda52", "sportsbook")) == [
         ("fold, grace-expired", 38),
         ("player acted", 44),
     ]
-    assert endings(compared(events, "sportsbook", "adda52")) == [
+    assert endings(run_comparison(events, "sportsbook", "adda52")) == [
         ("player acted", 44),
         ("fold, grace-expired", 38),
     ]
 
 
 def test_open_turn_finishes_after_the_recording_ends() -> None:
-    assert endings(compared(FOLDED[:3], "adda52", LONGER)) == [
+    assert endings(run_comparison(FOLDED[:3], "adda52", LONGER)) == [
         ("fold, grace-expired", 38),
         ("fold, grace-expired", 83),
     ]
@@ -183,7 +186,8 @@ def test_open_turn_finishes_after_the_recording_ends() -> None:
 def test_vacating_the_seat_cancels_the_turn() -> None:
     events: list[EventSpec] = [*FOLDED[:3], (10, "seat.vacated", {})]
     assert (
-        endings(compared(events, "adda52", "sportsbook")) == [("cancelled (seat.vacated)", 10)] * 2
+        endings(run_comparison(events, "adda52", "sportsbook"))
+        == [("cancelled (seat.vacated)", 10)] * 2
     )
 
 
@@ -192,7 +196,7 @@ def test_connected_timeout_can_be_left_to_the_engine() -> None:
         {"name": "lenient", "grace": [{"seconds": 15}], "on_connected_timeout": "engine"}
     )
     events: list[EventSpec] = [*FOLDED[:2], (60, "turn.acted", {"by": "engine"})]
-    comparison = compared(events, "adda52", lenient)
+    comparison = run_comparison(events, "adda52", lenient)
     assert endings(comparison) == [("fold, turn-timeout", 23), ("left to the engine", 23)]
 
 
@@ -202,26 +206,26 @@ def test_waiting_counts_only_turns_covered_by_both_policies() -> None:
         (60, "turn.started", {"turn_id": "h1-2", "format": "tournament"}),
     ]
     for names in (("adda52", "relax"), ("relax", "adda52")):  # relax covers both
-        comparison = compared(tournament, *names)
+        comparison = run_comparison(tournament, *names)
         assert ("not covered (format)", 60) in endings(comparison, "h1-2")
         waited = comparison.waiting_per_hand()
         expected = {"adda52": [18 * SECOND], "relax": [20 * SECOND]}
         assert [waited["a"], waited["b"]] == [expected[name] for name in names]
 
 
-def test_duplicate_and_refused_starts_are_not_turns() -> None:
+def test_duplicate_and_rejected_starts_are_not_turns() -> None:
     no_chips: EventSpec = (6, "turn.started", {"turn_id": "h1-2", "seat": 2, "stack": 0})
-    comparison = compared([*FOLDED[:2], *FOLDED[1:3], no_chips, FOLDED[3]], "adda52", "relax")
+    comparison = run_comparison([*FOLDED[:2], *FOLDED[1:3], no_chips, FOLDED[3]], "adda52", "relax")
     assert [item.turn.key for item in comparison.turns] == [("t1", "h1-1")]
-    assert [line for line, _ in comparison.refused] == [5]
+    assert [line for line, _ in comparison.rejected] == [5]
 
 
 def test_format_can_be_overridden() -> None:
-    recorded = read_recording(lines(*FOLDED), "events", "tournament")
+    recorded = read_recording(encode_events(*FOLDED), "events", "tournament")
     assert {
-        one.event.data.model_dump()["format"]
-        for one in recorded
-        if one.event.name == "turn.started"
+        item.event.data.model_dump()["format"]
+        for item in recorded
+        if item.event.name == "turn.started"
     } == {"tournament"}
 
 
@@ -244,13 +248,15 @@ def test_change_that_needs_two_differences_has_both_as_causes() -> None:
     b = Policy.model_validate(
         {"name": "b", "grace": [{"seconds": 25}], "buffer_seconds": 13, "free_check": "never"}
     )
-    [turn] = compared([*FOLDED, (50, "player.connected", {"session_id": "s2"})], a, b, 0).turns
-    assert turn.causes == ("Extra time", "Buffer")
+    [turn] = run_comparison(
+        [*FOLDED, (50, "player.connected", {"session_id": "s2"})], a, b, 0
+    ).turns
+    assert turn.causes == ("Grace period", "Buffer")
 
 
 def test_replay_of_the_demo_agrees_with_simulate() -> None:
     events = demo_recording().splitlines()
-    result = replay(read_recording(events, "demo"), KNOWN["adda52"], 5 * SECOND)
+    result = replay(read_recording(events, "demo"), POLICIES["adda52"], 5 * SECOND)
     replayed = {
         key: (outcome.action, outcome.rule, at)
         for key, (outcome, at) in result.endings.items()
@@ -264,10 +270,12 @@ def test_replay_of_the_demo_agrees_with_simulate() -> None:
     }
 
 
-@pytest.mark.parametrize("name", KNOWN)
+@pytest.mark.parametrize("name", POLICIES)
 def test_every_demo_turn_ends_under_every_policy(name: str) -> None:
-    recording = read_recording(demo_recording().splitlines(), "demo", KNOWN[name].covers_formats[0])
-    result = replay(recording, KNOWN[name], 5 * SECOND)
+    recording = read_recording(
+        demo_recording().splitlines(), "demo", POLICIES[name].covers_formats[0]
+    )
+    result = replay(recording, POLICIES[name], 5 * SECOND)
     assert result.endings.keys() == result.turns.keys()
 
 
@@ -300,7 +308,7 @@ def test_json_report_of_the_demo_is_consistent(tmp_path: Path) -> None:
     ],
 )
 def test_text_report(arguments: list[str], expected: str, examples: int) -> None:
-    stdin = b"\n".join(lines(*FOLDED, (45, "player.connected", {"session_id": "s2"})))
+    stdin = b"\n".join(encode_events(*FOLDED, (45, "player.connected", {"session_id": "s2"})))
     result = invoke("adda52", *arguments, "--events", "-", stdin=stdin)
     assert (result.exit_code, result.stdout.count("turn h1-1")) == (0, examples)
     assert expected in result.stdout
@@ -309,7 +317,7 @@ def test_text_report(arguments: list[str], expected: str, examples: int) -> None
 @pytest.mark.parametrize(
     ("arguments", "reason"),
     [
-        (["nobody", "--events", "-"], "nobody: "),
+        (["unknown", "--events", "-"], "unknown: "),
         (["relax", "--events", "missing"], "missing: cannot be read"),
         (["relax", "--events", "-"], "-:2: malformed"),
         (["relax", "--events", "-", "--acts-after", "nan"], "acts-after"),

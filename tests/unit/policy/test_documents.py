@@ -1,4 +1,4 @@
-"""What a policy file may be at all, how its values are written, and that every fault is told."""
+"""Reading policy files: size limits, YAML features and value errors."""
 
 from __future__ import annotations
 
@@ -8,104 +8,106 @@ from pathlib import Path
 import pytest
 
 from actors import policy as policies
-from actors.policy import PolicyError, documents, registry, scenarios, validation
+from actors.policy import PolicyError, registry, scenarios, validation
 from actors.policy.scenarios import ScenarioError
 from statecharts.policies.policy import Policy
 
-BOMB = (
-    "a: &a [x, x, x, x, x, x, x, x, x]\nb: &b [*a, *a, *a, *a, *a, *a, *a, *a, *a]\n"
-    + "".join(
-        f"{name}: &{name} [{', '.join([f'*{before}'] * 9)}]\n"
-        for before, name in zip("bcdefgh", "cdefghi", strict=True)
+
+def nest_aliases(template: str, levels: int) -> str:
+    """Return YAML in which each level is `template`, with `@` an alias of the previous level."""
+    return "x-0: &a0 {key: value}\n" + "".join(
+        f"x-{level + 1}: &a{level + 1} {template.replace('@', f'*a{level}')}\n"
+        for level in range(levels)
     )
-    + "scenarios: [*i]\nname: x\ngrace: *i\n"
-)
 
 
-def told(text: str) -> list[tuple[int, str, str]]:
-    policy, faults = validation.validate_text(text)
+def find_problems(text: str) -> list[tuple[int, str, str]]:
+    policy, problems = validation.validate_text(text)
     assert policy is None
-    return [(fault.line, fault.key, fault.reason) for fault in faults]
+    return [(problem.line, problem.key, problem.reason) for problem in problems]
 
 
-# -- What is read
-
-
-def test_a_pipe_is_no_file_and_nobody_waits_for_it(tmp_path: Path) -> None:
+def test_pipe_is_rejected_without_blocking(tmp_path: Path) -> None:
     pipe = tmp_path / "pipe.yaml"
     os.mkfifo(pipe)
-    reason = f"{pipe}: cannot be read: it is a pipe, a socket or a device, and no file"
+    reason = f"{pipe}: cannot be read: not a regular file"
     assert [*map(str, registry.read_file(pipe)[1])] == [reason]
-    with pytest.raises(ScenarioError, match="a pipe, a socket or a device"):
+    with pytest.raises(ScenarioError, match="not a regular file"):
         scenarios.load(pipe)
-    with pytest.raises(PolicyError, match="a pipe, a socket or a device"):
+    with pytest.raises(PolicyError, match="not a regular file"):
         policies.load_for_service(str(pipe))
 
 
-def test_a_folder_is_no_file(tmp_path: Path) -> None:
-    reason = f"{tmp_path}: cannot be read: it is a folder, and no file"
+def test_folder_is_rejected(tmp_path: Path) -> None:
+    reason = f"{tmp_path}: cannot be read: it is a folder"
     assert [*map(str, registry.read_file(tmp_path)[1])] == [reason]
     with pytest.raises(ScenarioError, match="it is a folder"):
         scenarios.load(tmp_path)
 
 
-def test_a_file_has_at_most_256_kib(tmp_path: Path) -> None:
+def test_file_size_limits(tmp_path: Path) -> None:
     file = tmp_path / "long.yaml"
     text = "name: long\ngrace: []\n"
-    file.write_text(text + "#" * (documents.MAX_BYTES - len(text)))
+    file.write_text(text + "#" * (validation.MAX_POLICY_SIZE - len(text)))
     assert registry.read_file(file)[1] == ()
-    file.write_text(text + "#" * (documents.MAX_BYTES - len(text) + 1))
+    file.write_text(text + "#" * (validation.MAX_POLICY_SIZE - len(text) + 1))
     assert [*map(str, registry.read_file(file)[1])] == [
-        f"{file}: is larger than 256 KiB, and so not read"
+        f"{file}: exceeds the size limit of 256 KiB"
     ]
-    with pytest.raises(ScenarioError, match="larger than 256 KiB"):
+    os.truncate(file, scenarios.MAX_SCENARIO_FILE_SIZE + 1)
+    with pytest.raises(ScenarioError, match="8192 KiB"):
         scenarios.load(file)
 
 
-def test_a_path_that_cannot_be_one_is_a_fault() -> None:
-    [fault] = registry.read_file(Path("a\0b"))[1]
-    assert "cannot be read: " in fault.reason
-
-
-def test_a_short_text_that_stands_for_a_huge_one_is_refused_at_once(tmp_path: Path) -> None:
-    file = tmp_path / "bomb.yaml"
-    file.write_text(BOMB)
-    [fault] = registry.read_file(file)[1]
-    assert (fault.line, fault.reason) == (
-        1,
-        "anchors and aliases (&a) are not taken here: write it out",
-    )
-    with pytest.raises(ScenarioError, match=r"bomb\.yaml:1: .*anchors and aliases"):
-        scenarios.load(file)
-    assert registry.read_folder(tmp_path).problems == (fault,)
-
-
-def test_merged_keys_are_refused_with_their_line() -> None:
-    assert told("name: x\ngrace: []\n<<: {buffer_seconds: 0}\n") == [
-        (3, "policy", "merge keys (<<) are not taken here: write the keys out")
-    ]
-
-
-def test_of_very_many_faults_the_first_hundred_are_told_and_how_many_more_there_are() -> None:
-    faults = told("name: x\ngrace: []\n" + "".join(f"key{n}: 1\n" for n in range(5000)))
-    assert len(faults) == 100
-    assert faults[-1][2] == "and 4900 more faults"
-
-
-# -- How values are written
+def test_path_with_nul_is_rejected() -> None:
+    [problem] = registry.read_file(Path("a\0b"))[1]
+    assert "cannot be read: " in problem.reason
 
 
 @pytest.mark.parametrize(
-    ("written", "read"), [("1:30", "90"), ("010", "8"), ("0x10", "16"), ("1_0", "10"), ("+5", "5")]
+    ("text", "hint"),
+    [
+        pytest.param(nest_aliases("[@, @, @, @]", 20), "size limit", id="exponential-list"),
+        pytest.param(nest_aliases("{<<: [@, @, @, @]}", 20), "size limit", id="exponential-merge"),
+        pytest.param(f"- &a {'x' * 10_000}\n" + "- *a\n" * 1000, "size limit", id="long-string"),
+        pytest.param(nest_aliases("[@]", 100), "too deeply", id="deep-aliases"),
+        pytest.param("[" * 100_000, "too deeply", id="deep-lists"),
+        pytest.param("grace: &a [*a]", "circular", id="circular-list"),
+        pytest.param("&a {<<: *a}", "circular", id="circular-merge"),
+        pytest.param("grace: *a", "undefined", id="undefined-alias"),
+    ],
 )
-def test_a_number_that_is_no_plain_decimal_is_told_as_written_and_as_read(
-    written: str, read: str
-) -> None:
-    assert told(f"name: x\ngrace:\n  - {{seconds: {written}}}\n") == [
+def test_unsafe_yaml_is_rejected(tmp_path: Path, text: str, hint: str) -> None:
+    file = tmp_path / "unsafe.yaml"
+    file.write_text(text)
+    [problem] = registry.read_folder(tmp_path).problems
+    assert hint in problem.reason
+    with pytest.raises(ScenarioError, match=hint):
+        scenarios.load(file)
+
+
+def test_errors_point_to_merged_and_overriding_keys() -> None:
+    problems = find_problems(
+        "name: x\ngrace: []\n<<: {free_check: never, colour: red}\nfree_check: 1\n"
+    )
+    assert [(line, key) for line, key, _ in problems] == [(3, "colour"), (4, "free_check")]
+
+
+def test_reported_errors_are_capped() -> None:
+    problems = find_problems("name: x\ngrace: []\n" + "".join(f"key{n}: 1\n" for n in range(5000)))
+    assert len(problems) == 100
+    assert "4900 more" in problems[-1][2]
+
+
+@pytest.mark.parametrize(
+    ("text", "value"), [("1:30", "90"), ("010", "8"), ("0x10", "16"), ("1_0", "10"), ("+5", "5")]
+)
+def test_non_decimal_number_is_rejected(text: str, value: str) -> None:
+    assert find_problems(f"name: x\ngrace:\n  - {{seconds: {text}}}\n") == [
         (
             3,
-            "grace, number 1, seconds",
-            f"is written {written}, which YAML reads as {read}: write a plain decimal number",
+            "grace[0].seconds",
+            f"YAML reads {text} as {value}; write a plain decimal number",
         )
     ]
 
@@ -115,65 +117,62 @@ def test_a_number_that_is_no_plain_decimal_is_told_as_written_and_as_read(
     [
         (
             "max_seconds_after_return: 15000",
-            (
-                "must be a number from 0.001 to 3600; 15000 looks like milliseconds, which are 15 "
-                "seconds"
-            ),
+            "for 15000 milliseconds, write 15",
         ),
         (
             "buffer_seconds: 3000",
-            (
-                "must be 0, or a number from 0.001 to 60; 3000 looks like milliseconds, which are "
-                "3 seconds"
-            ),
+            "for 3000 milliseconds, write 3",
         ),
         ("buffer_seconds: 0.0000001", "must be 0, or a number from 0.001 to 60"),
         ("buffer_seconds: -3", "must be 0, or a number from 0.001 to 60"),
         ("grace_uses_per_hand: 0", "must be a whole number from 1 to 10000"),
         ("covers_bring_ins: 1", "must be true or false"),
         ('source: "two\\nlines"', "must be one line of text, without control characters"),
-        ("assumed: [name]", "must be a key of the file, or a part of one such as storm.share"),
+        ("assumed: [name]", "must be a key"),
         (
             "assumed: [free_check]",
-            "free_check does not stand in the file, and so is assumed anyway: leave it out",
+            "free_check is not set",
         ),
         (
             "assumed: [budget.per]",
-            "budget.per does not stand in the file, and so is assumed anyway: leave it out",
+            "budget.per is not set",
         ),
     ],
 )
-def test_a_value_that_cannot_be_is_refused_with_what_can(line: str, reason: str) -> None:
-    [(number, key, why)] = told(f"name: x\ngrace: [{{seconds: 20}}]\n{line}\n")
-    assert (number, key.partition(",")[0], why) == (3, line.partition(":")[0], reason)
+def test_invalid_value_is_rejected(line: str, reason: str) -> None:
+    [(number, key, message)] = find_problems(f"name: x\ngrace: [{{seconds: 20}}]\n{line}\n")
+    assert (number, key.partition("[")[0]) == (3, line.partition(":")[0])
+    assert reason in message
 
 
 @pytest.mark.parametrize(
     ("line", "key"),
     [
-        ("covers_formats: [cash, cash]", "covers_formats, number 2"),
-        ("covers_discards: [Crazy Pineapple, crazy_pineapple]", "covers_discards, number 2"),
+        ("covers_formats: [cash, cash]", "covers_formats[1]"),
+        ("covers_discards: [Crazy Pineapple, crazy_pineapple]", "covers_discards[1]"),
         (
             "all_in_protection: {uses: 1, not_for_reasons: [kicked, closed, kicked]}",
-            "all_in_protection, not_for_reasons, number 3",
+            "all_in_protection.not_for_reasons[2]",
         ),
-        ("assumed: [grace, grace]", "assumed, number 2"),
+        ("assumed: [grace, grace]", "assumed[1]"),
     ],
 )
-def test_nothing_stands_in_a_list_twice(line: str, key: str) -> None:
-    [(number, told_key, reason)] = told(f"name: x\ngrace: [{{seconds: 20}}]\n{line}\n")
-    assert (number, told_key) == (3, key)
-    assert reason.endswith("stands there already")
+def test_duplicate_list_entry_is_rejected(line: str, key: str) -> None:
+    [(number, actual_key, reason)] = find_problems(f"name: x\ngrace: [{{seconds: 20}}]\n{line}\n")
+    assert (number, actual_key) == (3, key)
+    assert "duplicate" in reason
 
 
-def test_a_key_that_is_no_word_is_told_with_its_line() -> None:
-    assert told("name: x\ngrace: []\n5: x\n") == [(3, "5", "a key is a word, and this is none")]
-    [(line, key, _)] = told("name: x\ngrace: []\nstorm:\n  on: 1\n")
-    assert (line, key) == (4, "storm, on")
+def test_non_string_key_is_rejected() -> None:
+    assert find_problems("name: x\ngrace: []\n5: x\n") == [
+        (3, "5", "unknown key; keys must be strings")
+    ]
+    [(line, key, _)] = find_problems("name: x\ngrace: []\nstorm:\n  on: 1\n")
+    assert (line, key) == (4, "storm.on")
 
 
-def test_everything_is_a_fault_of_its_line() -> None:
-    faults = told(
+def test_independent_errors_are_reported_together() -> None:
+    problems = find_problems(
         "name: x\n"
         "grace:\n"
         "  - {pot_below_big_blinds: 10, seconds: 5, turn_time_factor: 2}\n"
@@ -189,23 +188,22 @@ def test_everything_is_a_fault_of_its_line() -> None:
         "  refill_every_hands: 3\n"
         "grace_starts_at: disconnect\n"
     )
-    assert [(line, key) for line, key, _ in faults] == [
-        (3, "grace, number 1"),
-        (5, "grace, number 3, pot_below_big_blinds"),
-        (6, "grace, number 4"),
+    assert [(line, key) for line, key, _ in problems] == [
+        (3, "grace[0]"),
+        (5, "grace[2].pot_below_big_blinds"),
+        (6, "grace[3]"),
         (7, "buffer_seconds"),
         (8, "min_seconds_after_return"),
         (9, "max_seconds_after_return"),
-        (13, "budget, refill_every_hands"),
+        (13, "budget.refill_every_hands"),
     ]
 
 
-def test_without_a_grace_what_contradicts_itself_is_told_too() -> None:
-    faults = told("name: x\nmin_seconds_after_return: 20\nmax_seconds_after_return: 10\n")
-    assert [key for _, key, _ in faults] == ["grace", "max_seconds_after_return"]
-
-
-# -- Keys that would have no effect
+def test_conflicts_are_reported_when_grace_is_missing() -> None:
+    problems = find_problems(
+        "name: x\nmin_seconds_after_return: 20\nmax_seconds_after_return: 10\n"
+    )
+    assert [key for _, key, _ in problems] == ["grace", "max_seconds_after_return"]
 
 
 SIT_OUT = "{advise: sit_out, after_decisions: 2}"
@@ -215,14 +213,14 @@ SIT_OUT = "{advise: sit_out, after_decisions: 2}"
     ("line", "key"),
     [
         ("max_seconds_after_return: 18", "max_seconds_after_return"),
-        (f"advice: [{SIT_OUT}, {{advise: sit_out, after_decisions: 3}}]", "advice, number 2"),
-        (f"advice: [{{advise: sit_out, after_hands: 2}}, {SIT_OUT}]", "advice, number 1"),
-        (f"advice: [{SIT_OUT}, {{advise: vacate, after_decisions: 1}}]", "advice, number 1"),
+        (f"advice: [{SIT_OUT}, {{advise: sit_out, after_decisions: 3}}]", "advice[1]"),
+        (f"advice: [{{advise: sit_out, after_hands: 2}}, {SIT_OUT}]", "advice[0]"),
+        (f"advice: [{SIT_OUT}, {{advise: vacate, after_decisions: 1}}]", "advice[0]"),
     ],
 )
-def test_what_can_have_no_effect_is_refused(line: str, key: str) -> None:
-    [(number, told_key, reason)] = told(f"name: x\ngrace: [{{seconds: 15}}]\n{line}\n")
-    assert (number, told_key) == (3, key)
+def test_ineffective_setting_is_rejected(line: str, key: str) -> None:
+    [(number, actual_key, reason)] = find_problems(f"name: x\ngrace: [{{seconds: 15}}]\n{line}\n")
+    assert (number, actual_key) == (3, key)
     assert reason.startswith("has no effect")
 
 
@@ -239,22 +237,19 @@ def test_what_can_have_no_effect_is_refused(line: str, key: str) -> None:
         "min_seconds_after_return: 30\nmax_seconds_after_return: 30",
     ],
 )
-def test_what_may_have_an_effect_is_not(line: str) -> None:
-    policy, faults = validation.validate_text(f"name: x\ngrace: [{{seconds: 15}}]\n{line}\n")
-    assert faults == ()
+def test_effective_setting_is_accepted(line: str) -> None:
+    policy, problems = validation.validate_text(f"name: x\ngrace: [{{seconds: 15}}]\n{line}\n")
+    assert problems == ()
     assert policy is not None
 
 
-def test_two_steps_that_give_the_same_are_one() -> None:
-    assert told(
+def test_equal_adjacent_tiers_are_rejected() -> None:
+    assert find_problems(
         "name: x\ngrace:\n  - {pot_below_big_blinds: 5, seconds: 15}\n  - {seconds: 15}\n"
-    ) == [(4, "grace, number 2", "gives the same time as the step before it: one step is enough")]
+    ) == [(4, "grace[1]", "has the same duration as the previous tier; merge them")]
 
 
-# -- What is kept
-
-
-def test_a_policy_that_a_journal_has_kept_is_read_whatever_files_may_say_since() -> None:
+def test_journaled_policy_skips_strict_checks() -> None:
     keys: dict[str, object] = {
         "name": "old",
         "grace": [{"pot_below_big_blinds": 5, "seconds": 7200}, {"seconds": 7200}],
@@ -268,7 +263,7 @@ def test_a_policy_that_a_journal_has_kept_is_read_whatever_files_may_say_since()
         Policy.model_validate(keys)
 
 
-def test_what_is_assumed_changes_no_digest() -> None:
+def test_assumed_does_not_affect_the_digest() -> None:
     text = "name: x\ngrace: [{seconds: 20}]\n"
     plain, marked = (
         validation.validate_text(text + more)[0] for more in ("", "assumed: [grace]\n")

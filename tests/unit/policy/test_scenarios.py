@@ -13,33 +13,33 @@ from statecharts.policies.policy import Policies
 
 BUNDLED = Path(statecharts.__file__).parent / "policies" / "scenarios"
 CASES = [
-    pytest.param(known, case, id=f"{file.stem}: {case.name}")
+    pytest.param(policies, case, id=f"{file.stem}: {case.name}")
     for file in sorted(BUNDLED.glob("*.yaml"))
-    for known, cases in [scenarios.load(file)]
+    for policies, cases in [scenarios.load(file)]
     for case in cases
 ]
 
 
-@pytest.mark.parametrize(("known", "case"), CASES)
-def test_all_comes_as_expected(known: Policies, case: Scenario) -> None:
-    assert scenarios.run_scenario(case, known) == []
+@pytest.mark.parametrize(("policies", "case"), CASES)
+def test_bundled_scenario_passes(policies: Policies, case: Scenario) -> None:
+    assert scenarios.run_scenario(case, policies) == []
 
 
-ONE = """
+TEMPLATE = """
 scenarios:
-  - name: silent
+  - name: connected timeout
     events: [[0, turn.started, {{to_call: 0, contributed: 50, pots: [150], time_bank_seconds: 5}}]]
     {}
 """
 
 
 @pytest.mark.parametrize(
-    "wrong",
+    "expectation",
     [
         "decisions: []",
         "decisions: [[24, check, {rule: turn-timeout}]]",
         "decisions: [[25, fold, {rule: turn-timeout}]]",
-        "decisions: [[25, check, {rule: check-available}]]",
+        "decisions: [[25, check, {rule: check-policies}]]",
         "decisions: [[25, check, {turn_id: another}]]",
         "decisions: [[25, check, {colour: red}]]",
         "decisions: [[25, check], [26, check]]",
@@ -52,39 +52,39 @@ scenarios:
         "time_bank_used: [[25, 4]]",
     ],
 )
-def test_a_wrong_expectation_fails(tmp_path: Path, wrong: str) -> None:
+def test_wrong_expectation_fails(tmp_path: Path, expectation: str) -> None:
     file = tmp_path / "one.yaml"
-    file.write_text(ONE.format(wrong))
-    known, [case] = scenarios.load(file)
-    assert [difference.kind for difference in scenarios.run_scenario(case, known)] == [
-        wrong.partition(":")[0]
+    file.write_text(TEMPLATE.format(expectation))
+    policies, [case] = scenarios.load(file)
+    assert [mismatch.kind for mismatch in scenarios.run_scenario(case, policies)] == [
+        expectation.partition(":")[0]
     ]
 
 
 @pytest.mark.parametrize(
-    "right",
+    "expectation",
     [
         "decisions: [[25, check]]",
         "decisions: [[25.0, check, {rule: turn-timeout, seat: 1, table: t1, turn_id: h1-1}]]",
         "states: [[0, acting], [20, time_bank, 25], [25, auto_action, null]]",
         "states: [[0, acting, 20], [20, time_bank], [25, auto_action, {seat: 1, table: t1}]]",
-        "{uncovered: [], refused: [], time_bank_used: [[25, 5]]}",
+        "uncovered: []\n    refused: []\n    time_bank_used: [[25, 5]]",
     ],
 )
-def test_a_right_expectation_passes(tmp_path: Path, right: str) -> None:
+def test_correct_expectation_passes(tmp_path: Path, expectation: str) -> None:
     file = tmp_path / "one.yaml"
-    file.write_text(ONE.format(right if right[0] != "{" else right[1:-1].replace("], ", "]\n    ")))
-    known, [case] = scenarios.load(file)
-    assert scenarios.run_scenario(case, known) == []
+    file.write_text(TEMPLATE.format(expectation))
+    policies, [case] = scenarios.load(file)
+    assert scenarios.run_scenario(case, policies) == []
 
 
 @pytest.mark.parametrize(
-    ("text", "told"),
+    ("text", "hint"),
     [
-        ("scenarios: [", "cannot be read"),
+        ("scenarios: [", "invalid YAML"),
         ("- 1", "file: must be an object"),
         ("scenarios: []", "scenarios"),
-        ("scenarios: [{name: x, events: [[0, turn.started, {}]]}]", "expects nothing"),
+        ("scenarios: [{name: x, events: [[0, turn.started, {}]]}]", "no expectations"),
         ("scenarios: [{name: x, events: [[0]], decisions: []}]", "events.0"),
         ("scenarios: [{name: x, events: [], decisions: [], colour: red}]", "colour"),
         (
@@ -93,42 +93,39 @@ def test_a_right_expectation_passes(tmp_path: Path, right: str) -> None:
         ),
         (
             "scenarios: [{name: x, events: [[0, turn.started, {arrives: .nan}]], decisions: []}]",
-            "a number of seconds since the start",
+            "arrives",
         ),
         (
             "scenarios: [{name: x, events: [[0, turn.started, {a: 2026-01-01}]], decisions: []}]",
-            "a date needs quotes",
+            "quotes",
         ),
         (
             "scenarios:\n- name: x\n  events: []\n  decisions: []\n  decisions: [[1, fold]]\n",
-            ":5: decisions: stands in line 4 already",
+            ":5: decisions: duplicate key",
         ),
-        ("scenarios: " + "[" * 5000, "nested too deeply"),
+        ("scenarios: [{name: x, events: [], decisions: [[]]}]", "decisions.0"),
+        ("polcy: relax\nscenarios: [{name: x, events: [], decisions: []}]", "polcy"),
     ],
 )
-def test_a_file_that_cannot_be_played_is_named_with_the_reason(
-    tmp_path: Path, text: str, told: str
-) -> None:
+def test_invalid_file_is_rejected(tmp_path: Path, text: str, hint: str) -> None:
     file = tmp_path / "broken.yaml"
     file.write_text(text)
     with pytest.raises(ScenarioError, match=r"broken\.yaml") as error:
         scenarios.load(file)
-    assert told in str(error.value)
+    assert hint in str(error.value)
 
 
-def test_a_policy_in_the_file_that_cannot_be_is_told_with_its_line(tmp_path: Path) -> None:
+def test_inline_policy_error_has_its_line(tmp_path: Path) -> None:
     file = tmp_path / "case.yaml"
     file.write_text(
         "policy:\n  name: x\n  grace: [{seconds: soon}]\n"
         "scenarios: [{name: x, events: [], decisions: []}]\n"
     )
-    with pytest.raises(
-        PolicyError, match=r"case\.yaml:3: grace, number 1, seconds: must be 0, or a"
-    ):
+    with pytest.raises(PolicyError, match=r"case\.yaml:3: grace\[0\]\.seconds"):
         scenarios.load(file)
 
 
-def test_a_policy_may_stand_in_the_file_or_beside_it(tmp_path: Path) -> None:
+def test_policy_can_be_inline_or_a_relative_path(tmp_path: Path) -> None:
     policy = "{name: quick, buffer_seconds: 1, grace: [{seconds: 2}]}"
     (tmp_path / "quick.yaml").write_text(policy)
     for number, reference in enumerate((policy, "quick.yaml")):
@@ -142,5 +139,31 @@ def test_a_policy_may_stand_in_the_file_or_beside_it(tmp_path: Path) -> None:
             "      - [5, player.disconnected, {}]\n"
             "    decisions: [[23, fold, {rule: grace-expired}]]\n"
         )
-        known, [case] = scenarios.load(file)
-        assert scenarios.run_scenario(case, known) == []
+        policies, [case] = scenarios.load(file)
+        assert scenarios.run_scenario(case, policies) == []
+
+
+def test_anchors_and_merge_keys(tmp_path: Path) -> None:
+    file = tmp_path / "anchors.yaml"
+    file.write_text("""
+x-bet: &bet {to_call: 100, contributed: 50, pots: [450]}
+scenarios:
+  - &small
+    name: small pot
+    events: [[0, turn.started, *bet], &drop [5, player.disconnected, {arrives: 6}]]
+    decisions: [[38, fold]]
+  - {<<: *small, name: copy}
+  - name: large pot
+    events: [[0, turn.started, {<<: *bet, pots: [600]}], *drop]
+    decisions: [[48, fold]]
+""")
+    policies, cases = scenarios.load(file)
+    results = {case.name: scenarios.run_scenario(case, policies) for case in cases}
+    assert results == {"small pot": [], "copy": [], "large pot": []}
+
+
+def test_file_of_several_megabytes_loads(tmp_path: Path) -> None:
+    file = tmp_path / "large.yaml"
+    scenario = f"- {{name: {'x' * 50_000}, events: [], decisions: []}}\n"
+    file.write_text("scenarios:\n" + scenario * 100)
+    assert len(scenarios.load(file)[1]) == 100

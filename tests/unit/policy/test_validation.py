@@ -1,4 +1,4 @@
-"""Policy files: each fault is told with line, key and reason; what cannot be is refused."""
+"""Validation of policy keys, their combinations and their defaults."""
 
 from __future__ import annotations
 
@@ -13,99 +13,96 @@ from actors.policy import PolicyError, validation
 from statecharts.policies.fields import GraceTier
 from statecharts.policies.policy import Policy
 
-MALFORMED = [
+INVALID_FILES = [
     (
         "name: x\ngrace: [{seconds: 15}]\nbufer_seconds: 3\n",
-        (3, "bufer_seconds", "there is no such key; did you mean buffer_seconds?"),
+        (3, "bufer_seconds", "unknown key; did you mean buffer_seconds?"),
     ),
     (
         "name: x\ngrace:\n  - {pot_below_big_blinds: 5, seconds: soon}\n  - {seconds: 25}\n",
-        (3, "grace, number 1, seconds", "must be 0, or a number from 0.001 to 3600"),
+        (3, "grace[0].seconds", "must be 0, or a number from 0.001 to 3600"),
     ),
     (
         (
             "name: x\ngrace:\n  - {pot_below_big_blinds: 5, seconds: 15}\n  - seconds: 25\n"
             "    turn_time_factor: 2\n"
         ),
-        (4, "grace, number 2", "a step has either seconds or turn_time_factor, and one of them"),
+        (4, "grace[1]", "exactly one"),
     ),
     (
-        "name: x\n\n# The ladder.\ngrace: [{seconds: 15}, {seconds: 25}]\n",
+        "name: x\n\n# A comment.\ngrace: [{seconds: 15}, {seconds: 25}]\n",
         (
             4,
-            "grace, number 1",
-            "every step but the last needs pot_below_big_blinds or pot_at_most_big_blinds",
+            "grace[0]",
+            "needs pot_below_big_blinds",
         ),
     ),
     (
         "name: x\ngrace: [{seconds: 15}]\nfree_check: later\n",
-        (3, "free_check", "must be at_turn_end or after_grace or never"),
+        (3, "free_check", "must be at_turn_end, after_grace or never"),
     ),
     (
         "source: here\ngrace: [{seconds: 15}]\n",
         (
             1,
             "name",
-            (
-                "is missing; it must be text of small letters, digits, - and _, 64 at the most, "
-                "beginning with a letter or digit"
-            ),
+            "is required",
         ),
     ),
     (
         "name: x\ngrace: [{seconds: 15}]\nbuffer_seconds: 3\nbuffer_seconds: 5\n",
-        (4, "buffer_seconds", "stands in line 3 already"),
+        (4, "buffer_seconds", "line 3"),
     ),
     (
         "name: x\ngrace: []\nmin_seconds_after_return: 10\n",
-        (3, "min_seconds_after_return", "has no effect, since `grace` is empty: leave the key out"),
+        (3, "min_seconds_after_return", "has no effect"),
     ),
     (
         (
             "name: x\ngrace: [{seconds: 15}]\nmin_seconds_after_return: 20\n"
             "max_seconds_after_return: 10\n"
         ),
-        (4, "max_seconds_after_return", "10 is below min_seconds_after_return, 20"),
+        (4, "max_seconds_after_return", "min_seconds_after_return (20)"),
     ),
     (
         "name: x\ngrace: [{seconds: 15}\nbuffer_seconds: 3\n",
-        (3, "policy", "not YAML: expected ',' or ']', but got '<scalar>'"),
+        (3, "policy", "invalid YAML"),
     ),
-    ("- name: x\n", (1, "policy", "a policy is a mapping of keys, such as `buffer_seconds: 3`")),
+    ("- name: x\n", (1, "policy", "mapping")),
     (
         "name: x\ngrace: [{seconds: 15}]\ncovers_formats: [cash, sit-and-go]\n",
-        (3, "covers_formats, number 2", "must be cash or tournament"),
+        (3, "covers_formats[1]", "must be cash or tournament"),
     ),
     (
         "name: x\ngrace: [{seconds: 0}]\n",
         (
             2,
             "grace",
-            "no step gives any time; [] is the ladder of a room without a grace",
+            "use []",
         ),
     ),
     (
         "name: x\ngrace: [{seconds: 15}]\nbudget:\n  seconds: 120\n  per: week\n",
-        (5, "budget, per", "must be hand or session or table"),
+        (5, "budget.per", "must be hand, session or table"),
     ),
     (
         "name: x\ngrace: [{seconds: 15}]\nbudget: {seconds: 120, per: table, refill_hands: 30}\n",
-        (3, "budget, refill_hands", "there is no such key; did you mean refill_every_hands?"),
+        (3, "budget.refill_hands", "unknown key; did you mean refill_every_hands?"),
     ),
     (
         "name: x\ngrace: [{seconds: 15}]\nall_in_protection: {uses: 1.5}\n",
-        (3, "all_in_protection, uses", "must be a whole number from 1 to 10000"),
+        (3, "all_in_protection.uses", "must be a whole number from 1 to 10000"),
     ),
     (
         "name: x\ngrace: [{seconds: 15}]\nstorm:\n  share: 1\n",
-        (4, "storm, share", "must be a number above 0 and below 1"),
+        (4, "storm.share", "must be a number above 0 and below 1"),
     ),
     (
         "name: x\ngrace: [{seconds: 15}]\nadvice:\n  - {advise: sit_out}\n",
         (
             4,
-            "advice, number 1",
-            "an advice has either after_decisions or after_hands, and one of them",
+            "advice[0]",
+            "exactly one",
         ),
     ),
     (
@@ -119,19 +116,19 @@ MALFORMED = [
 ]
 
 
-@pytest.mark.parametrize(("text", "fault"), MALFORMED)
-def test_a_malformed_file_is_told_with_line_key_and_reason(
-    text: str, fault: tuple[int, str, str]
-) -> None:
-    policy, faults = validation.validate_text(text)
+@pytest.mark.parametrize(("text", "problem"), INVALID_FILES)
+def test_invalid_file_is_rejected(text: str, problem: tuple[int, str, str]) -> None:
+    policy, problems = validation.validate_text(text)
     assert policy is None
-    assert faults == (fault,)
+    [actual], (line, key, hint) = problems, problem
+    assert (actual.line, actual.key) == (line, key)
+    assert hint in actual.reason
 
 
-CONTRADICTIONS = [
-    ("grace: []", "buffer_seconds: 3", "the buffer stands before the grace"),
-    ("grace: []", "free_check: after_grace", "use at_turn_end or never"),
-    ("grace: []", "time_bank_while_disconnected: if_grace_eligible", "use always, never or"),
+CONFLICTS = [
+    ("grace: []", "buffer_seconds: 3", "must be 0"),
+    ("grace: []", "free_check: after_grace", "at_turn_end or never"),
+    ("grace: []", "time_bank_while_disconnected: if_grace_eligible", "with_money_in_pot"),
     ("grace: []", "grace_eligibility: nothing", "has no effect"),
     ("grace: []", "grace_pot_basis: main", "has no effect"),
     ("grace: []", "buffer_for: disconnected", "has no effect"),
@@ -143,49 +140,47 @@ CONTRADICTIONS = [
     ("grace: []", "budget: {seconds: 9, per: hand}", "has no effect"),
     ("grace: [{seconds: 15}]", "grace_starts_at: disconnect", "set buffer_seconds to 0"),
     (
-        "{grace: [{seconds: 15}], buffer_seconds: 0",
+        "grace: [{seconds: 15}]\nbuffer_seconds: 0",
         "budget: {seconds: 9, per: hand, refill_every_hands: 2}",
-        "leave it out",
+        "has no effect",
     ),
     (
         "grace: [{seconds: 15}]",
         "budget: {seconds: 9, per: table, refill_seconds: 2}",
-        "needs refill_every_hands",
+        "requires refill_every_hands",
     ),
     (
         "grace: [{seconds: 15}]",
         "budget: {seconds: 9, per: table, refill_every_hands: 2, refill_seconds: 9}",
-        "is all of it: leave it out",
+        "budget.seconds",
     ),
     (
         "grace: [{seconds: 15}]",
         "advice: [{advise: vacate, after_hands: 2}, {advise: vacate, after_hands: 2}]",
         "has no effect",
     ),
-    ("grace: [{seconds: 15}]", "grace_pot_basis: main", "the size of the pot decides nothing"),
+    ("grace: [{seconds: 15}]", "grace_pot_basis: main", "one tier"),
     (
-        "{grace: [{seconds: 15}], buffer_seconds: 0",
+        "grace: [{seconds: 15}]\nbuffer_seconds: 0",
         "buffer_for: disconnected",
-        "there is no buffer",
+        "buffer_seconds is 0",
     ),
 ]
 
 
-@pytest.mark.parametrize(("grace", "key", "reason"), CONTRADICTIONS)
-def test_what_contradicts_itself_is_refused_with_key_and_reason(
-    grace: str, key: str, reason: str
-) -> None:
-    lines = ["name: x", *grace.removeprefix("{").split(", buffer_"), key]
-    lines = [f"buffer_{line}" if line.startswith("seconds") else line for line in lines]
-    _, [fault] = validation.validate_text("\n".join(lines))
-    assert (fault.line, fault.key.partition(",")[0]) == (len(lines), key.partition(":")[0])
-    assert reason in fault.reason
+@pytest.mark.parametrize(("grace", "key", "reason"), CONFLICTS)
+def test_conflicting_keys_are_rejected(grace: str, key: str, reason: str) -> None:
+    lines = ["name: x", *grace.splitlines(), key]
+    _, [problem] = validation.validate_text("\n".join(lines))
+    assert problem.line == len(lines)
+    assert problem.key.startswith(key.partition(":")[0])
+    assert reason in problem.reason
 
 
-def test_every_fault_of_a_file_is_told_in_order_of_lines() -> None:
+def test_all_problems_are_reported_in_line_order() -> None:
     text = "name: X\ngrace: []\ncolour: red\ngrace_needs: nothing\nbuffer_seconds: 3\nfree_check: 1"
-    _, faults = validation.validate_text(text)
-    assert [(fault.line, fault.key) for fault in faults] == [
+    _, problems = validation.validate_text(text)
+    assert [(problem.line, problem.key) for problem in problems] == [
         (1, "name"),
         (3, "colour"),
         (4, "grace_eligibility"),
@@ -194,42 +189,46 @@ def test_every_fault_of_a_file_is_told_in_order_of_lines() -> None:
     ]
 
 
-def test_a_file_that_the_service_is_to_use_is_refused_with_the_lines(tmp_path: Path) -> None:
+def test_policy_error_lists_files_and_lines(tmp_path: Path) -> None:
     file = tmp_path / "house.yaml"
     file.write_text("name: x\ngrace: [{seconds: -1}]\nbuffer_seconds: soon\n")
-    with pytest.raises(PolicyError, match=r"yaml:2: grace, .*\n.*yaml:3: buffer_seconds: "):
+    with pytest.raises(PolicyError, match=r"yaml:2: grace.*\n.*yaml:3: buffer_seconds: "):
         policies.find(str(file))
 
 
-def test_without_a_grace_the_keys_that_belong_to_it_need_not_be_given() -> None:
+def test_empty_grace_changes_defaults() -> None:
     policy, _ = validation.validate_text("name: x\ngrace: []\n")
     assert policy is not None
     assert (policy.buffer_seconds, policy.time_bank_while_disconnected) == (0, "never")
-    kept = policy.model_dump(mode="json", exclude_defaults=True)  # as the journal keeps it
-    assert Policy.model_validate(kept).digest == policy.digest
+    stored = policy.model_dump(mode="json", exclude_defaults=True)  # the journal's format
+    assert Policy.model_validate(stored).digest == policy.digest
 
 
 @pytest.mark.parametrize("name", policies.load_bundled().by_name)
-def test_a_bundled_policy_says_where_it_comes_from_and_has_its_scenarios(name: str) -> None:
+def test_bundled_policy_has_source_and_scenarios(name: str) -> None:
     folder = Path(statecharts.__file__).parent / "policies"
     assert policies.load_bundled().by_name[name].source
     file = yaml.safe_load((folder / "scenarios" / f"{name}.yaml").read_text())
     assert file["policy"] == name
 
 
-def test_adda52_is_all_defaults() -> None:
+def test_defaults_match_adda52() -> None:
     adda52 = policies.load_bundled().default
-    given = adda52.model_dump(exclude_defaults=True, exclude={"name", "source", "assumed", "grace"})
-    assert given == {}
+    non_defaults = adda52.model_dump(
+        exclude_defaults=True, exclude={"name", "source", "assumed", "grace"}
+    )
+    assert non_defaults == {}
 
 
-def test_steps_are_for_pots_below_or_up_to_their_bound() -> None:
-    ladder = (
+def test_tier_boundaries() -> None:
+    tiers = (
         GraceTier(pot_below_big_blinds=5, seconds=10),
         GraceTier(pot_at_most_big_blinds=5, seconds=20),
         GraceTier(pot_at_most_big_blinds=100, turn_time_factor=1.5),
         GraceTier(turn_time_factor=3),
     )
-    policy = Policy(name="x", grace=ladder)
-    given = [policy.grace_period(pot, 100, 20_000_000) for pot in (499, 500, 501, 10_000, 10_001)]
-    assert [one / 1_000_000 for one in given] == [10, 20, 30, 30, 60]
+    policy = Policy(name="x", grace=tiers)
+    durations = [
+        policy.grace_period(pot, 100, 20_000_000) for pot in (499, 500, 501, 10_000, 10_001)
+    ]
+    assert [duration / 1_000_000 for duration in durations] == [10, 20, 30, 30, 60]
