@@ -71,6 +71,7 @@ diagrams: .venv/ready ## Regenerate the statechart diagrams
 
 schemas: .venv/ready ## Regenerate the JSON Schemas and the AsyncAPI document
 	.venv/bin/seatwarden schema --write
+	.venv/bin/seatwarden policy keys > statecharts/policies/keys.md
 
 clean: ## Remove the virtual environment and caches
 	rm -rf .venv .mypy_cache .ruff_cache .pytest_cache .hypothesis .import_linter_cache dist

@@ -191,7 +191,7 @@ def _decision(entry: Entry, context: _Context) -> Iterator[Line]:
         basis = f"of the policy {escape_unprintable(policy)}"
     elif entry["basis"] == "text":
         basis = f"point {point} of the policy"
-    elif point == "ours":
+    elif point == "assumption":
         basis = "our reading of what the policy leaves open"
     else:
         basis = f"our reading of point {point} of the policy"

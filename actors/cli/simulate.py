@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import sys
 from pathlib import Path
-from typing import Annotated
+from typing import Annotated, BinaryIO
 
 import typer
 
@@ -45,7 +45,7 @@ def simulate(
         exit_with_error("--max-clock-lag: must be a number from 0 to 600")
     lag = None if max_clock_lag is None else from_seconds(max_clock_lag)
     try:
-        lines = sys.stdin.buffer if file == "-" else Path(file).open("rb")
+        lines = _open_input(file)
     except OSError as error:
         exit_with_error(f"{file or 'input file'}: {error.strerror}")
     counts = InputCounts()
@@ -94,3 +94,7 @@ def run_scenarios(
     typer.echo(f"{passed} passed, {failed} failed")
     if failed:
         raise typer.Exit(EXIT_FAILURE)
+
+
+def _open_input(file: str) -> BinaryIO:
+    return sys.stdin.buffer if file == "-" else Path(file).open("rb")

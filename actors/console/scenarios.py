@@ -174,7 +174,7 @@ async def _run_file(text: str, policies: Policies) -> Json:
 
 def _parse_file(text: str, policies: Policies) -> tuple[Policies, tuple[Scenario, ...], Json]:
     try:
-        document = scenarios.parse_document(text, SOURCE_NAME)
+        document = scenarios.parse_document(text, SOURCE_NAME, max_size=2 * MAX_TEXT_LENGTH)
         selected, cases = scenarios.read(
             document, SOURCE_NAME, lambda policy: _with_default(policy, policies)
         )

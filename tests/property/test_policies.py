@@ -197,7 +197,7 @@ def test_a_policy_is_refused_for_a_contradiction_or_works(part: int) -> None:
         policy, faults = validation.validate_text(yaml.safe_dump(file, sort_keys=False))
         if policy is None:
             assert faults
-            named = {fault.key.partition(",")[0] for fault in faults if fault.reason}
+            named = {fault.key.split(".")[0].split("[")[0] for fault in faults if fault.reason}
             assert named <= file.keys(), faults
             continue
         worked += 1

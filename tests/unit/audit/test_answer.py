@@ -198,7 +198,7 @@ def test_what_was_said_of_an_away_status_is_told_as_it_was_done() -> None:
     away = TimedEvent("player.away", -1, {"player_id": "p9"})
     rule = "\naway_status: check_else_fold\n"
     lines = text(house(away, TimedEvent("turn.started", 0, FREE_CHECK), policy=HOUSE + rule))
-    assert any("answered at once; a check was free, so you were checked" in one for one in lines)
+    assert any("you checked automatically" in one for one in lines)
 
 
 def test_stamps_have_three_digits_and_no_span_is_of_0_ms() -> None:

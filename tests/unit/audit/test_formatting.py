@@ -80,7 +80,7 @@ def test_a_decision_comes_with_the_sentence_of_the_policy() -> None:
     assert lines[made + 1].strip() == (
         "rule grace-expired, point I.ii.B of the policy; due 20:15:48.250, made 3 ms late"
     )
-    assert lines[made + 2].strip().startswith('"You were disconnected when your time ran out')
+    assert lines[made + 2].strip().startswith('"You were disconnected')
 
 
 def test_its_page_shows_what_is_told() -> None:

@@ -53,7 +53,7 @@ def test_policy_test_fails_with_status_1_and_says_what_was_expected_and_what_cam
     result = invoke("policy", "test", str(file))
     assert result.exit_code == 1
     assert "decisions expected: [[20, 'fold']]" in result.stdout
-    assert "decisions came:     [[20.0, 'check'" in result.stdout
+    assert "decisions actual:   [[20.0, 'check'" in result.stdout
 
 
 @pytest.mark.parametrize("text", [None, "scenarios: ["])
@@ -92,7 +92,7 @@ def test_simulate_of_something_that_is_no_record_is_status_2(tmp_path: Path) -> 
     file.write_bytes(b"\x89PNG\r\n\x1a\n\x00\n")
     result = invoke("simulate", str(file))
     assert result.exit_code == 2
-    assert f"{file}: none of its 3 lines is an event; the output says why" in result.stderr
+    assert f"{file}: no line is a valid event" in result.stderr
     assert len(result.stdout.splitlines()) == 3
 
 

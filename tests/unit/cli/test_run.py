@@ -100,7 +100,7 @@ async def test_with_a_fault_all_stay_and_each_fault_is_a_line(tmp_path: Path) ->
     places = [(one.get("file"), one.get("line"), one.get("key")) for one in told]
     file = str(tmp_path / "house.yaml")
     assert places == [
-        (file, 2, "grace, number 1, seconds"),
+        (file, 2, "grace[0].seconds"),
         (file, 3, "colour"),
         (None, None, None),
     ]
@@ -122,7 +122,7 @@ async def test_a_default_that_is_gone_is_a_fault_and_no_other_takes_its_place(
     )
     file.unlink()
     [told, _] = await by_name.reload()
-    assert (told["file"], "there is no such policy (adda52, " in told["reason"]) == ("house", True)
+    assert (told["file"], "(available: adda52, " in told["reason"]) == ("house", True)
     [told, _] = await by_path.reload()
     assert told["file"] == str(file)
     assert "cannot be read: No such file or directory" in told["reason"]

@@ -21,7 +21,7 @@ FORM: dict[str, Any] = {
 TOO_MANY_SCENARIOS = "scenarios: [" + ", ".join(
     f"{{name: s{n}, events: [[0, turn.started, {{}}]]}}" for n in range(26)
 ) + "]"  # fmt: skip
-YAML_BOMB = "a: &a [x, x]\nb: &b [*a, *a]\nscenarios: [*b, *b]"
+YAML_BOMB = f"x-a: &a [{'x, ' * 200}]\nscenarios: [{'*a, ' * 200}]"
 
 
 async def run_request(body: object, status: int = 200) -> Any:
@@ -123,9 +123,9 @@ scenarios:
         ({"form": {**FORM, "pots": []}}, "pots"),
         ({"form": {**FORM, "more": 1}}, "more"),
         ({"scenario": ""}, "file: must be an object"),
-        ({"scenario": "{"}, "not YAML"),
+        ({"scenario": "{"}, "invalid YAML"),
         ({"scenario": "[" * 5_000}, "nested too deeply"),
-        ({"scenario": YAML_BOMB}, "anchors"),
+        ({"scenario": YAML_BOMB}, "aliases"),
         ({"scenario": TOO_MANY_SCENARIOS}, "26 scenarios with 26 events; at most 25 with 300"),
         ({"scenario": "x" * 40_000}, "at most 16000 characters"),
         ({"scenario": "policy: ../secret.yaml\nscenarios: [{name: a, events: []}]"}, "available"),

@@ -90,22 +90,22 @@ def test_one_table_has_one_slot() -> None:
         ("[1]", "mapping"),
         ("name: x", "grace"),
         ("{name: x, grace: [{seconds: 15}], colour: red}", "colour"),
-        ("{name: x, grace: [{seconds: soon}]}", "grace, number 1, seconds"),
-        ("{name: x, grace: [{seconds: -1}]}", "grace, number 1, seconds"),
+        ("{name: x, grace: [{seconds: soon}]}", "grace[0].seconds"),
+        ("{name: x, grace: [{seconds: -1}]}", "grace[0].seconds"),
         ("{name: x, grace: [{seconds: 1}, {seconds: 2}]}", "pot_below_big_blinds"),
         (
             (
                 "{name: x, grace: [{seconds: 1, pot_below_big_blinds: 5}, {seconds: 3, "
                 "pot_below_big_blinds: 4}, {seconds: 3}]}"
             ),
-            "must grow",
+            "must be greater",
         ),
         (
             "{name: x, grace: [{seconds: 1}], disconnected_before_turn: maybe}",
             "disconnected_before_turn",
         ),
         ("{name: x, grace: [{seconds: 1}], buffer_seconds: .nan}", "buffer_seconds"),
-        ("a: [", "not YAML"),
+        ("a: [", "invalid YAML"),
     ],
 )
 def test_a_policy_file_that_cannot_be_used_is_named_with_key_and_reason(
