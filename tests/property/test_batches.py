@@ -33,7 +33,7 @@ from tests.property.world import POLICIES, START, encoded
 from tests.support.messages import BODIES, JSON_VALUES
 from tests.support.telemetry import counts
 
-IN_A_BATCH = re.compile(r"element \d+ of the batch \(from 0\): ")
+IN_A_BATCH = re.compile(r"batch element at index \d+: ")
 LOG = structlog.wrap_logger(structlog.ReturnLogger())
 QUEUE = "shard"
 KEYS = st.sampled_from([routing_key("t1")] * 8 + [routing_key("another"), BROADCAST_KEY])

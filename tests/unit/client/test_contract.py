@@ -76,7 +76,7 @@ def test_encoded_events_match_the_schema(name: str) -> None:
         body = encode(to_model(name, example), example["source"], example["id"], time)
         Draft202012Validator(SCHEMAS[name]).validate(json.loads(body))
         actual, expected = decode(body), decode(json.dumps(example).encode())
-        for attribute in ("id", "source", "name", "stamp", "table_id", "seat"):
+        for attribute in ("id", "source", "name", "timestamp", "table_id", "seat"):
             assert getattr(actual, attribute) == getattr(expected, attribute)
         assert actual.data.model_dump() == expected.data.model_dump()
 
