@@ -90,8 +90,8 @@ class Policy(Section):
 
     covers_formats: Annotated[
         tuple[Literal["cash", "tournament"], ...],
-        AfterValidator(check_unique),
         Field(min_length=1),
+        AfterValidator(check_unique),
         UNIQUE_ITEMS,
     ] = ("cash",)
     """The game formats that the policy applies to. Other turns are left to the engine, which

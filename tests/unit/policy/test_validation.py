@@ -178,7 +178,10 @@ def test_conflicting_keys_are_rejected(grace: str, key: str, reason: str) -> Non
 
 
 def test_all_problems_are_reported_in_line_order() -> None:
-    text = "name: X\ngrace: []\ncolour: red\ngrace_needs: nothing\nbuffer_seconds: 3\nfree_check: 1"
+    text = (
+        "name: X\ngrace: []\ncolour: red\n"
+        "grace_eligibility: nothing\nbuffer_seconds: 3\nfree_check: 1"
+    )
     _, problems = validation.validate_text(text)
     assert [(problem.line, problem.key) for problem in problems] == [
         (1, "name"),
