@@ -1,4 +1,4 @@
-"""The command `seatwarden demo`."""
+"""The `seatwarden demo` command."""
 
 from __future__ import annotations
 
@@ -25,52 +25,57 @@ from statecharts.policies.policy import Policies
 
 def demo(
     *,
-    seed: Annotated[int, typer.Option(help="The same seed gives the same events.")] = 7,
+    seed: Annotated[
+        int, typer.Option(help="Random seed. The same seed gives the same events.")
+    ] = 7,
     speed: Annotated[
         float | None,
         typer.Option(
-            min=0.1, max=10_000, help="Times as fast as life; left out, it takes half a minute."
+            min=0.1,
+            max=10_000,
+            help="Multiple of real time. By default the demo takes about 30 seconds.",
         ),
     ] = None,
-    tables: Annotated[int | None, typer.Option(min=1, max=500, help="Tables at once.")] = None,
+    tables: Annotated[
+        int | None, typer.Option(min=1, max=500, help="Number of simultaneous tables.")
+    ] = None,
     amqp: Annotated[
         str | None,
-        typer.Option(help="Play on this broker, where `seatwarden run` runs, in real time."),
+        typer.Option(help="Play in real time against running workers at this AMQP URL."),
     ] = None,
     hands: Annotated[
-        list[Path] | None, typer.Option(help="Play the hands of this PHH file; may be repeated.")
+        list[Path] | None,
+        typer.Option(help="Poker Hand History (PHH) file to play. May be repeated."),
     ] = None,
     every_turn: Annotated[
         bool,
         typer.Option(
-            "--every-turn", help="Play each turn of each hand by itself, as the record has it."
+            "--every-turn", help="Play every recorded turn in isolation, at its own table."
         ),
     ] = False,
     record: Annotated[
         typer.FileBinaryWrite | None,
-        typer.Option(lazy=False, help="Write the events here, for `seatwarden simulate`."),
+        typer.Option(lazy=False, help="Save the events to this file, for `seatwarden simulate`."),
     ] = None,
     console: Annotated[
         bool,
         typer.Option("--console", help="Play in real time and serve the web console until Ctrl-C."),
     ] = False,
 ) -> None:
-    """Play real hands with made-up disconnections, and show what is decided by which rule.
+    """Replay real poker hands with simulated disconnects.
 
-    Without --amqp nothing else is needed.  Exit status 1: something was decided otherwise than
-    `seatwarden simulate` decides it.
+    Shows each decision and its rule. No broker is needed unless you pass --amqp. Exits with status
+    1 if an event is rejected or a decision differs from that of `seatwarden simulate`.
     """
     if find_spec("pokerkit") is None:
         exit_with_error("the demo needs PokerKit: pip install '.[demo]'")
     if amqp and speed:
-        exit_with_error("--speed is not for --amqp: a broker's time is real")
+        exit_with_error("--speed cannot be used with --amqp, which always runs in real time")
     if every_turn and tables:
-        exit_with_error("--tables is not for --every-turn: each turn has a table of its own")
+        exit_with_error("--tables cannot be used with --every-turn, which uses one table per turn")
     if console and (amqp or speed):
-        exit_with_error(
-            "--console plays in real time on the in-memory broker: leave out --amqp and --speed"
-        )
-    from actors.demo.records import HandHistoryError  # noqa: PLC0415 - needs PokerKit
+        exit_with_error("--console cannot be used with --amqp or --speed")
+    from actors.demo.hand_history import HandHistoryError  # noqa: PLC0415 - needs PokerKit
     from actors.demo.runner import DemoOptions, run  # noqa: PLC0415 - needs PokerKit
 
     listener = _listen() if console else None
@@ -83,9 +88,7 @@ def demo(
     except HandHistoryError as error:
         exit_with_error(str(error))
     except ConnectionLostError as error:
-        exit_with_error(
-            f"the broker is gone, and with it the queue of decisions: {error}", EXIT_FAILURE
-        )
+        exit_with_error(f"lost the connection to the broker: {error}", EXIT_FAILURE)
     except TransportError as error:
         exit_with_error(str(error), EXIT_FAILURE)
 
@@ -119,5 +122,5 @@ async def _web_console(
         stopping = asyncio.Event()
         for number in (signal.SIGINT, signal.SIGTERM):
             asyncio.get_running_loop().add_signal_handler(number, stopping.set)
-        typer.echo(f"The hands are over. The console is still at {url} (Ctrl-C to quit).")
+        typer.echo(f"Demo finished. The console is still running at {url} (Ctrl-C to quit).")
         await stopping.wait()

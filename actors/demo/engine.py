@@ -28,8 +28,8 @@ from statecharts.policies.policy import Policy
 
 _BEFORE_DISCARD = 2 * SECOND
 _EVENT_SPACING = 20 * MILLISECOND
-_BACK_AFTER_TURN = 0.4
-_BACK_FOR_HAND = 0.8
+_RECONNECT_AFTER_TURN_PROBABILITY = 0.4
+_RECONNECT_BEFORE_HAND_PROBABILITY = 0.8
 
 
 @dataclass(frozen=True, slots=True)
@@ -41,7 +41,7 @@ class DecisionWait:
 
 
 Decision = Mapping[str, Any]
-"""The data of a `decision.made`."""
+"""The data of a `decision.made` event."""
 TableRun = Generator[InputEvent | DecisionWait, Decision | None, None]
 
 
@@ -67,7 +67,7 @@ class Table:
         table_id: str,
         deals: Sequence[Deal],
         *,
-        pace: Timing,
+        timing: Timing,
         policy: Policy,
         rng: random.Random,
         start: int,
@@ -76,9 +76,9 @@ class Table:
         """Seat the players. `deals` must not be empty; no hand starts after `last_start`."""
         self.id = table_id
         self._deals = deals
-        self._pace = pace
+        self._timing = timing
         self._policy = policy
-        self._chance = rng
+        self._rng = rng
         self._now = start
         self._last_start = last_start
         self._players = seat_players(table_id, rng)
@@ -86,25 +86,25 @@ class Table:
         self._events: EventFactory
         """Replaced for each hand."""
         self._deal = deals[0]
-        self._hand = ""
-        self._turns = 0
+        self._hand_id = ""
+        self._turn_count = 0
 
     def play(self) -> TableRun:
         """Play all the hands."""
         for number, deal in enumerate(self._deals, 1):
             if self._last_start is not None and self._now > self._last_start:
                 break
-            self._hand = f"{self.id}-{number}"
-            self._turns = 0
+            self._hand_id = f"{self.id}-{number}"
+            self._turn_count = 0
             self._deal = deal
             self._events = EventFactory(self.id, self._players, deal.start_game(), self._ids)
             yield from self._connect_players(self._participants(), is_first=number == 1)
-            moments = 0
-            while moments != deal.max_turns and (turns := self._events.game.next_turns()):
+            turns_played = 0
+            while turns_played != deal.max_turns and (turns := self._events.game.next_turns()):
                 yield from self._play_turns(turns)
-                moments += 1
+                turns_played += 1
             self._pause()
-            yield self._events.create(Trigger.HAND_ENDED, self._now, {"hand_id": self._hand})
+            yield self._events.create(Trigger.HAND_ENDED, self._now, {"hand_id": self._hand_id})
         yield self._events.create(Trigger.TABLE_CLOSED, self._now, {})
 
     def _participants(self) -> list[Player]:
@@ -121,41 +121,46 @@ class Table:
         """Connect all players for the first hand, and most disconnected ones for later hands."""
         self._pause()
         for player in players:
-            if not player.sessions and (is_first or self._chance.random() < _BACK_FOR_HAND):
+            if not player.sessions and (
+                is_first or self._rng.random() < _RECONNECT_BEFORE_HAND_PROBABILITY
+            ):
                 self._now += _EVENT_SPACING
-                yield self._events.connected(player, self._now)
+                yield self._events.connect(player, self._now)
 
-    # -- Turns
+    # Turns
 
     def _play_turns(self, turns: Sequence[Turn]) -> TableRun:
         """Play one betting turn, or all discards at once: first the steps, then the decisions."""
         self._pause()
         start = self._now + (_BEFORE_DISCARD if isinstance(turns[0], DiscardTurn) else 0)
-        opened = [self._opened(turn, start) for turn in turns]
-        steps = [(start, current, None) for current in opened] + [
-            (self._arrival(step, current), current, step)
-            for current in opened
+        open_turns = [self._plan_turn(turn, start) for turn in turns]
+        steps = [(start, current, None) for current in open_turns] + [
+            (self._pick_arrival_time(step, current), current, step)
+            for current in open_turns
             for step in current.plan.steps
         ]
-        for arrival, current, step in sorted(steps, key=lambda each: each[0]):
+        for arrival, current, step in sorted(steps, key=lambda entry: entry[0]):
             self._now = arrival
-            yield from self._perform(step, current) if step else [self._started(current)]
-        for current in opened:
+            yield from self._perform(step, current) if step else [self._start_turn(current)]
+        for current in open_turns:
             if not current.is_closed:
-                yield self._close(current, (yield self._awaited(current)))
-        for current in opened:
-            if not current.player.sessions and self._chance.random() < _BACK_AFTER_TURN:
+                yield self._close(current, (yield self._wait_for_decision(current)))
+        for current in open_turns:
+            if (
+                not current.player.sessions
+                and self._rng.random() < _RECONNECT_AFTER_TURN_PROBABILITY
+            ):
                 self._pause()
-                yield self._events.connected(current.player, self._now)
+                yield self._events.connect(current.player, self._now)
 
-    def _opened(self, turn: Turn, start: int) -> _OpenTurn:
-        self._turns += 1
+    def _plan_turn(self, turn: Turn, start: int) -> _OpenTurn:
+        self._turn_count += 1
         player = self._players[self._events.game.record.seats[turn.player]]
-        conditions = {"connected" if player.sessions else "away"}
-        seconds, bank, grace = self._pace.discard, 0.0, 0
+        conditions = {"connected" if player.sessions else "disconnected"}
+        seconds, bank, grace = self._timing.discard, 0.0, 0
         if isinstance(turn, BettingTurn):
-            seconds = self._chance.choice(self._pace.turn)
-            bank = self._chance.choice(self._pace.bank)
+            seconds = self._rng.choice(self._timing.turn)
+            bank = self._rng.choice(self._timing.bank)
             if turn.to_call and turn.contributed:
                 conditions.add("grace")
                 size = Fraction(turn.pot) / Fraction(turn.big_blind)
@@ -174,13 +179,15 @@ class Table:
             grace=grace,
         )
         plan = script.choose_plan(
-            frozenset(conditions), self._chance, is_eventful=self._deal.is_partial
+            frozenset(conditions), self._rng, exclude_uneventful=self._deal.is_partial
         )
-        return _OpenTurn(turn, f"{self._hand}-{self._turns}", player, seconds, bank, timeline, plan)
+        return _OpenTurn(
+            turn, f"{self._hand_id}-{self._turn_count}", player, seconds, bank, timeline, plan
+        )
 
-    def _started(self, current: _OpenTurn) -> InputEvent:
+    def _start_turn(self, current: _OpenTurn) -> InputEvent:
         data = {
-            "hand_id": self._hand,
+            "hand_id": self._hand_id,
             "turn_id": current.turn_id,
             "player_id": current.player.id,
             "format": "cash",
@@ -193,73 +200,75 @@ class Table:
         }
         return self._events.create(Trigger.TURN_STARTED, self._now, data, seat=current.player.seat)
 
-    def _awaited(self, current: _OpenTurn) -> DecisionWait:
-        _, last = current.timeline.spans[Phase.GRACE]
-        return DecisionWait(current.turn_id, last + from_seconds(self._pace.decision_timeout))
+    def _wait_for_decision(self, current: _OpenTurn) -> DecisionWait:
+        _, last = current.timeline.phases[Phase.GRACE]
+        return DecisionWait(current.turn_id, last + from_seconds(self._timing.decision_timeout))
 
     def _close(self, current: _OpenTurn, decision: Decision | None) -> InputEvent:
         """Apply the decision, or check or fold if none arrived."""
         if decision is None:
-            self._now = max(self._now, self._awaited(current).until)
-            done = self._events.game.apply_decision(current.turn, "check")
-            return self._acted(current, done, "engine")
-        due = from_rfc3339(decision["deadline"]) + from_seconds(self._pace.reaction)
+            self._now = max(self._now, self._wait_for_decision(current).until)
+            action = self._events.game.apply_decision(current.turn, "check")
+            return self._report_action(current, action, "engine")
+        due = from_rfc3339(decision["deadline"]) + from_seconds(self._timing.reaction)
         self._now = max(self._now, due)
-        done = self._events.game.apply_decision(current.turn, decision["action"])
-        return self._acted(current, done, "decision")
+        action = self._events.game.apply_decision(current.turn, decision["action"])
+        return self._report_action(current, action, "decision")
 
-    def _acted(self, current: _OpenTurn, action: str, by: str) -> InputEvent:
+    def _report_action(self, current: _OpenTurn, action: str, by: str) -> InputEvent:
         current.is_closed = True
-        data = {"hand_id": self._hand, "turn_id": current.turn_id, "action": action, "by": by}
+        data = {"hand_id": self._hand_id, "turn_id": current.turn_id, "action": action, "by": by}
         return self._events.create(Trigger.TURN_ACTED, self._now, data, seat=current.player.seat)
 
-    # -- Steps
+    # Steps
 
-    def _arrival(self, step: Step, current: _OpenTurn) -> int:
-        if step.reported_in:
-            return current.timeline.pick_time(step.reported_in, MIDDLE, self._chance)
-        return current.timeline.pick_time(step.span, step.window, self._chance)
+    def _pick_arrival_time(self, step: Step, current: _OpenTurn) -> int:
+        if step.arrives_in:
+            return current.timeline.pick_time(step.arrives_in, MIDDLE, self._rng)
+        return current.timeline.pick_time(step.phase, step.window, self._rng)
 
     def _perform(self, step: Step, current: _OpenTurn) -> Iterator[InputEvent]:
         player, events, now = current.player, self._events, self._now
         match step.action:
             case Action.ACT:
-                yield self._acted(current, events.game.play_recorded_action(current.turn), "player")
+                yield self._report_action(
+                    current, events.game.play_recorded_action(current.turn), "player"
+                )
             case Action.RECONNECT | Action.OPEN_TAB | Action.REPLACE:
-                yield events.connected(player, now, sole=step.action is Action.REPLACE)
+                yield events.connect(player, now, sole=step.action is Action.REPLACE)
             case Action.DISCONNECT:
-                stamp = current.timeline.pick_time(step.span, step.window, self._chance)
+                timestamp = current.timeline.pick_time(step.phase, step.window, self._rng)
                 while player.sessions:
-                    yield events.disconnected(player, now, stamp if step.reported_in else now)
+                    yield events.disconnect(player, now, timestamp if step.arrives_in else now)
             case Action.CLOSE:
-                yield events.disconnected(player, now, now)
+                yield events.disconnect(player, now, now)
             case Action.CHOOSE | Action.WITHDRAW:
-                yield events.chosen(player, now, self._choice(step, current))
+                yield events.choose_card(player, now, self._choose_card(step, current))
             case Action.RESET:
-                yield from self._reset(player)
+                yield from self._restart_gateway(player)
 
-    def _choice(self, step: Step, current: _OpenTurn) -> dict[str, Any]:
+    def _choose_card(self, step: Step, current: _OpenTurn) -> dict[str, Any]:
         cards = current.turn.cards if isinstance(current.turn, DiscardTurn) else ()
-        card = self._chance.choice(cards) if step.action is Action.CHOOSE else None
-        turn = {} if step.span is Phase.BEFORE else {"turn_id": current.turn_id}
-        return {"hand_id": self._hand, "card": card, **turn}
+        card = self._rng.choice(cards) if step.action is Action.CHOOSE else None
+        turn = {} if step.phase is Phase.BEFORE else {"turn_id": current.turn_id}
+        return {"hand_id": self._hand_id, "card": card, **turn}
 
-    def _reset(self, player: Player) -> Iterator[InputEvent]:
+    def _restart_gateway(self, player: Player) -> Iterator[InputEvent]:
         """Restart the player's gateway. Its other players reconnect immediately."""
         others = [
             other
             for other in self._players.values()
             if other.gateway == player.gateway and other.sessions and other is not player
         ]
-        for each in (*others, player):
-            each.sessions.clear()
+        for affected in (*others, player):
+            affected.sessions.clear()
         yield self._events.reset(player.gateway, self._now)
         for other in others:
             self._now += _EVENT_SPACING
-            yield self._events.connected(other, self._now)
+            yield self._events.connect(other, self._now)
 
     def _pause(self) -> None:
-        seconds = self._chance.uniform(*self._pace.pause)
+        seconds = self._rng.uniform(*self._timing.pause)
         self._now += round(seconds * SECOND / MILLISECOND) * MILLISECOND
 
 
@@ -272,7 +281,7 @@ class Engine:
         *,
         run: str,
         seed: int,
-        pace: Timing,
+        timing: Timing,
         policy: Policy,
         start: int,
         last_start: int | None = None,
@@ -283,17 +292,17 @@ class Engine:
             deals: The hands of each table.
             run: Included in every id. It must differ between runs against the same service.
             seed: Seeds the players' behaviour.
-            pace: The timing of turns.
+            timing: The timing of turns.
             policy: The policy that every turn requests.
             start: When the first table starts.
             last_start: No hand starts after this time. By default all hands are played.
         """
-        starts = [start + number * from_seconds(pace.stagger) for number in range(len(deals))]
+        starts = [start + number * from_seconds(timing.stagger) for number in range(len(deals))]
         tables = [
             Table(
                 f"demo-{run}-{number}",
                 hands,
-                pace=pace,
+                timing=timing,
                 policy=policy,
                 rng=random.Random(f"{seed}/{number}"),  # noqa: S311 - not used for security
                 start=starts[number - 1],
@@ -302,59 +311,59 @@ class Engine:
             for number, hands in enumerate(deals, 1)
         ]
         self.table_ids = frozenset(table.id for table in tables)
-        self._plays = [table.play() for table in tables]
+        self._runs = [table.play() for table in tables]
         # Tables start lazily, which keeps start-up fast when there are hundreds.
         self._pending: list[InputEvent | DecisionWait | None] = [
-            DecisionWait("", instant) for instant in starts
+            DecisionWait("", time) for time in starts
         ]
-        self._schedule = [(instant, index) for index, instant in enumerate(starts)]
+        self._schedule = [(time, index) for index, time in enumerate(starts)]
         """A heap of (time, table index). Stale entries are dropped lazily."""
-        self._awaited: dict[str, int] = {}
-        self._decided: dict[str, Decision] = {}
+        self._waiting_tables: dict[str, int] = {}
+        self._decisions: dict[str, Decision] = {}
 
     def next_time(self) -> int | None:
         """Return the time of the next event, table start or timeout; None when finished."""
         while self._schedule:
-            instant, index = self._schedule[0]
+            time, index = self._schedule[0]
             pending = self._pending[index]
-            if pending is not None and instant == _instant(pending):
-                return instant
+            if pending is not None and time == _due_time(pending):
+                return time
             heapq.heappop(self._schedule)
         return None
 
     def advance(self) -> InputEvent | None:
-        """Make the next move and return the event to send, if it is one."""
+        """Advance to `next_time` and return the event that is due then, if there is one."""
         _, index = heapq.heappop(self._schedule)
         pending = self._pending[index]
         if isinstance(pending, DecisionWait):
-            self._awaited.pop(pending.turn_id, None)
+            self._waiting_tables.pop(pending.turn_id, None)
         self._resume(index, None)
         return pending if isinstance(pending, InputEvent) else None
 
     def receive_decision(self, decision: Decision) -> None:
         """Accept the data of a `decision.made` event. Duplicates are ignored."""
         turn_id = decision["turn_id"]
-        self._decided.setdefault(turn_id, decision)
-        index = self._awaited.pop(turn_id, None)
+        self._decisions.setdefault(turn_id, decision)
+        index = self._waiting_tables.pop(turn_id, None)
         if index is not None:
             self._resume(index, decision)
 
     def _resume(self, index: int, decision: Decision | None) -> None:
         """Run a table until its next event, or until it waits for a decision."""
         try:
-            pending = self._plays[index].send(decision)
-            while isinstance(pending, DecisionWait) and pending.turn_id in self._decided:
-                pending = self._plays[index].send(self._decided[pending.turn_id])
+            pending = self._runs[index].send(decision)
+            while isinstance(pending, DecisionWait) and pending.turn_id in self._decisions:
+                pending = self._runs[index].send(self._decisions[pending.turn_id])
         except StopIteration:
             self._pending[index] = None
             return
         self._pending[index] = pending
         if isinstance(pending, DecisionWait):
-            self._awaited[pending.turn_id] = index
-        heapq.heappush(self._schedule, (_instant(pending), index))
+            self._waiting_tables[pending.turn_id] = index
+        heapq.heappush(self._schedule, (_due_time(pending), index))
 
 
-def _instant(pending: InputEvent | DecisionWait) -> int:
+def _due_time(pending: InputEvent | DecisionWait) -> int:
     return pending.arrival if isinstance(pending, InputEvent) else pending.until
 
 
@@ -365,11 +374,11 @@ def run_in_virtual_time(engine: Engine, shard: Shard) -> Iterator[InputEvent | O
         if due is not None and (at is None or due[0] < at):
             outputs = shard.fire(due[0] + 1)
         elif at is not None:
-            sent = engine.advance()
-            if sent is None:
+            event = engine.advance()
+            if event is None:
                 continue
-            yield sent
-            outputs = shard.apply(decode(sent.message.body), at).outputs
+            yield event
+            outputs = shard.apply(decode(event.message.body), at).outputs
         else:
             return
         for output in outputs:

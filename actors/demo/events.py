@@ -13,7 +13,7 @@ from actors.broker.slots import BROADCAST_KEY, routing_key
 from actors.broker.topology import EVENTS
 from actors.broker.transport import Message
 from actors.demo.game import BettingTurn, Game, Turn
-from actors.demo.records import MAX_SEATS
+from actors.demo.hand_history import MAX_SEATS
 from statecharts.base.states import Trigger
 from statecharts.base.time import to_rfc3339
 
@@ -40,7 +40,7 @@ class Player:
     session_count: int = 0
 
     def connect(self) -> str:
-        """Open a connection, and return its session."""
+        """Open a session and return its id."""
         self.session_count += 1
         session = f"{self.id}-{self.session_count}"
         self.sessions.append(session)
@@ -48,7 +48,7 @@ class Player:
 
 
 def seat_players(table_id: str, rng: random.Random) -> dict[int, Player]:
-    """Return players for all the seats of a table, by seat; they share its two gateways."""
+    """Return a player for each seat number. The players are split between two gateways."""
     return {
         seat: Player(
             name=name,
@@ -72,12 +72,12 @@ class TableSnapshot:
     pot: str
     """In big blinds."""
     seats: Mapping[int, tuple[str, str]]
-    """Per seat the player's name, and `here`, `away` or `folded`."""
+    """The player's name and status (`connected`, `disconnected` or `folded`) by seat number."""
 
 
 @dataclass(frozen=True, slots=True)
 class InputEvent:
-    """An input event, with its event time (`stamp`) and arrival time in microseconds."""
+    """An input event, with its event time and arrival time in microseconds."""
 
     trigger: Trigger
     table_id: str
@@ -89,8 +89,8 @@ class InputEvent:
     @property
     def message(self) -> Message:
         """The message for the broker."""
-        to_all = self.trigger is Trigger.GATEWAY_RESET
-        key = BROADCAST_KEY if to_all else routing_key(self.table_id)
+        is_broadcast = self.trigger is Trigger.GATEWAY_RESET
+        key = BROADCAST_KEY if is_broadcast else routing_key(self.table_id)
         return Message(EVENTS, key, json.dumps(self.cloud_event).encode())
 
     @property
@@ -114,41 +114,41 @@ class EventFactory:
 
     def create(
         self,
-        name: Trigger,
+        trigger: Trigger,
         at: int,
         data: Mapping[str, Any],
         *,
         source: str = ENGINE,
         seat: int | None = None,
-        stamp: int | None = None,
+        timestamp: int | None = None,
     ) -> InputEvent:
-        """Create an event that arrives at `at`; its event time is `stamp`, by default `at`."""
-        time = at if stamp is None else stamp
+        """Create an event that arrives at `at`; its event time is `timestamp`, by default `at`."""
+        time = at if timestamp is None else timestamp
         event = {
             "specversion": "1.0",
             "id": f"{self.table_id}-{next(self.ids)}",
             "source": source,
-            "type": f"seatwarden.{name}.v1",
+            "type": f"seatwarden.{trigger}.v1",
             "time": to_rfc3339(time),
-            **({} if name is Trigger.GATEWAY_RESET else {"subject": self._subject(seat)}),
+            **({} if trigger is Trigger.GATEWAY_RESET else {"subject": self._subject(seat)}),
             "data": dict(data),
         }
-        return InputEvent(name, self.table_id, time, at, event, self._scene())
+        return InputEvent(trigger, self.table_id, time, at, event, self._snapshot_table())
 
-    def connected(self, player: Player, at: int, *, sole: bool = False) -> InputEvent:
+    def connect(self, player: Player, at: int, *, sole: bool = False) -> InputEvent:
         """Open a session and return its `player.connected` event."""
         data = {"player_id": player.id, "session_id": player.connect()}
         return self._gateway_event(
             Trigger.PLAYER_CONNECTED, player, at, {**data, **({"sole": True} if sole else {})}
         )
 
-    def disconnected(self, player: Player, at: int, stamp: int) -> InputEvent:
-        """Close the oldest session, last seen at `stamp`, and return the event."""
-        reason = "ping-timeout" if stamp < at else "closed"
+    def disconnect(self, player: Player, at: int, timestamp: int) -> InputEvent:
+        """Close the oldest session, last seen at `timestamp`, and return the event."""
+        reason = "ping-timeout" if timestamp < at else "closed"
         data = {"player_id": player.id, "session_id": player.sessions.pop(0), "reason": reason}
-        return self._gateway_event(Trigger.PLAYER_DISCONNECTED, player, at, data, stamp)
+        return self._gateway_event(Trigger.PLAYER_DISCONNECTED, player, at, data, timestamp)
 
-    def chosen(self, player: Player, at: int, data: Mapping[str, Any]) -> InputEvent:
+    def choose_card(self, player: Player, at: int, data: Mapping[str, Any]) -> InputEvent:
         """Return a `card.chosen` event."""
         return self._gateway_event(Trigger.CARD_CHOSEN, player, at, data)
 
@@ -158,18 +158,20 @@ class EventFactory:
 
     def _gateway_event(
         self,
-        name: Trigger,
+        trigger: Trigger,
         player: Player,
         at: int,
         data: Mapping[str, Any],
-        stamp: int | None = None,
+        timestamp: int | None = None,
     ) -> InputEvent:
-        return self.create(name, at, data, source=player.gateway, seat=player.seat, stamp=stamp)
+        return self.create(
+            trigger, at, data, source=player.gateway, seat=player.seat, timestamp=timestamp
+        )
 
     def _subject(self, seat: int | None) -> str:
         return self.table_id if seat is None else f"{self.table_id}/{seat}"
 
-    def _scene(self) -> TableSnapshot:
+    def _snapshot_table(self) -> TableSnapshot:
         game = self.game
         return TableSnapshot(
             table_id=self.table_id,
@@ -187,7 +189,7 @@ class EventFactory:
     def _status(self, player: int, seat: int) -> str:
         if not self.game.is_in_hand(player):
             return "folded"
-        return "here" if self.players[seat].sessions else "away"
+        return "connected" if self.players[seat].sessions else "disconnected"
 
 
 def game_fields(turn: Turn) -> dict[str, Any]:
@@ -197,15 +199,15 @@ def game_fields(turn: Turn) -> dict[str, Any]:
     return {
         "kind": "betting",
         "street": turn.street,
-        "to_call": _text(turn.to_call),
-        "contributed": _text(turn.contributed),
-        "pots": [_text(pot) for pot in turn.pots],
-        "big_blind": _text(turn.big_blind),
-        **({} if turn.stack is None else {"stack": _text(turn.stack)}),
+        "to_call": _format_amount(turn.to_call),
+        "contributed": _format_amount(turn.contributed),
+        "pots": [_format_amount(pot) for pot in turn.pots],
+        "big_blind": _format_amount(turn.big_blind),
+        **({} if turn.stack is None else {"stack": _format_amount(turn.stack)}),
     }
 
 
-def _text(amount: Decimal) -> str:
+def _format_amount(amount: Decimal) -> str:
     return f"{amount:f}"
 
 

@@ -1,7 +1,7 @@
 """Replay of recorded hands with PokerKit, and their assignment to tables.
 
 An automatic action can make a hand diverge from its record. From then on, recorded actions are
-played where they are legal; otherwise the player checks or folds.
+played key they are legal; otherwise the player checks or folds.
 
 Two PokerKit behaviours differ from card room rules and are corrected here: a short blind lowers
 the price of a call, and a player is asked to act when no opponent could respond to a bet.
@@ -19,7 +19,7 @@ from itertools import pairwise
 from operator import itemgetter
 from typing import cast
 
-from actors.demo.records import CRAZY_PINEAPPLE, RecordedHand, nominal_big_blind
+from actors.demo.hand_history import CRAZY_PINEAPPLE, RecordedHand, nominal_big_blind
 
 FLOP, TURN = 1, 2
 _BOARD_STREETS = ("preflop", "flop", "turn", "river")
@@ -42,7 +42,7 @@ class BettingTurn:
 
     @property
     def pot(self) -> Decimal:
-        """All pots together."""
+        """The sum of the main pot and side pots."""
         return sum(self.pots, Decimal(0))
 
 
@@ -62,23 +62,23 @@ class Game:
     """A hand in progress."""
 
     def __init__(self, record: RecordedHand) -> None:
-        """Post antes and blinds; the first turn is the first `next`."""
+        """Start a hand by posting the antes and blinds."""
         history = record.history
         self.record = record
         self.big_blind = Decimal(nominal_big_blind(history))
         self._state = history.create_state()
-        self._posted = Decimal(max(abs(post) for post in history.blinds_or_straddles or ()))
-        self._script = {where: deque(bets) for where, bets in record.bets.items()}
+        self._highest_post = Decimal(max(abs(post) for post in history.blinds_or_straddles or ()))
+        self._recorded_actions = {key: deque(bets) for key, bets in record.bets.items()}
         self._has_diverged = False
         self._has_discarded = record.variant != CRAZY_PINEAPPLE
 
     def next_turns(self) -> list[Turn]:
         """Advance to the next betting turn or simultaneous discards; empty once betting ends."""
         state = self._state
-        while state.status and not self._is_at_the_records_end():
+        while state.status and not self._is_replay_complete():
             actor = state.actor_index
             if actor is not None:
-                if self._is_alone(actor):
+                if self._has_no_opponent_to_act(actor):
                     state.check_or_call()
                     continue
                 return [self._betting_turn(actor)]
@@ -111,13 +111,13 @@ class Game:
     def _discards(self) -> list[Turn]:
         players = [player for player, is_in in enumerate(self._state.statuses) if is_in]
         flop = _BOARD_STREETS[FLOP]
-        return [DiscardTurn(each, flop, self.record.cards[each]) for each in players]
+        return [DiscardTurn(player, flop, self.record.cards[player]) for player in players]
 
-    def _is_at_the_records_end(self) -> bool:
+    def _is_replay_complete(self) -> bool:
         """Return whether every recorded action has been played without diverging."""
-        return not self._has_diverged and not any(self._script.values())
+        return not self._has_diverged and not any(self._recorded_actions.values())
 
-    def _is_alone(self, player: int) -> bool:
+    def _has_no_opponent_to_act(self, player: int) -> bool:
         """Return whether every opponent has folded or is all-in for at most this player's bet."""
         state = self._state
         return all(
@@ -132,7 +132,7 @@ class Game:
         state = self._state
         highest = Decimal(max(state.bets))
         if state.street_index == 0:
-            highest = max(highest, self._posted)
+            highest = max(highest, self._highest_post)
         return min(Decimal(state.stacks[player]), max(Decimal(0), highest - state.bets[player]))
 
     def _contributed(self, player: int) -> Decimal:
@@ -154,7 +154,7 @@ class Game:
             if state.statuses[player] and not state.stacks[player]
         }
         main, *sides = [
-            sum((min(one, level) - min(one, below) for one in live), Decimal(0))
+            sum((min(bet, level) - min(bet, below) for bet in live), Decimal(0))
             for below, level in pairwise((Decimal(0), *sorted(caps | {max(live)})))
         ]
         return (main + sum(antes, Decimal(0)), *sides)
@@ -164,7 +164,7 @@ class Game:
         if isinstance(turn, DiscardTurn):
             self._has_discarded = True
             return f"discard {self.record.discards[turn.player]}"
-        verb, amount = self._recorded(turn)
+        verb, amount = self._pop_recorded_action(turn)
         if verb == "cbr" and self._state.can_complete_bet_or_raise_to(amount):
             self._state.complete_bet_or_raise_to(amount)
             return "raise" if turn.to_call else "bet"
@@ -177,7 +177,7 @@ class Game:
         if isinstance(turn, DiscardTurn):
             self._has_discarded = True  # the card does not affect later betting
             return "discard"
-        verb, _ = self._recorded(turn)
+        verb, _ = self._pop_recorded_action(turn)
         return self._check_or_fold(verb, folds=action == "fold" or bool(turn.to_call))
 
     def _check_or_fold(self, recorded: str, *, folds: bool) -> str:
@@ -196,17 +196,17 @@ class Game:
         state.check_or_call()
         if state.actor_index is not None and state.street_index == street:
             # After a short blind, top the call up to the full big blind.
-            rest = _amount(turn.to_call - (state.bets[player] - before))
-            state.bets[player] += rest
-            state.stacks[player] -= rest
-            state.payoffs[player] -= rest
+            shortfall = _to_pokerkit(turn.to_call - (state.bets[player] - before))
+            state.bets[player] += shortfall
+            state.stacks[player] -= shortfall
+            state.payoffs[player] -= shortfall
         return "call" if turn.to_call else "check"
 
-    def _recorded(self, turn: BettingTurn) -> tuple[str, int]:
-        """Take the record's next action of this player on this street, if there is one."""
-        script = self._script.get((turn.player, self._state.street_index or 0))
-        verb, amount = script.popleft() if script else ("", Decimal(0))
-        return verb, _amount(amount)
+    def _pop_recorded_action(self, turn: BettingTurn) -> tuple[str, int]:
+        """Remove and return the player's next recorded action on this street, if any."""
+        actions = self._recorded_actions.get((turn.player, self._state.street_index or 0))
+        verb, amount = actions.popleft() if actions else ("", Decimal(0))
+        return verb, _to_pokerkit(amount)
 
     @property
     def street(self) -> str:
@@ -225,13 +225,13 @@ class Game:
         return bool(self._state.statuses[player])
 
     def _board(self, count: int) -> str:
-        dealt = len(self._state.board_cards)
-        recorded = self.record.board[2 * dealt :][: 2 * count]
+        deals = len(self._state.board_cards)
+        recorded = self.record.board[2 * deals :][: 2 * count]
         return recorded or _UNKNOWN * count
 
 
-def _amount(amount: Decimal) -> int:
-    """Return an amount for PokerKit, which asks for integers and takes any exact number."""
+def _to_pokerkit(amount: Decimal) -> int:
+    """Cast an amount for PokerKit, which is typed for integers but accepts decimals."""
     return cast("int", amount)
 
 
@@ -242,7 +242,7 @@ class Deal:
     record: RecordedHand
     skip: int = 0
     max_turns: int | None = None
-    """Stop after so many turns; None plays the hand to its end."""
+    """Stop after this many turns; None plays the hand to its end."""
 
     @property
     def is_partial(self) -> bool:
@@ -267,10 +267,10 @@ def deal_shuffled(records: Sequence[RecordedHand], tables: int, rng: random.Rand
     pineapple = [record for record in records if record.variant == CRAZY_PINEAPPLE]
     others = [record for record in records if record.variant != CRAZY_PINEAPPLE]
     rng.shuffle(others)
-    shares = [others[table::tables] for table in range(tables)]
+    assignments = [others[table::tables] for table in range(tables)]
     for number, record in enumerate(pineapple):
-        shares[number % tables].insert(number % 2, record)
-    return [[Deal(record) for record in share] for share in shares if share]
+        assignments[number % tables].insert(number % 2, record)
+    return [[Deal(record) for record in hands] for hands in assignments if hands]
 
 
 def deal_single_turns(records: Sequence[RecordedHand]) -> Deals:
@@ -284,14 +284,14 @@ def deal_single_turns(records: Sequence[RecordedHand]) -> Deals:
 
 def deal_balanced(records: Sequence[RecordedHand], tables: int) -> Deals:
     """Assign all hands so that the tables finish at about the same time."""
-    shares: Deals = [[] for _ in range(min(tables, len(records)))]
-    turns = [0] * len(shares)
+    assignments: Deals = [[] for _ in range(min(tables, len(records)))]
+    turns = [0] * len(assignments)
     lengths = [(_count_turns(record), record) for record in records]
     for length, record in sorted(lengths, key=itemgetter(0), reverse=True):
-        least = turns.index(min(turns))
-        shares[least].append(Deal(record))
-        turns[least] += length
-    return shares
+        shortest = turns.index(min(turns))
+        assignments[shortest].append(Deal(record))
+        turns[shortest] += length
+    return assignments
 
 
 def _count_turns(record: RecordedHand) -> int:

@@ -5,8 +5,8 @@ from __future__ import annotations
 import asyncio
 import json
 import time
-from collections import Counter, deque
-from collections.abc import AsyncIterator, Callable, Iterator, Mapping, Sequence
+from collections import Counter, defaultdict, deque
+from collections.abc import AsyncIterator, Callable, Mapping, Sequence
 from contextlib import AbstractAsyncContextManager, asynccontextmanager, nullcontext
 from dataclasses import dataclass, field
 from typing import Any, Protocol
@@ -27,7 +27,7 @@ from actors.broker.transport import (
     Transport,
     TransportError,
 )
-from actors.demo.engine import Engine
+from actors.demo.engine import Decision, Engine
 from actors.demo.events import InputEvent, event_name
 from actors.policy import simulate
 from actors.shard.shard import Shard
@@ -42,50 +42,52 @@ from statecharts.policies.rules import Rule
 
 PREFETCH = 1000
 RETRY_SECONDS = 0.2
+LATE_PUBLISH_MS = 200
+"""Smaller delays cannot change a decision, because events are scheduled away from deadlines."""
 _MAX_STEP = SECOND // 10
 OPTIONS = Options(
     trust_broker_timestamps=True, all_changes=True, outage_threshold_seconds=3600, shards=1
 )
-"""Options of the embedded worker. `PacedClock` pauses with the process, so there are no outages."""
+"""The embedded worker's options. `ScaledClock` pauses with the process, so there are no outages."""
 _IGNORED_FIELDS = ("late_ms", "seq", "deadline")
 """Decision fields that depend on latency, the seat's earlier history or clock skew."""
-Decisions = Mapping[str, Mapping[str, Any]]
-"""The data of each `decision.made`, by turn."""
 Observer = Callable[[Transport, Policies, Clock], AbstractAsyncContextManager[None]]
 """Another client of the in-memory broker. The worker runs until the observer's context exits."""
 
 
 class ScaledClock:
-    """A clock that runs `speed` times faster than real time and can be held at an instant.
+    """A clock that runs `speed` times faster than real time and can be held at a given time.
 
     It advances by at most a tenth of a second between readings. A suspended process or a busy
     machine therefore misses no deadline, and a run gives the same result everywhere.
     """
 
     def __init__(self, start: int, speed: float) -> None:
-        """Begin at an instant, in microseconds since 1970."""
+        """Start the clock at a time in microseconds since 1970."""
         self.speed = speed
         self._now = start
         self._last_read = time.monotonic_ns()
         self._hold: int | None = None
 
-    def hold(self, instant: int | None) -> None:
-        """Do not advance past `instant`; None removes the limit."""
+    def hold(self, limit: int | None) -> None:
+        """Do not advance past `limit`; None removes the limit."""
         self.now()
-        self._hold = instant
+        self._hold = limit
 
     def now(self) -> int:
         real_now = time.monotonic_ns()
-        then = self._now + min(_MAX_STEP, int((real_now - self._last_read) * self.speed) // 1_000)
+        advanced = self._now + min(
+            _MAX_STEP, int((real_now - self._last_read) * self.speed) // 1_000
+        )
         self._last_read = real_now
-        self._now = then if self._hold is None else max(self._now, min(then, self._hold))
+        self._now = advanced if self._hold is None else max(self._now, min(advanced, self._hold))
         return self._now
 
     async def wait(self, woken: asyncio.Event, until: int | None) -> None:
         while not woken.is_set() and (until is None or self.now() < until):
-            ahead = _MAX_STEP // 2 if until is None else min(_MAX_STEP // 2, until - self._now)
+            step = _MAX_STEP // 2 if until is None else min(_MAX_STEP // 2, until - self._now)
             try:
-                async with asyncio.timeout(ahead / SECOND / self.speed):
+                async with asyncio.timeout(step / SECOND / self.speed):
                     await woken.wait()
             except TimeoutError:
                 continue
@@ -116,12 +118,12 @@ class NoWorkerError(TransportError):
 
 
 class Listener(Protocol):
-    """An observer of a run."""
+    """Receives the input and output events of a run."""
 
-    def sent(self, sent: InputEvent) -> None:
+    def on_input(self, event: InputEvent) -> None:
         """Handle an input event that the broker has confirmed."""
 
-    def received(self, event: Mapping[str, Any]) -> None:
+    def on_output(self, event: Mapping[str, Any]) -> None:
         """Handle a CloudEvent from the service."""
 
 
@@ -133,14 +135,14 @@ class LiveRun:
         engine: Engine,
         connection: Connection,
         clock: Clock,
-        watchers: Sequence[Listener],
+        listeners: Sequence[Listener],
         hold: Callable[[int | None], None] = lambda _: None,
     ) -> None:
-        """Prepare a run. `hold` is called with the time of each upcoming move."""
+        """Prepare a run. `hold` is called with the time at which the engine next advances."""
         self._engine = engine
         self._connection = connection
         self._clock = clock
-        self._watchers = watchers
+        self._listeners = listeners
         self._hold = hold
         self._inbox: deque[Delivery] = deque()
         self._woken = asyncio.Event()
@@ -161,8 +163,8 @@ class LiveRun:
         await self._connection.declare(topology)
         workers = await self._connection.queue_stats(WORKERS)
         if workers is not None and not workers.consumers:
-            raise NoWorkerError("no worker is there: run `seatwarden run` on this broker first")
-        consumer = await self._connection.consume(queue, self._put, prefetch=PREFETCH)
+            raise NoWorkerError("no worker is running: start `seatwarden run` on this broker first")
+        consumer = await self._connection.consume(queue, self._enqueue, prefetch=PREFETCH)
         self._connection.lost.add_done_callback(lambda _: self._woken.set())
         while (at := self._engine.next_time()) is not None:
             self._hold(at)
@@ -170,11 +172,11 @@ class LiveRun:
             self._woken.clear()
             if self._connection.lost.done():
                 raise ConnectionLostError(self._connection.lost.result())
-            if last := self._read():
+            if last := self._process_inbox():
                 await consumer.acknowledge(last.tag, multiple=True)
-            await asyncio.gather(*map(self._publish, self._due()))
+            await asyncio.gather(*map(self._publish, self._pop_due_events()))
 
-    def _read(self) -> Delivery | None:
+    def _process_inbox(self) -> Delivery | None:
         """Process pending deliveries and return the last one."""
         last = None
         while self._inbox:
@@ -184,31 +186,31 @@ class LiveRun:
                 continue  # not one of the demo's tables
             if event_name(event) == DecisionMade.name:
                 self._engine.receive_decision(event["data"])
-            for watcher in self._watchers:
-                watcher.received(event)
+            for listener in self._listeners:
+                listener.on_output(event)
         return last
 
-    def _due(self) -> list[InputEvent]:
+    def _pop_due_events(self) -> list[InputEvent]:
         now, due = self._clock.now(), []
         while (at := self._engine.next_time()) is not None and at <= now:
-            if sent := self._engine.advance():
-                due.append(sent)
+            if event := self._engine.advance():
+                due.append(event)
         return due
 
-    async def _publish(self, sent: InputEvent) -> None:
+    async def _publish(self, event: InputEvent) -> None:
         """Publish until confirmed."""
         while (
-            answer := await self._connection.publish(sent.message)
+            result := await self._connection.publish(event.message)
         ) is not PublishResult.CONFIRMED:
-            if answer is PublishResult.RETURNED:
+            if result is PublishResult.RETURNED:
                 raise NoWorkerError(
-                    "no queue takes the events: run `seatwarden run` on this broker first"
+                    "no queue is bound to receive events: start `seatwarden run` on this broker first"
                 )
             await asyncio.sleep(RETRY_SECONDS)
-        for watcher in self._watchers:
-            watcher.sent(sent)
+        for listener in self._listeners:
+            listener.on_input(event)
 
-    def _put(self, delivery: Delivery) -> None:
+    def _enqueue(self, delivery: Delivery) -> None:
         self._inbox.append(delivery)
         self._woken.set()
 
@@ -218,7 +220,7 @@ class Comparison:
     """Differences between the service's decisions and those of `simulate`."""
 
     differences: list[str]
-    gap_ms: int
+    max_deadline_gap_ms: int
     """The largest difference between corresponding deadlines."""
 
 
@@ -226,26 +228,39 @@ class Comparison:
 class RunRecorder:
     """Records and counts the events and decisions of a run."""
 
+    clock: Clock | None = None
+    """If given, it measures how far behind schedule each event is published."""
     events: list[InputEvent] = field(default_factory=list)
     decisions: dict[str, Mapping[str, Any]] = field(default_factory=dict)
     rejections: list[Mapping[str, Any]] = field(default_factory=list)
-    """The data of each `event.refused`: there should be none."""
+    """The data of each `event.refused`. There should be none."""
     by_rule: Counter[Rule] = field(default_factory=Counter)
-    player_actions: int = 0
-    """The number of turns in which the player acted."""
     turns: int = 0
     hands: set[str] = field(default_factory=set)
+    _acted_turns: set[str] = field(default_factory=set)
+    _publish_delays_ms: Counter[str] = field(default_factory=Counter)
+    """The longest delay of an event at the same table, by turn."""
+    _open_turns: defaultdict[str, set[str]] = field(default_factory=lambda: defaultdict(set))
+    """Turn ids by table."""
 
-    def sent(self, sent: InputEvent) -> None:
+    def on_input(self, event: InputEvent) -> None:
         """Record an input event."""
-        self.events.append(sent)
-        self.turns += sent.trigger is Trigger.TURN_STARTED
-        self.hands.add(sent.table.hand)
-        acted = sent.trigger is Trigger.TURN_ACTED
-        self.player_actions += acted and sent.cloud_event["data"]["by"] == "player"
+        self.events.append(event)
+        self.hands.add(event.table.hand)
+        data, open_turns = event.cloud_event["data"], self._open_turns[event.table_id]
+        if event.trigger is Trigger.TURN_STARTED:
+            self.turns += 1
+            open_turns.add(data["turn_id"])
+        delay_ms = (self.clock.now() - event.arrival) // MILLISECOND if self.clock else 0
+        for turn_id in open_turns:
+            self._publish_delays_ms[turn_id] = max(self._publish_delays_ms[turn_id], delay_ms)
+        if event.trigger is Trigger.TURN_ACTED:
+            open_turns.discard(data["turn_id"])
+            if data["by"] == "player":
+                self._acted_turns.add(data["turn_id"])
 
-    def received(self, event: Mapping[str, Any]) -> None:
-        """Record a refusal or a decision. Duplicate decisions are ignored."""
+    def on_output(self, event: Mapping[str, Any]) -> None:
+        """Record a rejection or a decision. Duplicate decisions are ignored."""
         name, data = event_name(event), event["data"]
         if name == EventRefused.name:
             self.rejections.append(data)
@@ -254,9 +269,14 @@ class RunRecorder:
             self.by_rule[Rule(data["rule"])] += 1
 
     @property
+    def player_actions(self) -> int:
+        """The number of turns in which the player acted before the service decided."""
+        return len(self._acted_turns - self.decisions.keys())
+
+    @property
     def lines(self) -> list[bytes]:
         """The events as `seatwarden simulate` reads them, in order of arrival."""
-        return [sent.line for sent in sorted(self.events, key=lambda sent: sent.arrival)]
+        return [event.line for event in sorted(self.events, key=lambda event: event.arrival)]
 
     def compare(self, policies: Policies) -> Comparison:
         """Compare with what `simulate` decides for the same events, turn by turn."""
@@ -264,27 +284,38 @@ class RunRecorder:
         simulated = {
             output.turn_id: output.data() for output in outputs if isinstance(output, DecisionMade)
         }
-        return Comparison(
-            list(_differences(self.decisions, simulated)),
-            max((_gap(self.decisions[turn], simulated[turn]) for turn in simulated
-                 if turn in self.decisions), default=0),
-        )  # fmt: skip
+        differences, max_gap_ms = [], 0
+        for turn_id in sorted({*self.decisions, *simulated}):
+            actual, expected = self.decisions.get(turn_id), simulated.get(turn_id)
+            if actual and expected:
+                max_gap_ms = max(max_gap_ms, _deadline_gap_ms(actual, expected))
+            if difference := _describe_difference(actual, expected):
+                differences.append(f"{turn_id}: {difference}{self._describe_delay(turn_id)}")
+        return Comparison(differences, max_gap_ms)
 
-
-def _differences(received: Decisions, simulated: Decisions) -> Iterator[str]:
-    for turn_id in sorted({*received, *simulated}):
-        actual, expected = received.get(turn_id), simulated.get(turn_id)
-        if expected is None:
-            yield f"{turn_id}: only the service decides"
-        elif actual is None:
-            yield f"{turn_id}: the service decides nothing, simulate {expected['rule']}"
+    def _describe_delay(self, turn_id: str) -> str:
+        """Return a note on the delay that probably caused a mismatch, or an empty string."""
+        if (delay_ms := self._publish_delays_ms[turn_id]) >= LATE_PUBLISH_MS:
+            cause = f"an event was published {delay_ms} ms late"
+        elif turn_id in self._acted_turns and turn_id in self.decisions:
+            cause = "the player's action reached the worker after the deadline"
         else:
-            yield from (
-                f"{turn_id}: {key} is {actual.get(key)!r}, with simulate {expected.get(key)!r}"
-                for key in sorted({*actual, *expected}.difference(_IGNORED_FIELDS))
-                if actual.get(key) != expected.get(key)
-            )
+            return ""
+        return f" (likely cause: {cause}; check the machine's load)"
 
 
-def _gap(actual: Mapping[str, Any], expected: Mapping[str, Any]) -> int:
+def _describe_difference(actual: Decision | None, expected: Decision | None) -> str:
+    """Describe how the service's decision differs from the simulated one; empty if it does not."""
+    if actual is None or expected is None:
+        actual_rule = actual["rule"] if actual else "no decision"
+        expected_rule = expected["rule"] if expected else "no decision"
+        return f"expected {expected_rule}, got {actual_rule}"
+    return "; ".join(
+        f"expected {key} {expected.get(key)!r}, got {actual.get(key)!r}"
+        for key in sorted({*actual, *expected}.difference(_IGNORED_FIELDS))
+        if actual.get(key) != expected.get(key)
+    )
+
+
+def _deadline_gap_ms(actual: Decision, expected: Decision) -> int:
     return abs(from_rfc3339(actual["deadline"]) - from_rfc3339(expected["deadline"])) // MILLISECOND

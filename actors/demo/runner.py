@@ -17,12 +17,12 @@ from rich.live import Live as Screen
 from actors.broker.clock import Clock, SystemClock
 from actors.broker.rabbitmq import RabbitTransport
 from actors.broker.transport import Connection
-from actors.demo import game, records, script
+from actors.demo import game, hand_history, script
 from actors.demo.engine import Engine, run_in_virtual_time
 from actors.demo.events import InputEvent
 from actors.demo.game import Deals
+from actors.demo.hand_history import HandHistoryError
 from actors.demo.live import LiveRun, Observer, RunRecorder, ScaledClock, run_embedded_worker
-from actors.demo.records import HandHistoryError
 from actors.demo.view import LiveView, PlainView, print_summary
 from actors.policy import load_bundled
 from actors.shard.shard import Shard
@@ -34,11 +34,11 @@ START = from_rfc3339("2026-01-01T20:00:00Z")
 TABLES = 6
 LAST_START = 260 * SECOND
 """In the default run no hand starts later than this into the run, which keeps it short."""
-SECONDS = 28
+TARGET_SECONDS = 28
 """How long an accelerated run takes unless a speed is given."""
 FRAMES_PER_SECOND = 12
-_LEAD = SECOND
-"""From the end of the preparations to the first event, in real time."""
+_START_DELAY = SECOND
+"""The delay before the first event of a real-time run."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -72,67 +72,72 @@ def run(options: DemoOptions, console: Console, observer: Observer | None = None
         RecordError: If a hand history file is unusable.
         TransportError: If the broker or the service is unavailable.
     """
-    policies, dealt = load_bundled(), _deal(options)
-    events, seconds = _measure(options, dealt, policies)
-    speed = 1.0 if observer else options.speed or max(1.0, seconds / SECONDS)
-    start = _soon() if options.amqp or observer else START
+    is_terminal = console.is_terminal and not console.is_dumb_terminal
+    policies, deals = load_bundled(), _deal(options)
+    console.out(f"Preparing the demo (seed {options.seed}, tables: {len(deals)})")
+    event_count, seconds = _measure(options, deals, policies)
+    is_real_time = bool(options.amqp or observer)
+    speed = 1.0 if is_real_time else options.speed or max(1.0, seconds / TARGET_SECONDS)
+    pace = "real time" if speed == 1 else f"{speed:.1f}x speed"
+    console.out(f"Playing {event_count} events, about {seconds / speed:.0f} s ({pace})")
+    start = _real_start_time() if is_real_time else START
     clock = SystemClock() if options.amqp else ScaledClock(start, speed)
-    engine = _engine(options, dealt, policies, start)
-    tally = RunRecorder()
-    is_pretty = console.is_terminal and not console.is_dumb_terminal
-    view = LiveView(_title(options, dealt, clock), clock, events)
-    screen = Screen(view, console=console, auto_refresh=False) if is_pretty else None
-    began = time.monotonic()
-    watchers = (tally, view if is_pretty else PlainView(console))
+    recorder = RunRecorder(clock)
+    view = LiveView(options.console_url or pace, clock, event_count)
+    screen = Screen(view, console=console, auto_refresh=False) if is_terminal else None
+    started_at = time.monotonic()
+    listeners = (recorder, view if is_terminal else PlainView(console))
 
     async def play() -> bool:
         hold = clock.hold if isinstance(clock, ScaledClock) else lambda _: None
-        hold(engine.next_time())
-        async with _connection(options.amqp, policies, clock, observer) as connection:
+        hold(start)
+        async with _connect(options.amqp, policies, clock, observer) as connection:
+            # The system clock cannot be held, and a slow connect must not make events late.
+            first_event = _real_start_time() if options.amqp else start
+            engine = _create_engine(options, deals, policies, first_event)
             async with _display(screen):
-                await LiveRun(engine, connection, clock, watchers, hold).run()
+                await LiveRun(engine, connection, clock, listeners, hold).run()
             hold(None)
-            comparison = tally.compare(policies)
-            print_summary(console, tally, comparison, time.monotonic() - began, is_pretty=is_pretty)
-        return not comparison.differences and not tally.rejections
+            comparison = recorder.compare(policies)
+            print_summary(
+                console,
+                recorder,
+                comparison,
+                time.monotonic() - started_at,
+                is_terminal=is_terminal,
+            )
+        return not comparison.differences and not recorder.rejections
 
     succeeded = asyncio.run(play())
     if options.record:
-        options.record.writelines(tally.lines)
+        options.record.writelines(recorder.lines)
     return succeeded
 
 
-def _title(options: DemoOptions, dealt: Deals, clock: SystemClock | ScaledClock) -> str:
-    how = "real time"
-    if isinstance(clock, ScaledClock) and clock.speed != 1:
-        how = f"{clock.speed:.0f} times as fast as life"
-    return f"seed {options.seed}, {len(dealt)} tables, {options.console_url or how}"
-
-
-def _soon() -> int:
+def _real_start_time() -> int:
     """Return the start time of a real-time run, rounded to a millisecond."""
-    return time.time_ns() // 1_000_000 * MILLISECOND + _LEAD
+    return time.time_ns() // 1_000_000 * MILLISECOND + _START_DELAY
 
 
 def _deal(options: DemoOptions) -> Deals:
-    hands = [record for path in options.hands for record in records.read_hands(path)]
+    hands = [record for path in options.hands for record in hand_history.read_hands(path)]
     if options.hands and not hands:
         raise HandHistoryError("no hand with blinds in " + ", ".join(map(str, options.hands)))
     if options.every_turn:
-        return game.deal_single_turns(hands or records.load_bundled_hands())
+        return game.deal_single_turns(hands or hand_history.load_bundled_hands())
     if hands or options.amqp:
-        hands = hands or records.load_bundled_hands()
+        hands = hands or hand_history.load_bundled_hands()
         return game.deal_balanced(hands, options.tables or (len(hands) if options.amqp else TABLES))
     rng = random.Random(options.seed)  # noqa: S311 - not used for security
-    return game.deal_shuffled(records.load_bundled_hands(), options.tables or TABLES, rng)
+    return game.deal_shuffled(hand_history.load_bundled_hands(), options.tables or TABLES, rng)
 
 
-def _engine(options: DemoOptions, dealt: Deals, policies: Policies, start: int) -> Engine:
+def _create_engine(options: DemoOptions, deals: Deals, policies: Policies, start: int) -> Engine:
     return Engine(
-        dealt,
+        deals,
         run=f"{start // MILLISECOND:x}" if options.amqp else str(options.seed),
         seed=options.seed,
-        pace=script.REAL_TIME if options.amqp else script.ACCELERATED,
+        timing=script.REAL_TIME if options.amqp else script.ACCELERATED,
         policy=policies.default,
         start=start,
         last_start=None
@@ -141,15 +146,15 @@ def _engine(options: DemoOptions, dealt: Deals, policies: Policies, start: int) 
     )
 
 
-def _measure(options: DemoOptions, dealt: Deals, policies: Policies) -> tuple[int, float]:
+def _measure(options: DemoOptions, deals: Deals, policies: Policies) -> tuple[int, float]:
     """Return the run's number of events and duration in seconds, using virtual time."""
-    played = run_in_virtual_time(_engine(options, dealt, policies, START), Shard(policies))
-    arrivals = [one.arrival for one in played if isinstance(one, InputEvent)]
+    events = run_in_virtual_time(_create_engine(options, deals, policies, START), Shard(policies))
+    arrivals = [event.arrival for event in events if isinstance(event, InputEvent)]
     return len(arrivals), (max(arrivals) - START) / SECOND
 
 
 @asynccontextmanager
-async def _connection(
+async def _connect(
     amqp: str | None, policies: Policies, clock: Clock, observer: Observer | None
 ) -> AsyncIterator[Connection]:
     """Connect to a broker with a running service, or to one with a worker in this process."""
@@ -166,16 +171,16 @@ async def _connection(
 
 @asynccontextmanager
 async def _display(screen: Screen | None) -> AsyncIterator[None]:
-    """Draw the screen many times a second, if there is one."""
+    """Refresh the screen, if there is one, for the duration of the context."""
     if screen is None:
         yield
         return
     with screen:
-        drawing = asyncio.create_task(_draw(screen))
+        task = asyncio.create_task(_draw(screen))
         try:
             yield
         finally:
-            drawing.cancel()
+            task.cancel()
 
 
 async def _draw(screen: Screen) -> None:

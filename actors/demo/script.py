@@ -1,6 +1,6 @@
 """Behaviour and timing of the simulated players.
 
-Each step is scheduled well inside one span of the turn (turn time, time bank, buffer or grace
+Each step is scheduled well inside one phase of the turn (turn time, time bank, buffer or grace
 period), so that jitter in a live run cannot change the decision.
 """
 
@@ -47,30 +47,30 @@ EARLY, MIDDLE, LATE = (0.15, 0.3), (0.4, 0.55), (0.65, 0.78)
 
 @dataclass(frozen=True, slots=True)
 class Step:
-    """An action, at a random time within a window given as fractions of a span."""
+    """An action, at a random time within a window given as fractions of a phase."""
 
     action: Action
-    span: Phase = Phase.TURN
+    phase: Phase = Phase.TURN
     window: Window = EARLY
-    reported_in: Phase | None = None
-    """The span in which the event reaches the broker, if it is delayed."""
+    arrives_in: Phase | None = None
+    """The phase in which the event reaches the broker, if it is delayed."""
 
 
 @dataclass(frozen=True, slots=True)
 class Plan:
-    """What happens at a turn.  A plan without ACT ends with a decision."""
+    """A player's behaviour in one turn. A plan without ACT ends with a decision."""
 
     name: str
     weight: int
     preconditions: frozenset[str]
-    """Preconditions: `betting` or `discard`; `connected` or `away` at the start of the turn;
-    `grace` (faces a bet with money in the pot); `bank` (has a time bank).
+    """Any of `betting`, `discard`, `connected`, `disconnected`, `grace` (faces a bet with money in
+    the pot) and `bank` (has a time bank), which must hold at the start of the turn.
     """
     steps: tuple[Step, ...] = ()
 
 
-def _betting(name: str, weight: int, needs: str, *steps: Step) -> Plan:
-    return Plan(name, weight, frozenset({"betting", *needs.split()}), steps)
+def _betting(name: str, weight: int, preconditions: str, *steps: Step) -> Plan:
+    return Plan(name, weight, frozenset({"betting", *preconditions.split()}), steps)
 
 
 def _discard(name: str, weight: int, *steps: Step) -> Plan:
@@ -88,76 +88,78 @@ _CHOOSE_BEFORE = Step(Action.CHOOSE, Phase.BEFORE, MIDDLE)
 UNEVENTFUL = _betting("acts", 50, "connected", Step(Action.ACT))
 PLANS: tuple[Plan, ...] = (
     UNEVENTFUL,
-    _betting("leaves and stays away", 12, "connected", _DISCONNECT),
-    _betting("leaves, is back in time, acts", 3, "connected",
+    _betting("disconnects", 12, "connected", _DISCONNECT),
+    _betting("disconnects, reconnects in time, acts", 3, "connected",
              _DISCONNECT, _RECONNECT, _ACT),
-    _betting("leaves, is back in time, is silent", 2, "connected", _DISCONNECT, _RECONNECT),
-    _betting("is silent", 4, "connected"),
-    _betting("leaves, is back in the buffer, acts", 3, "connected grace",
+    _betting("disconnects, reconnects in time, times out", 2, "connected", _DISCONNECT, _RECONNECT),
+    _betting("times out", 4, "connected"),
+    _betting("disconnects, reconnects in the buffer, acts", 3, "connected grace",
              _DISCONNECT, _IN_BUFFER, _ACT_IN_GRACE),
-    _betting("leaves, is back in the grace, acts", 5, "connected grace",
+    _betting("disconnects, reconnects in the grace period, acts", 5, "connected grace",
              _DISCONNECT, _IN_GRACE, _ACT_IN_GRACE),
-    _betting("leaves, is back in the grace, is silent", 2, "connected grace",
+    _betting("disconnects, reconnects in the grace period, times out", 2, "connected grace",
              _DISCONNECT, _IN_GRACE),
-    _betting("leaves, is back in the grace, leaves again", 3, "connected grace",
+    _betting("disconnects, reconnects in the grace period, disconnects again", 3, "connected grace",
              _DISCONNECT, _IN_GRACE, Step(Action.DISCONNECT, Phase.GRACE, MIDDLE)),
-    _betting("leaves; the word of it comes in the buffer", 5, "connected grace",
-             Step(Action.DISCONNECT, window=LATE, reported_in=Phase.BUFFER)),
+    _betting("disconnects, reported during the buffer", 5, "connected grace",
+             Step(Action.DISCONNECT, window=LATE, arrives_in=Phase.BUFFER)),
     _betting("has two tabs, closes one, acts", 2, "connected",
              Step(Action.OPEN_TAB), Step(Action.CLOSE, window=MIDDLE), _ACT),
-    _betting("has two tabs, closes one, is silent", 1, "connected",
+    _betting("has two tabs, closes one, times out", 1, "connected",
              Step(Action.OPEN_TAB), Step(Action.CLOSE, window=MIDDLE)),
-    _betting("is back on a new connection before the old one is lost", 2, "connected",
+    _betting("replaces the session, acts", 2, "connected",
              Step(Action.REPLACE), Step(Action.CLOSE, window=MIDDLE), _ACT),
-    _betting("is cut off by a restart of his gateway", 3, "connected", Step(Action.RESET)),
-    _betting("is cut off by a restart of his gateway, is back, acts", 2, "connected",
+    _betting("gateway restarts", 3, "connected", Step(Action.RESET)),
+    _betting("gateway restarts, reconnects, acts", 2, "connected",
              Step(Action.RESET), _RECONNECT, _ACT),
-    _betting("acts in his time bank", 8, "connected bank", Step(Action.ACT, Phase.BANK, MIDDLE)),
-    _betting("leaves, acts in his time bank", 4, "connected bank",
+    _betting("acts in the time bank", 8, "connected bank", Step(Action.ACT, Phase.BANK, MIDDLE)),
+    _betting("disconnects, acts in the time bank", 4, "connected bank",
              _DISCONNECT, _RECONNECT, Step(Action.ACT, Phase.BANK, MIDDLE)),
-    _betting("is still away", 4, "away"),
-    _betting("is back in time, acts", 5, "away", _RECONNECT, _ACT),
-    _betting("is back in the buffer, acts", 3, "away grace", _IN_BUFFER, _ACT_IN_GRACE),
-    _betting("is back in the grace, is silent", 2, "away grace", _IN_GRACE),
-    _discard("lets a card go", 4, Step(Action.ACT, window=MIDDLE)),
-    _discard("has chosen a card, then leaves", 4, _CHOOSE_BEFORE, _DISCONNECT),
-    _discard("chooses a card, then leaves", 3,
+    _betting("stays disconnected", 4, "disconnected"),
+    _betting("reconnects in time, acts", 5, "disconnected", _RECONNECT, _ACT),
+    _betting("reconnects in the buffer, acts", 3, "disconnected grace", _IN_BUFFER, _ACT_IN_GRACE),
+    _betting("reconnects in the grace period, times out", 2, "disconnected grace", _IN_GRACE),
+    _discard("discards", 4, Step(Action.ACT, window=MIDDLE)),
+    _discard("preselects a card, then disconnects", 4, _CHOOSE_BEFORE, _DISCONNECT),
+    _discard("chooses a card, then disconnects", 3,
              Step(Action.CHOOSE), Step(Action.DISCONNECT, window=MIDDLE)),
-    _discard("has chosen a card, is silent", 2, _CHOOSE_BEFORE),
-    _discard("changes his mind, is silent", 1, _CHOOSE_BEFORE, Step(Action.CHOOSE, window=LATE)),
-    _discard("withdraws his choice, then leaves", 2,
+    _discard("preselects a card, times out", 2, _CHOOSE_BEFORE),
+    _discard("changes the choice, times out", 1, _CHOOSE_BEFORE, Step(Action.CHOOSE, window=LATE)),
+    _discard("withdraws the choice, then disconnects", 2,
              _CHOOSE_BEFORE, Step(Action.WITHDRAW), Step(Action.DISCONNECT, window=LATE)),
-    _discard("leaves, no card chosen", 5, _DISCONNECT),
-    _discard("is silent, no card chosen", 2),
-    Plan("is still away, no card chosen", 1, frozenset({"discard", "away"})),
-    Plan("is back in time, lets a card go", 1, frozenset({"discard", "away"}), (_RECONNECT, _ACT)),
+    _discard("disconnects, no card chosen", 5, _DISCONNECT),
+    _discard("times out, no card chosen", 2),
+    Plan("stays disconnected, no card chosen", 1, frozenset({"discard", "disconnected"})),
+    Plan("reconnects in time, discards", 1, frozenset({"discard", "disconnected"}), (_RECONNECT, _ACT)),
 )  # fmt: skip
 
 
-def choose_plan(facts: frozenset[str], rng: random.Random, *, is_eventful: bool) -> Plan:
-    """Pick a random plan whose preconditions hold; `is_eventful` excludes the ordinary turn."""
-    plans = [plan for plan in PLANS if not (is_eventful and plan is UNEVENTFUL)]
-    fitting = [plan for plan in plans if plan.preconditions <= facts]
-    return rng.choices(fitting, [plan.weight for plan in fitting])[0]
+def choose_plan(
+    conditions: frozenset[str], rng: random.Random, *, exclude_uneventful: bool
+) -> Plan:
+    """Pick a random plan whose preconditions are all among `conditions`."""
+    plans = [plan for plan in PLANS if not (exclude_uneventful and plan is UNEVENTFUL)]
+    candidates = [plan for plan in plans if plan.preconditions <= conditions]
+    return rng.choices(candidates, [plan.weight for plan in candidates])[0]
 
 
 @dataclass(frozen=True, slots=True)
 class Timeline:
-    """When each span of a turn begins and ends, in microseconds since 1970."""
+    """When each phase of a turn begins and ends, in microseconds since 1970."""
 
-    spans: Mapping[Phase, tuple[int, int]]
+    phases: Mapping[Phase, tuple[int, int]]
 
-    def pick_time(self, span: Phase, window: Window, rng: random.Random) -> int:
+    def pick_time(self, phase: Phase, window: Window, rng: random.Random) -> int:
         """Pick a random time, rounded to the millisecond resolution of broker timestamps."""
-        start, end = self.spans[span]
-        instant = start + (end - start) * rng.uniform(*window)
-        return round(instant / MILLISECOND) * MILLISECOND
+        start, end = self.phases[phase]
+        time = start + (end - start) * rng.uniform(*window)
+        return round(time / MILLISECOND) * MILLISECOND
 
 
 def build_timeline(
     start: int, *, before: int, turn: int, bank: int, buffer: int, grace: int
 ) -> Timeline:
-    """Lay the spans of a turn end to end; all durations in microseconds."""
+    """Return the consecutive phases of a turn. Durations are in microseconds."""
     turn_end = start + turn
     end = turn_end + bank
     return Timeline(

@@ -24,14 +24,14 @@ from statecharts.policies.rules import RATIONALES, Rule
 MAX_PROBLEMS_SHOWN = 20
 
 RULE_SUMMARIES: Mapping[Rule, str] = {
-    Rule.CHECK_AVAILABLE: "away, a check was free",
-    Rule.NOTHING_IN_POT: "away, nothing in the pot",
-    Rule.GRACE_EXPIRED: "away, the grace is over",
-    Rule.TURN_TIMEOUT: "connected, but silent",
-    Rule.AWAY_BEFORE_TURN: "away before the turn",
-    Rule.NO_GRACE: "away, no grace in this room",
-    Rule.CHECK_AFTER_GRACE: "away after the grace, a check was free",
-    Rule.NO_FREE_CHECK: "away, no free checks here",
+    Rule.CHECK_AVAILABLE: "disconnected, can check",
+    Rule.NOTHING_IN_POT: "no money in the pot",
+    Rule.GRACE_EXPIRED: "grace period expired",
+    Rule.TURN_TIMEOUT: "connected, timed out",
+    Rule.AWAY_BEFORE_TURN: "disconnected before the turn",
+    Rule.NO_GRACE: "policy has no grace period",
+    Rule.CHECK_AFTER_GRACE: "grace period expired, can check",
+    Rule.NO_FREE_CHECK: "policy has no automatic check",
     Rule.CHOSEN_CARD: "a card was chosen",
     Rule.RIGHTMOST_CARD: "no card was chosen",
 }
@@ -45,15 +45,19 @@ COLOURS = {
     State.RETURNED: "cyan",
     State.DISCARDING: "blue",
 }
-_SEATS = {"here": ("●", "green"), "away": ("○", "red"), "folded": ("·", "bright_black")}
+_SEAT_SYMBOLS = {
+    "connected": ("●", "green"),
+    "disconnected": ("○", "red"),
+    "folded": ("·", "bright_black"),
+}
 _COLUMNS = (
     ("table", 5), ("game", 23), ("board", 10), ("street", 7), ("pot", 8), ("seats", 9),
 )  # fmt: skip
 _DECISION_COLUMNS = (
-    ("time", 10), ("seat", 5), ("player", 6), ("decision", 10), ("rule", 15), ("policy", 6),
+    ("time", 10), ("seat", 5), ("player", 6), ("decision", 10), ("rule", 15), ("clause", 6),
 )  # fmt: skip
 _WIDE_ONLY = ("game", "board")
-_WIDE = 110
+_WIDE_TERMINAL_WIDTH = 110
 _NAME_WIDTH = 8
 _BAR_WIDTH = 10
 _MIN_ROWS = 6
@@ -63,14 +67,14 @@ _OTHER_LINES = 11
 
 
 @dataclass(slots=True)
-class _Seat:
-    """An open turn."""
+class _OpenTurn:
+    """The displayed state of an open turn. Times are in microseconds."""
 
     turn_id: str
     state: State
     since: int
     until: int | None
-    decided: str = ""
+    decision: str = ""
 
 
 @dataclass(slots=True)
@@ -83,119 +87,123 @@ class LiveView:
     """The expected number of input events."""
     _count: int = 0
     _rows: int = 0
-    _scenes: dict[str, TableSnapshot] = field(default_factory=dict)
-    _seats: dict[tuple[str, int], _Seat] = field(default_factory=dict)
+    _snapshots: dict[str, TableSnapshot] = field(default_factory=dict)
+    _seats: dict[tuple[str, int], _OpenTurn] = field(default_factory=dict)
     _decisions: deque[tuple[str, ...]] = field(default_factory=lambda: deque(maxlen=100))
 
-    def sent(self, sent: InputEvent) -> None:
+    def on_input(self, event: InputEvent) -> None:
         """Update the tables from an input event."""
         self._count += 1
-        self._scenes[sent.table_id] = sent.table
-        match sent.trigger:
+        self._snapshots[event.table_id] = event.table
+        match event.trigger:
             case Trigger.TURN_STARTED:
-                data = sent.cloud_event["data"]
+                data = event.cloud_event["data"]
                 state = State.DISCARDING if data["kind"] == "discard" else State.ACTING
-                until = sent.timestamp + from_seconds(data["turn_seconds"])
-                self._seats[_key(sent.cloud_event)] = _Seat(
-                    data["turn_id"], state, sent.timestamp, until
+                until = event.timestamp + from_seconds(data["turn_seconds"])
+                self._seats[_seat_key(event.cloud_event)] = _OpenTurn(
+                    data["turn_id"], state, event.timestamp, until
                 )
             case Trigger.TURN_ACTED:
-                self._seats.pop(_key(sent.cloud_event), None)
+                self._seats.pop(_seat_key(event.cloud_event), None)
             case Trigger.TABLE_CLOSED:
-                del self._scenes[sent.table_id]
+                del self._snapshots[event.table_id]
             case _:
                 pass
 
-    def received(self, event: Mapping[str, Any]) -> None:
+    def on_output(self, event: Mapping[str, Any]) -> None:
         """Update countdowns and decisions from an output event."""
         kind, data = event_name(event), event["data"]
-        if kind == SeatChanged.name and (seat := self._turn(event)):
+        if kind == SeatChanged.name and (seat := self._find_turn(event)):
             seat.state = State(data["to"])
             seat.since = from_rfc3339(event["time"])
             seat.until = data["until"] and from_rfc3339(data["until"])
         elif kind == DecisionMade.name:
-            rule, done = Rule(data["rule"]), _format_action(data)
-            name, _ = self._scenes[data["table_id"]].seats[data["seat"]]
-            where = f"{_short(data['table_id'])}/{data['seat']}"
-            why = (RATIONALES[rule].source, RULE_SUMMARIES[rule])
-            self._decisions.append((_time_of_day(event["time"]), where, name, done, rule, *why))
-            if seat := self._turn(event):
-                seat.decided = f"{done}: {rule}"
+            rule, action = Rule(data["rule"]), _format_action(data)
+            name, _ = self._snapshots[data["table_id"]].seats[data["seat"]]
+            location = f"{_table_number(data['table_id'])}/{data['seat']}"
+            reason = (RATIONALES[rule].source, RULE_SUMMARIES[rule])
+            self._decisions.append(
+                (_time_of_day(event["time"]), location, name, action, rule, *reason)
+            )
+            if seat := self._find_turn(event):
+                seat.decision = f"{action}: {rule}"
 
-    def _turn(self, event: Mapping[str, Any]) -> _Seat | None:
+    def _find_turn(self, event: Mapping[str, Any]) -> _OpenTurn | None:
         """Return the open turn that an event is about."""
-        seat = self._seats.get(_key(event))
+        seat = self._seats.get(_seat_key(event))
         return seat if seat and seat.turn_id == event["data"]["turn_id"] else None
 
     def __rich_console__(self, console: Console, options: ConsoleOptions) -> RenderResult:
         now = self.clock.now()
-        is_wide = options.max_width >= _WIDE
-        room = max(2 * _MIN_ROWS, console.height - _OTHER_LINES)
-        most = max(self._rows, len(self._scenes)) if self._scenes else 0
-        self._rows = min(most, room - _MIN_ROWS)
+        is_wide = options.max_width >= _WIDE_TERMINAL_WIDTH
+        available = max(2 * _MIN_ROWS, console.height - _OTHER_LINES)
+        needed = max(self._rows, len(self._snapshots)) if self._snapshots else 0
+        self._rows = min(needed, available - _MIN_ROWS)
         time = _time_of_day(to_rfc3339(now))
         yield Text.assemble(("seatwarden demo", "bold"), f"  {self.title}  {time}", end="\n\n")
         if self._rows:
-            yield self._tables(now, is_wide=is_wide)
+            yield self._render_tables(now, is_wide=is_wide)
             yield Text()
-        yield self._recent_decisions(room - self._rows, is_wide=is_wide)
+        yield self._render_decisions(available - self._rows, is_wide=is_wide)
         yield Text()
-        yield self._progress()
+        yield self._render_progress()
 
-    def _tables(self, now: int, *, is_wide: bool) -> Table:
-        table = _table()
+    def _render_tables(self, now: int, *, is_wide: bool) -> Table:
+        table = _create_table()
         for title, width in _COLUMNS:
             if is_wide or title not in _WIDE_ONLY:
                 table.add_column(title, width=width, no_wrap=True)
-        table.add_column("on turn", no_wrap=True, ratio=1)
-        scenes = sorted(self._scenes.values(), key=lambda one: int(_short(one.table_id)))
-        for scene in scenes[: self._rows]:
-            wide = (scene.variant.replace("_", " "), scene.board) if is_wide else ()
+        table.add_column("current turn", no_wrap=True, ratio=1)
+        snapshots = sorted(
+            self._snapshots.values(), key=lambda item: int(_table_number(item.table_id))
+        )
+        for snapshot in snapshots[: self._rows]:
+            wide = (snapshot.variant.replace("_", " "), snapshot.board) if is_wide else ()
             table.add_row(
-                _short(scene.table_id), *wide, scene.street, f"{scene.pot} BB",
-                self._in_seats(scene), self._on_turn(scene, now),
+                _table_number(snapshot.table_id), *wide, snapshot.street, f"{snapshot.pot} BB",
+                self._render_seats(snapshot), self._render_current_turn(snapshot, now),
             )  # fmt: skip
-        for _ in range(self._rows - len(self._scenes)):
+        for _ in range(self._rows - len(self._snapshots)):
             table.add_row()
         return table
 
-    def _in_seats(self, scene: TableSnapshot) -> Text:
+    def _render_seats(self, snapshot: TableSnapshot) -> Text:
         """Render each seat's status, with open turns in reverse video."""
         text = Text()
-        for number, (_, status) in sorted(scene.seats.items()):
-            glyph, colour = _SEATS[status]
-            is_on_turn = (scene.table_id, number) in self._seats
-            text.append(glyph, f"reverse {colour}" if is_on_turn else colour)
+        for number, (_, status) in sorted(snapshot.seats.items()):
+            glyph, colour = _SEAT_SYMBOLS[status]
+            has_turn = (snapshot.table_id, number) in self._seats
+            text.append(glyph, f"reverse {colour}" if has_turn else colour)
         return text
 
-    def _on_turn(self, scene: TableSnapshot, now: int) -> Text:
+    def _render_current_turn(self, snapshot: TableSnapshot, now: int) -> Text:
         """Render the state and countdown of the turn that ends first."""
         turns = [
             (seat.until or 0, number, seat)
             for (table_id, number), seat in self._seats.items()
-            if table_id == scene.table_id
+            if table_id == snapshot.table_id
         ]
         if not turns:
             return Text()
         _, number, seat = min(turns, key=lambda turn: turn[:2])
-        name, _ = scene.seats[number]
-        more = f" +{len(turns) - 1}" if len(turns) > 1 else ""
-        text = Text(f"{name}{more}".ljust(_NAME_WIDTH))
+        name, _ = snapshot.seats[number]
+        others = f" +{len(turns) - 1}" if len(turns) > 1 else ""
+        text = Text(f"{name}{others}".ljust(_NAME_WIDTH))
         if seat.until is None:
-            return text.append(seat.decided, "bold")
-        left = max(0, seat.until - now)
-        full = round(_BAR_WIDTH * left / max(1, seat.until - seat.since))
+            return text.append(seat.decision, "bold")
+        remaining = max(0, seat.until - now)
+        filled = round(_BAR_WIDTH * remaining / max(1, seat.until - seat.since))
         colour = COLOURS.get(seat.state, "")
         return text.append(
-            f"{seat.state:<19}{left / SECOND:5.1f} s {'━' * min(full, _BAR_WIDTH)}", colour
+            f"{seat.state:<19}{remaining / SECOND:5.1f} s {'━' * min(filled, _BAR_WIDTH)}", colour
         )
 
-    def _recent_decisions(self, lines: int, *, is_wide: bool) -> Table:
-        table = _table()
+    def _render_decisions(self, lines: int, *, is_wide: bool) -> Table:
+        table = _create_table()
         first = 0 if is_wide else 1
         for title, width in _DECISION_COLUMNS[first:]:
             table.add_column(title, width=width, no_wrap=True)
-        table.add_column("because", no_wrap=True, ratio=1)
+        table.add_column("reason", no_wrap=True, ratio=1)
         last = list(self._decisions)[-lines:]
         for decision in last:
             table.add_row(*decision[first:])
@@ -203,29 +211,29 @@ class LiveView:
             table.add_row()
         return table
 
-    def _progress(self) -> Table:
+    def _render_progress(self) -> Table:
         grid = Table.grid(expand=True, padding=(0, 1))
         grid.add_column(ratio=1)
         grid.add_column(justify="right")
         bar = ProgressBar(self.total, self._count)
         legend = Text(" ").join(
             Text.assemble((glyph, colour), f" {status}")
-            for status, (glyph, colour) in _SEATS.items()
+            for status, (glyph, colour) in _SEAT_SYMBOLS.items()
         )
         grid.add_row(bar, Text.assemble(f"{self._count} of {self.total} events   ", legend))
         return grid
 
 
-def _table() -> Table:
+def _create_table() -> Table:
     return Table(box=SIMPLE_HEAD, expand=True, show_edge=False, padding=(0, 1, 0, 0))
 
 
-def _key(event: Mapping[str, Any]) -> tuple[str, int]:
+def _seat_key(event: Mapping[str, Any]) -> tuple[str, int]:
     table_id, _, seat = event["subject"].partition("/")
     return table_id, int(seat)
 
 
-def _short(table_id: str) -> str:
+def _table_number(table_id: str) -> str:
     return table_id.rpartition("-")[2]
 
 
@@ -235,19 +243,19 @@ class PlainView:
     def __init__(self, console: Console) -> None:
         """Print to a console."""
         self._console = console
-        self._scenes: dict[str, TableSnapshot] = {}
+        self._snapshots: dict[str, TableSnapshot] = {}
 
-    def sent(self, sent: InputEvent) -> None:
+    def on_input(self, event: InputEvent) -> None:
         """Remember the table."""
-        self._scenes[sent.table_id] = sent.table
+        self._snapshots[event.table_id] = event.table
 
-    def received(self, event: Mapping[str, Any]) -> None:
+    def on_output(self, event: Mapping[str, Any]) -> None:
         """Print a decision."""
         if event_name(event) != DecisionMade.name:
             return
         data = event["data"]
         table, seat = data["table_id"], data["seat"]
-        name, _ = self._scenes[table].seats[seat]
+        name, _ = self._snapshots[table].seats[seat]
         rule = Rule(data["rule"])
         self._console.out(
             f"{_time_of_day(event['time'])}  {table}/{seat:<2}  {name:<6}{_format_action(data):<11}"
@@ -256,42 +264,48 @@ class PlainView:
 
 
 def print_summary(
-    console: Console, tally: RunRecorder, comparison: Comparison, seconds: float, *, is_pretty: bool
+    console: Console,
+    recorder: RunRecorder,
+    comparison: Comparison,
+    seconds: float,
+    *,
+    is_terminal: bool,
 ) -> None:
     """Print the summary: a table on a terminal, plain lines elsewhere."""
-    if is_pretty:
-        console.print(_summary_table(tally))
+    if is_terminal:
+        console.print(_summary_table(recorder))
     else:
-        console.out(_summary_lines(tally))
+        console.out(_summary_lines(recorder))
     console.out(
-        f"{tally.turns} turns of {len(tally.hands)} hands in {seconds:.0f} s: "
-        f"{tally.player_actions} ended by the player, {len(tally.decisions)} by a decision\n"
-        f"{len(comparison.differences)} differ from what `seatwarden simulate` decides for "
-        f"the same events; deadlines agree to {comparison.gap_ms} ms"
+        f"Hands: {len(recorder.hands)}, turns: {recorder.turns}, duration: {seconds:.0f} s\n"
+        f"Player actions: {recorder.player_actions}, "
+        f"automatic decisions: {len(recorder.decisions)}\n"
+        f"Mismatches with `seatwarden simulate`: {len(comparison.differences)} "
+        f"(largest deadline difference: {comparison.max_deadline_gap_ms} ms)"
     )
     for difference in comparison.differences[:MAX_PROBLEMS_SHOWN]:
         console.out(f"  {difference}")
-    for refused in tally.rejections[:MAX_PROBLEMS_SHOWN]:
-        console.out(f"  refused: {refused}")
+    for rejection in recorder.rejections[:MAX_PROBLEMS_SHOWN]:
+        console.out(f"  rejected: {rejection}")
 
 
-def _summary_table(tally: RunRecorder) -> Table:
+def _summary_table(recorder: RunRecorder) -> Table:
     table = Table(box=SIMPLE_HEAD, pad_edge=False)
     table.add_column("rule", no_wrap=True)
-    table.add_column("decided", justify="right")
-    table.add_column("policy", no_wrap=True)
-    table.add_column("what the player is told")
-    for rule, ground in RATIONALES.items():
-        if tally.by_rule[rule]:
-            table.add_row(rule, str(tally.by_rule[rule]), ground.source, ground.sentence)
+    table.add_column("count", justify="right")
+    table.add_column("clause", no_wrap=True)
+    table.add_column("message to the player")
+    for rule, rationale in RATIONALES.items():
+        if recorder.by_rule[rule]:
+            table.add_row(rule, str(recorder.by_rule[rule]), rationale.source, rationale.sentence)
     return table
 
 
-def _summary_lines(tally: RunRecorder) -> str:
+def _summary_lines(recorder: RunRecorder) -> str:
     return "\n".join(
-        f"{rule:<17}{tally.by_rule[rule]:>5}  {ground.sentence} ({ground.source})"
-        for rule, ground in RATIONALES.items()
-        if tally.by_rule[rule]
+        f"{rule:<17}{recorder.by_rule[rule]:>5}  {rationale.sentence} ({rationale.source})"
+        for rule, rationale in RATIONALES.items()
+        if recorder.by_rule[rule]
     )
 
 

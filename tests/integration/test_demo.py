@@ -9,7 +9,7 @@ import pytest
 
 from actors.broker.clock import SystemClock
 from actors.broker.rabbitmq import RabbitTransport
-from actors.demo import game, records, script
+from actors.demo import game, hand_history, script
 from actors.demo.engine import Engine
 from actors.demo.live import LiveRun, RunRecorder
 from actors.worker.options import Options
@@ -21,7 +21,7 @@ from statecharts.policies.policy import Policies, Policy
 from tests.conftest import Broker
 
 SHORT_GRACE = Policy(name="short-grace", buffer_seconds=6, grace=(GraceTier(seconds=6),))
-PACE = replace(script.REAL_TIME, turn=(10,), bank=(0, 6), reaction=2)
+TIMING = replace(script.REAL_TIME, turn=(10,), bank=(0, 6), reaction=2)
 """Keeps every step about two seconds away from a deadline, to tolerate a busy machine."""
 
 
@@ -29,24 +29,24 @@ PACE = replace(script.REAL_TIME, turn=(10,), bank=(0, 6), reaction=2)
 async def test_decisions_match_simulate(broker: Broker) -> None:
     policies = Policies({SHORT_GRACE.name: SHORT_GRACE}, SHORT_GRACE.name)
     deals = game.deal_single_turns(
-        [hand for hand in records.load_bundled_hands() if hand.name.startswith("made")]
+        [hand for hand in hand_history.load_bundled_hands() if hand.name.startswith("edge_cases")]
     )
     transport, clock = RabbitTransport(broker.url), SystemClock()
     options = Options(
         trust_broker_timestamps=broker.node.version.startswith("4."), outage_threshold_seconds=60
     )
     worker = Worker(transport, policies, clock, options, create_logger("json", "error"))
-    stop, tally = asyncio.Event(), RunRecorder()
+    stop, recorder = asyncio.Event(), RunRecorder()
     async with asyncio.TaskGroup() as tasks:
         tasks.create_task(worker.run(stop))
         await worker.ready.wait()
         connection = await transport.connect()
         start = clock.now() // MILLISECOND * MILLISECOND + SECOND
-        engine = Engine(deals, run="test", seed=3, pace=PACE, policy=SHORT_GRACE, start=start)
-        await LiveRun(engine, connection, clock, [tally]).run()
+        engine = Engine(deals, run="test", seed=3, timing=TIMING, policy=SHORT_GRACE, start=start)
+        await LiveRun(engine, connection, clock, [recorder]).run()
         await connection.close()
         stop.set()
-    assert tally.turns == 55
-    assert len(tally.decisions) > 15
-    comparison = tally.compare(policies)
-    assert (comparison.differences, comparison.gap_ms) == ([], 0)
+    assert recorder.turns == 55
+    assert len(recorder.decisions) > 15
+    comparison = recorder.compare(policies)
+    assert (comparison.differences, comparison.max_deadline_gap_ms) == ([], 0)

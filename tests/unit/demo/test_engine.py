@@ -1,4 +1,4 @@
-"""The demo in virtual time: the same events for a seed, all rules, and no step near a deadline."""
+"""The demo's simulated backend, in virtual time."""
 
 from __future__ import annotations
 
@@ -8,7 +8,8 @@ from collections import Counter, defaultdict
 import pytest
 
 from actors import policy as policies
-from actors.demo import game, records, script
+from actors.broker.clock import VirtualClock
+from actors.demo import game, hand_history, script
 from actors.demo.engine import Engine, run_in_virtual_time
 from actors.demo.events import InputEvent
 from actors.demo.live import RunRecorder
@@ -22,196 +23,222 @@ from statecharts.messages.events import decode
 from statecharts.messages.outputs import DecisionMade, Output, SeatChanged
 from statecharts.policies.rules import Rule
 
-KNOWN = policies.load_bundled()
-RECORDS = records.load_bundled_hands()
-OF_READING = possible_rules(KNOWN.default)
+POLICIES = policies.load_bundled()
+HANDS = hand_history.load_bundled_hands()
+DEFAULT_POLICY_RULES = possible_rules(POLICIES.default)
 
-AWAY = {Rule.CHECK_AVAILABLE, Rule.NOTHING_IN_POT, Rule.GRACE_EXPIRED}
-DECIDED: dict[str, set[Rule]] = {
-    "leaves and stays away": AWAY,
-    "leaves, is back in time, is silent": {Rule.TURN_TIMEOUT},
-    "is silent": {Rule.TURN_TIMEOUT},
-    "leaves, is back in the grace, is silent": {Rule.TURN_TIMEOUT},
-    "leaves, is back in the grace, leaves again": {Rule.GRACE_EXPIRED},
-    "leaves; the word of it comes in the buffer": {Rule.GRACE_EXPIRED},
-    "has two tabs, closes one, is silent": {Rule.TURN_TIMEOUT},
-    "is cut off by a restart of his gateway": AWAY,
-    "is still away": AWAY,
-    "is back in the grace, is silent": {Rule.TURN_TIMEOUT},
-    "has chosen a card, then leaves": {Rule.CHOSEN_CARD},
-    "chooses a card, then leaves": {Rule.CHOSEN_CARD},
-    "has chosen a card, is silent": {Rule.CHOSEN_CARD},
-    "changes his mind, is silent": {Rule.CHOSEN_CARD},
-    "withdraws his choice, then leaves": {Rule.RIGHTMOST_CARD},
-    "leaves, no card chosen": {Rule.RIGHTMOST_CARD},
-    "is silent, no card chosen": {Rule.RIGHTMOST_CARD},
-    "is still away, no card chosen": {Rule.RIGHTMOST_CARD},
+DISCONNECT_RULES = {Rule.CHECK_AVAILABLE, Rule.NOTHING_IN_POT, Rule.GRACE_EXPIRED}
+EXPECTED_RULES: dict[str, set[Rule]] = {
+    "disconnects": DISCONNECT_RULES,
+    "disconnects, reconnects in time, times out": {Rule.TURN_TIMEOUT},
+    "times out": {Rule.TURN_TIMEOUT},
+    "disconnects, reconnects in the grace period, times out": {Rule.TURN_TIMEOUT},
+    "disconnects, reconnects in the grace period, disconnects again": {Rule.GRACE_EXPIRED},
+    "disconnects, reported during the buffer": {Rule.GRACE_EXPIRED},
+    "has two tabs, closes one, times out": {Rule.TURN_TIMEOUT},
+    "gateway restarts": DISCONNECT_RULES,
+    "stays disconnected": DISCONNECT_RULES,
+    "reconnects in the grace period, times out": {Rule.TURN_TIMEOUT},
+    "preselects a card, then disconnects": {Rule.CHOSEN_CARD},
+    "chooses a card, then disconnects": {Rule.CHOSEN_CARD},
+    "preselects a card, times out": {Rule.CHOSEN_CARD},
+    "changes the choice, times out": {Rule.CHOSEN_CARD},
+    "withdraws the choice, then disconnects": {Rule.RIGHTMOST_CARD},
+    "disconnects, no card chosen": {Rule.RIGHTMOST_CARD},
+    "times out, no card chosen": {Rule.RIGHTMOST_CARD},
+    "stays disconnected, no card chosen": {Rule.RIGHTMOST_CARD},
 }
-"""What is decided at a turn with a plan; nothing where the plan is not named."""
+"""The rules that may decide a turn, by plan. Other plans must end without a decision."""
 
 
-def engine(
-    seed: int, dealt: game.Deals | None = None, pace_: Timing = script.ACCELERATED
+def create_engine(
+    seed: int, deals: game.Deals | None = None, timing: Timing = script.ACCELERATED
 ) -> Engine:
-    few = game.deal_shuffled(RECORDS, TABLES, random.Random(seed))
+    default_deals = game.deal_shuffled(HANDS, TABLES, random.Random(seed))
     return Engine(
-        few if dealt is None else dealt,
+        default_deals if deals is None else deals,
         run="test",
         seed=seed,
-        pace=pace_,
-        policy=KNOWN.default,
+        timing=timing,
+        policy=POLICIES.default,
         start=START,
-        last_start=START + LAST_START if dealt is None else None,
+        last_start=START + LAST_START if deals is None else None,
     )
 
 
-def played(one: Engine) -> tuple[RunRecorder, list[Output]]:
-    tally, outputs = RunRecorder(), []
-    shard = Shard(KNOWN)
-    for each in run_in_virtual_time(one, shard):
-        if isinstance(each, InputEvent):
-            tally.sent(each)
+def play(engine: Engine) -> tuple[RunRecorder, list[Output]]:
+    recorder, outputs = RunRecorder(), []
+    shard = Shard(POLICIES)
+    for event in run_in_virtual_time(engine, shard):
+        if isinstance(event, InputEvent):
+            recorder.on_input(event)
         else:
-            tally.received(each.cloudevent())
-            outputs.append(each)
+            recorder.on_output(event.cloudevent())
+            outputs.append(event)
     assert not shard.internal_errors
-    return tally, outputs
+    return recorder, outputs
+
+
+def drain(engine: Engine) -> list[InputEvent]:
+    """Run an engine to its end without a service."""
+    events = []
+    while engine.next_time() is not None:
+        if event := engine.advance():
+            events.append(event)
+    return events
 
 
 @pytest.fixture(scope="module")
 def default_run() -> RunRecorder:
-    return played(engine(7))[0]
+    return play(create_engine(7))[0]
 
 
 def test_events_depend_only_on_the_seed(default_run: RunRecorder) -> None:
-    assert played(engine(7))[0].lines == default_run.lines
-    assert played(engine(8))[0].lines != default_run.lines
+    assert play(create_engine(7))[0].lines == default_run.lines
+    assert play(create_engine(8))[0].lines != default_run.lines
 
 
 @pytest.mark.parametrize("seed", [7, 8, 9])
-def test_every_rule_of_the_reading_is_seen_and_simulate_decides_the_same(seed: int) -> None:
-    tally, outputs = played(engine(seed))
-    assert set(tally.by_rule) == OF_READING
-    assert not tally.rejections
-    assert tally.compare(KNOWN).differences == []
+def test_covers_every_rule_and_matches_simulate(seed: int) -> None:
+    recorder, outputs = play(create_engine(seed))
+    assert set(recorder.by_rule) == DEFAULT_POLICY_RULES
+    assert not recorder.rejections
+    assert recorder.compare(POLICIES).differences == []
     decided = [output for output in outputs if isinstance(output, DecisionMade)]
-    assert len(decided) == len(tally.decisions)
+    assert len(decided) == len(recorder.decisions)
 
 
-def test_no_event_is_refused_or_ignored_but_old_words_of_a_replaced_connection() -> None:
-    shard = Shard(KNOWN)
-    for sent in sorted(played(engine(7, game.deal_balanced(RECORDS, 20)))[0].events,
-                       key=lambda sent: sent.arrival):  # fmt: skip
-        applied = shard.apply(decode(sent.message.body), sent.arrival)
+def test_no_event_is_rejected() -> None:
+    shard = Shard(POLICIES)
+    recorder, _ = play(create_engine(7, game.deal_balanced(HANDS, 20)))
+    for event in sorted(recorder.events, key=lambda event: event.arrival):
+        applied = shard.apply(decode(event.message.body), event.arrival)
         assert applied.verdict is not Verdict.REJECTED
         if applied.verdict is Verdict.IGNORED:
-            assert sent.trigger in (Trigger.PLAYER_DISCONNECTED, Trigger.CARD_CHOSEN)
+            assert event.trigger in (Trigger.PLAYER_DISCONNECTED, Trigger.CARD_CHOSEN)
 
 
-def test_each_plan_ends_as_its_name_says(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_plans_lead_to_the_expected_rules(monkeypatch: pytest.MonkeyPatch) -> None:
     chosen: list[Plan] = []
     choose = script.choose_plan
 
-    def noting(facts: frozenset[str], rng: random.Random, *, is_eventful: bool) -> Plan:
-        chosen.append(choose(facts, rng, is_eventful=is_eventful))
+    def record_plan(
+        conditions: frozenset[str], rng: random.Random, *, exclude_uneventful: bool
+    ) -> Plan:
+        chosen.append(choose(conditions, rng, exclude_uneventful=exclude_uneventful))
         return chosen[-1]
 
-    monkeypatch.setattr(script, "choose_plan", noting)
+    monkeypatch.setattr(script, "choose_plan", record_plan)
     seen = Counter[str]()
-    pineapple = [record for record in RECORDS if record.variant == records.CRAZY_PINEAPPLE]
-    for seed in range(13):  # one table a run, so that plans are chosen in the order of the turns
+    pineapple = [record for record in HANDS if record.variant == hand_history.CRAZY_PINEAPPLE]
+    for seed in range(13):  # With a single table, plans are chosen in turn order.
         chosen.clear()
-        hands = RECORDS[5 * seed : 5 * seed + 5]
-        tally, _ = played(engine(seed, game.deal_balanced([*hands, *pineapple], 1)))
-        started = [sent for sent in tally.events if sent.trigger is Trigger.TURN_STARTED]
-        for sent, plan in zip(started, chosen, strict=True):
+        hands = HANDS[5 * seed : 5 * seed + 5]
+        recorder, _ = play(create_engine(seed, game.deal_balanced([*hands, *pineapple], 1)))
+        started = [event for event in recorder.events if event.trigger is Trigger.TURN_STARTED]
+        for event, plan in zip(started, chosen, strict=True):
             seen[plan.name] += 1
-            decision = tally.decisions.get(sent.cloud_event["data"]["turn_id"])
-            rules = DECIDED.get(plan.name, set())
+            decision = recorder.decisions.get(event.cloud_event["data"]["turn_id"])
+            rules = EXPECTED_RULES.get(plan.name, set())
             assert Rule(decision["rule"]) in rules if decision else not rules, plan.name
     assert {plan.name for plan in PLANS} == set(seen)
 
 
 @pytest.mark.parametrize("seed", [7, 8])
-def test_in_real_time_every_step_keeps_away_from_the_deadlines(seed: int) -> None:
-    near = 400 * MILLISECOND
+def test_real_time_events_avoid_deadlines(seed: int) -> None:
+    margin = 400 * MILLISECOND
     deadlines: dict[str, list[int]] = defaultdict(list)
-    tally, outputs = played(engine(seed, game.deal_single_turns(RECORDS[::3]), script.REAL_TIME))
+    recorder, outputs = play(
+        create_engine(seed, game.deal_single_turns(HANDS[::3]), script.REAL_TIME)
+    )
     for output in outputs:
         if isinstance(output, SeatChanged) and output.until is not None:
             deadlines[f"{output.table_id}/{output.seat}"].append(output.until)
-    for sent in tally.events:
-        for deadline in deadlines[sent.cloud_event.get("subject", "")]:
-            assert abs(sent.arrival - deadline) >= near, sent
+    for event in recorder.events:
+        for deadline in deadlines[event.cloud_event.get("subject", "")]:
+            assert abs(event.arrival - deadline) >= margin, event
 
 
-def test_all_instants_are_whole_milliseconds_which_is_what_brokers_stamp(
+def test_times_are_whole_milliseconds(
     default_run: RunRecorder,
 ) -> None:
-    for sent in default_run.events:
-        assert sent.timestamp % MILLISECOND == sent.arrival % MILLISECOND == 0
+    for event in default_run.events:
+        assert event.timestamp % MILLISECOND == event.arrival % MILLISECOND == 0
 
 
-def test_events_of_a_table_are_sent_in_order_and_none_before_it_happened(
+def test_events_are_ordered_per_table(
     default_run: RunRecorder,
 ) -> None:
     last: dict[str, int] = defaultdict(int)
-    for sent in default_run.events:
-        assert sent.timestamp <= sent.arrival
-        assert last[sent.table_id] <= sent.arrival
-        last[sent.table_id] = sent.arrival
+    for event in default_run.events:
+        assert event.timestamp <= event.arrival
+        assert last[event.table_id] <= event.arrival
+        last[event.table_id] = event.arrival
 
 
-def test_every_turn_of_the_records_can_be_met_as_recorded() -> None:
-    with_blinds = [record for record in RECORDS if record.variant != records.CRAZY_PINEAPPLE]
-    tally, _ = played(engine(7, game.deal_single_turns(with_blinds), script.REAL_TIME))
-    assert tally.turns == 622
-    assert tally.compare(KNOWN).differences == []
+def test_every_turn_can_be_played_in_isolation() -> None:
+    hands = [record for record in HANDS if record.variant != hand_history.CRAZY_PINEAPPLE]
+    recorder, _ = play(create_engine(7, game.deal_single_turns(hands), script.REAL_TIME))
+    assert recorder.turns == 622
+    assert recorder.compare(POLICIES).differences == []
 
 
-def test_a_real_run_does_not_take_long() -> None:
-    tally, _ = played(engine(7, game.deal_balanced(RECORDS, len(RECORDS)), script.REAL_TIME))
-    assert (max(sent.arrival for sent in tally.events) - START) / SECOND < 180
+def test_real_time_schedule_is_under_three_minutes() -> None:
+    recorder, _ = play(create_engine(7, game.deal_balanced(HANDS, len(HANDS)), script.REAL_TIME))
+    assert (max(event.arrival for event in recorder.events) - START) / SECOND < 180
 
 
 def test_each_hand_is_dealt_once() -> None:
-    for dealt in (
-        game.deal_balanced(RECORDS, 7),
-        game.deal_shuffled(RECORDS, 7, random.Random(1)),
-        game.deal_shuffled(RECORDS, 500, random.Random(1)),
+    for deals in (
+        game.deal_balanced(HANDS, 7),
+        game.deal_shuffled(HANDS, 7, random.Random(1)),
+        game.deal_shuffled(HANDS, 500, random.Random(1)),
     ):
-        names = [deal.record.name for table in dealt for deal in table]
-        assert sorted(names) == sorted(record.name for record in RECORDS)
-        assert all(dealt)
+        names = [deal.record.name for table in deals for deal in table]
+        assert sorted(names) == sorted(record.name for record in HANDS)
+        assert all(deals)
 
 
-def test_without_a_decision_the_engine_acts_itself() -> None:
-    alone, sent = engine(7), []
-    while alone.next_time() is not None:
-        sent.append(alone.advance())
-    by = Counter(
-        each.cloud_event["data"]["by"]
-        for each in sent
-        if each and each.trigger is Trigger.TURN_ACTED
+def test_engine_acts_if_no_decision_arrives() -> None:
+    events = drain(create_engine(7))
+    closed_by = Counter(
+        event.cloud_event["data"]["by"] for event in events if event.trigger is Trigger.TURN_ACTED
     )
-    assert by["engine"] > 0
-    assert by["decision"] == 0
+    assert closed_by["engine"] > 0
+    assert closed_by["decision"] == 0
 
 
-def test_a_decision_that_comes_early_is_kept_until_it_is_waited_for() -> None:
-    tally, _ = played(engine(7))
-    early, sent = engine(7), []
-    for decision in tally.decisions.values():
-        early.receive_decision(decision)
-    while early.next_time() is not None:
-        sent.append(early.advance())
-    lines = [each.line for each in sent if each]
-    assert sorted(lines) == sorted(tally.lines)
+def test_early_decision_is_retained() -> None:
+    recorder, _ = play(create_engine(7))
+    engine = create_engine(7)
+    for decision in recorder.decisions.values():
+        engine.receive_decision(decision)
+    lines = [event.line for event in drain(engine)]
+    assert sorted(lines) == sorted(recorder.lines)
 
 
-def test_a_decision_that_differs_is_told_by_turn_and_field() -> None:
-    tally, _ = played(engine(7))
-    turn, decision = next(iter(tally.decisions.items()))
-    tally.decisions[turn] = {**decision, "action": "raise", "late_ms": 99, "seq": 99}
-    (difference,) = tally.compare(KNOWN).differences
-    assert difference == f"{turn}: action is 'raise', with simulate {decision['action']!r}"
+def test_mismatch_names_the_turn_and_field() -> None:
+    recorder, _ = play(create_engine(7))
+    turn, decision = next(iter(recorder.decisions.items()))
+    recorder.decisions[turn] = {**decision, "action": "raise", "late_ms": 99, "seq": 99}
+    (difference,) = recorder.compare(POLICIES).differences
+    assert difference == f"{turn}: expected action {decision['action']!r}, got 'raise'"
+
+
+@pytest.mark.parametrize(("delay_ms", "cause"), [(900, "900 ms late"), (0, "after the deadline")])
+def test_late_action_is_explained_and_counted_once(
+    default_run: RunRecorder, delay_ms: int, cause: str
+) -> None:
+    action = next(
+        event for event in default_run.events if event.cloud_event["data"].get("by") == "player"
+    )
+    turn_id = action.cloud_event["data"]["turn_id"]
+    recorder = RunRecorder(decisions={**default_run.decisions, turn_id: {"rule": "turn-timeout"}})
+    for event in default_run.events:
+        delay = delay_ms * MILLISECOND if event is action else 0
+        recorder.clock = VirtualClock(event.arrival + delay)
+        recorder.on_input(event)
+    [difference] = recorder.compare(POLICIES).differences
+    assert difference.startswith(turn_id)
+    assert cause in difference
+    assert recorder.player_actions + len(recorder.decisions) == recorder.turns

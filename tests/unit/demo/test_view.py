@@ -1,4 +1,4 @@
-"""What the demo shows: on a terminal, as plain lines, and at its end; and its command line."""
+"""The demo's output and command line."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from typer.testing import CliRunner
 
 from actors import policy as policies
 from actors.broker.clock import VirtualClock
-from actors.demo import game, records, script
+from actors.demo import game, hand_history, script
 from actors.demo.engine import Engine, run_in_virtual_time
 from actors.demo.events import InputEvent
 from actors.demo.runner import LAST_START, START
@@ -26,33 +26,33 @@ from statecharts.base.states import State
 from statecharts.base.time import SECOND
 from tests.support.cli import app, invoke
 
-call = partial(invoke, "demo")
+run_demo = partial(invoke, "demo")
 
-KNOWN = policies.load_bundled()
+POLICIES = policies.load_bundled()
 
 
-def show_all(*watchers: LiveView | PlainView, clock: VirtualClock | None = None) -> list[str]:
-    """Rehearse the demo before watchers; returns what a view looked like now and then."""
-    dealt = game.deal_shuffled(records.load_bundled_hands(), 6, random.Random(7))
+def play(*listeners: LiveView | PlainView, clock: VirtualClock | None = None) -> list[str]:
+    """Run the demo in virtual time. With a clock, return sampled frames of the live view."""
+    deals = game.deal_shuffled(hand_history.load_bundled_hands(), 6, random.Random(7))
     engine = Engine(
-        dealt, run="7", seed=7, pace=script.ACCELERATED, policy=KNOWN.default, start=START,
+        deals, run="7", seed=7, timing=script.ACCELERATED, policy=POLICIES.default, start=START,
         last_start=START + LAST_START,
     )  # fmt: skip
     frames = []
-    for number, each in enumerate(run_in_virtual_time(engine, Shard(KNOWN))):
-        for watcher in watchers:
-            if isinstance(each, InputEvent):
-                watcher.sent(each)
+    for number, event in enumerate(run_in_virtual_time(engine, Shard(POLICIES))):
+        for listener in listeners:
+            if isinstance(event, InputEvent):
+                listener.on_input(event)
             else:
-                watcher.received(each.cloudevent())
-            if clock and isinstance(watcher, LiveView) and number % 7 == 0:
-                at = each.arrival if isinstance(each, InputEvent) else each.at
+                listener.on_output(event.cloudevent())
+            if clock and isinstance(listener, LiveView) and number % 7 == 0:
+                at = event.arrival if isinstance(event, InputEvent) else event.at
                 clock.advance(max(0, at - clock.now()))
-                frames.append(drawn(watcher))
+                frames.append(render(listener))
     return frames
 
 
-def drawn(view: LiveView, width: int = 80, height: int = 24) -> str:
+def render(view: LiveView, width: int = 80, height: int = 24) -> str:
     console = Console(file=io.StringIO(), width=width, height=height, force_terminal=True,
                       color_system=None)  # fmt: skip
     with console.capture() as capture:
@@ -60,135 +60,136 @@ def drawn(view: LiveView, width: int = 80, height: int = 24) -> str:
     return capture.get()
 
 
-def test_the_view_shows_each_state_each_rule_and_fits_the_terminal() -> None:
+def test_view_shows_all_states_and_rules_within_the_terminal() -> None:
     clock = VirtualClock(START)
-    frames = show_all(LiveView("seed 7", clock, 564), clock=clock)
-    shown = "".join(frames)
+    frames = play(LiveView("seed 7", clock, 564), clock=clock)
+    output = "".join(frames)
     for state in set(State) - {State.IDLE, State.AUTO_ACTION}:
-        assert f" {state} " in shown
-    for rule in possible_rules(KNOWN.default):
-        assert rule in shown
-        assert RULE_SUMMARIES[rule] in shown
+        assert f" {state} " in output
+    for rule in possible_rules(POLICIES.default):
+        assert rule in output
+        assert RULE_SUMMARIES[rule] in output
     for frame in frames:
         lines = frame.splitlines()
         assert len(lines) < 24
         assert max(map(len, lines)) <= 80
 
 
-def test_a_countdown_runs_down() -> None:
+def test_countdown() -> None:
     clock = VirtualClock(START)
     view = LiveView("seed 7", clock, 1)
-    show = Engine(
-        [[game.Deal(records.load_bundled_hands()[0])]], run="7", seed=7, pace=script.ACCELERATED,
-        policy=KNOWN.default, start=START,
+    engine = Engine(
+        [[game.Deal(hand_history.load_bundled_hands()[0])]], run="7", seed=7,
+        timing=script.ACCELERATED, policy=POLICIES.default, start=START,
     )  # fmt: skip
-    while not (sent := show.advance()) or sent.trigger != "turn.started":
-        if sent:
-            view.sent(sent)
-    view.sent(sent)
-    seconds = sent.cloud_event["data"]["turn_seconds"]
-    clock.advance(sent.arrival - START + 3 * SECOND)
-    assert f"{seconds - 3:.1f} s" in drawn(view)
+    while not (event := engine.advance()) or event.trigger != "turn.started":
+        if event:
+            view.on_input(event)
+    view.on_input(event)
+    seconds = event.cloud_event["data"]["turn_seconds"]
+    clock.advance(event.arrival - START + 3 * SECOND)
+    assert f"{seconds - 3:.1f} s" in render(view)
 
 
-def test_a_wide_terminal_is_shown_game_and_board() -> None:
+def test_wide_terminal() -> None:
     view = LiveView("seed 7", VirtualClock(START), 1)
-    assert "board" not in drawn(view)
-    show_all(view)
-    assert "because" in drawn(view, 130, 40)
+    assert "board" not in render(view)
+    play(view)
+    assert "reason" in render(view, 130, 40)
 
 
 def test_many_tables_leave_room_for_the_decisions() -> None:
     view = LiveView("every turn", VirtualClock(START), 1)
     engine = Engine(
-        game.deal_balanced(records.load_bundled_hands(), 60), run="7", seed=7, pace=script.REAL_TIME,
-        policy=KNOWN.default, start=START,
+        game.deal_balanced(hand_history.load_bundled_hands(), 60), run="7", seed=7,
+        timing=script.REAL_TIME, policy=POLICIES.default, start=START,
     )  # fmt: skip
     for _ in range(300):
-        if sent := engine.advance():
-            view.sent(sent)
-    assert len(drawn(view).splitlines()) < 24
+        if event := engine.advance():
+            view.on_input(event)
+    assert len(render(view).splitlines()) < 24
 
 
-def test_without_a_terminal_each_decision_is_one_plain_line() -> None:
+def test_plain_view_prints_one_line_per_decision() -> None:
     text = io.StringIO()
-    show_all(PlainView(Console(file=text, width=40)))
+    play(PlainView(Console(file=text, width=40)))
     first = text.getvalue().splitlines()[0]
     assert first.startswith("20:00:12.6  demo-7-1/3   Edna  fold       nothing-in-pot")
-    assert first.endswith("away, nothing in the pot (I.ii.A)")
+    assert first.endswith("no money in the pot (I.ii.A)")
 
 
-def test_the_demo_ends_with_decisions_of_every_rule_and_none_that_differs(tmp_path: Path) -> None:
+def test_summary_and_recording_match_simulate(tmp_path: Path) -> None:
     file = tmp_path / "events"
-    result = call("--speed", "1000", "--record", str(file))
+    result = run_demo("--speed", "1000", "--record", str(file))
     assert result.exit_code == 0, result.output
-    assert "0 differ from what `seatwarden simulate` decides" in result.output
-    for rule in possible_rules(KNOWN.default):
+    assert "`seatwarden simulate`: 0 " in result.output
+    for rule in possible_rules(POLICIES.default):
         assert f"\n{rule} " in result.output
     assert "\x1b" not in result.output
     simulated = CliRunner().invoke(app, ["simulate", str(file)])
     types = [json.loads(line)["type"] for line in simulated.output.splitlines()]
     decisions = types.count("seatwarden.decision.made.v1")
-    assert f"{decisions} by a decision" in result.output
+    assert f"decisions: {decisions}\n" in result.output
 
 
-def test_other_hands_can_be_played_all_of_them(tmp_path: Path) -> None:
+def test_custom_hand_file(tmp_path: Path) -> None:
     file = tmp_path / "mine.phh"
-    (record,) = (one for one in records.load_bundled_hands() if one.name == "made 4")
+    (record,) = (hand for hand in hand_history.load_bundled_hands() if hand.name == "edge_cases 4")
     file.write_text(record.history.dumps())
-    result = call("--hands", str(file), "--speed", "3000")
+    result = run_demo("--hands", str(file), "--speed", "3000")
     assert result.exit_code == 0
-    assert "of 1 hands" in result.output
-    result = call("--hands", str(file), "--speed", "3000", "--every-turn")
-    assert "3 turns of 1 hands" in result.output
+    assert "Hands: 1," in result.output
+    result = run_demo("--hands", str(file), "--speed", "3000", "--every-turn")
+    assert "Hands: 1, turns: 3," in result.output
 
 
 @pytest.mark.parametrize(
-    ("text", "told"),
+    ("text", "message"),
     [
         ("", "no hand with blinds"),
-        ("Dear diary", "no hands in the PHH format"),
-        ('variant = "NT"\nantes = [0]', "no hands in the PHH format"),
+        ("Dear diary", "not a valid PHH file"),
+        ('variant = "NT"\nantes = [0]', "not a valid PHH file"),
         (
             'variant="NT"\nantes=[0]\nblinds_or_straddles=[1,2]\nmin_bet=2\nstarting_stacks=[5]',
-            "no hands in the PHH format",
+            "not a valid PHH file",
         ),
     ],
 )  # fmt: skip
-def test_a_file_without_hands_is_told_of(text: str, told: str, tmp_path: Path) -> None:
+def test_invalid_hand_file(text: str, message: str, tmp_path: Path) -> None:
     file = tmp_path / "hands.phhs"
     file.write_text(text)
-    result = call("--hands", str(file))
+    result = run_demo("--hands", str(file))
     assert result.exit_code == 2
-    assert told in result.stderr
+    assert message in result.stderr
     assert str(file) in result.stderr
 
 
 @pytest.mark.parametrize(
-    ("arguments", "told"),
+    ("arguments", "message"),
     [
         (("--hands", "nowhere.phhs"), "nowhere.phhs: cannot be read"),
-        (("--amqp", "amqp://127.0.0.1:1/", "--speed", "2"), "a broker's time is real"),
-        (("--every-turn", "--tables", "2"), "each turn has a table of its own"),
+        (("--amqp", "amqp://127.0.0.1:1/", "--speed", "2"), "--speed"),
+        (("--every-turn", "--tables", "2"), "--every-turn"),
         (("--record", "/nowhere/events"), "/nowhere/events"),
         (("--tables", "0"), "--tables"),
     ],
 )
-def test_what_cannot_be_done_is_said_at_once(arguments: tuple[str, ...], told: str) -> None:
-    result = call(*arguments)
+def test_invalid_options(arguments: tuple[str, ...], message: str) -> None:
+    result = run_demo(*arguments)
     assert result.exit_code == 2
-    assert told in result.stderr
+    assert message in result.stderr
 
 
-def test_a_broker_that_is_not_there_is_told_of() -> None:
-    result = call("--amqp", "amqp://guest:secret@127.0.0.1:1/")
+def test_unreachable_broker() -> None:
+    result = run_demo("--amqp", "amqp://guest:secret@127.0.0.1:1/")
     assert result.exit_code == 1
     assert "127.0.0.1:1" in result.stderr
+    assert "real time" in result.stdout  # Progress is printed before connecting.
     assert "secret" not in result.stderr
 
 
-def test_without_pokerkit_the_demo_says_what_to_install(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_missing_pokerkit(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setitem(sys.modules, "pokerkit", None)
-    result = call()
+    result = run_demo()
     assert result.exit_code == 2
     assert ".[demo]" in result.stderr

@@ -1,4 +1,4 @@
-"""Hands on record: PHH files, read by PokerKit, with three fields of ours for Crazy Pineapple."""
+"""Loading of Poker Hand History (PHH) files. `hands/README.md` describes the custom fields."""
 
 from __future__ import annotations
 
@@ -28,19 +28,19 @@ VARIANTS = {
     "F2L3D": "fixed_limit_triple_draw",
     "FB": "fixed_limit_badugi",
 }
-"""Our name for PHH's code; stud and razz have no blinds and are not played."""
+"""Variant names by PHH code. Stud and razz are omitted because they have no blinds."""
 
 
 Bets = Mapping[tuple[int, int], Sequence[tuple[str, Decimal]]]
-"""What each player does on each street: `f`, `cc` or `cbr` as in PHH, and to how much.  Both count
-from 0.
+"""Betting actions and their amounts by (player, street), both numbered from 0.
 
-Sorted so because a decision of ours can change the order of the others' actions.
+The actions are PHH's `f` (fold), `cc` (check or call) and `cbr` (complete, bet or raise). They are
+grouped by player because an automatic action can change the order of play.
 """
 
 
 class HandHistoryError(Exception):
-    """A file of hands that cannot be played; the message names file and reason."""
+    """A hand history file is unreadable or invalid."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -48,22 +48,22 @@ class RecordedHand:
     """One hand as it was played."""
 
     name: str
-    """File and number: `real 12`."""
+    """The file's name and the hand's position in it, such as `real 12`."""
     variant: str
     history: HandHistory
     seats: tuple[int, ...]
     """The seat of each player, in the order of the record."""
     bets: Bets
     board: str
-    """All cards of the board that the record knows."""
+    """The recorded community cards."""
     cards: tuple[tuple[str, ...], ...] = ()
     """Crazy Pineapple: each player's cards, left to right."""
     discards: tuple[str, ...] = ()
-    """Crazy Pineapple: the card that each let go."""
+    """Crazy Pineapple: the card that each player discarded."""
 
 
 def load_bundled_hands() -> list[RecordedHand]:
-    """Return the hands that come with the product, those without blinds left out."""
+    """Return the bundled hands that have blinds."""
     folder = resources.files("actors.demo") / "hands"
     files = sorted(file.name for file in folder.iterdir() if file.name.endswith(".phhs"))
     return [
@@ -74,34 +74,40 @@ def load_bundled_hands() -> list[RecordedHand]:
 
 
 def read_hands(path: Path) -> list[RecordedHand]:
-    """Read a PHH file, of one hand or of many; raises RecordError."""
+    """Return the hands with blinds in a PHH file, which may contain one hand or several.
+
+    Raises:
+        HandHistoryError: If the file is unreadable or invalid.
+    """
     try:
-        found = parse_hands(path.read_text("utf-8"), path.stem)
-        for record in found:
+        hands = parse_hands(path.read_text("utf-8"), path.stem)
+        for record in hands:
             record.history.create_state()
     except OSError as error:
         raise HandHistoryError(f"{path}: cannot be read: {error.strerror}") from None
     except UnicodeDecodeError as error:
         raise HandHistoryError(f"{path}: cannot be read: it is not UTF-8: {error.reason}") from None
     except (ValueError, TypeError, LookupError, ArithmeticError, AttributeError) as error:
-        raise HandHistoryError(f"{path}: no hands in the PHH format: {error}") from None
-    return found
+        raise HandHistoryError(f"{path}: not a valid PHH file: {error}") from None
+    return hands
 
 
 def parse_hands(text: str, name: str) -> list[RecordedHand]:
-    """Read the hands of a text and leave out those without blinds."""
+    """Parse PHH text, skipping hands without blinds. `name` is the prefix of each hand's name."""
     with warnings.catch_warnings():
-        warnings.simplefilter("ignore")  # PokerKit's, about fields that it does not know
-        is_one = "variant" in tomllib.loads(text)
-        histories = [HandHistory.loads(text)] if is_one else list(HandHistory.loads_all(text))
+        warnings.simplefilter("ignore")  # PokerKit warns about unknown fields.
+        is_single_hand = "variant" in tomllib.loads(text)
+        histories = (
+            [HandHistory.loads(text)] if is_single_hand else list(HandHistory.loads_all(text))
+        )
     return [
         record
         for number, history in enumerate(histories, 1)
-        for record in _playable(history, f"{name} {number}")
+        for record in _convert_if_playable(history, f"{name} {number}")
     ]
 
 
-def _playable(history: HandHistory, name: str) -> Iterator[RecordedHand]:
+def _convert_if_playable(history: HandHistory, name: str) -> Iterator[RecordedHand]:
     if not any(history.blinds_or_straddles or ()) or history.variant not in VARIANTS:
         return
     fields = history.user_defined_fields
@@ -109,19 +115,19 @@ def _playable(history: HandHistory, name: str) -> Iterator[RecordedHand]:
     yield RecordedHand(
         name=name,
         variant=normalize_variant(game) if game else VARIANTS[history.variant],
-        history=_with_dead_posts_apart(history),
-        seats=_seats(history),
-        bets=_bets(history.actions),
+        history=_separate_dead_blinds(history),
+        seats=_assign_seats(history),
+        bets=_parse_bets(history.actions),
         board="".join(action.split()[2] for action in history.actions if action[:4] == "d db"),
-        cards=tuple(map(_cards, fields.get("_cards", ()))),
+        cards=tuple(map(_split_cards, fields.get("_cards", ()))),
         discards=tuple(fields.get("_discards", ())),
     )
 
 
-def _with_dead_posts_apart(history: HandHistory) -> HandHistory:
-    """Move what a returning player has posted above the big blind to the antes.
+def _separate_dead_blinds(history: HandHistory) -> HandHistory:
+    """Treat the part of a returning player's post that exceeds the big blind as an ante.
 
-    PHH has it all as one live post, but the part above is dead: nobody has to match it.
+    PHH records the whole post as live, but the excess is a dead blind that nobody has to match.
     """
     posts = list(history.blinds_or_straddles or ())
     antes = list(history.antes)
@@ -133,40 +139,41 @@ def _with_dead_posts_apart(history: HandHistory) -> HandHistory:
         history,
         antes=[ante + extra for ante, extra in zip(antes, dead, strict=True)],
         blinds_or_straddles=[post + extra for post, extra in zip(posts, dead, strict=True)],
-        ante_trimming_status=False,  # else an ante that one alone has paid would go back to him
+        ante_trimming_status=False,  # Otherwise PokerKit refunds an unmatched ante.
     )
 
 
 def nominal_big_blind(history: HandHistory) -> int:
-    """Return the policy's X, in PokerKit's amounts: the big blind, or else the button blind."""
+    """Return the big blind, or the button blind in games that have no big blind."""
     posts: Sequence[int] = history.blinds_or_straddles or ()
     return posts[1] if posts[1] > 0 else max(posts)
 
 
-def _seats(history: HandHistory) -> tuple[int, ...]:
+def _assign_seats(history: HandHistory) -> tuple[int, ...]:
     count = len(history.starting_stacks)
     seats = tuple(history.seats or ())
-    fit = len(set(seats)) == count and all(1 <= seat <= MAX_SEATS for seat in seats)
-    return seats if fit else tuple(range(1, count + 1))
+    are_valid = len(set(seats)) == count and all(1 <= seat <= MAX_SEATS for seat in seats)
+    return seats if are_valid else tuple(range(1, count + 1))
 
 
-def _cards(text: str) -> tuple[str, ...]:
-    return tuple(text[at : at + 2] for at in range(0, len(text), 2))
+def _split_cards(text: str) -> tuple[str, ...]:
+    return tuple(text[index : index + 2] for index in range(0, len(text), 2))
 
 
-def _bets(actions: Sequence[str]) -> Bets:
+def _parse_bets(actions: Sequence[str]) -> Bets:
     bets: dict[tuple[int, int], list[tuple[str, Decimal]]] = defaultdict(list)
-    street, draws = 0, False
+    street, is_drawing = 0, False
     for action in actions:
         match action.partition("#")[0].split():
             case ["d", "db", _]:
                 street += 1
             case [_, "sd", *_]:
-                street += not draws
-                draws = True
-            case [player, "f" | "cc" | "cbr" as verb, *to]:
-                draws = False
-                bets[int(player[1:]) - 1, street].append((verb, Decimal(to[0] if to else 0)))
+                street += not is_drawing
+                is_drawing = True
+            case [player, "f" | "cc" | "cbr" as verb, *amounts]:
+                is_drawing = False
+                amount = Decimal(amounts[0] if amounts else 0)
+                bets[int(player[1:]) - 1, street].append((verb, amount))
             case _:
-                pass  # cards dealt and shown
+                pass  # cards deals and shown
     return dict(bets)
