@@ -21,7 +21,7 @@ from statecharts.messages.outputs import DecisionMade
 from statecharts.model.context import Outage
 from statecharts.model.presence import is_connected
 from statecharts.model.seat import Seat
-from statecharts.policies.rules import RATIONALES, Basis
+from statecharts.policies.rules import Basis, explain_to_player
 
 Json = dict[str, Any]
 
@@ -139,7 +139,7 @@ def _describe_forecast(decision: DecisionMade) -> Json:
         "at": to_rfc3339(decision.at),
         "action": decision.action.value,
         "rule": decision.rule.value,
-        "player_message": RATIONALES[decision.rule].sentence,
+        "player_message": explain_to_player(decision.rule, decision.action),
         "basis": decision.basis.value,
         "rule_source": describe_rule_source(
             decision.policy.name, decision.policy.digest, decision.basis

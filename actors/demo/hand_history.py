@@ -175,5 +175,5 @@ def _parse_bets(actions: Sequence[str]) -> Bets:
                 amount = Decimal(amounts[0] if amounts else 0)
                 bets[int(player[1:]) - 1, street].append((verb, amount))
             case _:
-                pass  # cards deals and shown
+                pass  # Dealing hole cards and showing them do not affect the betting.
     return dict(bets)

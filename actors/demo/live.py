@@ -204,7 +204,7 @@ class LiveRun:
         ) is not PublishResult.CONFIRMED:
             if result is PublishResult.RETURNED:
                 raise NoWorkerError(
-                    "no queue is bound to receive events: start `seatwarden run` on this broker first"
+                    "the events are unroutable: start `seatwarden run` on this broker first"
                 )
             await asyncio.sleep(RETRY_SECONDS)
         for listener in self._listeners:

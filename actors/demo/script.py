@@ -130,7 +130,8 @@ PLANS: tuple[Plan, ...] = (
     _discard("disconnects, no card chosen", 5, _DISCONNECT),
     _discard("times out, no card chosen", 2),
     Plan("stays disconnected, no card chosen", 1, frozenset({"discard", "disconnected"})),
-    Plan("reconnects in time, discards", 1, frozenset({"discard", "disconnected"}), (_RECONNECT, _ACT)),
+    Plan("reconnects in time, discards", 1, frozenset({"discard", "disconnected"}),
+         (_RECONNECT, _ACT)),
 )  # fmt: skip
 
 

@@ -24,7 +24,7 @@ from statecharts.policies.rules import RATIONALES, Rule
 MAX_PROBLEMS_SHOWN = 20
 
 RULE_SUMMARIES: Mapping[Rule, str] = {
-    Rule.CHECK_AVAILABLE: "disconnected, can check",
+    Rule.CHECK_AVAILABLE: "check available",
     Rule.NOTHING_IN_POT: "no money in the pot",
     Rule.GRACE_EXPIRED: "grace period expired",
     Rule.TURN_TIMEOUT: "connected, timed out",
@@ -54,7 +54,7 @@ _COLUMNS = (
     ("table", 5), ("game", 23), ("board", 10), ("street", 7), ("pot", 8), ("seats", 9),
 )  # fmt: skip
 _DECISION_COLUMNS = (
-    ("time", 10), ("seat", 5), ("player", 6), ("decision", 10), ("rule", 15), ("clause", 6),
+    ("time", 10), ("seat", 5), ("player", 6), ("decision", 10), ("rule", 15), ("clause", 10),
 )  # fmt: skip
 _WIDE_ONLY = ("game", "board")
 _WIDE_TERMINAL_WIDTH = 110

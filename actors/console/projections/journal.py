@@ -48,18 +48,18 @@ class ShardState:
         self.tables: dict[str, Table] = {}
         self.owner: Owner | None = None
         self.last_heartbeat: int | None = None
-        self._facts = ShardSnapshot({}, {})
+        self._metadata = ShardSnapshot({}, {})
         self._local_policies = policies
         self._policies = dict(policies.by_digest)
 
     @property
     def outages(self) -> tuple[Outage, ...]:
         """The shard's latest outages, oldest first."""
-        return self._facts.outages
+        return self._metadata.outages
 
     def context(self, table_id: str) -> ShardContext:
         """Return the table and shard data that a statechart step at this table may read."""
-        return snapshots.build_context(self._facts, self.tables.get(table_id, Table()))
+        return snapshots.build_context(self._metadata, self.tables.get(table_id, Table()))
 
     def apply(self, record: Mapping[str, Any]) -> None:
         """Apply the next parsed journal record.
@@ -79,7 +79,7 @@ class ShardState:
             self.tables[table_id] = table.value
         for table_id in record["removed_tables"]:
             self.tables.pop(table_id, None)
-        self._facts = snapshots.load_metadata(record["metadata"], {}, {})
+        self._metadata = snapshots.load_metadata(record["metadata"], {}, {})
         self.owner = Owner(*record["owner"]) if record["owner"] else None
         self.last_heartbeat = record["last_heartbeat"]
 

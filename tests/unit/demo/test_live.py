@@ -147,7 +147,7 @@ async def test_fails_without_workers() -> None:
     clock = ScaledClock(START, 5000)
     connection = await MemoryTransport(MemoryBroker(clock)).connect()
     await connection.declare(shared_topology())
-    with pytest.raises(NoWorkerError, match="no worker.*seatwarden run"):
+    with pytest.raises(NoWorkerError, match=r"no worker.*seatwarden run"):
         await LiveRun(create_engine(), connection, clock, [], clock.hold).run()
 
 
