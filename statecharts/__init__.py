@@ -1,6 +1,6 @@
-"""What a seat does.  Pure: no clock, no I/O, no chance; time is an argument.
+"""The seat statechart as a pure library, with no clock, I/O or randomness.
 
-These names are what an embedding backend may rely on: see `README.md` beside this file.
+The names exported here are the public API. See this package's `README.md` for examples.
 """
 
 from statecharts.base.states import State

@@ -1,427 +1,497 @@
-"""The seat's statechart: the transition table, as data, and the one source of all that is drawn.
+"""The seat's transition table, from which the state machine and the diagrams are built.
 
-The state machine, the diagrams, the table in the documentation and one test per line come
-from here.  Nothing here runs: a line names the answers that its guard wants (`guards`), its effect
-(`effects`) and, where it decides for the player, the rule (`rules`).  For each state and trigger,
-and whatever the answers are, exactly one line applies; the tests prove it.
-
-`I.i`, `D6a` and the like cite the published policy, `reading 1` to `reading 8` what it leaves open
-and how we settle it: `policies/adda52.md` has both.
+A transition reads: name, source states, trigger, target state. Exactly one entry matches any
+input, so order does not matter. Citations are explained in `policies/adda52.md`.
 """
 
-from __future__ import annotations
-
-from collections.abc import Mapping
-
-from statecharts.base.states import State, Trigger
-from statecharts.model.transitions import (
-    Link,
-    TableEntry,
-    Transition,
-    When,
-    go,
-    ignore,
-    note,
-    refuse,
-)
+# fmt: off
+from statecharts.base.states import (  # noqa: I001 - wrapped by hand to keep the table near the top
+    BETTING_STATES, OPEN_STATES, PRESENCE_TRIGGERS, TURN_STATES, TURN_TIME_STATES, State, Trigger)
+from statecharts.effects import timeouts, timers, turns
+from statecharts.guards.events import (
+    Activity, AwayUpdate, CardChoice, Departure, Extension, HandId, PresenceUpdate, Start, TurnId)
+from statecharts.guards.timeouts import (
+    AtTurnEnd, AwayAction, Bet, Buffer, Card, Clock, ConnectedBuffer, ConnectedTimeout, Decider,
+    FreeCheck, Grace, GraceUses, Kind, OutageGrace, OutageOverlap, Player, Protection, StormHold,
+    TimeBank, Timer)
+from statecharts.messages.errors import RejectionCode
+from statecharts.model.transitions import Transition, any_of, ignore, internal, reject, transition
 from statecharts.policies.rules import Action, Rule
 
-IDLE, ACTING, TIME_BANK, BUFFER = State.IDLE, State.ACTING, State.TIME_BANK, State.BUFFER
-GRACE, RETURNED = State.DISCONNECTION_GRACE, State.RETURNED
-DISCARDING, AUTO_ACTION = State.DISCARDING, State.AUTO_ACTION
+TIME_UP = (Timer.DUE, TimeBank.NONE)
+TIME_UP_DISCONNECTED = (*TIME_UP, Kind.BETTING, Player.DISCONNECTED)
+GRACE_EXPIRED = (Timer.DUE, Player.DISCONNECTED, StormHold.NONE)
 
-STATE_DESCRIPTIONS: Mapping[State, str] = {
-    IDLE: "no turn is open",
-    ACTING: "the turn time runs",
-    TIME_BANK: "the time bank runs",
-    BUFFER: "words on their way when the turn ended still arrive",
-    GRACE: "was away at the turn end, is away, the grace is his",
-    RETURNED: "was away at the turn end, is back, may act until the grace would end",
-    DISCARDING: "the discard timer runs",
-    AUTO_ACTION: "decided; waiting for the engine to say turn.acted",
-}
-
-EVERY = tuple(State)
-OPEN_STATES = (ACTING, TIME_BANK, BUFFER, GRACE, RETURNED, DISCARDING)  # nothing is decided yet
-BETTING = (ACTING, TIME_BANK, BUFFER, GRACE, RETURNED)
-WITH_TURN = (*OPEN_STATES, AUTO_ACTION)
-PRESENCE_TRIGGERS = (Trigger.PLAYER_CONNECTED, Trigger.PLAYER_DISCONNECTED, Trigger.GATEWAY_RESET)
-
-# -- The turn end: asked when the turn time is over, or the time bank
-
-AWAY: When = {"player": "away"}
-SILENT: When = {"player": "connected"}
-SILENT_AT_END: When = {**SILENT, "own_end": "there", "buffer": "skips"}
-NOT_HIS = ("used_up", "check", "no_check", "nothing", "away_before", "none")
-DECIDED: When = {"silence": "decided"}
-LEFT: When = {"silence": "left"}
-
-
-def turn_end(source: State, when: When) -> tuple[TableEntry, ...]:
-    """Rows for the end of the turn time, or of the time bank (`source`)."""
-    over = {"deadline": "due", **when}
-    due = {**over, "kind": "betting"}
-    at_once = {**due, **AWAY, "storm": "none"}
-    return (
-        *go(f"bring-in:{source}", source, Trigger.DEADLINE, {**over, "kind": "bring_in", **DECIDED},
-            AUTO_ACTION, "decide", "ours: the bring-in is his to post, away or silent",
-            decision=(Action.POST, Rule.BRING_IN_POSTED)),
-        *go(f"draw:{source}", source, Trigger.DEADLINE, {**over, "kind": "draw", **DECIDED},
-            AUTO_ACTION, "decide", "ours: who does not draw, away or silent, stands pat",
-            decision=(Action.STAND_PAT, Rule.STOOD_PAT)),
-        *go(f"plain-turn-left:{source}", source, Trigger.DEADLINE,
-            {**over, "kind": ("bring_in", "draw"), **LEFT},
-            IDLE, "close_turn", "the policy leaves the connected but silent to the engine"),
-        *go(f"away-check-free:{source}", source, Trigger.DEADLINE,
-            {**at_once, "grace": "check"},
-            AUTO_ACTION, "decide", "I.i: a check is free, so he is checked at once",
-            decision=(Action.CHECK, Rule.CHECK_AVAILABLE)),
-        *go(f"away-no-free-check:{source}", source, Trigger.DEADLINE,
-            {**at_once, "grace": "no_check"},
-            AUTO_ACTION, "decide", "the policy takes no free check for one who is away",
-            decision=(Action.FOLD, Rule.NO_FREE_CHECK)),
-        *go(f"away-nothing-in-pot:{source}", source, Trigger.DEADLINE,
-            {**at_once, "grace": "nothing"},
-            AUTO_ACTION, "decide", "I.ii.A: no money of his is in the pot, so he is folded at once",
-            decision=(Action.FOLD, Rule.NOTHING_IN_POT)),
-        *go(f"away-before-turn:{source}", source, Trigger.DEADLINE,
-            {**at_once, "grace": "away_before"},
-            AUTO_ACTION, "decide", "reading 8: away before the turn, and the policy gives no grace",
-            decision=(Action.FOLD, Rule.AWAY_BEFORE_TURN)),
-        *go(f"away-no-grace:{source}", source, Trigger.DEADLINE,
-            {**at_once, "grace": "none", "protection": "none"},
-            AUTO_ACTION, "decide", "he faces a bet, and the policy gives nobody a grace",
-            decision=(Action.FOLD, Rule.NO_GRACE)),
-        *go(f"away-grace-used-up:{source}", source, Trigger.DEADLINE,
-            {**at_once, "grace": "used_up", "protection": "none", "check": "bet"},
-            AUTO_ACTION, "decide", "nothing is left of the disconnection time that he had",
-            decision=(Action.FOLD, Rule.GRACE_USED_UP)),
-        *go(f"away-grace-used-up-check-free:{source}", source, Trigger.DEADLINE,
-            {**at_once, "grace": "used_up", "protection": "none", "check": "taken"},
-            AUTO_ACTION, "decide", "nothing is left of his disconnection time; a check is free",
-            decision=(Action.CHECK, Rule.CHECK_AFTER_GRACE)),
-        *go(f"away-grace-used-up-no-free-check:{source}", source, Trigger.DEADLINE,
-            {**at_once, "grace": "used_up", "protection": "none", "check": "refused"},
-            AUTO_ACTION, "decide", "nothing is left of it, and the policy takes no free check",
-            decision=(Action.FOLD, Rule.NO_FREE_CHECK)),
-        *go(f"away-protected:{source}", source, Trigger.DEADLINE,
-            {**at_once, "grace": ("none", "used_up"), "protection": "left"},
-            AUTO_ACTION, "decide", "he has all-in protection, and plays on for what he has paid",
-            decision=(Action.ALL_IN, Rule.ALL_IN_PROTECTED)),
-        *go(f"storm-hold-at-turn-end:{source}", source, Trigger.DEADLINE,
-            {**due, **AWAY, "grace": NOT_HIS, "storm": "holds"},
-            GRACE, "hold_at_end", "many were lost at once: what would be decided is held"),
-        *go(f"buffer-begins:{source}", source, Trigger.DEADLINE,
-            {**due, **AWAY, "grace": "his", "buffer": "passes"},
-            BUFFER, "enter_buffer", "I.ii.B, T7: the buffer stands before the disconnection grace"),
-        *go(f"away-no-buffer:{source}", source, Trigger.DEADLINE,
-            {**due, **AWAY, "grace": "his", "buffer": "skips"},
-            GRACE, "enter_grace_at_once", "I.ii.B: the grace is his, and the policy has no buffer"),
-        *go(f"buffer-begins-connected:{source}", source, Trigger.DEADLINE,
-            {**due, **SILENT, "own_end": "there", "buffer": "passes"},
-            BUFFER, "enter_buffer", "reading 1: the word of a loss may still be on its way"),
-        *go(f"silent-check-free:{source}", source, Trigger.DEADLINE,
-            {**due, **SILENT_AT_END, **DECIDED, "price": "free"},
-            AUTO_ACTION, "decide", "ours: connected but silent, a check is free",
-            decision=(Action.CHECK, Rule.TURN_TIMEOUT)),
-        *go(f"silent-bet:{source}", source, Trigger.DEADLINE,
-            {**due, **SILENT_AT_END, **DECIDED, "price": "bet"},
-            AUTO_ACTION, "decide", "ours: connected but silent, with a bet to call",
-            decision=(Action.FOLD, Rule.TURN_TIMEOUT)),
-        *go(f"silent-left:{source}", source, Trigger.DEADLINE,
-            {**due, **SILENT_AT_END, **LEFT},
-            IDLE, "close_turn", "the policy leaves the connected but silent to the engine"),
-        *go(f"back-at-moved-end:{source}", source, Trigger.DEADLINE,
-            {**due, **SILENT, "own_end": "away"},
-            RETURNED, "enter_returned",
-            "reading 2: away at the turn end, back at the one to which an interruption moved it"),
-    )  # fmt: skip
-
-
-DEADLINES = (
-    *ignore("no-deadline-here", (IDLE, AUTO_ACTION), Trigger.DEADLINE, {}, "no deadline runs here"),
-    *ignore("deadline-has-moved", OPEN_STATES, Trigger.DEADLINE, {"deadline": "moved"},
-            "the deadline that this wake-up names is not the one that runs"),
-    *go("time-bank-begins", ACTING, Trigger.DEADLINE, {"deadline": "due", "bank": "runs"},
-        TIME_BANK, "start_bank", "reading 3: the turn time is over and he has a time bank"),
-    *turn_end(ACTING, {"bank": "none"}),
-    *turn_end(TIME_BANK, {}),
-    *go("grace-begins", BUFFER, Trigger.DEADLINE, {"deadline": "due", "turn_end": "away"},
-        GRACE, "enter_grace", "I.ii.B: he was away at the turn end, so the grace is his"),
-    *go("buffer-over", BUFFER, Trigger.DEADLINE,
-        {"deadline": "due", "turn_end": "connected", **DECIDED, "price": "bet"},
-        AUTO_ACTION, "decide", "reading 1: he was connected at the turn end, so there is no grace",
-        decision=(Action.FOLD, Rule.TURN_TIMEOUT)),
-    *go("buffer-over-check-free", BUFFER, Trigger.DEADLINE,
-        {"deadline": "due", "turn_end": "connected", **DECIDED, "price": "free"},
-        AUTO_ACTION, "decide", "reading 1: he was connected at the turn end, and a check is free",
-        decision=(Action.CHECK, Rule.TURN_TIMEOUT)),
-    *go("buffer-over-left", BUFFER, Trigger.DEADLINE,
-        {"deadline": "due", "turn_end": "connected", **LEFT},
-        IDLE, "close_turn", "he was connected at the turn end, so he is left to the engine"),
-    *go("grace-over-protected", GRACE, Trigger.DEADLINE,
-        {"deadline": "due", **AWAY, "storm": "none", "protection": "left"},
-        AUTO_ACTION, "decide", "still away, with all-in protection: he plays on for what he paid",
-        decision=(Action.ALL_IN, Rule.ALL_IN_PROTECTED)),
-    *go("grace-over", GRACE, Trigger.DEADLINE,
-        {"deadline": "due", **AWAY, "storm": "none", "protection": "none", "check": "bet"},
-        AUTO_ACTION, "decide", "I.ii.B, D7: still away when the grace is over",
-        decision=(Action.FOLD, Rule.GRACE_EXPIRED)),
-    *go("grace-over-check-free", GRACE, Trigger.DEADLINE,
-        {"deadline": "due", **AWAY, "storm": "none", "protection": "none", "check": "taken"},
-        AUTO_ACTION, "decide", "still away when the grace is over, and a check is free",
-        decision=(Action.CHECK, Rule.CHECK_AFTER_GRACE)),
-    *go("grace-over-no-free-check", GRACE, Trigger.DEADLINE,
-        {"deadline": "due", **AWAY, "storm": "none", "protection": "none", "check": "refused"},
-        AUTO_ACTION, "decide", "still away, and the policy takes no free check for one who is",
-        decision=(Action.FOLD, Rule.NO_FREE_CHECK)),
-    *note("storm-hold-in-grace", GRACE, Trigger.DEADLINE, {"deadline": "due", **AWAY, "storm": "holds"},
-          "hold", "many were lost at once: what would be decided is held"),
-    *go("silent-in-grace", GRACE, Trigger.DEADLINE, {"deadline": "due", **SILENT, "price": "bet"},
-        AUTO_ACTION, "decide", "reading 2: connected when the grace is over, but silent",
-        decision=(Action.FOLD, Rule.TURN_TIMEOUT)),
-    *go("silent-in-grace-check-free", GRACE, Trigger.DEADLINE,
-        {"deadline": "due", **SILENT, "price": "free"},
-        AUTO_ACTION, "decide", "connected when the grace is over, but silent; a check is free",
-        decision=(Action.CHECK, Rule.TURN_TIMEOUT)),
-    *go("silent-after-return", RETURNED, Trigger.DEADLINE, {"deadline": "due", "price": "bet"},
-        AUTO_ACTION, "decide", "reading 2: back, but silent until the grace would have ended",
-        decision=(Action.FOLD, Rule.TURN_TIMEOUT)),
-    *go("silent-after-return-check-free", RETURNED, Trigger.DEADLINE,
-        {"deadline": "due", "price": "free"},
-        AUTO_ACTION, "decide", "back, but silent until his time was over; a check is free",
-        decision=(Action.CHECK, Rule.TURN_TIMEOUT)),
-    *go("chosen-card", DISCARDING, Trigger.DEADLINE,
-        {"deadline": "due", **DECIDED, "card": "chosen"},
-        AUTO_ACTION, "decide", "D6a: the card that he has chosen goes",
-        decision=(Action.DISCARD, Rule.CHOSEN_CARD)),
-    *go("rightmost-card", DISCARDING, Trigger.DEADLINE,
-        {"deadline": "due", **DECIDED, "card": "none"},
-        AUTO_ACTION, "decide", "D6b: none is chosen, so the rightmost card goes",
-        decision=(Action.DISCARD, Rule.RIGHTMOST_CARD)),
-    *go("discard-left", DISCARDING, Trigger.DEADLINE, {"deadline": "due", **LEFT},
-        IDLE, "close_turn", "the policy leaves the connected but silent to the engine"),
-)  # fmt: skip
-
-# -- Turns begin and end
-
-STARTS = (
-    *refuse("stale-start", EVERY, Trigger.TURN_STARTED, {"start": "stale"}, "stale",
-            "the turn began more than 10 minutes before the message arrived"),
-    *refuse("no-chips", EVERY, Trigger.TURN_STARTED, {"start": "no_chips"}, "no-decision-to-make",
-            "a seat without chips has nothing to decide in a betting turn"),
-    *refuse("chosen-card-not-held", EVERY, Trigger.TURN_STARTED, {"start": "unknown_card"},
-            "unknown-card", "the chosen card is not among the cards of the discard"),
-    *ignore("repeated-start", EVERY, Trigger.TURN_STARTED, {"start": "repeated"},
-            "the turn is known already: a repeated start, or one that its end has overtaken"),
-    *ignore("start-after-hand", EVERY, Trigger.TURN_STARTED, {"start": "hand_over"},
-            "the hand has ended"),
-    *ignore("start-overtaken", EVERY, Trigger.TURN_STARTED, {"start": "overtaken"},
-            "the same source has started a later turn in this seat, or others have since"),
-    *ignore("start-after-departure", EVERY, Trigger.TURN_STARTED, {"start": "departed"},
-            "the same source has said since that the player left or the table closed"),
-    *go("turn-superseded", WITH_TURN, Trigger.TURN_STARTED,
-        {"start": ("uncovered", "discard", "turn")},
-        IDLE, "close_turn", "a new turn cancels the one whose end was never heard", again=True),
-    *note("turn-uncovered", IDLE, Trigger.TURN_STARTED, {"start": "uncovered"}, "tell_uncovered",
-          "the policy does not cover this format or variant"),
-    *go("turn-begins", IDLE, Trigger.TURN_STARTED, {"start": "turn"}, ACTING, "open_turn",
-        "T3: the turn time begins"),
-    *go("discard-begins", IDLE, Trigger.TURN_STARTED, {"start": "discard"}, DISCARDING, "open_turn",
-        "D6: the discard timer begins"),
-)  # fmt: skip
-
-ENDS = (
-    *go("acted", OPEN_STATES, Trigger.TURN_ACTED, {"turn": "this"}, IDLE, "act",
-        "I: the turn is closed before its time is over"),
-    *go("decision-applied", AUTO_ACTION, Trigger.TURN_ACTED, {"turn": "this"}, IDLE, "act",
-        "the engine has closed the turn"),
-    *go("cancelled", WITH_TURN, Trigger.TURN_CANCELLED, {"turn": "this"}, IDLE, "close_turn",
-        "the engine has called the turn off"),
-    *ignore("cancelled-again", EVERY, Trigger.TURN_CANCELLED, {"turn": "closed"},
-            "the turn is closed"),
-    *note("cancelled-first", EVERY, Trigger.TURN_CANCELLED, {"turn": "unknown"}, "remember_turn",
-          "the cancellation overtakes its turn, which will not be opened"),
-    *ignore("acted-again", EVERY, Trigger.TURN_ACTED, {"turn": "closed", "action": "nothing"},
-            "the turn is closed"),
-    *note("acted-elsewhere", EVERY, Trigger.TURN_ACTED,
-          {"turn": ("closed", "unknown"), "action": "his"}, "act_elsewhere",
-          "no turn is open for it here; but he is there again"),
-    *note("acted-first", EVERY, Trigger.TURN_ACTED, {"turn": "unknown", "action": "nothing"},
-          "remember_turn", "the action overtakes its turn, which will not be opened"),
-    *go("hand-over", WITH_TURN, Trigger.HAND_ENDED, {"hand": "this"}, IDLE, "close_turn",
-        "the hand is over, and the turn with it"),
-    *ignore("another-hand-over", EVERY, Trigger.HAND_ENDED, {"hand": "another"},
-            "no turn of that hand is open in this seat"),
-    *go("player-left", WITH_TURN, Trigger.SEAT_VACATED, {"departure": "his"}, IDLE, "leave",
-        "the player has left, his turn is off"),
-    *go("table-closed", WITH_TURN, Trigger.TABLE_CLOSED, {"departure": "his"}, IDLE, "leave",
-        "the table has closed, the turn is off"),
-    *ignore("departure-repeated", EVERY, Trigger.SEAT_VACATED,
-            {"departure": "repeated"}, "this departure, or a later one, is known already"),
-    *note("departure-before-turn", WITH_TURN, Trigger.SEAT_VACATED,
-          {"departure": "earlier"}, "forget",
-          "the same source has started the open turn later than that"),
-    *note("closing-before-turn", OPEN_STATES, Trigger.TABLE_CLOSED,
-          {"departure": "earlier", "clock": "runs"}, "forget",
-          "the same source has started the open turn later than that"),
-    *note("closing-before-turn", AUTO_ACTION, Trigger.TABLE_CLOSED, {"departure": "earlier"},
-          "forget", "the same source has started the turn later than that"),
-    *note("closing-ends-pause", OPEN_STATES, Trigger.TABLE_CLOSED,
-          {"departure": "earlier", "clock": "stands"}, "forget_and_go_on",
-          "the open turn has begun later, and the table that was paused is closed"),
-    *note("no-turn-of-his", EVERY, Trigger.SEAT_VACATED, {"departure": "another"}, "forget",
-          "no turn of his is open here; his sessions go"),
-    *note("table-closed-idle", IDLE, Trigger.TABLE_CLOSED, {"departure": "another"}, "forget",
-          "no turn is open; all sessions go"),
-)  # fmt: skip
-
-# -- Presence: the word is written down first, then the table is asked
-
-WORDS = (
-    *ignore("word-repeated", EVERY, PRESENCE_TRIGGERS, {"word": "old"},
-            "a word as new or newer about that session is known already"),
-    *note("presence-recorded", (IDLE, ACTING, TIME_BANK, DISCARDING, AUTO_ACTION), PRESENCE_TRIGGERS,
-          {"word": "new"}, "keep", "who is connected counts at the turn end, not before"),
-    *go("back-in-buffer", BUFFER, PRESENCE_TRIGGERS,
-        {"word": "new", "turn_end": "away", "player": "connected"},
-        RETURNED, "come_back", "reading 2: he was away at the turn end and is back"),
-    *note("away-in-buffer", BUFFER, PRESENCE_TRIGGERS,
-          {"word": "new", "turn_end": "away", "player": "away"}, "keep",
-          "reading 1: the grace will be his if this still holds when the buffer ends"),
-    *note("connected-at-turn-end", BUFFER, PRESENCE_TRIGGERS, {"word": "new", "turn_end": "connected"},
-          "keep", "reading 1: who was connected at the turn end and leaves later gets no grace"),
-    *go("back-in-grace", GRACE, PRESENCE_TRIGGERS,
-        {"word": "new", "turn_end": "away", "player": "connected"},
-        RETURNED, "come_back", "reading 2: back, he may act until the grace would have ended"),
-    *note("still-away", GRACE, PRESENCE_TRIGGERS, {"word": "new", "turn_end": "away", "player": "away"},
-          "keep", "he is still away"),
-    *go("away-again", RETURNED, PRESENCE_TRIGGERS,
-        {"word": "new", "turn_end": "away", "player": "away", "uses": "left"},
-        GRACE, "leave_again", "reading 2: one turn grants one grace, its end stays"),
-    *go("away-too-often", RETURNED, PRESENCE_TRIGGERS,
-        {"word": "new", "turn_end": "away", "player": "away", "uses": "none"},
-        GRACE, "leave_for_good", "the policy lets nobody be away so often in one turn"),
-    *note("still-back", RETURNED, PRESENCE_TRIGGERS,
-          {"word": "new", "turn_end": "away", "player": "connected"}, "keep", "he is still back"),
-    *go("connected-after-all", (GRACE, RETURNED), Trigger.PLAYER_CONNECTED,
-        {"word": "new", "turn_end": "connected"}, BUFFER, "back_to_buffer",
-        "reading 1: a late word shows, before the buffer is over, that he was connected"),
-)  # fmt: skip
-
-# The connection is a region of its own, beside the turn: a player is connected while any session of
-# his is live.  `presence` computes it; the machine needs only the answer to "is he connected".
-CONNECTION_STATES: Mapping[str, str] = {
-    "connected": "any session of his is live, or none is known and the engine did not say false",
-    "away": "all his known sessions are dead, or none is known and the engine said false",
-}
-CONNECTION: tuple[Link, ...] = (
-    Link("connected", "away", (Trigger.PLAYER_DISCONNECTED, Trigger.GATEWAY_RESET),
-         "his last live session dies"),
-    Link("away", "connected", (Trigger.PLAYER_CONNECTED,), "a session of his is live"),
-)  # fmt: skip
-
-# -- The status that a player sets himself
-
-STATUS = (Trigger.PLAYER_AWAY, Trigger.PLAYER_BACK)
-STATUSES = (
-    *ignore("status-known", EVERY, STATUS, {"status": "old"},
-            "a word as new or newer on that is known already"),
-    *note("status-noted", EVERY, STATUS, {"status": "new"}, "note_status",
-          "kept for the turns to come"),
-    *note("status-of-turn", OPEN_STATES, STATUS, {"status": "his"}, "answer_at_once",
-          "while he says that he is away, his turns are answered at once"),
-    *ignore("no-answer-here", (IDLE, AUTO_ACTION), Trigger.AWAY_TIMER, {}, "no answer is due here"),
-    *ignore("answer-has-moved", OPEN_STATES, Trigger.AWAY_TIMER, {"deadline": "moved"},
-            "the answer that this wake-up names is no longer due"),
-    *go("away-status-check", BETTING, Trigger.AWAY_TIMER, {"deadline": "due", "away_answer": "check"},
-        AUTO_ACTION, "decide", "he has said that he is away, and a check is free",
-        decision=(Action.CHECK, Rule.AWAY_STATUS)),
-    *go("away-status-fold", BETTING, Trigger.AWAY_TIMER, {"deadline": "due", "away_answer": "fold"},
-        AUTO_ACTION, "decide", "he has said that he is away",
-        decision=(Action.FOLD, Rule.AWAY_STATUS)),
-    *go("away-status-post", (ACTING, TIME_BANK), Trigger.AWAY_TIMER,
-        {"deadline": "due", "away_answer": "bring_in"},
-        AUTO_ACTION, "decide", "he has said that he is away, and the bring-in is his to post",
-        decision=(Action.POST, Rule.BRING_IN_POSTED)),
-    *go("away-status-stand-pat", (ACTING, TIME_BANK), Trigger.AWAY_TIMER,
-        {"deadline": "due", "away_answer": "draw"},
-        AUTO_ACTION, "decide", "he has said that he is away, so he stands pat",
-        decision=(Action.STAND_PAT, Rule.STOOD_PAT)),
-    *go("away-status-chosen-card", DISCARDING, Trigger.AWAY_TIMER,
-        {"deadline": "due", "away_answer": "discard", "card": "chosen"},
-        AUTO_ACTION, "decide", "he has said that he is away; the card that he has chosen goes",
-        decision=(Action.DISCARD, Rule.CHOSEN_CARD)),
-    *go("away-status-rightmost-card", DISCARDING, Trigger.AWAY_TIMER,
-        {"deadline": "due", "away_answer": "discard", "card": "none"},
-        AUTO_ACTION, "decide", "he has said that he is away; the rightmost card goes",
-        decision=(Action.DISCARD, Rule.RIGHTMOST_CARD)),
-)  # fmt: skip
-
-# -- Crazy Pineapple: choices of a card
-
-CHOICES = (
-    *refuse("card-not-held", DISCARDING, Trigger.CARD_CHOSEN, {"choice": "unknown_card"},
-            "unknown-card", "the card is not among the cards of the open discard"),
-    *note("card-chosen", DISCARDING, Trigger.CARD_CHOSEN, {"choice": "counts"}, "choose",
-          "reading 7: the choice with the latest stamp counts; null withdraws it"),
-    *ignore("choice-known", EVERY, Trigger.CARD_CHOSEN, {"choice": "known"},
-            "the choice is known, or its source has made a later one for this discard"),
-    *ignore("choice-too-late", EVERY, Trigger.CARD_CHOSEN, {"choice": "closed"},
-            "the discard is closed, or its hand has ended"),
-    *note("choice-kept", EVERY, Trigger.CARD_CHOSEN, {"choice": "early"}, "keep_choice",
-          "D6a: chosen before the timer, it is kept for the discard of that hand"),
-)  # fmt: skip
-
-# -- What engines do to the clock
-
-CLOCK = (
-    *note("turn-extended", (ACTING, TIME_BANK, DISCARDING), Trigger.TURN_EXTENDED,
-          {"extension": "this"}, "extend_turn", "the engine has given the turn more time"),
-    *ignore("extended-too-late", (BUFFER, GRACE, RETURNED, AUTO_ACTION), Trigger.TURN_EXTENDED,
-            {"extension": "this"}, "the turn time was over; nothing makes a grace longer"),
-    *ignore("extended-closed", EVERY, Trigger.TURN_EXTENDED, {"extension": "closed"},
-            "the turn is closed"),
-    *ignore("extended-already", EVERY, Trigger.TURN_EXTENDED, {"extension": "known"},
-            "the extension is known already"),
-    *note("extended-first", EVERY, Trigger.TURN_EXTENDED, {"extension": "unknown"},
-          "keep_extension", "it overtakes its turn, and is kept for it"),
-    *ignore("no-clock-here", (IDLE, AUTO_ACTION), (Trigger.TABLE_PAUSED, Trigger.TABLE_RESUMED), {},
-            "no clock runs here"),
-    *note("clock-stops", OPEN_STATES, Trigger.TABLE_PAUSED, {"clock": "runs"}, "stop_clock",
-          "the table is paused: what is left of the turn is kept"),
-    *ignore("clock-stands", OPEN_STATES, Trigger.TABLE_PAUSED, {"clock": "stands"},
-            "the clock stands still already"),
-    *note("clock-starts", OPEN_STATES, Trigger.TABLE_RESUMED, {"clock": "stands"}, "start_clock",
-          "the table goes on, and the turn with what was left of it"),
-    *ignore("protection-kept", EVERY, Trigger.PROTECTION_RESET, {},
-            "it is counted at the table, for whatever turn comes"),
-    *ignore("clock-runs", OPEN_STATES, Trigger.TABLE_RESUMED, {"clock": "runs"}, "the clock runs already"),
-)  # fmt: skip
-
-# -- Interruptions of the service or of the broker
-
-INTERRUPTIONS = (
-    *ignore("nothing-to-move", (IDLE, AUTO_ACTION), Trigger.OUTAGE, {},
-            "no deadline runs here"),
-    *note("turn-end-moved", (ACTING, TIME_BANK), Trigger.OUTAGE,
-          {"interrupted": "deadline"}, "move_turn_end",
-          "the turn end moves to the interruption's end, and who is there at its own is kept"),
-    *note("deadline-moved", (BUFFER, GRACE, RETURNED, DISCARDING), Trigger.OUTAGE,
-          {"interrupted": "deadline"}, "move_deadlines",
-          "a deadline within an interruption moves to its end, so it can only give more time"),
-    *ignore("deadline-outside", OPEN_STATES, Trigger.OUTAGE, {"interrupted": "none"},
-            "the deadline lies outside the interruption"),
-)  # fmt: skip
-
-TABLE: tuple[TableEntry, ...] = (
-    *STARTS,
-    *DEADLINES,
-    *WORDS,
-    *STATUSES,
-    *CHOICES,
-    *ENDS,
-    *CLOCK,
-    *INTERRUPTIONS,
+# idle -> acting -> buffer -> disconnection_grace -> auto_action -> idle
+MAIN_PATH = (
+    *transition("turn-begins", State.IDLE, Trigger.TURN_STARTED, State.ACTING,
+        description="the turn timer starts", citation="T3",
+        when=[Start.TURN], effect=turns.open_turn),
+    *transition("disconnected-check", TURN_TIME_STATES, Trigger.DEADLINE, State.AUTO_ACTION,
+        description="the player is disconnected and can check", citation="I.i",
+        when=[*TIME_UP_DISCONNECTED, Grace.CAN_CHECK, StormHold.NONE],
+        effect=timeouts.decide, decision=(Action.CHECK, Rule.CHECK_AVAILABLE)),
+    *transition("disconnected-fold", TURN_TIME_STATES, Trigger.DEADLINE, State.AUTO_ACTION,
+        description="the player is disconnected and has no money in the pot", citation="I.ii.A",
+        when=[*TIME_UP_DISCONNECTED, Grace.NOTHING_IN_POT, StormHold.NONE],
+        effect=timeouts.decide, decision=(Action.FOLD, Rule.NOTHING_IN_POT)),
+    *transition("buffer-begins", TURN_TIME_STATES, Trigger.DEADLINE, State.BUFFER,
+        description="the buffer runs before the grace period", citation="I.ii.B, T7",
+        when=[*TIME_UP_DISCONNECTED, Grace.ELIGIBLE, Buffer.APPLIES], effect=timeouts.enter_buffer),
+    *transition("grace-begins", State.BUFFER, Trigger.DEADLINE, State.DISCONNECTION_GRACE,
+        description="the player was disconnected when the turn ended", citation="I.ii.B",
+        when=[Timer.DUE, AtTurnEnd.DISCONNECTED], effect=timeouts.enter_grace),
+    *transition("grace-over", State.DISCONNECTION_GRACE, Trigger.DEADLINE, State.AUTO_ACTION,
+        description="the grace period expired with the player disconnected", citation="I.ii.B, D7",
+        when=[*GRACE_EXPIRED, Protection.NONE, FreeCheck.UNAVAILABLE],
+        effect=timeouts.decide, decision=(Action.FOLD, Rule.GRACE_EXPIRED)),
+    *transition("decision-applied", State.AUTO_ACTION, Trigger.TURN_ACTED, State.IDLE,
+        description="the engine closed the turn",
+        when=[TurnId.CURRENT], effect=turns.close_after_action),
 )
-TRANSITIONS: tuple[Transition, ...] = tuple(line for line in TABLE if isinstance(line, Transition))
+
+# -- Core behaviour --------------------------------------------------------------------------------
+
+ALL_STATES = tuple(State)
+UNTIMED_STATES = (State.IDLE, State.AUTO_ACTION)
+AFTER_TURN_TIME_STATES = (State.BUFFER, State.DISCONNECTION_GRACE, State.RETURNED)
+
+# The machine applies a presence event to the seat's sessions before it evaluates these guards.
+NOW_CONNECTED = (PresenceUpdate.NEW, AtTurnEnd.DISCONNECTED, Player.CONNECTED)
+NOW_DISCONNECTED = (PresenceUpdate.NEW, AtTurnEnd.DISCONNECTED, Player.DISCONNECTED)
+
+RECONNECTS = (
+    *transition("reconnected", (State.BUFFER, State.DISCONNECTION_GRACE), PRESENCE_TRIGGERS,
+        State.RETURNED,
+        description="the player reconnected and may still act", citation="assumption 2",
+        when=NOW_CONNECTED, effect=timeouts.enter_returned),
+    *transition("disconnected-again", State.RETURNED, PRESENCE_TRIGGERS, State.DISCONNECTION_GRACE,
+        description="the player disconnected again; the deadline does not change",
+        citation="assumption 2",
+        when=[*NOW_DISCONNECTED, GraceUses.REMAINING], effect=timeouts.resume_grace),
+    *transition("reconnected-timeout-fold", State.RETURNED, Trigger.DEADLINE, State.AUTO_ACTION,
+        description="the player reconnected but did not act in time", citation="assumption 2",
+        when=[Timer.DUE, Bet.FACING],
+        effect=timeouts.decide, decision=(Action.FOLD, Rule.TURN_TIMEOUT)),
+    *transition("reconnected-timeout-check", State.RETURNED, Trigger.DEADLINE, State.AUTO_ACTION,
+        description="the player reconnected but did not act in time, and can check",
+        when=[Timer.DUE, Bet.NONE],
+        effect=timeouts.decide, decision=(Action.CHECK, Rule.TURN_TIMEOUT)),
+    *internal("presence-recorded", (*UNTIMED_STATES, *TURN_TIME_STATES, State.DISCARDING),
+        PRESENCE_TRIGGERS,
+        description="the connection status is recorded; it matters only when a turn times out",
+        when=[PresenceUpdate.NEW], effect=timeouts.accept_presence),
+    *internal("still-disconnected", (State.BUFFER, State.DISCONNECTION_GRACE), PRESENCE_TRIGGERS,
+        description="the player was disconnected when the turn ended and still is",
+        when=NOW_DISCONNECTED, effect=timeouts.accept_presence),
+    *internal("still-connected", State.RETURNED, PRESENCE_TRIGGERS,
+        description="the player is still connected",
+        when=NOW_CONNECTED, effect=timeouts.accept_presence),
+    *internal("connected-at-turn-end", State.BUFFER, PRESENCE_TRIGGERS,
+        description="the player was connected when the turn ended, so there is no grace period",
+        citation="assumption 1",
+        when=[PresenceUpdate.NEW, AtTurnEnd.CONNECTED], effect=timeouts.accept_presence),
+)
+
+TIME_UP_CONNECTED = (*TIME_UP, Kind.BETTING, Player.CONNECTED, OutageGrace.NONE)
+
+CONNECTED_TIMEOUTS = (
+    *transition("timeout-check", TURN_TIME_STATES, Trigger.DEADLINE, State.AUTO_ACTION,
+        description="the player timed out while connected and can check", citation="assumption 9",
+        when=[*TIME_UP_CONNECTED, ConnectedBuffer.SKIPPED, ConnectedTimeout.DECIDE, Bet.NONE],
+        effect=timeouts.decide, decision=(Action.CHECK, Rule.TURN_TIMEOUT)),
+    *transition("timeout-fold", TURN_TIME_STATES, Trigger.DEADLINE, State.AUTO_ACTION,
+        description="the player timed out while connected and faces a bet",
+        citation="assumption 9",
+        when=[*TIME_UP_CONNECTED, ConnectedBuffer.SKIPPED, ConnectedTimeout.DECIDE, Bet.FACING],
+        effect=timeouts.decide, decision=(Action.FOLD, Rule.TURN_TIMEOUT)),
+    *transition("buffer-begins-connected", TURN_TIME_STATES, Trigger.DEADLINE, State.BUFFER,
+        description="the player appears connected, but a disconnect event may be in transit",
+        citation="assumption 1",
+        when=[*TIME_UP_CONNECTED, ConnectedBuffer.APPLIES], effect=timeouts.enter_buffer),
+    *transition("buffer-over-fold", State.BUFFER, Trigger.DEADLINE, State.AUTO_ACTION,
+        description="the player was connected when the turn ended and faces a bet",
+        citation="assumption 1",
+        when=[Timer.DUE, AtTurnEnd.CONNECTED, ConnectedTimeout.DECIDE, Bet.FACING],
+        effect=timeouts.decide, decision=(Action.FOLD, Rule.TURN_TIMEOUT)),
+    *transition("buffer-over-check", State.BUFFER, Trigger.DEADLINE, State.AUTO_ACTION,
+        description="the player was connected when the turn ended and can check",
+        citation="assumption 1",
+        when=[Timer.DUE, AtTurnEnd.CONNECTED, ConnectedTimeout.DECIDE, Bet.NONE],
+        effect=timeouts.decide, decision=(Action.CHECK, Rule.TURN_TIMEOUT)),
+    *transition("grace-over-connected-fold", State.DISCONNECTION_GRACE, Trigger.DEADLINE,
+        State.AUTO_ACTION,
+        description="the grace period expired; the player is connected and faces a bet",
+        citation="assumption 2",
+        when=[Timer.DUE, Player.CONNECTED, Bet.FACING],
+        effect=timeouts.decide, decision=(Action.FOLD, Rule.TURN_TIMEOUT)),
+    *transition("grace-over-connected-check", State.DISCONNECTION_GRACE, Trigger.DEADLINE,
+        State.AUTO_ACTION,
+        description="the grace period expired; the player is connected and can check",
+        when=[Timer.DUE, Player.CONNECTED, Bet.NONE],
+        effect=timeouts.decide, decision=(Action.CHECK, Rule.TURN_TIMEOUT)),
+)
+
+TURN_CLOSING = (
+    *transition("acted", OPEN_STATES, Trigger.TURN_ACTED, State.IDLE,
+        description="the engine reported an action before the deadline", citation="I",
+        when=[TurnId.CURRENT], effect=turns.close_after_action),
+    *transition("cancelled", TURN_STATES, Trigger.TURN_CANCELLED, State.IDLE,
+        description="the engine cancelled the turn",
+        when=[TurnId.CURRENT], effect=turns.close_turn),
+    *transition("hand-over", TURN_STATES, Trigger.HAND_ENDED, State.IDLE,
+        description="the hand ended",
+        when=[HandId.CURRENT], effect=turns.close_turn),
+    *transition("player-left", TURN_STATES, Trigger.SEAT_VACATED, State.IDLE,
+        description="the player left the seat",
+        when=[Departure.ENDS_TURN], effect=turns.close_after_departure),
+    *transition("table-closed", TURN_STATES, Trigger.TABLE_CLOSED, State.IDLE,
+        description="the table closed",
+        when=[Departure.ENDS_TURN], effect=turns.close_after_departure),
+    *transition("turn-superseded", TURN_STATES, Trigger.TURN_STARTED, State.IDLE,
+        description="a new turn started before the engine closed the previous one",
+        when=[any_of(Start.UNCOVERED, Start.DISCARD, Start.TURN)],
+        effect=turns.close_turn, redispatch=True),
+    *internal("player-left-between-turns", ALL_STATES, Trigger.SEAT_VACATED,
+        description="the player who left has no turn here; their sessions are removed",
+        when=[Departure.NO_TURN], effect=turns.record_departure),
+    *internal("table-closed-between-turns", State.IDLE, Trigger.TABLE_CLOSED,
+        description="the table closed with no turn open; the seat's sessions are removed",
+        when=[Departure.NO_TURN], effect=turns.record_departure),
+    *ignore("other-hand-over", ALL_STATES, Trigger.HAND_ENDED,
+        description="the seat has no turn in that hand", when=[HandId.OTHER]),
+)
+
+DISCARDS = (
+    *transition("discard-begins", State.IDLE, Trigger.TURN_STARTED, State.DISCARDING,
+        description="the discard timer starts", citation="D6",
+        when=[Start.DISCARD], effect=turns.open_turn),
+    *transition("discard-chosen-card", State.DISCARDING, Trigger.DEADLINE, State.AUTO_ACTION,
+        description="the discard timer expired and the player had chosen a card", citation="D6a",
+        when=[Timer.DUE, Decider.SERVICE, Card.CHOSEN],
+        effect=timeouts.decide, decision=(Action.DISCARD, Rule.CHOSEN_CARD)),
+    *transition("discard-rightmost-card", State.DISCARDING, Trigger.DEADLINE, State.AUTO_ACTION,
+        description="the discard timer expired with no card chosen", citation="D6b",
+        when=[Timer.DUE, Decider.SERVICE, Card.NONE],
+        effect=timeouts.decide, decision=(Action.DISCARD, Rule.RIGHTMOST_CARD)),
+    *internal("card-chosen", State.DISCARDING, Trigger.CARD_CHOSEN,
+        description="the player's latest choice replaces any earlier one", citation="assumption 7",
+        when=[CardChoice.CURRENT], effect=turns.apply_choice),
+    *internal("card-chosen-in-advance", ALL_STATES, Trigger.CARD_CHOSEN,
+        description="the choice is stored until that hand's discard starts", citation="D6a",
+        when=[CardChoice.EARLY], effect=turns.store_choice),
+)
+
+# -- Optional features, enabled by the policy or the engine ----------------------------------------
+
+TIME_BANKS = transition("time-bank-begins", State.ACTING, Trigger.DEADLINE, State.TIME_BANK,
+    description="the turn timer expired and the player has a time bank", citation="assumption 3",
+    when=[Timer.DUE, TimeBank.AVAILABLE], effect=timeouts.start_time_bank)
+
+GRACE_USED_UP = (*TIME_UP_DISCONNECTED, Grace.USED_UP, StormHold.NONE, Protection.NONE)
+
+GRACE_VARIANTS = (
+    # With `grace: []`
+    *transition("grace-not-offered", TURN_TIME_STATES, Trigger.DEADLINE, State.AUTO_ACTION,
+        description="the player is disconnected and faces a bet; the policy has no grace period",
+        when=[*TIME_UP_DISCONNECTED, Grace.NOT_OFFERED, StormHold.NONE, Protection.NONE],
+        effect=timeouts.decide, decision=(Action.FOLD, Rule.NO_GRACE)),
+    # With `buffer_seconds: 0`
+    *transition("grace-begins-without-buffer", TURN_TIME_STATES, Trigger.DEADLINE,
+        State.DISCONNECTION_GRACE,
+        description="the player is disconnected and qualifies for a grace period",
+        citation="I.ii.B",
+        when=[*TIME_UP_DISCONNECTED, Grace.ELIGIBLE, Buffer.SKIPPED],
+        effect=timeouts.enter_grace_directly),
+    # With `disconnected_before_turn: no_grace`
+    *transition("disconnected-before-turn", TURN_TIME_STATES, Trigger.DEADLINE, State.AUTO_ACTION,
+        description="the player disconnected before the turn began, so there is no grace period",
+        citation="assumption 8",
+        when=[*TIME_UP_DISCONNECTED, Grace.DISCONNECTED_BEFORE_TURN, StormHold.NONE],
+        effect=timeouts.decide, decision=(Action.FOLD, Rule.AWAY_BEFORE_TURN)),
+    # With `free_check: after_grace`
+    *transition("grace-over-check", State.DISCONNECTION_GRACE, Trigger.DEADLINE, State.AUTO_ACTION,
+        description="the grace period expired; the player is disconnected and can check",
+        when=[*GRACE_EXPIRED, Protection.NONE, FreeCheck.ALLOWED],
+        effect=timeouts.decide, decision=(Action.CHECK, Rule.CHECK_AFTER_GRACE)),
+    # With `free_check: never`, which folds even when there is nothing to call
+    *transition("check-forbidden", TURN_TIME_STATES, Trigger.DEADLINE, State.AUTO_ACTION,
+        description="the policy never checks for a disconnected player",
+        when=[*TIME_UP_DISCONNECTED, Grace.CHECK_FORBIDDEN, StormHold.NONE],
+        effect=timeouts.decide, decision=(Action.FOLD, Rule.NO_FREE_CHECK)),
+    *transition("grace-over-check-forbidden", State.DISCONNECTION_GRACE, Trigger.DEADLINE,
+        State.AUTO_ACTION,
+        description="the grace period expired; the policy never checks for a disconnected player",
+        when=[*GRACE_EXPIRED, Protection.NONE, FreeCheck.FORBIDDEN],
+        effect=timeouts.decide, decision=(Action.FOLD, Rule.NO_FREE_CHECK)),
+    # With `budget`, `grace_uses_per_hand` or `grace_starts_at`, grace time can run out early
+    *transition("grace-used-up-fold", TURN_TIME_STATES, Trigger.DEADLINE, State.AUTO_ACTION,
+        description="the player has no grace time left and faces a bet",
+        when=[*GRACE_USED_UP, FreeCheck.UNAVAILABLE],
+        effect=timeouts.decide, decision=(Action.FOLD, Rule.GRACE_USED_UP)),
+    *transition("grace-used-up-check", TURN_TIME_STATES, Trigger.DEADLINE, State.AUTO_ACTION,
+        description="the player has no grace time left and can check",
+        when=[*GRACE_USED_UP, FreeCheck.ALLOWED],
+        effect=timeouts.decide, decision=(Action.CHECK, Rule.CHECK_AFTER_GRACE)),
+    *transition("grace-used-up-check-forbidden", TURN_TIME_STATES, Trigger.DEADLINE,
+        State.AUTO_ACTION,
+        description="no grace time is left; the policy never checks for a disconnected player",
+        when=[*GRACE_USED_UP, FreeCheck.FORBIDDEN],
+        effect=timeouts.decide, decision=(Action.FOLD, Rule.NO_FREE_CHECK)),
+    # With `grace_uses_per_turn`
+    *transition("too-many-disconnects", State.RETURNED, PRESENCE_TRIGGERS,
+        State.DISCONNECTION_GRACE,
+        description="the player exceeded the disconnect limit, so the grace period ends now",
+        when=[*NOW_DISCONNECTED, GraceUses.EXHAUSTED], effect=timeouts.end_grace),
+)
+
+ALL_IN_PROTECTION = (
+    *transition("all-in-at-turn-end", TURN_TIME_STATES, Trigger.DEADLINE, State.AUTO_ACTION,
+        description="the player has no grace time, but all-in protection keeps them in the hand",
+        when=[*TIME_UP_DISCONNECTED, any_of(Grace.NOT_OFFERED, Grace.USED_UP), StormHold.NONE,
+              Protection.AVAILABLE],
+        effect=timeouts.decide, decision=(Action.ALL_IN, Rule.ALL_IN_PROTECTED)),
+    *transition("all-in-after-grace", State.DISCONNECTION_GRACE, Trigger.DEADLINE,
+        State.AUTO_ACTION,
+        description="the grace period expired, but all-in protection keeps the player in the hand",
+        when=[*GRACE_EXPIRED, Protection.AVAILABLE],
+        effect=timeouts.decide, decision=(Action.ALL_IN, Rule.ALL_IN_PROTECTED)),
+    *ignore("protection-reset", ALL_STATES, Trigger.PROTECTION_RESET,
+        description="all-in protection is tracked per table, so the seat does not change"),
+)
+
+NOT_ELIGIBLE_FOR_GRACE = any_of(*(value for value in Grace if value is not Grace.ELIGIBLE))
+
+# A disconnect storm is many players disconnecting at once, which suggests a server-side failure.
+STORM_HOLDS = (
+    *transition("storm-hold-at-turn-end", TURN_TIME_STATES, Trigger.DEADLINE,
+        State.DISCONNECTION_GRACE,
+        description="many players disconnected at once, so the decision is postponed",
+        when=[*TIME_UP_DISCONNECTED, NOT_ELIGIBLE_FOR_GRACE, StormHold.ACTIVE],
+        effect=timeouts.hold_at_turn_end),
+    *internal("storm-hold-in-grace", State.DISCONNECTION_GRACE, Trigger.DEADLINE,
+        description="many players disconnected at once, so the decision is postponed",
+        when=[Timer.DUE, Player.DISCONNECTED, StormHold.ACTIVE], effect=timeouts.hold_in_grace),
+)
+
+AWAY_TRIGGERS = (Trigger.PLAYER_AWAY, Trigger.PLAYER_BACK)
+
+# A player can mark themselves away. Their turns are then decided without waiting for a timeout.
+AWAY_STATUS = (
+    *internal("away-status-recorded", ALL_STATES, AWAY_TRIGGERS,
+        description="the away status is stored for later turns",
+        when=[AwayUpdate.NEW], effect=turns.store_away_status),
+    *internal("away-status-applied", OPEN_STATES, AWAY_TRIGGERS,
+        description="a turn is decided immediately while its player is marked away",
+        when=[AwayUpdate.AFFECTS_TURN], effect=turns.apply_away_status),
+    *internal("acted-without-open-turn", ALL_STATES, Trigger.TURN_ACTED,
+        description="that turn is not open, but the action shows that the player is back",
+        when=[any_of(TurnId.CLOSED, TurnId.UNKNOWN), Activity.PLAYER_BACK],
+        effect=turns.record_activity),
+    *transition("marked-away-check", BETTING_STATES, Trigger.AWAY_TIMER, State.AUTO_ACTION,
+        description="the player is marked away and can check",
+        when=[Timer.DUE, AwayAction.CHECK],
+        effect=timeouts.decide, decision=(Action.CHECK, Rule.AWAY_STATUS)),
+    *transition("marked-away-fold", BETTING_STATES, Trigger.AWAY_TIMER, State.AUTO_ACTION,
+        description="the player is marked away",
+        when=[Timer.DUE, AwayAction.FOLD],
+        effect=timeouts.decide, decision=(Action.FOLD, Rule.AWAY_STATUS)),
+    *transition("marked-away-bring-in", TURN_TIME_STATES, Trigger.AWAY_TIMER, State.AUTO_ACTION,
+        description="the player is marked away and must post the bring-in",
+        when=[Timer.DUE, AwayAction.POST],
+        effect=timeouts.decide, decision=(Action.POST, Rule.BRING_IN_POSTED)),
+    *transition("marked-away-stand-pat", TURN_TIME_STATES, Trigger.AWAY_TIMER, State.AUTO_ACTION,
+        description="the player is marked away, so they draw no cards",
+        when=[Timer.DUE, AwayAction.STAND_PAT],
+        effect=timeouts.decide, decision=(Action.STAND_PAT, Rule.STOOD_PAT)),
+    *transition("marked-away-chosen-card", State.DISCARDING, Trigger.AWAY_TIMER, State.AUTO_ACTION,
+        description="the player is marked away and has chosen a card",
+        when=[Timer.DUE, AwayAction.DISCARD, Card.CHOSEN],
+        effect=timeouts.decide, decision=(Action.DISCARD, Rule.CHOSEN_CARD)),
+    *transition("marked-away-rightmost-card", State.DISCARDING, Trigger.AWAY_TIMER,
+        State.AUTO_ACTION,
+        description="the player is marked away and has not chosen a card",
+        when=[Timer.DUE, AwayAction.DISCARD, Card.NONE],
+        effect=timeouts.decide, decision=(Action.DISCARD, Rule.RIGHTMOST_CARD)),
+)
+
+STUD_AND_DRAW = (
+    *transition("bring-in-timeout", TURN_TIME_STATES, Trigger.DEADLINE, State.AUTO_ACTION,
+        description="the player timed out and must post the bring-in",
+        when=[*TIME_UP, Kind.BRING_IN, Decider.SERVICE],
+        effect=timeouts.decide, decision=(Action.POST, Rule.BRING_IN_POSTED)),
+    *transition("draw-timeout", TURN_TIME_STATES, Trigger.DEADLINE, State.AUTO_ACTION,
+        description="the player timed out, so they draw no cards",
+        when=[*TIME_UP, Kind.DRAW, Decider.SERVICE],
+        effect=timeouts.decide, decision=(Action.STAND_PAT, Rule.STOOD_PAT)),
+)
+
+LEFT_TO_ENGINE = (
+    *internal("turn-uncovered", State.IDLE, Trigger.TURN_STARTED,
+        description="the policy does not cover this game format, variant or kind of turn",
+        when=[Start.UNCOVERED], effect=turns.publish_uncovered),
+    *transition("timeout-left-to-engine", TURN_TIME_STATES, Trigger.DEADLINE, State.IDLE,
+        description="the policy leaves a connected player's timeout to the engine",
+        when=[*TIME_UP_CONNECTED, ConnectedBuffer.SKIPPED, ConnectedTimeout.LEAVE_TO_ENGINE],
+        effect=turns.close_turn),
+    *transition("buffer-over-left-to-engine", State.BUFFER, Trigger.DEADLINE, State.IDLE,
+        description="the player was connected when the turn ended, so the engine decides",
+        when=[Timer.DUE, AtTurnEnd.CONNECTED, ConnectedTimeout.LEAVE_TO_ENGINE],
+        effect=turns.close_turn),
+    *transition("bring-in-or-draw-left-to-engine", TURN_TIME_STATES, Trigger.DEADLINE, State.IDLE,
+        description="the policy leaves a connected player's timeout to the engine",
+        when=[*TIME_UP, any_of(Kind.BRING_IN, Kind.DRAW), Decider.ENGINE], effect=turns.close_turn),
+    *transition("discard-left-to-engine", State.DISCARDING, Trigger.DEADLINE, State.IDLE,
+        description="the policy leaves a connected player's timeout to the engine",
+        when=[Timer.DUE, Decider.ENGINE], effect=turns.close_turn),
+)
+
+# -- Postponed deadlines ---------------------------------------------------------------------------
+
+CLOCK_CHANGES = (
+    *internal("turn-extended", (*TURN_TIME_STATES, State.DISCARDING), Trigger.TURN_EXTENDED,
+        description="the engine extended the turn",
+        when=[Extension.CURRENT], effect=timers.extend_turn),
+    *internal("timer-paused", OPEN_STATES, Trigger.TABLE_PAUSED,
+        description="the table was paused, so the timer stops",
+        when=[Clock.RUNNING], effect=timers.pause_timers),
+    *internal("timer-resumed", OPEN_STATES, Trigger.TABLE_RESUMED,
+        description="the table resumed, so the timer continues with the remaining time",
+        when=[Clock.PAUSED], effect=timers.resume_timers),
+    *ignore("nothing-to-pause", UNTIMED_STATES, (Trigger.TABLE_PAUSED, Trigger.TABLE_RESUMED),
+        description="the seat has no timer"),
+)
+
+OUTAGES = (
+    *internal("turn-end-postponed", TURN_TIME_STATES, Trigger.OUTAGE,
+        description="the turn would have ended during an outage, so it is extended",
+        when=[OutageOverlap.INSIDE], effect=timers.postpone_turn_end),
+    *internal("deadline-postponed", (*AFTER_TURN_TIME_STATES, State.DISCARDING), Trigger.OUTAGE,
+        description="the deadline fell within an outage, so it moves to the end of the outage",
+        when=[OutageOverlap.INSIDE], effect=timers.postpone_deadlines),
+    *transition("reconnected-during-outage", TURN_TIME_STATES, Trigger.DEADLINE, State.RETURNED,
+        description="the player was disconnected at the original deadline and has reconnected",
+        citation="assumption 2",
+        when=[*TIME_UP, Kind.BETTING, Player.CONNECTED, OutageGrace.OWED],
+        effect=timeouts.enter_returned_directly),
+    *ignore("deadline-outside-outage", OPEN_STATES, Trigger.OUTAGE,
+        description="the outage does not affect the deadline", when=[OutageOverlap.OUTSIDE]),
+    *ignore("nothing-to-postpone", UNTIMED_STATES, Trigger.OUTAGE,
+        description="the seat has no timer"),
+)
+
+# -- Invalid, duplicate and out-of-order input -----------------------------------------------------
+
+INVALID_EVENTS = (
+    *reject("stale-start", ALL_STATES, Trigger.TURN_STARTED, RejectionCode.STALE,
+        description="the turn began more than 10 minutes before the message arrived",
+        when=[Start.STALE]),
+    *reject("no-chips", ALL_STATES, Trigger.TURN_STARTED, RejectionCode.NO_DECISION_TO_MAKE,
+        description="a betting turn requires a stack above 0", when=[Start.NO_CHIPS]),
+    *reject("start-with-unknown-card", ALL_STATES, Trigger.TURN_STARTED, RejectionCode.UNKNOWN_CARD,
+        description="the chosen card is not one of the player's cards", when=[Start.UNKNOWN_CARD]),
+    *reject("unknown-card-chosen", State.DISCARDING, Trigger.CARD_CHOSEN,
+        RejectionCode.UNKNOWN_CARD,
+        description="the chosen card is not one of the player's cards",
+        when=[CardChoice.UNKNOWN_CARD]),
+)
+
+TIMER_TRIGGERS = (Trigger.DEADLINE, Trigger.AWAY_TIMER)
+
+DUPLICATES = (
+    # Events that were already received
+    *ignore("duplicate-start", ALL_STATES, Trigger.TURN_STARTED,
+        description="the turn has already started or ended", when=[Start.DUPLICATE]),
+    *ignore("duplicate-action", ALL_STATES, Trigger.TURN_ACTED,
+        description="the turn is closed", when=[TurnId.CLOSED, Activity.NO_CHANGE]),
+    *ignore("duplicate-cancellation", ALL_STATES, Trigger.TURN_CANCELLED,
+        description="the turn is closed", when=[TurnId.CLOSED]),
+    *ignore("duplicate-presence", ALL_STATES, PRESENCE_TRIGGERS,
+        description="the same or a newer event for that session was already received",
+        when=[PresenceUpdate.DUPLICATE]),
+    *ignore("duplicate-away-status", ALL_STATES, AWAY_TRIGGERS,
+        description="the same or a newer away status was already received",
+        when=[AwayUpdate.DUPLICATE]),
+    *ignore("duplicate-choice", ALL_STATES, Trigger.CARD_CHOSEN,
+        description="the same or a newer card choice was already received",
+        when=[CardChoice.DUPLICATE]),
+    *ignore("duplicate-departure", ALL_STATES, Trigger.SEAT_VACATED,
+        description="the same or a newer departure was already received",
+        when=[Departure.DUPLICATE]),
+    *ignore("duplicate-extension", ALL_STATES, Trigger.TURN_EXTENDED,
+        description="the extension was already received", when=[Extension.DUPLICATE]),
+    *ignore("already-paused", OPEN_STATES, Trigger.TABLE_PAUSED,
+        description="the timer is already paused", when=[Clock.PAUSED]),
+    *ignore("already-running", OPEN_STATES, Trigger.TABLE_RESUMED,
+        description="the timer is already running", when=[Clock.RUNNING]),
+
+    # Events that arrive before the start of their turn
+    *internal("action-before-start", ALL_STATES, Trigger.TURN_ACTED,
+        description="the action arrived before its turn started, so the turn will not be opened",
+        when=[TurnId.UNKNOWN, Activity.NO_CHANGE], effect=turns.mark_turn_closed),
+    *internal("cancellation-before-start", ALL_STATES, Trigger.TURN_CANCELLED,
+        description="the turn was cancelled before its start arrived, so it will not be opened",
+        when=[TurnId.UNKNOWN], effect=turns.mark_turn_closed),
+    *internal("extension-before-start", ALL_STATES, Trigger.TURN_EXTENDED,
+        description="the extension is stored until its turn starts",
+        when=[Extension.EARLY], effect=timers.store_extension),
+
+    # Events that arrive late
+    *transition("late-connect-corrects-turn-end", (State.DISCONNECTION_GRACE, State.RETURNED),
+        Trigger.PLAYER_CONNECTED, State.BUFFER,
+        description="a delayed event shows that the player was connected when the turn ended",
+        citation="assumption 1",
+        when=[PresenceUpdate.NEW, AtTurnEnd.CONNECTED], effect=timeouts.return_to_buffer),
+    *ignore("start-after-hand", ALL_STATES, Trigger.TURN_STARTED,
+        description="the hand has ended", when=[Start.HAND_ENDED]),
+    *ignore("start-after-later-turn", ALL_STATES, Trigger.TURN_STARTED,
+        description="a later turn has already started in this seat", when=[Start.SUPERSEDED]),
+    *ignore("start-after-departure", ALL_STATES, Trigger.TURN_STARTED,
+        description="the player has since left, or the table has closed", when=[Start.DEPARTED]),
+    *ignore("choice-too-late", ALL_STATES, Trigger.CARD_CHOSEN,
+        description="the discard or its hand has ended", when=[CardChoice.TOO_LATE]),
+    *ignore("extension-too-late", (*AFTER_TURN_TIME_STATES, State.AUTO_ACTION),
+        Trigger.TURN_EXTENDED,
+        description="the turn timer is no longer running", when=[Extension.CURRENT]),
+    *ignore("extension-of-closed-turn", ALL_STATES, Trigger.TURN_EXTENDED,
+        description="the turn is closed", when=[Extension.CLOSED]),
+    *internal("outdated-departure", TURN_STATES, Trigger.SEAT_VACATED,
+        description="the departure is dated before the current turn",
+        when=[Departure.BEFORE_TURN], effect=turns.record_departure),
+    *internal("outdated-table-close", OPEN_STATES, Trigger.TABLE_CLOSED,
+        description="the table closure is dated before the current turn",
+        when=[Departure.BEFORE_TURN, Clock.RUNNING], effect=turns.record_departure),
+    *internal("outdated-table-close-after-decision", State.AUTO_ACTION, Trigger.TABLE_CLOSED,
+        description="the table closure is dated before the current turn",
+        when=[Departure.BEFORE_TURN], effect=turns.record_departure),
+    *internal("outdated-table-close-ends-pause", OPEN_STATES, Trigger.TABLE_CLOSED,
+        description="the table closure is dated before the current turn, but it ends the pause",
+        when=[Departure.BEFORE_TURN, Clock.PAUSED], effect=turns.record_departure_and_resume),
+
+    # Timers that no longer apply
+    *ignore("timer-cancelled", UNTIMED_STATES, TIMER_TRIGGERS, description="the seat has no timer"),
+    *ignore("timer-rescheduled", OPEN_STATES, TIMER_TRIGGERS,
+        description="the deadline has changed since the timer was set", when=[Timer.STALE]),
+)
+# fmt: on
+
+SECTIONS = {
+    "Main path": MAIN_PATH,
+    "Disconnects and reconnects": RECONNECTS,
+    "Timeouts of connected players": CONNECTED_TIMEOUTS,
+    "Closing a turn": TURN_CLOSING,
+    "Discards": DISCARDS,
+    "Time bank": TIME_BANKS,
+    "Grace period options": GRACE_VARIANTS,
+    "All-in protection": ALL_IN_PROTECTION,
+    "Disconnect storms": STORM_HOLDS,
+    "Away status": AWAY_STATUS,
+    "Stud and draw games": STUD_AND_DRAW,
+    "Turns left to the engine": LEFT_TO_ENGINE,
+    "Extensions and pauses": CLOCK_CHANGES,
+    "Outages": OUTAGES,
+    "Invalid events": INVALID_EVENTS,
+    "Duplicate and out-of-order events": DUPLICATES,
+}
+TABLE = tuple(entry for section in SECTIONS.values() for entry in section)
+TRANSITIONS = tuple(entry for entry in TABLE if isinstance(entry, Transition))

@@ -7,19 +7,19 @@ times are arguments, in microseconds since the Unix epoch.
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from dataclasses import dataclass
 from functools import partial
 
 from transitions import Machine
 
 from statecharts.base.digests import digest64
-from statecharts.base.states import State, Trigger
+from statecharts.base.states import OPEN_STATES, PRESENCE_TRIGGERS, State, Trigger
 from statecharts.base.time import MILLISECOND
-from statecharts.chart import OPEN_STATES, PRESENCE_TRIGGERS, TABLE
-from statecharts.effects import EFFECTS
+from statecharts.chart import TABLE
 from statecharts.effects.timers import bank_used, cap_at_pause
-from statecharts.guards import holds
-from statecharts.messages.errors import EventRejectedError, RejectionCode
+from statecharts.effects.turns import close_turn
+from statecharts.messages.errors import EventRejectedError
 from statecharts.messages.events import Event
 from statecharts.messages.outputs import (
     DecisionMade,
@@ -28,6 +28,12 @@ from statecharts.messages.outputs import (
     SeatChanged,
     TurnOutput,
     TurnUncovered,
+)
+from statecharts.messages.payloads import (
+    GatewayReset,
+    PlayerConnected,
+    PlayerDisconnected,
+    SessionPayload,
 )
 from statecharts.messages.traces import TraceContext
 from statecharts.model.context import ShardContext
@@ -52,9 +58,23 @@ MAX_FORECAST_STEPS = 32
 """More than the longest chain of deadlines: turn, time bank, buffer, grace and storm hold."""
 
 ABANDONED = Transition(
-    "abandoned", State.IDLE, Trigger.DEADLINE, {}, State.IDLE, "", "a fault of ours"
+    id="abandoned",
+    source=State.IDLE,
+    trigger=Trigger.DEADLINE,
+    guard={},
+    description="an internal error occurred",
+    citation=None,
+    target=State.IDLE,
+    effect=close_turn,
 )
-"""Stands in for a table row in the history of an abandoned turn."""
+"""A placeholder entry for the history of an abandoned turn. It is never run."""
+
+
+@dataclass(slots=True)
+class _Draft(Step):
+    """A step in progress, with the table entry that matched."""
+
+    entry: TableEntry | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -89,35 +109,34 @@ def step(
         seat: The seat before the step. It is never modified.
         event: The input.
         at: When the input takes effect: an event's arrival time, or the deadline itself.
-        reference: The event's own time, capped at its arrival time.
+        effective_time: The event's own time, capped at its arrival time.
         policy: The policy for a turn that this step opens. An open turn keeps its policy.
-        around: The table and shard state that guards and effects may read.
+        context: The table and shard state that guards and effects may read.
 
     Returns:
         The new seat and the messages to publish.
 
     Raises:
-        Refusal: If the transition table rejects the event.
+        EventRejectedError: If the transition table rejects the event.
     """
-    draft = Step(seat.copy(), event, at, effective_time, policy, context, context.table)
+    draft = _Draft(seat.copy(), event, at, effective_time, policy, context, context.table)
     if event.name in PRESENCE_TRIGGERS:
         _record_presence(draft)
-    lines: list[TableEntry] = []
+    entries: list[TableEntry] = []
     while True:
         # The draft is both the model and the argument passed to conditions and callbacks.
         MACHINE.events[event.name].trigger(draft, draft)
-        line = draft.entry
-        if isinstance(line, Rejected):
-            assert isinstance(event, Event)  # noqa: S101 - only messages are refused
-            raise EventRejectedError(RejectionCode(line.code), line.description, event.identity)
-        assert line is not None  # noqa: S101 - the table covers every cell
-        lines.append(line)
-        if not isinstance(line, Transition):
-            return Outcome(seat, tuple(lines), trace=event.trace)
-        if not line.redispatch:
+        entry = draft.entry
+        if isinstance(entry, Rejected):
+            raise EventRejectedError(entry.code, entry.description, draft.message.identity)
+        assert entry is not None  # noqa: S101 - the table is exhaustive
+        entries.append(entry)
+        if not isinstance(entry, Transition):
+            return Outcome(seat, tuple(entries), trace=event.trace)
+        if not entry.redispatch:
             table = None if draft.table is context.table else draft.table
             trace, outputs = _propagate_trace(draft, seat.turn)
-            return Outcome(draft.seat, tuple(lines), outputs, table, trace)
+            return Outcome(draft.seat, tuple(entries), outputs, table, trace)
 
 
 def forecast_decision(seat: Seat, context: ShardContext) -> DecisionMade | None:
@@ -128,7 +147,7 @@ def forecast_decision(seat: Seat, context: ShardContext) -> DecisionMade | None:
 
     Args:
         seat: The seat. It is never modified.
-        around: The current table and shard state.
+        context: The current table and shard state.
 
     Returns:
         The decision, dated at its deadline. None if there is no undecided turn, the table is
@@ -181,45 +200,47 @@ def abandon(seat: Seat, at: int) -> Outcome | None:
     return Outcome(idle, (ABANDONED,), (notice.with_trace(turn.trace),), trace=turn.trace)
 
 
-def _build_machine() -> Machine:
+def build_machine(table: Iterable[TableEntry]) -> Machine:
     """Register every table entry as a transition with one condition and one callback."""
     machine = Machine(model=None, states=State, initial=State.IDLE, auto_transitions=False)
-    # Guards are mutually exclusive, so the order is free. Try the common entries first.
-    for line in sorted(TABLE, key=lambda line: not isinstance(line, Transition)):
+    # Guards are mutually exclusive, so order affects only speed. Try transitions first.
+    for entry in sorted(table, key=lambda entry: not isinstance(entry, Transition)):
         machine.add_transition(
-            trigger=line.trigger.value,
-            source=line.source,
-            dest=line.target if isinstance(line, Transition) else None,  # None: internal transition
-            conditions=partial(holds, when=line.when),
-            after=partial(_run_effect, line),
+            trigger=entry.trigger.value,
+            source=entry.source,
+            dest=entry.target if isinstance(entry, Transition) else None,
+            conditions=entry.matches,
+            after=partial(_run_effect, entry),
         )
     return machine
 
 
-def _run_effect(line: TableEntry, draft: Step) -> None:
+def _run_effect(entry: TableEntry, draft: _Draft) -> None:
     """Run the effect of the matching entry, then report the new state or deadline."""
-    draft.entry = line
-    if not isinstance(line, Transition):
+    draft.entry = entry
+    if not isinstance(entry, Transition):
         return
     turn = draft.seat.turn
     connected = draft.is_connected() if turn else None
-    EFFECTS[line.effect](draft, line)
+    entry.effect(draft, entry)
     turn = draft.seat.turn or turn
-    if line.target is not None:
+    if entry.target is not None:
         assert turn is not None  # noqa: S101 - every state change involves a turn
-        draft.outputs.append(_seat_changed(draft, line, turn, connected))
+        draft.outputs.append(_seat_changed(draft, entry, turn, connected))
     if draft.rescheduled_by is not None:
         assert turn is not None  # noqa: S101 - only turns have deadlines
-        change = _seat_changed(draft, line, turn, connected)
+        change = _seat_changed(draft, entry, turn, connected)
         draft.outputs.append(
             change.model_copy(update={"from_": change.to, "trigger": draft.rescheduled_by})
         )
 
 
-def _seat_changed(draft: Step, row: Transition, turn: Turn, connected: bool | None) -> SeatChanged:
+def _seat_changed(
+    draft: Step, transition: Transition, turn: Turn, connected: bool | None
+) -> SeatChanged:
     seat = draft.seat
-    closes = row.source in OPEN_STATES and seat.state not in OPEN_STATES
-    left = budget_left(draft.table.accounts, turn) if closes else None
+    closes = transition.source in OPEN_STATES and seat.state not in OPEN_STATES
+    remaining = budget_left(draft.table.accounts, turn) if closes else None
     return SeatChanged(
         at=draft.at,
         table_id=seat.table_id,
@@ -228,21 +249,21 @@ def _seat_changed(draft: Step, row: Transition, turn: Turn, connected: bool | No
         turn_id=turn.turn_id,
         player_id=turn.player_id,
         seq=seat.next_seq(),
-        from_=row.source,
+        from_=transition.source,
         to=seat.state,
-        trigger=row.trigger,
+        trigger=transition.trigger,
         until=seat.deadline,
         connected=draft.is_connected() if connected is None else connected,
-        time_bank_used_ms=bank_used(draft, row, turn) // MILLISECOND if closes else None,
-        budget_left_ms=None if left is None else left // MILLISECOND,
-        starts_late=row.trigger is Trigger.TURN_STARTED
+        time_bank_used_ms=bank_used(draft, transition, turn) // MILLISECOND if closes else None,
+        budget_left_ms=None if remaining is None else remaining // MILLISECOND,
+        starts_late=transition.trigger is Trigger.TURN_STARTED
         and seat.state in OPEN_STATES
         and turn.started > turn.timestamp,
     )
 
 
 def _propagate_trace(
-    draft: Step, before: Turn | None
+    draft: Step, previous_turn: Turn | None
 ) -> tuple[TraceContext | None, tuple[Output, ...]]:
     """Return the step's trace context, and its outputs with that context attached.
 
@@ -251,17 +272,17 @@ def _propagate_trace(
     same bytes.
     """
     event_trace, outputs, turn = draft.event.trace, draft.outputs, draft.seat.turn
-    trace = event_trace or (before.trace if before is not None else None)
+    trace = event_trace or (previous_turn.trace if previous_turn is not None else None)
     if trace is None or not outputs:
         return trace, tuple(outputs)
     step_trace = trace.with_span(outputs[0].span_id)
     if (
         event_trace is not None
         and turn is not None
-        and (before is None or before.turn_id != turn.turn_id)
+        and (previous_turn is None or previous_turn.turn_id != turn.turn_id)
     ):
         draft.seat.turn = turn._replace(trace=step_trace)
-    previous_turn_id = None if before is None else before.turn_id
+    previous_turn_id = None if previous_turn is None else previous_turn.turn_id
     return trace, tuple(
         output.model_copy(update={"trace": step_trace})
         if event_trace is not None
@@ -274,58 +295,58 @@ def _propagate_trace(
 def _record_presence(draft: Step) -> None:
     """Apply a presence event to the seat's sessions and to the turn-end snapshots."""
     seat, turn = draft.seat, draft.seat.turn
-    keep = digest64(turn.player_id) if turn else None
-    sessions = _update_sessions(draft, seat.sessions, draft.context.resets, keep)
+    acting_player = digest64(turn.player_id) if turn else None
+    sessions = _update_sessions(draft, seat.sessions, draft.context.resets, acting_player)
     if sessions is not None:
         seat.sessions = sessions
         draft.presence_changed = True
     if turn is None or not turn.end_snapshots:
         return
-    at_end = tuple(
-        _correct_snapshot(draft, turn, snapshot, keep) for snapshot in turn.end_snapshots
+    snapshots = tuple(
+        _correct_snapshot(draft, turn, snapshot, acting_player) for snapshot in turn.end_snapshots
     )
-    if at_end != turn.end_snapshots:
-        seat.turn = turn._replace(end_snapshots=at_end)
+    if snapshots != turn.end_snapshots:
+        seat.turn = turn._replace(end_snapshots=snapshots)
         draft.presence_changed = True
 
 
 def _correct_snapshot(
-    draft: Step, turn: Turn, snapshot: PresenceSnapshot, keep: int | None
+    draft: Step, turn: Turn, snapshot: PresenceSnapshot, acting_player: int | None
 ) -> PresenceSnapshot:
     """Apply a late report, unless it is dated after the snapshot or the snapshot is final."""
     now = cap_at_pause(turn, draft.at)
-    settled = [end for end in (snapshot.until, turn.buffer_end) if end is not None]
-    if draft.effective_time > snapshot.at or any(now > end for end in settled):
+    cutoffs = [end for end in (snapshot.until, turn.buffer_end) if end is not None]
+    if draft.effective_time > snapshot.at or any(now > end for end in cutoffs):
         return snapshot
-    before = {
+    earlier_resets = {
         source: tuple(reset for reset in resets if reset.effective_time <= snapshot.at)
         for source, resets in draft.context.resets.items()
     }
-    sessions = _update_sessions(draft, snapshot.sessions, before, keep)
+    sessions = _update_sessions(draft, snapshot.sessions, earlier_resets, acting_player)
     return snapshot if sessions is None else snapshot._replace(sessions=sessions)
 
 
 def _update_sessions(
-    draft: Step, sessions: Sessions, resets: SessionResets, keep: int | None
+    draft: Step, sessions: Sessions, resets: SessionResets, acting_player: int | None
 ) -> Sessions | None:
-    data = draft.data
     if draft.event.name is Trigger.GATEWAY_RESET:
-        return apply_reset(
-            sessions, SessionReset(digest64(data.gateway), draft.timestamp, draft.effective_time)
-        )
-    connected = draft.event.name is Trigger.PLAYER_CONNECTED
+        gateway = digest64(draft.payload(GatewayReset).gateway)
+        return apply_reset(sessions, SessionReset(gateway, draft.timestamp, draft.effective_time))
+    payload = draft.payload(SessionPayload)
+    connected = isinstance(payload, PlayerConnected)
+    reason = payload.reason if isinstance(payload, PlayerDisconnected) else None
     report = PresenceEvent(
-        session=digest64(data.session_id),
-        player=digest64(data.player_id),
+        session=digest64(payload.session_id),
+        player=digest64(payload.player_id),
         source=draft.source,
         timestamp=draft.timestamp,
         effective_time=draft.effective_time,
         connected=connected,
-        sole=connected and data.sole,
-        reason=None if connected or data.reason not in DISCONNECT_REASONS else data.reason,
+        sole=isinstance(payload, PlayerConnected) and payload.sole,
+        reason=reason if reason in DISCONNECT_REASONS else None,
         trace=None if connected or draft.event.trace is None else draft.event.trace.parent,
     )
-    return apply_presence_event(sessions, report, resets, keep)
+    return apply_presence_event(sessions, report, resets, acting_player)
 
 
-MACHINE = _build_machine()
+MACHINE = build_machine(TABLE)

@@ -21,6 +21,7 @@ from actors.shard.timeline import entry_count, parse_records
 from statecharts.base.states import Trigger
 from statecharts.base.time import SECOND, from_rfc3339, to_datetime
 from statecharts.chart import TABLE
+from statecharts.effects.turns import open_turn
 from statecharts.messages.outputs import DecisionMade, Output, SeatChanged
 from statecharts.model.transitions import Transition
 
@@ -33,7 +34,7 @@ _TURN_FIELDS = {"table_id", "seat", "hand_id", "turn_id", "player_id"}
 _DECISION_FIELDS = _TURN_FIELDS | {"action", "rule", "policy", "deadline", "late_ms"}
 _CHANGE_FIELDS = _TURN_FIELDS | {"to", "trigger", "until"}
 _START_TRANSITIONS = {
-    line.id for line in TABLE if isinstance(line, Transition) and line.effect == "open_turn"
+    line.id for line in TABLE if isinstance(line, Transition) and line.effect is open_turn
 }
 
 
@@ -231,7 +232,9 @@ def _turn(event: Event) -> tuple[str, str]:
 
 def _uses_default_policy(entries: list[dict[str, Any]]) -> bool:
     starts = (
-        one for one in entries if one["kind"] == "event" and one["transition_id"] in _START_TRANSITIONS
+        one
+        for one in entries
+        if one["kind"] == "event" and one["transition_id"] in _START_TRANSITIONS
     )
     return any("policy" not in start["payload"] for start in starts)
 

@@ -20,8 +20,8 @@ from actors.console.projections.search import (
 )
 from actors.console.views import Json, describe_rule_source, describe_seat
 from statecharts.base.digests import digest64
+from statecharts.base.states import OPEN_STATES
 from statecharts.base.time import to_rfc3339
-from statecharts.chart import OPEN_STATES
 
 NO_RECORD: Json = {
     "record": None,

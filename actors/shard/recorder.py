@@ -21,8 +21,8 @@ from actors.shard.history import (
 from actors.shard.seat_actor import SeatActor
 from actors.shard.timeline import Timeline
 from statecharts.base.digests import digest64
-from statecharts.base.states import State, Trigger
-from statecharts.chart import PRESENCE_TRIGGERS
+from statecharts.base.states import PRESENCE_TRIGGERS, State, Trigger
+from statecharts.effects.turns import open_turn, publish_uncovered
 from statecharts.machine import Outcome
 from statecharts.messages.errors import EventRejectedError, RejectionCode
 from statecharts.messages.events import Event
@@ -35,7 +35,7 @@ from statecharts.model.step import OutageDetected, TimerFired
 from statecharts.model.transitions import Ignored, TableEntry, Transition
 from statecharts.policies.policy import Policy
 
-OPENING = ("open_turn", "tell_uncovered")
+OPENING = (open_turn, publish_uncovered)
 """The effects that start a new history."""
 
 

@@ -11,9 +11,8 @@ from dataclasses import dataclass
 from actors.shard.seat_actor import SeatActor
 from actors.shard.snapshots import SeatKey, ShardSnapshot, SnapshotEntry
 from statecharts.base.digests import digest64
-from statecharts.base.states import State
+from statecharts.base.states import OPEN_STATES, State
 from statecharts.base.time import SECOND
-from statecharts.chart import OPEN_STATES
 from statecharts.messages.events import Event
 from statecharts.messages.payloads import GatewayReset, Scope
 from statecharts.model.seat import Seat

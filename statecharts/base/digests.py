@@ -1,4 +1,4 @@
-"""Digests of ids: what a seat remembers of turns, sessions and players that it need not name."""
+"""Stable hashes, used to store ids compactly and to derive message ids."""
 
 from __future__ import annotations
 
@@ -8,14 +8,14 @@ from hashlib import blake2b
 
 @lru_cache(maxsize=4096)  # sources and players recur in every message
 def digest64(text: str) -> int:
-    """Return 64 bits of an id: enough to know it again among the few that a seat remembers."""
+    """Return a 64-bit hash of an id, enough to distinguish the few ids that a seat stores."""
     return int.from_bytes(blake2b(text.encode(), digest_size=8).digest())
 
 
 def digest128(*parts: object) -> str:
-    """Return 128 bits in hex: an id that the same parts always give.
+    """Return a 128-bit hash of a sequence of values, in hexadecimal.
 
-    >>> long("a", 1) == long("a", 1) != long("a1")
+    >>> digest128("a", 1) == digest128("a", 1) != digest128("a1")
     True
     """
     text = "".join(f"{len(str(part))}:{part}" for part in parts)

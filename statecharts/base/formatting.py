@@ -1,4 +1,4 @@
-"""How instants, spans and strange strings are written for people."""
+"""Format times, durations and untrusted text for display."""
 
 from __future__ import annotations
 
@@ -6,18 +6,18 @@ from statecharts.base.time import MILLISECOND, SECOND
 
 
 def format_time_of_day(timestamp: str) -> str:
-    """Return the time of day (UTC) of a stamp of ours to the millisecond; what is below is cut.
+    """Return the UTC time of day of a `to_rfc3339` timestamp, truncated to milliseconds.
 
-    >>> clock("2026-03-01T20:16:03.250000Z"), clock("2026-03-01T20:16:03.250901Z")
-    ('20:16:03.250', '20:16:03.250')
+    >>> format_time_of_day("2026-03-01T20:16:03.250901Z")
+    '20:16:03.250'
     """
     return timestamp[11:23]
 
 
 def format_duration(microseconds: int) -> str:
-    """Write a span of microseconds: milliseconds below ten seconds, whole seconds as such.
+    """Format a duration in seconds, or in milliseconds if it is fractional and under 10 s.
 
-    >>> lasting(850_000), lasting(3_000_000), lasting(28_853_000)
+    >>> format_duration(850_000), format_duration(3_000_000), format_duration(28_853_000)
     ('850 ms', '3 s', '28.853 s')
     """
     milliseconds = microseconds // MILLISECOND
@@ -27,18 +27,18 @@ def format_duration(microseconds: int) -> str:
 
 
 def format_lateness(milliseconds: int) -> str:
-    """Say how late something was made.
+    """Format the delay between a deadline and its processing.
 
-    >>> made_late(0), made_late(3), made_late(12_500)
+    >>> format_lateness(0), format_lateness(3), format_lateness(12_500)
     ('in time', '3 ms late', '12.5 s late')
     """
     return f"{format_duration(milliseconds * MILLISECOND)} late" if milliseconds else "in time"
 
 
 def escape_unprintable(text: object) -> str:
-    r"""Write what others have chosen so that it cannot act on a terminal.
+    r"""Escape control characters, so that untrusted text is safe to print to a terminal.
 
-    >>> shown("p\x1b[31m"), shown("Jos\u00e9")
+    >>> escape_unprintable("p\x1b[31m"), escape_unprintable("Jos\u00e9")
     ('p\\x1b[31m', 'José')
     """
-    return "".join(one if one.isprintable() else ascii(one)[1:-1] for one in str(text))
+    return "".join(char if char.isprintable() else ascii(char)[1:-1] for char in str(text))

@@ -1,7 +1,7 @@
-"""Amounts of money: integers in the currency's minor unit, or decimal strings; never floats.
+"""Amounts of money: integers in the currency's minor unit, or decimal strings, but never floats.
 
-All amounts of one message are brought to one scale, as integers, so that every sum and comparison
-is exact however many decimals a currency has.
+The amounts in a message are converted to integers at a common scale, so sums and comparisons are
+exact for any number of decimal places.
 """
 
 from __future__ import annotations
@@ -25,9 +25,9 @@ SCHEMA: Mapping[str, Any] = {
     "pattern": f"^{_DECIMAL_PATTERN}$",
     "allOf": [{"pattern": rf"^[0.]*([0-9]\.?){{0,{MAX_DIGITS}}}$"}],
 }
-"""An amount as JSON Schema has it; the second pattern counts the digits.
+"""The JSON Schema of an amount.
 
-No pattern looks ahead: not every engine for them can.
+A second pattern limits the significant digits, because some validators do not support lookahead.
 """
 NULLABLE_SCHEMA: Mapping[str, Any] = {"anyOf": [SCHEMA, {"type": "null"}]}
 POSITIVE_SCHEMA: Mapping[str, Any] = {
@@ -38,10 +38,14 @@ POSITIVE_SCHEMA: Mapping[str, Any] = {
 
 
 def validate_amount(amount: object) -> int | str:
-    """Return an amount as given, or raise ValueError with what is wrong with it."""
+    """Return a valid amount unchanged.
+
+    Raises:
+        ValueError: If it has the wrong type or format, is negative, or has too many digits.
+    """
     if isinstance(amount, bool) or not isinstance(amount, int | str):
         msg = 'must be an integer in minor units or a decimal string such as "0.50"'
-        raise ValueError(msg)  # noqa: TRY004 - pydantic takes a ValueError for a fault of the input
+        raise ValueError(msg)  # noqa: TRY004 - pydantic reports ValueError as invalid input
     if isinstance(amount, int):
         if amount < 0:
             msg = "must not be negative"
@@ -59,12 +63,12 @@ def validate_amount(amount: object) -> int | str:
 
 
 def is_zero(amount: int | str) -> bool:
-    """Say whether an amount is nothing, in either form."""
+    """Return whether an amount is zero."""
     return not str(amount).strip("0.")
 
 
 def validate_same_unit(amounts: Iterable[int | str]) -> None:
-    """Raise ValueError if integers and decimal strings are mixed (0 goes with both)."""
+    """Raise ValueError if integers and decimal strings are mixed. The integer 0 fits either."""
     kinds = {type(amount) for amount in amounts if amount != 0}
     if len(kinds) > 1:
         msg = "integers (minor units) and decimal strings must not be mixed in one message"
@@ -72,10 +76,10 @@ def validate_same_unit(amounts: Iterable[int | str]) -> None:
 
 
 def add_same_unit_constraint(schema: dict[str, Any]) -> None:
-    """Say in a JSON Schema of an object what `check_one_unit` says of its amounts.
+    """Add the rule enforced by `validate_same_unit` to an object's JSON Schema, in place.
 
     >>> schema = {"properties": {"pot": dict(SCHEMA), "seat": {"type": "integer"}}}
-    >>> of_one_unit(schema)
+    >>> add_same_unit_constraint(schema)
     >>> [*schema["anyOf"][0]["properties"]]
     ['pot']
     """
@@ -98,35 +102,37 @@ _DECIMAL_STRINGS = {"anyOf": [{"not": {"type": "integer"}}, {"const": 0}]}
 
 
 def _has_amount(schema: Mapping[str, Any]) -> bool:
-    """Say whether a property is an amount, or may be, or is a list of them."""
+    """Return whether a schema describes an amount, an optional amount or a list of amounts."""
     inner = [schema.get("items", {}), *schema.get("anyOf", ())]
     return schema.get("type") == SCHEMA["type"] or any(map(_has_amount, filter(None, inner)))
 
 
 def common_scale(amounts: Iterable[int | str]) -> int:
-    """Return the number of decimals of the finest amount."""
-    return max((_decimals(amount) for amount in amounts if isinstance(amount, str)), default=0)
+    """Return the largest number of decimal places among the amounts."""
+    return max(
+        (_decimal_places(amount) for amount in amounts if isinstance(amount, str)), default=0
+    )
 
 
 def to_integer(amount: int | str, scale: int) -> int:
-    """Return an amount as an integer count of its message's finest unit.
+    """Return the amount multiplied by `10 ** scale`, where `scale` comes from `common_scale`.
 
-    >>> scaled("0.5", 2), scaled(0, 2), scaled(150, 0)
+    >>> to_integer("0.5", 2), to_integer(0, 2), to_integer(150, 0)
     (50, 0, 150)
     """
     if isinstance(amount, int):
-        return amount * _power(scale)
-    return int(amount.replace(".", "")) * _power(scale - _decimals(amount))
+        return amount * _power_of_ten(scale)
+    return int(amount.replace(".", "")) * _power_of_ten(scale - _decimal_places(amount))
 
 
-def _power(exponent: int) -> int:
+def _power_of_ten(exponent: int) -> int:
     return int(10**exponent)
 
 
-def _decimals(amount: str) -> int:
+def _decimal_places(amount: str) -> int:
     return len(amount.partition(".")[2])
 
 
 def in_big_blinds(pot: int, big_blind: int) -> Fraction:
-    """Return the pot in big blinds, exactly; both amounts in the same unit."""
+    """Return the exact pot size in big blinds. Both amounts must be in the same unit."""
     return Fraction(pot, big_blind)

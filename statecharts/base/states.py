@@ -4,7 +4,7 @@ from enum import StrEnum
 
 
 class State(StrEnum):
-    """Where a seat stands.  The values are those of `from` and `to` in `seat.changed`."""
+    """The state of a seat, as published in the `from` and `to` fields of `seat.changed`."""
 
     IDLE = "idle"
     ACTING = "acting"
@@ -17,9 +17,10 @@ class State(StrEnum):
 
 
 class Trigger(StrEnum):
-    """What can happen to a seat: an event, its own deadline or answer, and an interruption.
+    """An input to a seat: an incoming event type, a timer or an outage.
 
-    `answer` is due at once where the player has said that he is away.
+    `deadline` is an expired timer, `answer` is the immediate timeout for a player who is marked
+    away, and `interruption` is a service or broker outage.
     """
 
     TURN_STARTED = "turn.started"
@@ -41,3 +42,27 @@ class Trigger(StrEnum):
     DEADLINE = "deadline"
     AWAY_TIMER = "answer"
     OUTAGE = "interruption"
+
+
+STATE_DESCRIPTIONS = {
+    State.IDLE: "no turn is open",
+    State.ACTING: "the turn timer is running",
+    State.TIME_BANK: "the time bank is running",
+    State.BUFFER: "waiting for events that were in transit when the turn ended",
+    State.DISCONNECTION_GRACE: "waiting for the player to reconnect",
+    State.RETURNED: "the player has reconnected and may still act",
+    State.DISCARDING: "the discard timer is running",
+    State.AUTO_ACTION: "waiting for the engine to apply the decision",
+}
+
+TURN_TIME_STATES = (State.ACTING, State.TIME_BANK)
+"""The states in which the player's normal time to act is running."""
+BETTING_STATES = (*TURN_TIME_STATES, State.BUFFER, State.DISCONNECTION_GRACE, State.RETURNED)
+"""The states that an undecided betting turn can be in."""
+OPEN_STATES = (*BETTING_STATES, State.DISCARDING)
+"""The states with an undecided turn."""
+TURN_STATES = (*OPEN_STATES, State.AUTO_ACTION)
+"""The states with a turn, decided or not."""
+
+PRESENCE_TRIGGERS = (Trigger.PLAYER_CONNECTED, Trigger.PLAYER_DISCONNECTED, Trigger.GATEWAY_RESET)
+"""The events that report changes to a player's connection."""

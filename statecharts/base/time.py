@@ -1,7 +1,4 @@
-"""Instants as integers: microseconds since 1970 in UTC, and their RFC 3339 form.
-
-Integers keep comparisons and sums exact; the monotonic clock to sleep on is the runtime's affair.
-"""
+"""Times as integer microseconds since the Unix epoch, which keeps arithmetic exact."""
 
 from __future__ import annotations
 
@@ -12,33 +9,34 @@ SECOND = 1_000_000
 MILLISECOND = 1_000
 
 _EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
-# What `datetime` could not add a turn to without running over its end is no stamp of a poker hand.
+# Leaves room to add any duration without overflowing `datetime`.
 _LATEST = datetime(9000, 1, 1, tzinfo=UTC)
 _MICROSECOND = timedelta(microseconds=1)
 RFC3339_PATTERN = (
     r"[0-9]{4}-[0-9]{2}-[0-9]{2}[Tt][0-9]{2}:[0-9]{2}:[0-9]{2}(\.[0-9]+)?"
     r"([Zz]|[+-][0-9]{2}:[0-9]{2})"
 )
-"""A stamp with an offset, as a regular expression."""
+"""A regular expression for a timestamp with a UTC offset."""
 _RFC3339 = re.compile(RFC3339_PATTERN)
 
 
 def from_rfc3339(text: str) -> int:
-    """Read a stamp with an offset; digits below a microsecond are dropped.
+    """Parse an RFC 3339 timestamp, truncating it to microseconds.
 
-    Raises ValueError, with what is wrong, for anything else: a naive stamp, another format, a day
-    that does not exist, a year before 1970 or after 8999.
+    Raises:
+        ValueError: If the text is malformed, has no UTC offset, or is not a valid date in the
+            years 1970 to 8999.
     """
     if not _RFC3339.fullmatch(text):
-        msg = "must be an RFC 3339 stamp with an offset, like 2026-01-31T20:15:00.250Z"
+        msg = "must be an RFC 3339 timestamp with a UTC offset, such as 2026-01-31T20:15:00.250Z"
         raise ValueError(msg)
     try:
         moment = datetime.fromisoformat(text.upper())
     except ValueError:
-        msg = "must be a time that there is: the day, no leap second, an offset below 24 hours"
+        msg = "must be a valid date and time, with no leap second and a UTC offset under 24 hours"
         raise ValueError(msg) from None
     if not _EPOCH <= moment < _LATEST:
-        msg = "must lie between the years 1970 and 8999"
+        msg = "must be between the years 1970 and 8999"
         raise ValueError(msg)
     return (moment - _EPOCH) // _MICROSECOND
 
@@ -54,5 +52,5 @@ def to_datetime(instant: int) -> datetime:
 
 
 def from_seconds(seconds: float) -> int:
-    """A duration in seconds, rounded to microseconds."""
+    """Convert seconds to the nearest whole number of microseconds."""
     return round(seconds * SECOND)

@@ -14,10 +14,10 @@ from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, field, replace
 from enum import StrEnum
 
-from statecharts.base.states import State, Trigger
-from statecharts.chart import CONNECTION, CONNECTION_STATES, OPEN_STATES, STATE_DESCRIPTIONS, TABLE
-from statecharts.diagrams.words import happening, told
-from statecharts.model.transitions import TableEntry, Transition, When
+from statecharts.base.states import OPEN_STATES, STATE_DESCRIPTIONS, State, Trigger
+from statecharts.chart import TABLE
+from statecharts.diagrams.words import CONNECTION, CONNECTION_STATES, happening, told
+from statecharts.model.transitions import Guard, TableEntry, Transition
 
 OPEN_TURN = "open_turn"
 """The box around the states in which nothing is decided yet."""
@@ -126,21 +126,21 @@ def _at_turn_end(rows: Iterable[Transition], state: State) -> tuple[Transition, 
 
 
 def _is_turn_end(row: Transition) -> bool:
-    asks = row.when.keys() & {"grace", "own_end", "kind"}
+    asks = Kind.__name__ in {condition.__name__ for condition in row.guard}
     return row.trigger is Trigger.DEADLINE and bool(asks) and row.target is not None
 
 
-def _common(rows: tuple[Transition, ...]) -> When:
-    first = rows[0].when
+def _common(rows: tuple[Transition, ...]) -> Guard:
+    first = rows[0].guard
     return {
         asked: wanted
         for asked, wanted in first.items()
-        if all(row.when.get(asked) == wanted for row in rows)
+        if all(row.guard.get(asked) == wanted for row in rows)
     }
 
 
-def _own(row: Transition, common: When) -> When:
-    return {asked: wanted for asked, wanted in row.when.items() if asked not in common}
+def _own(row: Transition, common: Guard) -> Guard:
+    return {asked: wanted for asked, wanted in row.guard.items() if asked not in common}
 
 
 def _asked(rows: tuple[Transition, ...]) -> Asked:
@@ -176,10 +176,10 @@ def _direct(rows: tuple[Transition, ...], junctions: Mapping[Asked, str]) -> Ite
             yield Edge(row.source, junctions[_asked(here)], Kind.TURN, (case,), (row.id,))
         elif row.trigger is Trigger.AWAY_TIMER and row.target is not None:
             # Due in every open state alike; what is answered hangs on the turn.
-            case = Case(happens, told(row.source, row.when), _decides(row))
+            case = Case(happens, told(row.source, row.guard), _decides(row))
             yield Edge(OPEN_TURN, row.target, _kind(row), (case,), (row.id,))
         elif row.target is not None:
-            case = Case(happens, told(row.source, row.when), _decides(row))
+            case = Case(happens, told(row.source, row.guard), _decides(row))
             yield Edge(row.source, row.target, _kind(row), (case,), (row.id,))
 
 

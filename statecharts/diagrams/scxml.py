@@ -10,12 +10,12 @@ import re
 from collections.abc import Iterable, Iterator
 from xml.etree import ElementTree as ET
 
-from statecharts.base.states import State, Trigger
-from statecharts.chart import CONNECTION, CONNECTION_STATES, OPEN_STATES, TABLE
+from statecharts.base.states import OPEN_STATES, State, Trigger
+from statecharts.chart import TABLE
 from statecharts.diagrams.gather import Entry, gather
 from statecharts.diagrams.picture import OPEN_TURN
-from statecharts.guards import QUESTIONS
-from statecharts.model.transitions import Ignored, Rejected, TableEntry, When
+from statecharts.diagrams.words import CONNECTION, CONNECTION_STATES
+from statecharts.model.transitions import Guard, Ignored, Rejected, TableEntry
 
 NAMESPACE = "http://www.w3.org/2005/07/scxml"
 COMMENT = """
@@ -73,7 +73,7 @@ def _turn(seat: ET.Element, entries: tuple[Entry, ...]) -> None:
 def _line(place: ET.Element, entry: Entry) -> None:
     line = entry.line
     target = None if isinstance(line, (Ignored, Rejected)) else line.target
-    transition = _transition(place, entry.triggers, _condition(line.when), target)
+    transition = _transition(place, entry.triggers, _condition(line.guard), target)
     for label, text in _logs(entry):
         ET.SubElement(transition, "log", label=label, expr=repr(text))
     if not isinstance(line, (Ignored, Rejected)) and line.redispatch:
@@ -105,7 +105,7 @@ def _transition(
 # -- Conditions
 
 
-def _condition(when: When) -> str:
+def _condition(when: Guard) -> str:
     return " and ".join(
         _answer(asked, wanted)
         if isinstance(wanted, str)
@@ -115,7 +115,7 @@ def _condition(when: When) -> str:
 
 
 def _answer(asked: str, answer: str) -> str:
-    return f"In('{answer}')" if asked == "player" else _name(QUESTIONS[asked].answers[answer])
+    return _name(answer.value)
 
 
 def _name(words: str) -> str:
@@ -127,7 +127,7 @@ def _names(entries: Iterable[Entry]) -> dict[str, None]:
     """Return all names in the order of their first use."""
     names = dict.fromkeys(_name(link.when) for link in CONNECTION)
     for entry in entries:
-        for asked, wanted in entry.line.when.items():
+        for asked, wanted in entry.line.guard.items():
             if asked != "player":
                 answers = (wanted,) if isinstance(wanted, str) else wanted
                 names |= dict.fromkeys(_answer(asked, answer) for answer in answers)

@@ -9,10 +9,10 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 
-from statecharts.base.states import State, Trigger
-from statecharts.chart import CONNECTION, OPEN_STATES, STATE_DESCRIPTIONS, TABLE
+from statecharts.base.states import OPEN_STATES, STATE_DESCRIPTIONS, State, Trigger
+from statecharts.chart import TABLE
 from statecharts.diagrams.gather import Entry, gather
-from statecharts.diagrams.words import conditions
+from statecharts.diagrams.words import CONNECTION, conditions
 from statecharts.model.transitions import Ignored, Rejected, TableEntry
 from statecharts.policies.rules import RATIONALES
 
@@ -103,7 +103,7 @@ def _row(entry: Entry) -> tuple[str, ...]:
     line = entry.line
     return (
         _states(entry.states),
-        ", ".join(conditions(line.when)) or "always",
+        ", ".join(conditions(line.guard)) or "always",
         _outcome(line),
         line.description,
         entry.name,

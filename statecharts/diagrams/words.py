@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 
 from statecharts.base.states import State, Trigger
-from statecharts.guards import QUESTIONS
-from statecharts.model.transitions import When
+from statecharts.guards import timeouts
+from statecharts.model.transitions import Guard
 
 HAPPENINGS: Mapping[Trigger, str] = {
     Trigger.TURN_STARTED: "new turn",
@@ -42,23 +42,12 @@ IN_STATE: Mapping[tuple[State, Trigger], str] = {
 }
 """Where a state has a better word for it."""
 
-EXPECTED: When = {
-    "deadline": "due",
-    "word": "new",
-    "turn": "this",
-    "hand": "this",
-    "departure": "his",
-    "own_end": "there",
-    "silence": "decided",
-    "kind": "betting",
-    "storm": "none",
-    "protection": "none",
-    "uses": "left",
-    "start": ("uncovered", "discard", "turn"),
-}
+CONNECTION = ()
+CONNECTION_STATES = {"connected": "a session is live", "away": "no session is live"}
+EXPECTED: Guard = {timeouts.Timer: (timeouts.Timer.DUE,)}
 """Answers that a picture leaves out because nobody would expect another; the table has them."""
 
-KNOWN: Mapping[State, When] = {
+KNOWN: Mapping[State, Guard] = {
     State.DISCONNECTION_GRACE: {"turn_end": "away"},
     State.RETURNED: {"turn_end": "away"},
 }
@@ -70,7 +59,7 @@ def happening(state: State, trigger: Trigger) -> str:
     return IN_STATE.get((state, trigger), HAPPENINGS[trigger])
 
 
-def conditions(when: When) -> tuple[str, ...]:
+def conditions(when: Guard) -> tuple[str, ...]:
     """Return a guard in words, whole.
 
     >>> conditions({"deadline": "due", "price": "free"})
@@ -79,7 +68,7 @@ def conditions(when: When) -> tuple[str, ...]:
     return tuple(_words(when))
 
 
-def told(state: State, when: When) -> tuple[str, ...]:
+def told(state: State, when: Guard) -> tuple[str, ...]:
     """Return a guard in words, without what is expected anyhow or known in that state.
 
     >>> told(State.ACTING, {"deadline": "due", "price": "free"})
@@ -91,9 +80,9 @@ def told(state: State, when: When) -> tuple[str, ...]:
     )
 
 
-def _words(when: When) -> Iterator[str]:
+def _words(when: Guard) -> Iterator[str]:
     for asked, wanted in when.items():
-        known = QUESTIONS[asked].answers
+        known = {value: value.value for value in asked}
         answers = (wanted,) if isinstance(wanted, str) else wanted
         others = [words for answer, words in known.items() if answer not in answers]
         if len(others) == 1 < len(answers):

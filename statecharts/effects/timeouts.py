@@ -15,33 +15,35 @@ from statecharts.effects.timers import (
     snapshot_presence,
     with_end_snapshots,
 )
+from statecharts.guards.timeouts import Grace
 from statecharts.messages.outputs import DecisionMade, PolicyRef, SeatAdvice
 from statecharts.model import grace
 from statecharts.model.accounts import MAX_PROTECTION_USES
 from statecharts.model.seat import Turn
-from statecharts.model.step import Step, TimerFired
+from statecharts.model.step import Step
 from statecharts.model.transitions import Transition
 from statecharts.policies.rules import RATIONALES, Action, Basis, Rule
 
 
-def start_bank(step: Step, _row: Transition) -> None:
+def start_time_bank(step: Step, _transition: Transition) -> None:
     """Start the time bank."""
     bank_end = step.at + step.turn.bank
     deadline = schedule(step, bank_end)
     turn = step.turn._replace(
         bank_started=step.at, bank_credit=deadline - bank_end, deadline=deadline
     )
-    if (
-        turn.policy.time_bank_while_disconnected != "never"
-    ):  # else the turn may have ended without a bank
-        began = turn.end_snapshots[0].at if turn.end_snapshots else None
+    if turn.policy.time_bank_while_disconnected != "never":
+        # The time bank also runs while disconnected, so presence at its start no longer matters.
+        original_start = turn.end_snapshots[0].at if turn.end_snapshots else None
         turn = turn._replace(
-            end_snapshots=tuple(snapshot for snapshot in turn.end_snapshots if snapshot.at != began)
+            end_snapshots=tuple(
+                snapshot for snapshot in turn.end_snapshots if snapshot.at != original_start
+            )
         )
     step.seat.turn = with_end_snapshots(step, turn, bank_end) if deadline != bank_end else turn
 
 
-def enter_buffer(step: Step, row: Transition) -> None:
+def enter_buffer(step: Step, transition: Transition) -> None:
     """Snapshot presence at the turn end, and compute the ends of the buffer and grace period.
 
     Grace time is charged from the end of the buffer. Time added by an outage is free.
@@ -53,7 +55,7 @@ def enter_buffer(step: Step, row: Transition) -> None:
     buffer_end = schedule(step, step.at + turn.policy.buffer)
     grace_end = schedule(step, original_end)
     step.seat.turn = turn._replace(
-        bank_used=bank_used(step, row, turn),
+        bank_used=bank_used(step, transition, turn),
         end_snapshots=(*turn.end_snapshots, *snapshot_presence(step, turn, step.at)),
         buffer_end=buffer_end,
         grace_end=grace_end,
@@ -62,37 +64,37 @@ def enter_buffer(step: Step, row: Transition) -> None:
     )
 
 
-def enter_grace(step: Step, _row: Transition) -> None:
+def enter_grace(step: Step, _transition: Transition) -> None:
     """Start the grace period. Presence at the turn end is now final."""
     turn = _begin_grace(step)
     step.seat.turn = turn._replace(end_snapshots=(), deadline=turn.grace_end, grace_uses=1)
 
 
-def enter_grace_at_once(step: Step, row: Transition) -> None:
+def enter_grace_directly(step: Step, transition: Transition) -> None:
     """Start the grace period under a policy with no buffer."""
-    enter_buffer(step, row)
-    enter_grace(step, row)
+    enter_buffer(step, transition)
+    enter_grace(step, transition)
 
 
-def hold(step: Step, _row: Transition) -> None:
-    """Postpone the decision during a storm. The extra time is not charged."""
+def hold_in_grace(step: Step, _transition: Transition) -> None:
+    """Postpone the decision during a disconnect storm. The extra time is not charged."""
     turn, until = step.turn, step.storm_hold_end()
     assert until is not None  # noqa: S101 - checked by the guard
-    charge(step)
+    charge_grace(step)
     until = schedule(step, until)
     step.seat.turn = turn._replace(is_held=True, charged_from=None, grace_end=until, deadline=until)
     step.rescheduled_by = Trigger.DEADLINE
 
 
-def hold_at_end(step: Step, row: Transition) -> None:
-    """Postpone the decision during a storm for a player who gets no grace period."""
-    if step.answers["grace"] == "used_up":
+def hold_at_turn_end(step: Step, transition: Transition) -> None:
+    """Postpone the decision during a disconnect storm for a player who gets no grace period."""
+    if _is_grace_used_up(step, transition):
         _charge_used_up(step)
     turn, until = step.turn, step.storm_hold_end()
     assert until is not None  # noqa: S101 - checked by the guard
     until = schedule(step, until)
     step.seat.turn = turn._replace(
-        bank_used=bank_used(step, row, turn),
+        bank_used=bank_used(step, transition, turn),
         end_snapshots=(),
         buffer_end=step.at,
         grace_end=until,
@@ -102,18 +104,18 @@ def hold_at_end(step: Step, row: Transition) -> None:
     )
 
 
-def enter_returned(step: Step, row: Transition) -> None:
+def enter_returned_directly(step: Step, transition: Transition) -> None:
     """Handle a player who reconnected between the original and the postponed turn end."""
-    enter_buffer(step, row)
-    come_back(step, row)
+    enter_buffer(step, transition)
+    enter_returned(step, transition)
 
 
-def keep(step: Step, row: Transition) -> None:
+def accept_presence(step: Step, transition: Transition) -> None:
     """Accept a presence event, which was recorded before the guards ran."""
 
 
-def come_back(step: Step, _row: Transition) -> None:
-    """Let a reconnected player act until grace ends, adjusted on the first reconnect."""
+def enter_returned(step: Step, _transition: Transition) -> None:
+    """Let a reconnected player act. The policy may adjust the deadline on the first reconnect."""
     turn = _begin_grace(step)
     until = turn.grace_end
     if not turn.has_returned and until is not None:
@@ -123,42 +125,45 @@ def come_back(step: Step, _row: Transition) -> None:
     step.seat.turn = turn._replace(has_returned=True, grace_end=until, deadline=until)
 
 
-def leave_again(step: Step, _row: Transition) -> None:
+def resume_grace(step: Step, _transition: Transition) -> None:
     """Resume the same grace period after another disconnect."""
     turn = step.turn
     step.seat.turn = turn._replace(deadline=turn.grace_end, grace_uses=turn.grace_uses + 1)
 
 
-def leave_for_good(step: Step, _row: Transition) -> None:
+def end_grace(step: Step, _transition: Transition) -> None:
     """End the grace period now, after more disconnects than the policy allows."""
     now = cap_at_pause(step.turn, step.at)
     step.seat.turn = step.turn._replace(grace_end=now, deadline=now)
 
 
-def back_to_buffer(step: Step, _row: Transition) -> None:
+def return_to_buffer(step: Step, _transition: Transition) -> None:
     """Return to the buffer: a late report shows that the player was connected at turn end."""
     assert step.turn.buffer_end is not None  # noqa: S101 - set at the turn end
     buffer_end = schedule(step, step.turn.buffer_end)
     step.seat.turn = step.turn._replace(buffer_end=buffer_end, deadline=buffer_end)
 
 
-def decide(step: Step, row: Transition) -> None:
+def decide(step: Step, transition: Transition) -> None:
     """Publish the automatic action for this turn, and any advice that follows from it."""
-    assert row.decision is not None  # noqa: S101 - a test of the table proves it
-    assert isinstance(step.event, TimerFired)  # noqa: S101 - only a deadline decides
-    action, rule = row.decision
-    charge(step)
-    if step.answers.get("grace") == "used_up":
+    assert transition.decision is not None  # noqa: S101 - checked by the table tests
+    action, rule = transition.decision
+    charge_grace(step)
+    if _is_grace_used_up(step, transition):
         _charge_used_up(step)
     if action is Action.ALL_IN:
         _use_protection(step)
     turn, seat = step.turn, step.seat
-    used = bank_used(step, row, turn)
+    time_bank_used = bank_used(step, transition, turn)
     connected = step.is_connected()
-    left = grace.budget_left(step.table.accounts, turn)
+    budget_left = grace.budget_left(step.table.accounts, turn)
     step.seat.remember_closed(turn.turn_id)
     seat.turn = turn._replace(
-        deadline=None, end_snapshots=(), bank_used=used, charged_from=None, away_action_at=None
+        deadline=None,
+        end_snapshots=(),
+        bank_used=time_bank_used,
+        charged_from=None,
+        away_action_at=None,
     )
     step.outputs.append(
         DecisionMade(
@@ -176,9 +181,9 @@ def decide(step: Step, row: Transition) -> None:
             policy=PolicyRef(name=turn.policy.name, digest=turn.policy.digest),
             connected=connected,
             to_call=turn.to_call,
-            time_bank_used_ms=used // MILLISECOND,
-            late_ms=max(0, step.event.fired_at - step.at) // MILLISECOND,
-            budget_left_ms=None if left is None else left // MILLISECOND,
+            time_bank_used_ms=time_bank_used // MILLISECOND,
+            late_ms=max(0, step.timer.fired_at - step.at) // MILLISECOND,
+            budget_left_ms=None if budget_left is None else budget_left // MILLISECOND,
             protection_left=grace.protection_left(step.account, turn),
         )
     )
@@ -186,7 +191,7 @@ def decide(step: Step, row: Transition) -> None:
         _advise(step)
 
 
-def charge(step: Step) -> None:
+def charge_grace(step: Step) -> None:
     """Deduct the grace time used in this turn from the player's budget."""
     turn = step.turn
     budget = turn.policy.budget
@@ -195,6 +200,11 @@ def charge(step: Step) -> None:
     now = cap_at_pause(turn, step.at)  # charge by arrival time, not by the sender's clock
     start, end = turn.charged_from, min(now, turn.grace_end or now)
     _deduct(step, start, end)
+
+
+def _is_grace_used_up(step: Step, transition: Transition) -> bool:
+    """Return whether the transition was taken because no grace time was left at the turn end."""
+    return Grace in transition.guard and step.condition_results[Grace] is Grace.USED_UP
 
 
 def _charge_used_up(step: Step) -> None:
@@ -209,9 +219,9 @@ def _charge_used_up(step: Step) -> None:
         or turn.end_snapshots
     ):
         return
-    loss = grace.disconnected_at(turn, step.sessions())
-    start = grace.shift_by_pauses(turn, max(loss, account.charged_until))
-    _deduct(step, start, min(step.at, grace.end_after_disconnect(loss, turn, account)))
+    disconnect_time = grace.disconnected_at(turn, step.sessions())
+    start = grace.shift_by_pauses(turn, max(disconnect_time, account.charged_until))
+    _deduct(step, start, min(step.at, grace.end_after_disconnect(disconnect_time, turn, account)))
 
 
 def _use_protection(step: Step) -> None:
@@ -225,7 +235,7 @@ def _use_protection(step: Step) -> None:
 
 
 def _advise(step: Step) -> None:
-    """Count a decision for an absent player and publish any advice that becomes due."""
+    """Count an absent player's decision, and publish any sit-out or vacate advice now due."""
     turn, seat, account = step.turn, step.seat, step.account
     policy = turn.policy
     if not policy.advice:
@@ -236,12 +246,12 @@ def _advise(step: Step) -> None:
         decided_hands=account.decided_hands + (account.last_decided_hand != hand),
         last_decided_hand=hand,
     )
-    for number, advice in enumerate(policy.advice):
-        if number in account.advised:
+    for index, advice in enumerate(policy.advice):
+        if index in account.advised:
             continue
         if not advice.is_reached(account.decisions, account.decided_hands):
             continue
-        account = account._replace(advised=(*account.advised, number))
+        account = account._replace(advised=(*account.advised, index))
         step.outputs.append(
             SeatAdvice(
                 at=step.at,
@@ -265,8 +275,9 @@ def _advise(step: Step) -> None:
 def _deduct(step: Step, start: int, end: int) -> None:
     budget, turn = step.turn.policy.budget, step.turn
     assert budget is not None  # noqa: S101 - checked by the callers
-    began = min(turn.timestamp, turn.started)  # `started` is later if the clock lag limit applied
-    step.account = step.account.charge(budget, digest64(turn.hand_id), began, start, end)
+    # `started` is later than the timestamp if the shard compensated for a slow engine clock.
+    turn_start = min(turn.timestamp, turn.started)
+    step.account = step.account.charge(budget, digest64(turn.hand_id), turn_start, start, end)
 
 
 def _card_to_discard(turn: Turn) -> str:
@@ -275,7 +286,7 @@ def _card_to_discard(turn: Turn) -> str:
 
 
 def _basis(rule: Rule, turn: Turn, *, connected: bool) -> Basis:
-    """Return whether the decision follows the published policy or an interpretation of it.
+    """Return whether the decision follows the published policy or an assumption.
 
     The published discard rules cover only disconnected players and cards chosen in advance.
     """
@@ -302,9 +313,13 @@ def _begin_grace(step: Step) -> Turn:
         account = account.for_hand(digest64(turn.hand_id))
         step.account = account._replace(hand_uses=account.hand_uses + 1)
     if turn.policy.grace_starts_at == "disconnect":
-        loss = grace.disconnected_at(turn, turn.end_snapshots[-1].sessions)
-        original_end = max(grace.end_after_disconnect(loss, turn, account), step.at)
+        disconnect_time = grace.disconnected_at(turn, turn.end_snapshots[-1].sessions)
+        original_end = max(grace.end_after_disconnect(disconnect_time, turn, account), step.at)
         end = schedule(step, original_end)
-        since = grace.shift_by_pauses(turn, max(loss, account.charged_until)) + end - original_end
+        since = (
+            grace.shift_by_pauses(turn, max(disconnect_time, account.charged_until))
+            + end
+            - original_end
+        )
         turn = turn._replace(grace_end=end, charged_from=None if is_free else since)
     return turn

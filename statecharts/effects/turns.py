@@ -5,10 +5,20 @@ from __future__ import annotations
 from statecharts.base.digests import digest64
 from statecharts.base.states import Trigger
 from statecharts.base.time import from_seconds
-from statecharts.effects.timeouts import charge
-from statecharts.effects.timers import schedule, start_clock, with_end_snapshots
+from statecharts.effects.timeouts import charge_grace
+from statecharts.effects.timers import resume_timers, schedule, with_end_snapshots
 from statecharts.messages.outputs import PolicyRef, TurnUncovered
-from statecharts.messages.payloads import Amounts, BettingTurn, DiscardTurn
+from statecharts.messages.payloads import (
+    Amounts,
+    BettingTurn,
+    CardChosen,
+    DiscardTurn,
+    PlayerPayload,
+    TimeBankTurn,
+    TurnActed,
+    TurnPayload,
+    TurnStarted,
+)
 from statecharts.model import accounts, presence
 from statecharts.model.presence import Session
 from statecharts.model.seat import (
@@ -27,69 +37,69 @@ from statecharts.model.transitions import Transition
 from statecharts.policies.policy import Policy
 
 
-def open_turn(step: Step, _row: Transition) -> None:
-    """Open a turn whose timer counts from the event's reference time."""
-    data = step.data
+def open_turn(step: Step, _transition: Transition) -> None:
+    """Open a turn whose timer counts from the event's effective time."""
+    start = step.payload(TurnStarted)
     _record_start(step)
-    turn_time = from_seconds(data.turn_seconds)
-    turn_end = step.effective_time + turn_time + _extended(step)
+    turn_time = from_seconds(start.turn_seconds)
+    turn_end = step.effective_time + turn_time + _early_extensions(step)
     paused_at = step.context.table.paused_at
     is_away = step.policy.away_status != "not_offered" and is_marked_away(
-        step.seat.statuses, digest64(data.player_id)
+        step.seat.statuses, digest64(start.player_id)
     )
     turn = Turn(
-        turn_id=data.turn_id,
-        hand_id=data.hand_id,
-        player_id=data.player_id,
-        kind=data.kind,
+        turn_id=start.turn_id,
+        hand_id=start.hand_id,
+        player_id=start.player_id,
+        kind=start.kind,
         policy=step.policy,
         source=step.source,
         timestamp=step.timestamp,
         started=step.effective_time,
         deadline=schedule(step, turn_end),
-        engine_connected=data.connected,
+        engine_connected=start.connected,
         turn_time=turn_time,
         away_action_at=schedule(step, step.effective_time) if is_away else None,
         paused_at=None if paused_at is None else max(paused_at, step.effective_time),
-        bank=0 if isinstance(data, DiscardTurn) else from_seconds(data.time_bank_seconds),
+        bank=from_seconds(start.time_bank_seconds) if isinstance(start, TimeBankTurn) else 0,
     )
     if step.policy.grace_starts_at == "disconnect":
         turn = turn._replace(pauses=_pauses_before(step, turn))
-    if isinstance(data, BettingTurn):
-        amounts = data.scaled_amounts()
+    if isinstance(start, BettingTurn):
+        amounts = start.scaled_amounts()
         turn = turn._replace(
-            to_call=data.to_call,
+            to_call=start.to_call,
             bet=amounts.to_call,
             contributed=_money_in_pot(amounts, step.policy),
             pot=amounts.pot if step.policy.grace_pot_basis == "total" else amounts.main_pot,
             big_blind=amounts.big_blind,
-            protection_left=data.protection_left,
+            protection_left=start.protection_left,
         )
-    elif isinstance(data, DiscardTurn):
-        step.seat.turn = turn._replace(cards=data.cards, choice=_choice_at_start(step, data))
+    elif isinstance(start, DiscardTurn):
+        step.seat.turn = turn._replace(cards=start.cards, choice=_choice_at_start(step, start))
         return
     step.seat.turn = with_end_snapshots(step, turn, turn_end) if turn.deadline != turn_end else turn
 
 
-def tell_uncovered(step: Step, _row: Transition) -> None:
+def publish_uncovered(step: Step, _transition: Transition) -> None:
     """Publish `turn.uncovered`, at most once per hand."""
-    data = step.data
+    start = step.payload(TurnStarted)
     _record_start(step)
-    step.seat.remember_closed(data.turn_id)
-    if step.seat.uncovered_hand == digest64(data.hand_id):
+    step.seat.remember_closed(start.turn_id)
+    if step.seat.uncovered_hand == digest64(start.hand_id):
         return
-    step.seat.uncovered_hand = digest64(data.hand_id)
+    step.seat.uncovered_hand = digest64(start.hand_id)
     step.outputs.append(
         TurnUncovered(
             at=step.at,
             table_id=step.seat.table_id,
             seat=step.seat.number,
-            hand_id=data.hand_id,
-            turn_id=data.turn_id,
-            player_id=data.player_id,
+            hand_id=start.hand_id,
+            turn_id=start.turn_id,
+            player_id=start.player_id,
             seq=step.seat.next_seq(),
             policy=PolicyRef(name=step.policy.name, digest=step.policy.digest),
-            reason=step.policy.uncovered_reason(data.format, data.kind, data.variant),
+            reason=step.policy.uncovered_reason(start.format, start.kind, start.variant),
         )
     )
 
@@ -103,173 +113,177 @@ def _money_in_pot(amounts: Amounts, policy: Policy) -> int:
 
 def _pauses_before(step: Step, turn: Turn) -> tuple[tuple[int, int], ...]:
     """Return earlier table pauses, which also suspend a grace counted from the disconnect."""
-    ends = (
-        (item.start, turn.paused_at if item.end is None else item.end)
-        for item in step.table.pause_intervals
+    intervals = (
+        (pause.start, turn.paused_at if pause.end is None else pause.end)
+        for pause in step.table.pause_intervals
     )
-    return tuple((start, end) for start, end in ends if end is not None and end > start)
+    return tuple((start, end) for start, end in intervals if end is not None and end > start)
 
 
-def _extended(step: Step) -> int:
+def _early_extensions(step: Step) -> int:
     """Return the total of the extensions that arrived before the turn started."""
-    turn = digest64(step.data.turn_id)
-    return sum(item.duration for item in step.seat.extensions if item.turn == turn)
+    turn = digest64(step.payload(TurnPayload).turn_id)
+    return sum(extension.duration for extension in step.seat.extensions if extension.turn == turn)
 
 
 def _record_start(step: Step) -> None:
-    step.seat.player = digest64(step.data.player_id)
-    known = step.seat.latest_starts
-    latest = max(dict(known).get(step.source, step.timestamp), step.timestamp)
-    others = tuple(pair for pair in known if pair[0] != step.source)
+    step.seat.player = digest64(step.payload(TurnStarted).player_id)
+    starts = step.seat.latest_starts
+    latest = max(dict(starts).get(step.source, step.timestamp), step.timestamp)
+    others = tuple(pair for pair in starts if pair[0] != step.source)
     step.seat.latest_starts = (*others, (step.source, latest))[-MAX_SOURCES:]
 
 
-def _choice_at_start(step: Step, data: DiscardTurn) -> Choice | None:
+def _choice_at_start(step: Step, start: DiscardTurn) -> Choice | None:
     """Select the initial choice for a discard from stored choices and the start event.
 
     Cards that the player does not hold are skipped. Within a source the latest timestamp wins;
-    between sources, the latest arrival (reading 7).
+    between sources, the latest arrival (assumption 7 in `policies/adda52.md`).
     """
-    hand, turn = digest64(data.hand_id), digest64(data.turn_id)
+    hand, turn = digest64(start.hand_id), digest64(start.turn_id)
     candidates = [
-        item
-        for item in step.seat.choices
-        if item.hand == hand
-        and item.turn in (None, turn)
-        and item.card in (None, *data.cards)
-        and item.effective_time > step.seat.choices_from
+        choice
+        for choice in step.seat.choices
+        if choice.hand == hand
+        and choice.turn in (None, turn)
+        and choice.card in (None, *start.cards)
+        and choice.effective_time > step.seat.choices_from
     ]
-    if data.chosen is not None:
-        candidates.append(step.choice(data.chosen))
+    if start.chosen is not None:
+        candidates.append(step.as_choice(start))
     selected, latest = None, dict[int, int]()
-    for item in candidates:
-        if item.timestamp >= latest.get(item.source, item.timestamp):
-            selected, latest[item.source] = item, item.timestamp
+    for choice in candidates:
+        if choice.timestamp >= latest.get(choice.source, choice.timestamp):
+            selected, latest[choice.source] = choice, choice.timestamp
     return selected
 
 
-def choose(step: Step, row: Transition) -> None:
+def apply_choice(step: Step, transition: Transition) -> None:
     """Apply the choice to the open discard."""
-    keep_choice(step, row)
+    store_choice(step, transition)
     step.seat.turn = step.turn._replace(choice=step.seat.choices[-1])
 
 
-def keep_choice(step: Step, _row: Transition) -> None:
+def store_choice(step: Step, _transition: Transition) -> None:
     """Store the choice for a later discard and for duplicate detection."""
-    choice = step.choice(step.data.card)
+    choice = step.as_choice(step.payload(CardChosen))
     step.seat.choices = (*step.seat.choices, choice)[-MAX_CHOICES:]
 
 
-def note_status(step: Step, _row: Transition) -> None:
+def store_away_status(step: Step, _transition: Transition) -> None:
     """Store the player's away status."""
-    away = step.event.name is Trigger.PLAYER_AWAY
-    status = step.status(digest64(step.data.player_id), away=away)
+    status = step.as_away_status(digest64(step.payload(PlayerPayload).player_id))
     step.seat.statuses = with_status(step.seat.statuses, status)
 
 
-def answer_at_once(step: Step, row: Transition) -> None:
+def apply_away_status(step: Step, transition: Transition) -> None:
     """Schedule an immediate action for a player marked away, or cancel it if they are back."""
-    note_status(step, row)
+    store_away_status(step, transition)
     turn, now = step.turn, step.at
     if turn.away_action_at is not None:
         step.seat.turn = turn._replace(away_action_at=None)
     else:
         at = schedule(step, now if turn.paused_at is None else turn.paused_at)
         step.seat.turn = turn._replace(away_action_at=at)
-    step.rescheduled_by = row.trigger
+    step.rescheduled_by = transition.trigger
 
 
-def act(step: Step, row: Transition) -> None:
+def close_after_action(step: Step, transition: Transition) -> None:
     """Close the turn. The player's own action also clears their away status."""
-    if step.data.by == "player":
+    if step.payload(TurnActed).by == "player":
         policy = step.turn.policy
         player = digest64(step.turn.player_id)
         # Record the action even if the player is present: an older away event may still arrive.
-        matters = policy.away_status != "not_offered" or bool(policy.advice)
-        if matters or is_marked_away(step.seat.statuses, player):
+        tracks_absence = policy.away_status != "not_offered" or bool(policy.advice)
+        if tracks_absence or is_marked_away(step.seat.statuses, player):
             _mark_back(step, player)
-    close_turn(step, row)
+    close_turn(step, transition)
 
 
-def act_elsewhere(step: Step, row: Transition) -> None:
+def record_activity(step: Step, transition: Transition) -> None:
     """Clear the away status after an action in a turn that is not open here."""
     _mark_back(step, step.seat.last_player)
-    remember_turn(step, row)
+    mark_turn_closed(step, transition)
 
 
 def _mark_back(step: Step, player: int) -> None:
-    back = step.status(player, away=False)
-    if not is_newer_status(step.seat.statuses, back):
+    status = step.as_away_status(player)
+    if not is_newer_status(step.seat.statuses, status):
         return
-    step.seat.statuses = with_status(step.seat.statuses, back)
+    step.seat.statuses = with_status(step.seat.statuses, status)
     account = accounts.find(step.table.accounts, player)
     if account.decisions:
         account = account._replace(decisions=0, decided_hands=0, last_decided_hand=0, advised=())
-        kept = accounts.store(step.table.accounts, account)
-        step.table = step.table._replace(accounts=kept)
+        updated = accounts.store(step.table.accounts, account)
+        step.table = step.table._replace(accounts=updated)
 
 
-def close_turn(step: Step, _row: Transition) -> None:
+def close_turn(step: Step, _transition: Transition) -> None:
     """Close the turn and store its id so that it cannot be reopened."""
-    charge(step)
+    charge_grace(step)
     step.seat.remember_closed(step.turn.turn_id)
     step.seat.turn = None
 
 
-def remember_turn(step: Step, _row: Transition) -> None:
+def mark_turn_closed(step: Step, _transition: Transition) -> None:
     """Remember the id of a turn that is not open, so that a late start does not open it."""
-    step.seat.remember_closed(step.data.turn_id)
+    step.seat.remember_closed(step.payload(TurnPayload).turn_id)
 
 
-def leave(step: Step, row: Transition) -> None:
+def close_after_departure(step: Step, transition: Transition) -> None:
     """Close the turn of a player who has left."""
     player = digest64(step.turn.player_id)
-    close_turn(step, row)
-    if row.trigger is Trigger.TABLE_CLOSED:  # drop any account that charging the turn recreated
-        left = tuple(item for item in step.table.accounts if item.player != player)
-        step.table = step.table._replace(accounts=left)
-    forget(step, row)
+    close_turn(step, transition)
+    if transition.trigger is Trigger.TABLE_CLOSED:
+        # Closing the table deleted its accounts, but charging this turn may have recreated one.
+        remaining = tuple(account for account in step.table.accounts if account.player != player)
+        step.table = step.table._replace(accounts=remaining)
+    record_departure(step, transition)
 
 
-def forget_and_go_on(step: Step, row: Transition) -> None:
-    """Handle a table closing that predates the turn but still ends the pause."""
-    forget(step, row)
-    start_clock(step, row)
+def record_departure_and_resume(step: Step, transition: Transition) -> None:
+    """Handle a table closure that predates the turn but still ends the pause."""
+    record_departure(step, transition)
+    resume_timers(step, transition)
 
 
-def forget(step: Step, _row: Transition) -> None:
+def record_departure(step: Step, _transition: Transition) -> None:
     """Discard the sessions, status and session budget of a player who has left.
 
     Sessions with a later event from the same source are kept. If that source has already started
     a later turn here, the departure is outdated and affects only its earlier sessions.
     """
-    seat, source, stamp = step.seat, step.source, step.timestamp
-    player_id = getattr(step.data, "player_id", None)
+    seat, source, timestamp = step.seat, step.source, step.timestamp
+    player_id = step.departing_player_id
     player = None if player_id is None else digest64(player_id)
-    is_old = dict(seat.latest_starts).get(source, stamp) > stamp
+    is_outdated = dict(seat.latest_starts).get(source, timestamp) > timestamp
 
-    def leaves(item: Session) -> bool:
-        if player not in (None, item.player):
+    def should_expire(session: Session) -> bool:
+        if player not in (None, session.player):
             return False
-        return item.timestamp <= stamp if item.source == source else not is_old
+        return session.timestamp <= timestamp if session.source == source else not is_outdated
 
-    seat.sessions = presence.expire_sessions(seat.sessions, leaves)
+    seat.sessions = presence.expire_sessions(seat.sessions, should_expire)
     if seat.turn:  # snapshots of earlier instants stay unchanged
         seat.turn = seat.turn._replace(
             end_snapshots=tuple(
-                snapshot._replace(sessions=presence.expire_sessions(snapshot.sessions, leaves))
+                snapshot._replace(
+                    sessions=presence.expire_sessions(snapshot.sessions, should_expire)
+                )
                 if step.at <= snapshot.at
                 else snapshot
                 for snapshot in seat.turn.end_snapshots
             )
         )
-    if player is not None and not is_old:
+    if player is not None and not is_outdated:
         step.table = step.table._replace(accounts=accounts.end_session(step.table.accounts, player))
-    if not is_old:
+    if not is_outdated:
         seat.statuses = clear_away(seat.statuses, player)
         seat.choices_from = max(seat.choices_from, step.effective_time)
     if player is not None:
         others = tuple(
-            item for item in seat.departures if (item.player, item.source) != (player, source)
+            departure
+            for departure in seat.departures
+            if (departure.player, departure.source) != (player, source)
         )
-        seat.departures = (*others, Departure(player, source, stamp))[-MAX_SOURCES:]
+        seat.departures = (*others, Departure(player, source, timestamp))[-MAX_SOURCES:]

@@ -1,41 +1,246 @@
-"""Conditions that classify an incoming event as new, duplicate, outdated or invalid."""
+"""Conditions that classify an incoming event as new, duplicate, outdated or invalid.
+
+Timestamps are compared only between events from the same source (the CloudEvents `source`
+attribute), because the clocks of different sources may disagree.
+"""
 
 from __future__ import annotations
 
 from statecharts.base import money
 from statecharts.base.digests import digest64
-from statecharts.base.states import Trigger
-from statecharts.chart import DISCARDING, OPEN_STATES
+from statecharts.base.states import OPEN_STATES, TURN_STATES, State, Trigger
 from statecharts.messages.errors import STALE_AFTER
-from statecharts.messages.payloads import DiscardTurn
+from statecharts.messages.payloads import (
+    CardChosen,
+    DiscardTurn,
+    HandEnded,
+    PlayerPayload,
+    TurnActed,
+    TurnPayload,
+    TurnStarted,
+)
 from statecharts.model import accounts
 from statecharts.model.seat import Turn, is_marked_away, is_newer_status, with_status
 from statecharts.model.step import Step
+from statecharts.model.transitions import Condition
+from statecharts.policies.policy import Policy
 
 
-def start(step: Step) -> str:  # noqa: PLR0911 - one return for each answer, in the order asked
-    """Classify a `turn.started` event."""
-    data = step.data
-    if step.timestamp < step.at - STALE_AFTER:
-        return "stale"
-    if data.kind == "betting" and data.stack is not None and money.is_zero(data.stack):
-        return "no_chips"
-    if isinstance(data, DiscardTurn) and data.chosen not in (None, *data.cards):
-        return "unknown_card"
-    if _classify_turn(step, data.turn_id) != "unknown":
-        return "repeated"
-    if digest64(data.hand_id) in step.context.table.ended_hands:
-        return "hand_over"
-    if _is_overtaken(step):
-        return "overtaken"
-    if _has_departed(step):
-        return "departed"
-    if step.policy.uncovered_reason(data.format, data.kind, data.variant):
-        return "uncovered"
-    return "discard" if data.kind == "discard" else "turn"
+class Start(Condition):
+    """What a `turn.started` event opens, or why it opens nothing."""
+
+    STALE = "older than 10 minutes"
+    NO_CHIPS = "betting turn without chips"
+    UNKNOWN_CARD = "chosen card not held"
+    DUPLICATE = "duplicate turn"
+    HAND_ENDED = "hand has ended"
+    SUPERSEDED = "later turn has started"
+    DEPARTED = "player has left"
+    UNCOVERED = "not covered by the policy"
+    DISCARD = "discard"
+    TURN = "not a discard"
+
+    @classmethod
+    def evaluate(cls, step: Step) -> Start:  # noqa: PLR0911 - one return per result
+        start = step.payload(TurnStarted)
+        if step.timestamp < step.at - STALE_AFTER:
+            return cls.STALE
+        if start.kind == "betting" and start.stack is not None and money.is_zero(start.stack):
+            return cls.NO_CHIPS
+        if isinstance(start, DiscardTurn) and start.chosen not in (None, *start.cards):
+            return cls.UNKNOWN_CARD
+        if TurnId.evaluate(step) is not TurnId.UNKNOWN:
+            return cls.DUPLICATE
+        if digest64(start.hand_id) in step.context.table.ended_hands:
+            return cls.HAND_ENDED
+        if _is_superseded(step):
+            return cls.SUPERSEDED
+        if _has_departed(step, digest64(start.player_id)):
+            return cls.DEPARTED
+        if step.policy.uncovered_reason(start.format, start.kind, start.variant):
+            return cls.UNCOVERED
+        return cls.DISCARD if start.kind == "discard" else cls.TURN
 
 
-def _is_overtaken(step: Step) -> bool:
+class TurnId(Condition):
+    """Which turn an event refers to."""
+
+    CURRENT = "current turn"
+    CLOSED = "closed turn"
+    UNKNOWN = "unknown turn"
+
+    @classmethod
+    def evaluate(cls, step: Step) -> TurnId:
+        seat, turn_id = step.seat, step.payload(TurnPayload).turn_id
+        if seat.turn and seat.turn.turn_id == turn_id:
+            return cls.CURRENT
+        return cls.CLOSED if digest64(turn_id) in seat.closed_turns else cls.UNKNOWN
+
+    def can_occur(self, state: State, _trigger: Trigger) -> bool:
+        return self is not TurnId.CURRENT or state in TURN_STATES
+
+
+class HandId(Condition):
+    """Whether the current turn belongs to the hand that ended."""
+
+    CURRENT = "current hand"
+    OTHER = "other hand"
+
+    @classmethod
+    def evaluate(cls, step: Step) -> HandId:
+        turn, hand_id = step.seat.turn, step.payload(HandEnded).hand_id
+        return cls.CURRENT if turn and turn.hand_id == hand_id else cls.OTHER
+
+    def can_occur(self, state: State, _trigger: Trigger) -> bool:
+        return self is not HandId.CURRENT or state in TURN_STATES
+
+
+class Extension(Condition):
+    """Which turn a `turn.extended` event extends, unless it is a duplicate."""
+
+    CURRENT = "extends current turn"
+    CLOSED = "extends closed turn"
+    EARLY = "extends future turn"
+    DUPLICATE = "duplicate extension"
+
+    @classmethod
+    def evaluate(cls, step: Step) -> Extension:
+        if step.as_extension() in step.seat.extensions:
+            return cls.DUPLICATE
+        turn_id = TurnId.evaluate(step)
+        if turn_id is TurnId.CURRENT:
+            return cls.CURRENT
+        return cls.CLOSED if turn_id is TurnId.CLOSED else cls.EARLY
+
+    def can_occur(self, state: State, _trigger: Trigger) -> bool:
+        return self is not Extension.CURRENT or state in TURN_STATES
+
+
+class Departure(Condition):
+    """How a `seat.vacated` or `table.closed` event relates to the current turn."""
+
+    ENDS_TURN = "affects current turn"
+    BEFORE_TURN = "dated before current turn"
+    NO_TURN = "affects no turn"
+    DUPLICATE = "duplicate departure"
+
+    @classmethod
+    def evaluate(cls, step: Step) -> Departure:
+        turn, player_id = step.seat.turn, step.departing_player_id
+        if player_id is not None and any(
+            departure.player == digest64(player_id)
+            and departure.source == step.source
+            and departure.timestamp >= step.timestamp
+            for departure in step.seat.departures
+        ):
+            return cls.DUPLICATE
+        if turn is None or player_id not in (None, turn.player_id):
+            return cls.NO_TURN
+        if turn.source == step.source and turn.timestamp > step.timestamp:
+            return cls.BEFORE_TURN
+        return cls.ENDS_TURN
+
+    def can_occur(self, state: State, trigger: Trigger) -> bool:
+        if self is Departure.DUPLICATE:  # a duplicate `table.closed` is detected per table
+            return trigger is Trigger.SEAT_VACATED
+        if self is Departure.NO_TURN:  # closing a table affects every turn at it
+            return state is State.IDLE or trigger is Trigger.SEAT_VACATED
+        return state in TURN_STATES
+
+
+class PresenceUpdate(Condition):
+    """Whether a connect, disconnect or gateway reset changed any session."""
+
+    NEW = "session changed"
+    DUPLICATE = "no session changed"
+
+    @classmethod
+    def evaluate(cls, step: Step) -> PresenceUpdate:
+        return cls.NEW if step.presence_changed else cls.DUPLICATE
+
+
+class AwayUpdate(Condition):
+    """Whether a `player.away` or `player.back` event is new and affects the open turn."""
+
+    AFFECTS_TURN = "status affects open turn"
+    NEW = "new status"
+    DUPLICATE = "duplicate or older status"
+
+    @classmethod
+    def evaluate(cls, step: Step) -> AwayUpdate:
+        seat, turn = step.seat, step.seat.turn
+        player = digest64(step.payload(PlayerPayload).player_id)
+        update = step.as_away_status(player)
+        if not is_newer_status(seat.statuses, update):
+            return cls.DUPLICATE
+        if turn is None or seat.state not in OPEN_STATES or digest64(turn.player_id) != player:
+            return cls.NEW
+        if turn.policy.away_status == "not_offered":
+            return cls.NEW
+        was_away = turn.away_action_at is not None
+        is_away = is_marked_away(with_status(seat.statuses, update), player)
+        return cls.AFFECTS_TURN if is_away != was_away else cls.NEW
+
+    def can_occur(self, state: State, _trigger: Trigger) -> bool:
+        return self is not AwayUpdate.AFFECTS_TURN or state in OPEN_STATES
+
+    def is_enabled(self, policy: Policy, _state: State) -> bool:
+        return self is not AwayUpdate.AFFECTS_TURN or policy.away_status != "not_offered"
+
+
+class Activity(Condition):
+    """Whether an action outside the current turn shows that an absent player is back."""
+
+    PLAYER_BACK = "absent player acted"
+    NO_CHANGE = "player status unchanged"
+
+    @classmethod
+    def evaluate(cls, step: Step) -> Activity:
+        statuses, player = step.seat.statuses, step.seat.last_player
+        if step.payload(TurnActed).by != "player" or not player:
+            return cls.NO_CHANGE
+        has_missed_turns = accounts.find(step.table.accounts, player).decisions > 0
+        was_absent = has_missed_turns or is_marked_away(statuses, player)
+        if was_absent and is_newer_status(statuses, step.as_away_status(player)):
+            return cls.PLAYER_BACK
+        return cls.NO_CHANGE
+
+
+class CardChoice(Condition):
+    """Which discard a `card.chosen` event applies to, or why it applies to none."""
+
+    CURRENT = "for current discard"
+    EARLY = "for future discard"
+    TOO_LATE = "for closed discard"
+    UNKNOWN_CARD = "card not held"
+    DUPLICATE = "duplicate or older choice"
+
+    @classmethod
+    def evaluate(cls, step: Step) -> CardChoice:
+        chosen, seat, turn = step.payload(CardChosen), step.seat, step.seat.turn
+        choice = step.as_choice(chosen)
+        if choice.hand in step.context.table.ended_hands or choice.turn in seat.closed_turns:
+            return cls.TOO_LATE
+        is_duplicate = any(map(choice.is_same, seat.choices))
+        if (
+            turn is None
+            or turn.kind != "discard"
+            or turn.hand_id != chosen.hand_id
+            or chosen.turn_id not in (None, turn.turn_id)
+        ):
+            return cls.DUPLICATE if is_duplicate else cls.EARLY
+        if seat.state is not State.DISCARDING:
+            return cls.TOO_LATE
+        if chosen.card not in (None, *turn.cards):
+            return cls.UNKNOWN_CARD
+        return cls.DUPLICATE if is_duplicate or _has_later_choice(step, turn) else cls.CURRENT
+
+    def can_occur(self, state: State, _trigger: Trigger) -> bool:
+        needs_open_discard = self in (CardChoice.CURRENT, CardChoice.UNKNOWN_CARD)
+        return not needs_open_discard or state is State.DISCARDING
+
+
+def _is_superseded(step: Step) -> bool:
     """Return whether the same source has already started a later turn in this seat.
 
     An equal timestamp also counts if another source has started a turn since. The event is then
@@ -48,129 +253,25 @@ def _is_overtaken(step: Step) -> bool:
     return step.timestamp < latest or starts[-1][0] != step.source
 
 
-def _has_departed(step: Step) -> bool:
-    """Return whether the same source has reported a later departure or table closing."""
-    player = digest64(step.data.player_id)
-    closed = dict(step.context.table.closings).get(step.source, step.timestamp)
-    return closed > step.timestamp or any(
-        item.player == player and item.source == step.source and item.timestamp > step.timestamp
-        for item in step.seat.departures
+def _has_departed(step: Step, player: int) -> bool:
+    """Return whether the same source has reported a later departure or table closure."""
+    closed_at = dict(step.context.table.closings).get(step.source, step.timestamp)
+    return closed_at > step.timestamp or any(
+        departure.player == player
+        and departure.source == step.source
+        and departure.timestamp > step.timestamp
+        for departure in step.seat.departures
     )
 
 
-def turn(step: Step) -> str:
-    """Return which turn the event refers to."""
-    return _classify_turn(step, step.data.turn_id)
-
-
-def _classify_turn(step: Step, turn_id: str) -> str:
-    """Classify a turn id as the current turn, a closed turn or an unknown one."""
-    seat = step.seat
-    if seat.turn and seat.turn.turn_id == turn_id:
-        return "this"
-    return "closed" if digest64(turn_id) in seat.closed_turns else "unknown"
-
-
-def extension(step: Step) -> str:
-    """Return which turn a `turn.extended` event refers to, unless it is a duplicate."""
-    received = step.extension()
-    if received in step.seat.extensions:
-        return "known"
-    return _classify_turn(step, step.data.turn_id)
-
-
-def hand(step: Step) -> str:
-    """Return whether the hand that ended is that of the current turn."""
-    current = step.seat.turn
-    return "this" if current and current.hand_id == step.data.hand_id else "another"
-
-
-def departure(step: Step) -> str:
-    """Return how a `seat.vacated` or `table.closed` event relates to the current turn."""
-    seat, current = step.seat, step.seat.turn
-    player_id = getattr(step.data, "player_id", None)
-    if player_id is not None and any(
-        known.player == digest64(player_id)
-        and known.source == step.source
-        and known.timestamp >= step.timestamp
-        for known in seat.departures
-    ):
-        return "repeated"
-    if current is None or player_id not in (None, current.player_id):
-        return "another"
-    return (
-        "earlier" if current.source == step.source and current.timestamp > step.timestamp else "his"
-    )
-
-
-def status(step: Step) -> str:
-    """Return whether an away status is new, and whether it affects the open turn."""
-    away = step.event.name is Trigger.PLAYER_AWAY
-    update = step.status(digest64(step.data.player_id), away=away)
-    seat, current = step.seat, step.seat.turn
-    if not is_newer_status(seat.statuses, update):
-        return "old"
-    if (
-        current is None
-        or seat.state not in OPEN_STATES
-        or digest64(current.player_id) != update.player
-    ):
-        return "new"
-    if current.policy.away_status == "not_offered":
-        return "new"
-    is_away = is_marked_away(with_status(seat.statuses, update), update.player)
-    return "his" if is_away != (current.away_action_at is not None) else "new"
-
-
-def action(step: Step) -> str:
-    """Return whether an action outside an open turn shows that an absent player is back."""
-    seat = step.seat
-    player = seat.last_player
-    if step.data.by != "player" or not player:
-        return "nothing"
-    is_counted = accounts.find(step.table.accounts, player).decisions > 0
-    if not is_counted and not is_marked_away(seat.statuses, player):
-        return "nothing"
-    back = step.status(player, away=False)
-    return "his" if is_newer_status(seat.statuses, back) else "nothing"
-
-
-def choice(step: Step) -> str:  # noqa: PLR0911 - one return for each answer, in the order asked
-    """Classify a `card.chosen` event."""
-    data, seat = step.data, step.seat
-    if digest64(data.hand_id) in step.context.table.ended_hands:
-        return "closed"
-    if data.turn_id is not None and digest64(data.turn_id) in seat.closed_turns:
-        return "closed"
-    received = step.choice(data.card)
-    current = seat.turn
-    if current is None or current.kind != "discard" or current.hand_id != data.hand_id:
-        return "known" if any(map(received.is_same, seat.choices)) else "early"
-    if data.turn_id not in (None, current.turn_id):
-        return "known" if any(map(received.is_same, seat.choices)) else "early"
-    if seat.state is not DISCARDING:
-        return "closed"
-    if data.card is not None and data.card not in current.cards:
-        return "unknown_card"
-    return (
-        "known"
-        if any(map(received.is_same, seat.choices)) or _is_older(step, current)
-        else "counts"
-    )
-
-
-def _is_older(step: Step, current: Turn) -> bool:
+def _has_later_choice(step: Step, turn: Turn) -> bool:
     """Return whether the same source has sent a later valid choice for the open discard."""
     return any(
-        item.source == step.source
-        and item.timestamp > step.timestamp
-        and item.hand == digest64(current.hand_id)
-        and item.turn in (None, digest64(current.turn_id))
-        and item.card in (None, *current.cards)
-        for item in (*step.seat.choices, *([current.choice] if current.choice else ()))
+        choice.source == step.source
+        and choice.timestamp > step.timestamp
+        and choice.hand == digest64(turn.hand_id)
+        and choice.turn in (None, digest64(turn.turn_id))
+        and choice.card in (None, *turn.cards)
+        for choice in (*step.seat.choices, turn.choice)
+        if choice is not None
     )
-
-
-def presence(step: Step) -> str:
-    """Return whether a presence event changed any session."""
-    return "new" if step.presence_changed else "old"

@@ -1,11 +1,15 @@
-"""Conditions on timers, presence and policy that determine the result of a timeout."""
+"""Conditions on timers, presence and policy that determine the result of a timeout.
+
+The "turn end" is when the turn timer, plus the time bank if it runs, expires. Policy clauses and
+numbered assumptions are listed in `policies/adda52.md`.
+"""
 
 from __future__ import annotations
 
 from collections.abc import Iterable
 
 from statecharts.base.digests import digest64
-from statecharts.chart import BUFFER
+from statecharts.base.states import BETTING_STATES, TURN_TIME_STATES, State, Trigger
 from statecharts.model.grace import is_used_up, protection_left, qualifies_for_grace
 from statecharts.model.presence import (
     PresenceSnapshot,
@@ -14,171 +18,428 @@ from statecharts.model.presence import (
     last_disconnected_session,
 )
 from statecharts.model.seat import Turn
-from statecharts.model.step import OutageDetected, Step, TimerFired
+from statecharts.model.step import Step
+from statecharts.model.transitions import Condition
+from statecharts.policies.policy import Policy
 
 
-def deadline(step: Step) -> str:
-    """Return whether the timer that fired is still the current one."""
-    assert isinstance(step.event, TimerFired)  # noqa: S101 - asked in cells of that trigger alone
-    return "due" if step.turn.next_deadline == step.event.due else "moved"
+class Grace(Condition):
+    """Whether a disconnected player gets a grace period, or why not (clauses I.i and I.ii)."""
+
+    ELIGIBLE = "eligible for grace"
+    CAN_CHECK = "can check"
+    NOTHING_IN_POT = "facing a bet, nothing in the pot"
+    USED_UP = "grace used up"
+    CHECK_FORBIDDEN = "nothing to call, no grace"
+    DISCONNECTED_BEFORE_TURN = "facing a bet, disconnected before the turn"
+    NOT_OFFERED = "facing a bet, no grace offered"
+
+    @classmethod
+    def evaluate(cls, step: Step) -> Grace:
+        turn = step.turn
+        if qualifies_for_grace(turn) and not _forfeits_grace(step):
+            used_up = is_used_up(turn, step.account, step.at, step.sessions())
+            return cls.USED_UP if used_up else cls.ELIGIBLE
+        if not turn.bet:
+            return cls.CHECK_FORBIDDEN if turn.policy.free_check == "never" else cls.CAN_CHECK
+        if not turn.policy.grace:
+            return cls.NOT_OFFERED
+        return cls.DISCONNECTED_BEFORE_TURN if qualifies_for_grace(turn) else cls.NOTHING_IN_POT
+
+    def is_enabled(self, policy: Policy, _state: State) -> bool:
+        is_offered = bool(policy.grace)
+        can_run_out = (
+            policy.budget is not None
+            or policy.grace_uses_per_hand is not None
+            or policy.grace_starts_at != "turn_end"
+        )
+        can_be_forfeited = policy.disconnected_before_turn != "same"
+        can_be_denied = can_be_forfeited or not _every_turn_qualifies(policy)
+        return {
+            Grace.ELIGIBLE: is_offered,
+            Grace.CAN_CHECK: can_be_denied and policy.free_check != "never",
+            Grace.NOTHING_IN_POT: is_offered and policy.grace_eligibility != "nothing",
+            Grace.USED_UP: is_offered and can_run_out,
+            Grace.CHECK_FORBIDDEN: can_be_denied and policy.free_check == "never",
+            Grace.DISCONNECTED_BEFORE_TURN: is_offered and can_be_forfeited,
+            Grace.NOT_OFFERED: not is_offered,
+        }[self]
 
 
-def clock(step: Step) -> str:
-    """Return whether the turn timer is running or paused."""
-    return "runs" if step.turn.paused_at is None else "stands"
+class Player(Condition):
+    """Whether the acting player is connected now."""
+
+    CONNECTED = "connected"
+    DISCONNECTED = "disconnected"
+
+    @classmethod
+    def evaluate(cls, step: Step) -> Player:
+        return cls.CONNECTED if step.is_connected() else cls.DISCONNECTED
 
 
-def interrupted(step: Step) -> str:
-    """Return whether the current deadline falls within the outage."""
-    assert isinstance(step.event, OutageDetected)  # noqa: S101 - asked in cells of that trigger alone
-    start, end = step.event.outage
-    running = step.turn.next_deadline
-    return "deadline" if running is not None and start <= running < end else "none"
-
-
-def player(step: Step) -> str:
-    """Return whether the acting player is connected now."""
-    return "connected" if step.is_connected() else "away"
-
-
-def turn_end(step: Step) -> str:
-    """Return whether the player was connected at the end of the turn, by event time.
+class AtTurnEnd(Condition):
+    """Whether the player was connected at the turn end, by event time (assumption 1).
 
     If an outage postponed the end, they must have been connected at both the original and the
     new end. The result is final once the buffer has expired.
     """
-    connected = _connected_in(step.turn, step.turn.end_snapshots)
-    return "connected" if connected and all(connected) else "away"
+
+    CONNECTED = "connected at turn end"
+    DISCONNECTED = "disconnected at turn end"
+
+    @classmethod
+    def evaluate(cls, step: Step) -> AtTurnEnd:
+        connected = _connected_in(step.turn, step.turn.end_snapshots)
+        return cls.CONNECTED if connected and all(connected) else cls.DISCONNECTED
+
+    def can_occur(self, state: State, trigger: Trigger) -> bool:
+        # In the states after the buffer, only a delayed connect event can change the result.
+        return (
+            self is AtTurnEnd.DISCONNECTED
+            or state is State.BUFFER
+            or trigger is Trigger.PLAYER_CONNECTED
+        )
+
+    def is_enabled(self, policy: Policy, _state: State) -> bool:
+        return self is AtTurnEnd.DISCONNECTED or bool(policy.grace)
 
 
-def own_end(step: Step) -> str:
-    """Return whether the player qualified for grace before an outage postponed the turn end."""
-    turn = step.turn
-    if qualifies_for_grace(turn) and not all(_connected_in(turn, turn.end_snapshots)):
-        return "away"
-    return "there"
+class Kind(Condition):
+    """The kind of turn. Discards have their own state and are not tested here."""
+
+    BETTING = "betting turn"
+    BRING_IN = "bring-in"
+    DRAW = "draw"
+
+    @classmethod
+    def evaluate(cls, step: Step) -> Kind:
+        if step.turn.kind == "betting":
+            return cls.BETTING
+        return cls.BRING_IN if step.turn.kind == "bring_in" else cls.DRAW
+
+    def is_enabled(self, policy: Policy, _state: State) -> bool:
+        return {
+            Kind.BETTING: True,
+            Kind.BRING_IN: policy.covers_bring_ins,
+            Kind.DRAW: policy.covers_draws,
+        }[self]
 
 
-def silence(step: Step) -> str:
-    """Return whether a timeout is decided here or, for a connected player, by the engine."""
-    if step.turn.policy.on_connected_timeout != "engine":
-        return "decided"
-    connected = turn_end(step) == "connected" if step.state is BUFFER else step.is_connected()
-    return "left" if connected else "decided"
+class Bet(Condition):
+    """Whether the player faces a bet."""
+
+    FACING = "facing a bet"
+    NONE = "can check"
+
+    @classmethod
+    def evaluate(cls, step: Step) -> Bet:
+        return cls.FACING if step.turn.bet else cls.NONE
+
+    def is_enabled(self, policy: Policy, state: State) -> bool:
+        return self is Bet.FACING or state in TURN_TIME_STATES or _can_delay_check(policy, state)
 
 
-def kind(step: Step) -> str:
-    """Return the kind of turn."""
-    return step.turn.kind
+class FreeCheck(Condition):
+    """Whether the policy checks for a disconnected player whose grace time has run out."""
+
+    UNAVAILABLE = "facing a bet"
+    ALLOWED = "can check"
+    FORBIDDEN = "nothing to call, check not allowed"
+
+    @classmethod
+    def evaluate(cls, step: Step) -> FreeCheck:
+        if step.turn.bet:
+            return cls.UNAVAILABLE
+        return cls.FORBIDDEN if step.turn.policy.free_check == "never" else cls.ALLOWED
+
+    def is_enabled(self, policy: Policy, state: State) -> bool:
+        return {
+            FreeCheck.UNAVAILABLE: True,
+            FreeCheck.ALLOWED: policy.free_check != "never" and _can_delay_check(policy, state),
+            FreeCheck.FORBIDDEN: policy.free_check == "never",
+        }[self]
 
 
-def price(step: Step) -> str:
-    """Return whether the player faces a bet."""
-    return "bet" if step.turn.bet else "free"
+class Card(Condition):
+    """Whether a card has been chosen for the open discard."""
+
+    CHOSEN = "card chosen"
+    NONE = "no card chosen"
+
+    @classmethod
+    def evaluate(cls, step: Step) -> Card:
+        choice = step.turn.choice
+        return cls.CHOSEN if choice and choice.card is not None else cls.NONE
 
 
-def check(step: Step) -> str:
-    """Return whether a check is available and the policy takes it for a disconnected player."""
-    turn = step.turn
-    if turn.bet:
-        return "bet"
-    return "refused" if turn.policy.free_check == "never" else "taken"
+class TimeBank(Condition):
+    """Whether the time bank starts now, or would have without an outage (assumption 3)."""
+
+    AVAILABLE = "time bank available"
+    NONE = "no time bank"
+
+    @classmethod
+    def evaluate(cls, step: Step) -> TimeBank:
+        turn = step.turn
+        if step.state is not State.ACTING or not turn.bank:
+            return cls.NONE
+        snapshots, rule = turn.end_snapshots, turn.policy.time_bank_while_disconnected
+        at_original_end = [snapshot for snapshot in snapshots if snapshot.at == snapshots[0].at]
+        starts = (
+            step.is_connected()
+            or any(_connected_in(turn, at_original_end))
+            or rule == "always"
+            or (rule == "with_money_in_pot" and turn.contributed > 0)
+            or (rule == "if_grace_eligible" and qualifies_for_grace(turn))
+        )
+        return cls.AVAILABLE if starts else cls.NONE
+
+    def can_occur(self, state: State, _trigger: Trigger) -> bool:
+        return self is TimeBank.NONE or state is State.ACTING
 
 
-def bank(step: Step) -> str:
-    """Return whether the time bank starts now, or would have without an outage (reading 3)."""
-    turn = step.turn
-    if not turn.bank:
-        return "none"
-    while_away = turn.policy.time_bank_while_disconnected
-    if step.is_connected() or while_away == "always":
-        return "runs"
-    began = [snapshot for snapshot in turn.end_snapshots if snapshot.at == turn.end_snapshots[0].at]
-    if any(_connected_in(turn, began)):
-        return "runs"
-    has_money = while_away == "with_money_in_pot" and bool(turn.contributed)
-    follows = while_away == "if_grace_eligible" and qualifies_for_grace(turn)
-    return "runs" if has_money or follows else "none"
+class Buffer(Condition):
+    """Whether the policy has a buffer between the turn end and the grace period (clause T7)."""
+
+    APPLIES = "policy has a buffer"
+    SKIPPED = "policy has no buffer"
+
+    @classmethod
+    def evaluate(cls, step: Step) -> Buffer:
+        return cls.APPLIES if step.turn.policy.buffer else cls.SKIPPED
+
+    def is_enabled(self, policy: Policy, _state: State) -> bool:
+        return (self is Buffer.APPLIES) == bool(policy.buffer)
 
 
-def buffer(step: Step) -> str:
-    """Return whether the buffer applies (T7), even to a connected player (reading 1)."""
-    turn = step.turn
-    if not turn.policy.buffer or not qualifies_for_grace(turn):
-        return "skips"
-    everyone = turn.policy.buffer_for == "everyone" or turn.end_snapshots
-    return "passes" if everyone or not step.is_connected() else "skips"
+class ConnectedBuffer(Condition):
+    """Whether to wait for a delayed disconnect event before timing a player out (assumption 1)."""
+
+    APPLIES = "buffer applies"
+    SKIPPED = "buffer does not apply"
+
+    @classmethod
+    def evaluate(cls, step: Step) -> ConnectedBuffer:
+        turn = step.turn
+        if not turn.policy.buffer or not qualifies_for_grace(turn):
+            return cls.SKIPPED
+        after_outage = bool(turn.end_snapshots)
+        return cls.APPLIES if turn.policy.buffer_for == "everyone" or after_outage else cls.SKIPPED
+
+    def is_enabled(self, policy: Policy, _state: State) -> bool:
+        if not policy.buffer:
+            return self is ConnectedBuffer.SKIPPED
+        always_applies = policy.buffer_for == "everyone" and _every_turn_qualifies(policy)
+        return self is ConnectedBuffer.APPLIES or not always_applies
 
 
-def grace(step: Step) -> str:
-    """Return whether a disconnected player gets a grace period, or why not."""
-    turn = step.turn
-    if qualifies_for_grace(turn) and not _was_away_before(step):
-        used_up = is_used_up(turn, step.account, step.at, step.sessions())
-        return "used_up" if used_up else "his"
-    if not turn.bet:
-        return "no_check" if turn.policy.free_check == "never" else "check"
-    if not turn.policy.grace:
-        return "none"
-    return "away_before" if qualifies_for_grace(turn) else "nothing"
+class ConnectedTimeout(Condition):
+    """What the policy does when a connected player times out in a betting turn."""
+
+    DECIDE = "service handles timeouts"
+    LEAVE_TO_ENGINE = "engine handles timeouts"
+
+    @classmethod
+    def evaluate(cls, step: Step) -> ConnectedTimeout:
+        return cls.LEAVE_TO_ENGINE if _leaves_to_engine(step.turn.policy) else cls.DECIDE
+
+    def is_enabled(self, policy: Policy, _state: State) -> bool:
+        return (self is ConnectedTimeout.LEAVE_TO_ENGINE) == _leaves_to_engine(policy)
 
 
-def uses(step: Step) -> str:
-    """Return whether the player may disconnect again within this grace period."""
-    limit = step.turn.policy.grace_uses_per_turn
-    return "left" if limit is None or step.turn.grace_uses < limit else "none"
+class Decider(Condition):
+    """Whether this service or the game engine handles a timed-out discard, bring-in or draw."""
+
+    SERVICE = "service decides"
+    ENGINE = "connected, engine decides"
+
+    @classmethod
+    def evaluate(cls, step: Step) -> Decider:
+        if _leaves_to_engine(step.turn.policy) and step.is_connected():
+            return cls.ENGINE
+        return cls.SERVICE
+
+    def is_enabled(self, policy: Policy, _state: State) -> bool:
+        return self is Decider.SERVICE or _leaves_to_engine(policy)
 
 
-def protection(step: Step) -> str:
-    """Return whether all-in protection applies. It needs a bet and money in the pot."""
-    turn = step.turn
-    rule = turn.policy.all_in_protection
-    if rule is None or not turn.bet or not turn.contributed:
-        return "none"
-    loss = last_disconnected_session(step.sessions(), digest64(turn.player_id))
-    if loss is not None and loss.reason in rule.not_for_reasons:
-        return "none"
-    return "left" if protection_left(step.account, turn) else "none"
+class GraceUses(Condition):
+    """Whether the player may disconnect again within this grace period."""
+
+    REMAINING = "within disconnect limit"
+    EXHAUSTED = "disconnect limit reached"
+
+    @classmethod
+    def evaluate(cls, step: Step) -> GraceUses:
+        limit = step.turn.policy.grace_uses_per_turn
+        return cls.REMAINING if limit is None or step.turn.grace_uses < limit else cls.EXHAUSTED
+
+    def is_enabled(self, policy: Policy, _state: State) -> bool:
+        return self is GraceUses.REMAINING or policy.grace_uses_per_turn is not None
 
 
-def storm(step: Step) -> str:
-    """Return whether a storm postpones the decision, which happens at most once per turn."""
-    return "none" if step.turn.is_held or step.storm_hold_end() is None else "holds"
+class Protection(Condition):
+    """Whether all-in protection applies. The player must face a bet with money in the pot."""
+
+    AVAILABLE = "all-in protection available"
+    NONE = "no all-in protection"
+
+    @classmethod
+    def evaluate(cls, step: Step) -> Protection:
+        turn = step.turn
+        rule = turn.policy.all_in_protection
+        if rule is None or not turn.bet or not turn.contributed:
+            return cls.NONE
+        session = last_disconnected_session(step.sessions(), digest64(turn.player_id))
+        if session is not None and session.reason in rule.not_for_reasons:
+            return cls.NONE
+        return cls.AVAILABLE if protection_left(step.account, turn) else cls.NONE
+
+    def is_enabled(self, policy: Policy, _state: State) -> bool:
+        return self is Protection.NONE or policy.all_in_protection is not None
 
 
-def away_answer(step: Step) -> str:
-    """Return the automatic action for a player who is marked away."""
-    turn = step.turn
-    if turn.kind != "betting":
-        return turn.kind
-    return "check" if not turn.bet and turn.policy.away_status == "check_else_fold" else "fold"
+class StormHold(Condition):
+    """Whether a mass disconnect postpones the decision, which happens at most once per turn."""
+
+    ACTIVE = "storm hold"
+    NONE = "no storm hold"
+
+    @classmethod
+    def evaluate(cls, step: Step) -> StormHold:
+        return cls.NONE if step.turn.is_held or step.storm_hold_end() is None else cls.ACTIVE
+
+    def is_enabled(self, policy: Policy, _state: State) -> bool:
+        return self is StormHold.NONE or policy.storm.hold_seconds > 0
 
 
-def card(step: Step) -> str:
-    """Return whether a card has been chosen for the open discard."""
-    choice = step.turn.choice
-    return "chosen" if choice and choice.card is not None else "none"
+class AwayAction(Condition):
+    """The automatic action for a player who is marked away."""
+
+    CHECK = "check allowed"
+    FOLD = "check not allowed"
+    POST = "bring-in"
+    STAND_PAT = "draw"
+    DISCARD = "discard"
+
+    @classmethod
+    def evaluate(cls, step: Step) -> AwayAction:
+        turn = step.turn
+        if turn.kind != "betting":
+            return {"bring_in": cls.POST, "draw": cls.STAND_PAT, "discard": cls.DISCARD}[turn.kind]
+        may_check = not turn.bet and turn.policy.away_status == "check_else_fold"
+        return cls.CHECK if may_check else cls.FOLD
+
+    def can_occur(self, state: State, _trigger: Trigger) -> bool:
+        if self is AwayAction.DISCARD:
+            return state is State.DISCARDING
+        if self in (AwayAction.POST, AwayAction.STAND_PAT):
+            return state in TURN_TIME_STATES
+        return state in BETTING_STATES
+
+    def is_enabled(self, policy: Policy, state: State) -> bool:
+        if policy.away_status == "not_offered":
+            return False
+        return {
+            AwayAction.CHECK: policy.away_status != "fold" and Bet.NONE.is_enabled(policy, state),
+            AwayAction.FOLD: True,
+            AwayAction.POST: policy.covers_bring_ins,
+            AwayAction.STAND_PAT: policy.covers_draws,
+            AwayAction.DISCARD: True,
+        }[self]
 
 
-def _connected_in(turn: Turn, at_end: Iterable[PresenceSnapshot]) -> list[bool]:
+class Timer(Condition):
+    """Whether the timer that fired is still the current one."""
+
+    DUE = "timer due"
+    STALE = "timer stale"
+
+    @classmethod
+    def evaluate(cls, step: Step) -> Timer:
+        return cls.DUE if step.turn.next_deadline == step.timer.due else cls.STALE
+
+
+class Clock(Condition):
+    """Whether the turn's timers are running or paused."""
+
+    RUNNING = "timer running"
+    PAUSED = "timer paused"
+
+    @classmethod
+    def evaluate(cls, step: Step) -> Clock:
+        return cls.RUNNING if step.turn.paused_at is None else cls.PAUSED
+
+
+class OutageOverlap(Condition):
+    """Whether the current deadline falls within the outage."""
+
+    INSIDE = "deadline within outage"
+    OUTSIDE = "deadline outside outage"
+
+    @classmethod
+    def evaluate(cls, step: Step) -> OutageOverlap:
+        start, end = step.outage
+        deadline = step.turn.next_deadline
+        return cls.INSIDE if deadline is not None and start <= deadline < end else cls.OUTSIDE
+
+
+class OutageGrace(Condition):
+    """Whether a grace period would have started if an outage had not postponed the turn end."""
+
+    OWED = "grace owed after outage"
+    NONE = "no grace owed"
+
+    @classmethod
+    def evaluate(cls, step: Step) -> OutageGrace:
+        turn = step.turn
+        if qualifies_for_grace(turn) and not all(_connected_in(turn, turn.end_snapshots)):
+            return cls.OWED
+        return cls.NONE
+
+    def is_enabled(self, policy: Policy, _state: State) -> bool:
+        return self is OutageGrace.NONE or bool(policy.grace)
+
+
+def _leaves_to_engine(policy: Policy) -> bool:
+    return policy.on_connected_timeout == "engine"
+
+
+def _every_turn_qualifies(policy: Policy) -> bool:
+    """Return whether the grace period requires neither a bet to call nor money in the pot."""
+    return (
+        bool(policy.grace)
+        and policy.grace_eligibility == "nothing"
+        and policy.free_check != "at_turn_end"
+    )
+
+
+def _can_delay_check(policy: Policy, state: State) -> bool:
+    """Return whether a player with nothing to call can get a grace period or be in a storm hold."""
+    if policy.storm.hold_seconds and state in (State.DISCONNECTION_GRACE, State.RETURNED):
+        return True
+    return policy.free_check != "at_turn_end"
+
+
+def _connected_in(turn: Turn, snapshots: Iterable[PresenceSnapshot]) -> list[bool]:
     """Return whether the player was connected in each snapshot."""
-    player_digest = digest64(turn.player_id)
+    player = digest64(turn.player_id)
     return [
-        is_connected(snapshot.sessions, player_digest, turn.engine_connected) for snapshot in at_end
+        is_connected(snapshot.sessions, player, turn.engine_connected) for snapshot in snapshots
     ]
 
 
-def _was_away_before(step: Step) -> bool:
-    """Return whether disconnecting before the turn forfeits the grace period (reading 8)."""
+def _forfeits_grace(step: Step) -> bool:
+    """Return whether disconnecting before the turn forfeits the grace period (assumption 8)."""
     turn = step.turn
     if turn.policy.disconnected_before_turn == "same":
         return False
-    player_digest, sessions = digest64(turn.player_id), step.seat.sessions
-    loss = last_disconnected_session(sessions, player_digest)
-    if loss is not None and loss.since > turn.started:
+    player, sessions = digest64(turn.player_id), step.seat.sessions
+    last_session = last_disconnected_session(sessions, player)
+    if last_session is not None and last_session.since > turn.started:
         return False
     return not any(
-        session.player == player_digest
+        session.player == player
         and session.status is SessionStatus.LIVE
         and session.since > turn.started
         for session in sessions

@@ -1,1 +1,1 @@
-"""The state of a seat and its table."""
+"""Seat and poker table state, and the types that make up the transition table."""

@@ -1,4 +1,4 @@
-"""What is counted of a player over his turns at a table: budgets, uses, protection, decisions."""
+"""Per-player usage at a table: grace time, all-in protection and automatic decisions."""
 
 from __future__ import annotations
 
@@ -9,52 +9,51 @@ from statecharts.policies.fields import Budget
 
 MAX_ACCOUNTS = 64
 MAX_PROTECTION_USES = 64
-"""Later uses than are allowed need not be kept; of fewer allowed, the latest are."""
+"""How many of a player's most recent uses of all-in protection are stored."""
 
 
 class Account(NamedTuple):
-    """One player's account at a table.  `player` and hands are digests, times microseconds."""
+    """One player's usage counters at a table. Ids are digests and times are in microseconds."""
 
     player: int
     spent: int = 0
-    """Of the budget that is not for one hand alone."""
+    """Grace time used from a per-session or per-table budget."""
     per_session: bool = False
-    """It is for as long as he keeps his seat."""
+    """Whether `spent` resets when the player leaves the seat."""
     hands: int = 0
-    """Hands that have ended since it was spent from, or last refilled."""
+    """Completed hands that count towards refilling the budget."""
     charged_until: int = 0
-    """Until when the time away has been charged."""
+    """The end of the last charged period, so that no time is charged twice."""
     hand: int = 0
-    """Whose `hand_spent` and `hand_uses` are counted."""
+    """The hand that `hand_spent` and `hand_uses` refer to."""
     hand_spent: int = 0
+    """Grace time used from a per-hand budget."""
     hand_uses: int = 0
+    """The number of grace periods granted in the hand."""
     protection_uses: tuple[int, ...] = ()
     """When all-in protection was used."""
     decisions: int = 0
-    """Made while he was away, since he last acted himself."""
+    """Decisions made while the player was disconnected or marked away, since they last acted."""
     decided_hands: int = 0
+    """The number of hands in which those decisions were made."""
     last_decided_hand: int = 0
     advised: tuple[int, ...] = ()
-    """Which of the policy's advices have been given since then."""
+    """Indexes of the policy's `advice` rules that have fired since the player last acted."""
     hands_from: int = 0
-    """Hands count if they have ended after this: the start of the turn in which it was spent from
-    when it was full."""
+    """The start of the turn that first drew on a full budget. Earlier hands earn no refill."""
 
     def for_hand(self, hand: int) -> Account:
-        """Return the account with what is counted for a hand: nothing yet, if it is a new one."""
+        """Return the account, with its per-hand counters reset if the hand has changed."""
         return self if self.hand == hand else self._replace(hand=hand, hand_spent=0, hand_uses=0)
 
     def remaining(self, budget: Budget, hand: int) -> int:
-        """Return what is left of the budget in a hand, in microseconds."""
+        """Return the grace budget available in a hand, in microseconds."""
         if budget.per == "hand":
             return max(0, budget.capacity - self.for_hand(hand).hand_spent)
         return budget.remaining(self.spent, self.hands)
 
     def charge(self, budget: Budget, hand: int, turn_start: int, start: int, end: int) -> Account:
-        """Return the account with the time from `start` to `end` taken from the budget.
-
-        `turn` is when the turn began that takes it.
-        """
+        """Return the account with the period from `start` to `end` deducted from its budget."""
         cost = min(max(0, end - start), self.remaining(budget, hand))
         charged = self.for_hand(hand)._replace(charged_until=max(self.charged_until, end))
         if budget.per == "hand":
@@ -72,55 +71,60 @@ Accounts = tuple[Account, ...]
 
 
 def find(accounts: Accounts, player: int) -> Account:
-    """Return a player's account; a new one if he has none."""
-    return next((one for one in accounts if one.player == player), Account(player))
+    """Return a player's account, or an empty one if they have none."""
+    return next((account for account in accounts if account.player == player), Account(player))
 
 
 def store(accounts: Accounts, account: Account) -> Accounts:
-    """Return the accounts with one changed; the longest unchanged goes if there are too many."""
-    others = tuple(one for one in accounts if one.player != account.player)
+    """Add or replace an account, evicting the least recently updated if there are too many."""
+    others = tuple(account for account in accounts if account.player != account.player)
     if account == Account(account.player):
         return others
     return (*others, account)[-MAX_ACCOUNTS:]
 
 
-def count_hand(accounts: Accounts, players: Collection[int] | None, ended: int) -> Accounts:
-    """Return the accounts after a hand of these players; None: whose it was is not known.
+def count_hand(accounts: Accounts, players: Collection[int] | None, ended_at: int) -> Accounts:
+    """Count a completed hand towards the budget refills of its players.
 
-    `ended` is its reference: what was spent after it does not come back by it.
+    Args:
+        accounts: The table's accounts.
+        players: The players who were dealt in, or None to count the hand for everyone.
+        ended_at: The effective time at which the hand ended.
     """
     return tuple(
-        one._replace(hands=one.hands + 1)
-        if ended > one.hands_from and (players is None or one.player in players)
-        else one
-        for one in accounts
+        account._replace(hands=account.hands + 1)
+        if ended_at > account.hands_from and (players is None or account.player in players)
+        else account
+        for account in accounts
     )
 
 
 def reset_protection(accounts: Accounts, player: int | None, at: int) -> Accounts:
-    """Return the accounts without the uses of all-in protection until `at`; None: of everybody."""
-    return _each(
+    """Clear uses of all-in protection before `at` for one player, or for all if None."""
+    return _update(
         accounts,
         player,
-        lambda one: one._replace(
-            protection_uses=tuple(use for use in one.protection_uses if use >= at)
+        lambda account: account._replace(
+            protection_uses=tuple(use for use in account.protection_uses if use >= at)
         ),
     )
 
 
 def end_session(accounts: Accounts, player: int) -> Accounts:
-    """Return the accounts after a player has left his seat."""
-    return _each(accounts, player, _after_session)
+    """Reset the per-session counters of a player who has left their seat."""
+    return _update(accounts, player, _reset_session)
 
 
-def _after_session(one: Account) -> Account:
-    left = one._replace(decisions=0, decided_hands=0, last_decided_hand=0, advised=())
-    return left._replace(spent=0, hands=0, per_session=False) if one.per_session else left
+def _reset_session(account: Account) -> Account:
+    cleared = account._replace(decisions=0, decided_hands=0, last_decided_hand=0, advised=())
+    return cleared._replace(spent=0, hands=0, per_session=False) if account.per_session else cleared
 
 
-def _each(accounts: Accounts, player: int | None, change: Callable[[Account], Account]) -> Accounts:
-    changed = accounts
-    for one in accounts:
-        if player in (None, one.player):
-            changed = store(changed, change(one))
-    return changed
+def _update(
+    accounts: Accounts, player: int | None, update: Callable[[Account], Account]
+) -> Accounts:
+    updated = accounts
+    for account in accounts:
+        if player in (None, account.player):
+            updated = store(updated, update(account))
+    return updated

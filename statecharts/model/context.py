@@ -23,16 +23,17 @@ class Storm(NamedTuple):
     """The affected gateway's digest, or `ANY_GATEWAY`."""
     started_at: int
     held_until: int
+    """Decisions for the disconnected players are postponed until this time."""
     ends_at: int
     """No new storm starts for this policy and gateway until this time has passed."""
 
     @classmethod
-    def begin(cls, policy: Policy, gateway: int, began: int) -> Storm:
-        """Return the storm that begins now."""
+    def begin(cls, policy: Policy, gateway: int, started_at: int) -> Storm:
+        """Create a storm with the durations that the policy specifies."""
         rule = policy.storm
-        held_until = began + from_seconds(rule.hold_seconds)
-        over = max(held_until, began + from_seconds(rule.within_seconds))
-        return cls(policy.digest, gateway, began, held_until, over)
+        held_until = started_at + from_seconds(rule.hold_seconds)
+        ends_at = max(held_until, started_at + from_seconds(rule.within_seconds))
+        return cls(policy.digest, gateway, started_at, held_until, ends_at)
 
     def is_active(self, policy: str, gateway: int, at: int) -> bool:
         """Return whether this storm is active for a policy and gateway."""
@@ -40,7 +41,7 @@ class Storm(NamedTuple):
 
 
 class Outage(NamedTuple):
-    """An outage in which no events could be received. `end` includes the recovery time."""
+    """A period in which no events could be received. `end` includes the recovery time."""
 
     start: int
     end: int
@@ -57,9 +58,9 @@ class ShardContext(NamedTuple):
 
 def skip_outages(instant: int, outages: tuple[Outage, ...]) -> int:
     """Move an instant to the end of any outage that contains it."""
-    for interruption in outages:
-        if interruption.start <= instant <= interruption.end:
-            instant = interruption.end
+    for outage in outages:
+        if outage.start <= instant <= outage.end:
+            instant = outage.end
     return instant
 
 

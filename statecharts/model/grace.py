@@ -1,7 +1,4 @@
-"""How long a grace lasts: the policy's ladder, what is left of the budget, and when it counts from.
-
-Instants and times in microseconds.
-"""
+"""Grace period eligibility and duration. Times and durations are in microseconds."""
 
 from __future__ import annotations
 
@@ -13,7 +10,7 @@ from statecharts.model.seat import Turn
 
 
 def qualifies_for_grace(turn: Turn) -> bool:
-    """Say whether there is a grace if he is away at the turn end (I.ii.B)."""
+    """Return whether the bet and pot entitle a disconnected player to grace (clause I.ii.B)."""
     policy = turn.policy
     return (
         turn.kind == "betting"
@@ -24,28 +21,30 @@ def qualifies_for_grace(turn: Turn) -> bool:
 
 
 def duration(turn: Turn, account: Account) -> int:
-    """Return the grace of a turn, counted from where the policy says."""
+    """Return the length of the grace period, after applying the budget and the per-hand limit."""
     policy = turn.policy
-    ladder = policy.grace_period(turn.pot, turn.big_blind, turn.turn_time)
+    period = policy.grace_period(turn.pot, turn.big_blind, turn.turn_time)
     if _hand_limit_reached(turn, account):
         return 0
     if policy.budget is None:
-        return ladder
-    return min(ladder, account.remaining(policy.budget, digest64(turn.hand_id)))
+        return period
+    return min(period, account.remaining(policy.budget, digest64(turn.hand_id)))
 
 
-def budget_left(known: Accounts, turn: Turn) -> int | None:
-    """Return what is left of the budget of the player on turn; None where there is none."""
+def budget_left(table_accounts: Accounts, turn: Turn) -> int | None:
+    """Return the acting player's remaining grace budget, or None if the policy has no budget."""
     budget = turn.policy.budget
     if budget is None:
         return None
-    return accounts.find(known, digest64(turn.player_id)).remaining(budget, digest64(turn.hand_id))
+    return accounts.find(table_accounts, digest64(turn.player_id)).remaining(
+        budget, digest64(turn.hand_id)
+    )
 
 
 def protection_left(account: Account, turn: Turn) -> int | None:
-    """Return how often all-in protection is left; None where there is none.
+    """Return the remaining uses of all-in protection, or None if the policy does not offer it.
 
-    Where the engine has told it with the turn, that counts, less the use that this turn made.
+    A count that the engine sent in `turn.started` takes precedence over the player's account.
     """
     protection = turn.policy.all_in_protection
     if protection is None:
@@ -56,33 +55,36 @@ def protection_left(account: Account, turn: Turn) -> int | None:
 
 
 def disconnected_at(turn: Turn, sessions: Sessions) -> int:
-    """Return when one who is away, with these sessions, has lost his connection."""
-    loss = last_disconnected_session(sessions, digest64(turn.player_id))
-    return turn.started if loss is None else loss.since
+    """Return when the player disconnected, or the start of the turn if that is unknown."""
+    session = last_disconnected_session(sessions, digest64(turn.player_id))
+    return turn.started if session is None else session.since
 
 
 def end_after_disconnect(disconnect_time: int, turn: Turn, account: Account) -> int:
-    """Return when a grace ends that counts from a loss; what was charged before is not, again."""
+    """Return the end of a grace period that starts at the disconnect.
+
+    Time already charged to the budget in an earlier turn is not charged again.
+    """
     policy = turn.policy
     if _hand_limit_reached(turn, account):
         return disconnect_time
-    length = policy.grace_period(turn.pot, turn.big_blind, turn.turn_time)
-    end = shift_by_pauses(turn, disconnect_time) + length
+    period = policy.grace_period(turn.pot, turn.big_blind, turn.turn_time)
+    end = shift_by_pauses(turn, disconnect_time) + period
     if policy.budget is None:
         return end
-    left = account.remaining(policy.budget, digest64(turn.hand_id))
-    return min(end, shift_by_pauses(turn, max(disconnect_time, account.charged_until)) + left)
+    remaining = account.remaining(policy.budget, digest64(turn.hand_id))
+    return min(end, shift_by_pauses(turn, max(disconnect_time, account.charged_until)) + remaining)
 
 
 def shift_by_pauses(turn: Turn, since: int) -> int:
-    """Return an instant, later by what the turn's clock has stood still since then."""
+    """Return `since` plus the time that the table has spent paused after it."""
     if turn.paused_at is not None:
         since = min(since, turn.paused_at)
     return since + sum(max(0, end - max(start, since)) for start, end in turn.pauses)
 
 
 def is_used_up(turn: Turn, account: Account, turn_end: int, sessions: Sessions) -> bool:
-    """Say whether nothing of the grace is left at the turn end."""
+    """Return whether the player has no grace time left at the end of the turn."""
     policy = turn.policy
     if _hand_limit_reached(turn, account):
         return True
@@ -94,6 +96,6 @@ def is_used_up(turn: Turn, account: Account, turn_end: int, sessions: Sessions) 
 
 
 def _hand_limit_reached(turn: Turn, account: Account) -> bool:
-    """Say whether as many turns of the hand as may have a grace have had one."""
-    most = turn.policy.grace_uses_per_hand
-    return most is not None and account.for_hand(digest64(turn.hand_id)).hand_uses >= most
+    """Return whether the player has had all the grace periods allowed in this hand."""
+    limit = turn.policy.grace_uses_per_hand
+    return limit is not None and account.for_hand(digest64(turn.hand_id)).hand_uses >= limit

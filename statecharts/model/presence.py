@@ -1,11 +1,11 @@
-"""Who is connected: the sessions that a seat has heard of.
+"""Track players' connections from events that may be duplicated or arrive out of order.
 
-A seat keeps, per player, each session with the stamp of the last word on it.  Within one session an
-older word never overrides a newer one, and at equal stamps `connected` wins.  Stamps of different
-sessions are never compared with each other: they are of different clocks.
+A session is one connection between a player and a gateway. A player is connected while any of
+their sessions is live.
 
-Lost is a player with the first word of a loss since he was last connected: what is told after that
-of a session which is dead already, or of one that nobody has heard of, is no other loss.
+Within a session the event with the latest timestamp wins, and a connect wins a tie. Different
+sessions may use different clocks, so they are compared by effective time (the timestamp, capped
+at the arrival time). Ids are stored as digests, and times are microseconds since the Unix epoch.
 """
 
 from __future__ import annotations
@@ -16,79 +16,86 @@ from typing import NamedTuple
 
 MAX_SESSIONS = 16
 MAX_DISCONNECTS = 8
-"""Of a session, since it was last connected: the first one, and the latest."""
+"""How many disconnects a session stores: the first, and the most recent ones."""
 
 
 class SessionStatus(IntEnum):
-    """What is known of a session."""
+    """Whether a session is connected, or why it is not."""
 
     LIVE = 1
-    DEAD = 2  # its own last word, or a reset of its gateway
-    KILLED = 3  # another session was `sole`: only a newer word of its own can revive it
-    GONE = 4  # forgotten with its player's departure: counts as unknown until a newer word
+    DEAD = 2  # disconnected, or its gateway was reset
+    KILLED = 3  # replaced by a connection that declared itself the only one (`sole`)
+    GONE = 4  # the player left the seat; kept only to detect outdated events
 
 
 class Disconnect(NamedTuple):
-    """A word by which a session is dead: `stamp` is its `time`, `at` its reference."""
+    """A disconnect event or gateway reset that ended a session."""
 
     timestamp: int
     at: int
+    """The effective time."""
     reason: str | None = None
-    """Where the gateway has told one that we know."""
+    """The reason given by the gateway, if it is a recognized one."""
     trace: str | None = None
-    """`traceparent` of the word, where it had one."""
+    """The event's `traceparent`, if any."""
 
 
 class Session(NamedTuple):
-    """One session.  Ids are digests; `stamp` is the `time` of the last word on it."""
+    """One connection between a player and the gateway identified by `source`."""
 
     id: int
     player: int
     source: int
     timestamp: int
+    """The timestamp of the session's latest event."""
     status: SessionStatus
     stale_until: int | None
-    """Words that are not later than this `time` are no news: that of its latest connection, or of
-    the last word before it was forgotten; None if there was neither."""
+    """Events up to this timestamp are outdated. Set by a connect or by the player's departure."""
     connected_at: int | None
-    """Reference of the latest word that it is connected; None if none is known."""
+    """The effective time of the latest connect event, if any."""
     killed_at: int | None = None
-    """When another session was `sole`."""
+    """When a `sole` connection replaced this session."""
     disconnects: tuple[Disconnect, ...] = ()
-    """Since it was last connected, by their stamps.  The first one is its loss; the others count
-    if a word comes late that it was connected in between."""
+    """Disconnects since the latest connect, in timestamp order.
+
+    The first ended the session. The others matter if a delayed connect event falls between them.
+    """
 
     @property
     def disconnect(self) -> Disconnect | None:
-        """The word by which it was lost; None if it is live, or was ended by another before."""
+        """The disconnect that ended the session, or None if it is live or was replaced first."""
         if not self.disconnects:
             return None
-        first, killed, live = self.disconnects[0], self.killed_at, self.connected_at
-        was_killed = killed is not None and live is not None and live <= killed < first.at
+        first, killed_at, connected_at = self.disconnects[0], self.killed_at, self.connected_at
+        was_killed = (
+            killed_at is not None
+            and connected_at is not None
+            and connected_at <= killed_at < first.at
+        )
         return None if was_killed else first
 
     @property
     def since(self) -> int:
-        """Since when it is live, or dead."""
-        if (loss := self.disconnect) is not None:
-            return loss.at
+        """The effective time at which the session connected or, if it has ended, disconnected."""
+        if (disconnect := self.disconnect) is not None:
+            return disconnect.at
         since = self.connected_at if self.killed_at is None else self.killed_at
-        assert since is not None  # noqa: S101 - it has been heard of
+        assert since is not None  # noqa: S101 - every session has connected or disconnected
         return since
 
     @property
     def reason(self) -> str | None:
-        """Why it was lost, where that is known."""
+        """The reason for the disconnect, if known."""
         return None if self.disconnect is None else self.disconnect.reason
 
     @property
     def trace(self) -> str | None:
-        """`traceparent` of the word of its loss, where that had one."""
+        """The `traceparent` of the disconnect event, if any."""
         return None if self.disconnect is None else self.disconnect.trace
 
 
 class PresenceEvent(NamedTuple):
-    """One `player.connected` or `player.disconnected`."""
+    """A `player.connected` or `player.disconnected` event."""
 
     session: int
     player: int
@@ -97,12 +104,13 @@ class PresenceEvent(NamedTuple):
     effective_time: int
     connected: bool
     sole: bool = False
+    """Whether this connection replaces all the player's other sessions."""
     reason: str | None = None
     trace: str | None = None
 
 
 class SessionReset(NamedTuple):
-    """One `gateway.reset`: sessions of `source` whose last word is older are dead."""
+    """A `gateway.reset` event, which ends all earlier sessions of the gateway `source`."""
 
     source: int
     timestamp: int
@@ -113,184 +121,230 @@ Sessions = tuple[Session, ...]
 
 
 class PresenceSnapshot(NamedTuple):
-    """The sessions of a player as they were at an instant, however late the words about that."""
+    """A player's sessions at time `at`. Delayed events can still correct it."""
 
     at: int
     until: int | None
-    """Words that arrive later change nothing; None: until the buffer of the turn is over."""
+    """The latest arrival time for a correction. None means the end of the turn's buffer."""
     sessions: Sessions
 
 
 SessionResets = Mapping[int, tuple[SessionReset, ...]]
-"""The latest resets of each source."""
+"""Recent resets by gateway."""
 
 
 def apply_presence_event(
-    sessions: Sessions, word: PresenceEvent, resets: SessionResets, keep: int | None
+    sessions: Sessions, event: PresenceEvent, resets: SessionResets, acting_player: int | None
 ) -> Sessions | None:
-    """Write one word down; None if it tells nothing that is not known of its session.
+    """Apply a connect or disconnect event.
 
-    `keep` is the player whose sessions are forgotten last when there are too many.
+    Args:
+        sessions: The seat's sessions.
+        event: The event to apply.
+        resets: Recent gateway resets, which may already have ended the event's session.
+        acting_player: The player whose sessions are evicted last if there are too many.
+
+    Returns:
+        The updated sessions, or None if the event is a duplicate or outdated.
     """
-    of = (word.player, word.session)
-    known = next((session for session in sessions if (session.player, session.id) == of), None)
-    told = _after_connection(known, word) if word.connected else _after_loss(known, word)
-    if told is None:
+    key = (event.player, event.session)
+    previous = next((session for session in sessions if (session.player, session.id) == key), None)
+    updated = (
+        _apply_connect(previous, event) if event.connected else _apply_disconnect(previous, event)
+    )
+    if updated is None:
         return None
-    for reset in resets.get(word.source, ()):
-        told = _after_reset(told, reset)
-    if told == known:
+    for reset in resets.get(event.source, ()):
+        updated = _reset_session(updated, reset)
+    if updated == previous:
         return None
-    others = [session for session in sessions if session is not known]
-    if word.sole and told.status is SessionStatus.LIVE:
-        others = [_after_sole(session, word) for session in others]
-    return _bounded([*others, told], keep)
+    others = [session for session in sessions if session is not previous]
+    if event.sole and updated.status is SessionStatus.LIVE:
+        others = [_apply_sole_connect(session, event) for session in others]
+    return _evict_excess([*others, updated], acting_player)
 
 
 def apply_reset(sessions: Sessions, reset: SessionReset) -> Sessions | None:
-    """Apply a gateway's reset; None if it touches no session."""
-    told = tuple(_after_reset(session, reset) for session in sessions)
-    return None if told == sessions else told
+    """Return the sessions after a gateway reset, or None if it affects none of them."""
+    updated = tuple(_reset_session(session, reset) for session in sessions)
+    return None if updated == sessions else updated
 
 
-def expire_sessions(sessions: Sessions, leaving: Callable[[Session], bool]) -> Sessions:
-    """Forget the sessions of a departure; they stay dead for words that are not newer."""
+def expire_sessions(sessions: Sessions, should_expire: Callable[[Session], bool]) -> Sessions:
+    """Mark a departing player's sessions as gone. Only a newer event can restore one."""
     return tuple(
-        session._replace(status=SessionStatus.GONE) if leaving(session) else session
+        session._replace(status=SessionStatus.GONE) if should_expire(session) else session
         for session in sessions
     )
 
 
 def is_connected(sessions: Iterable[Session], player: int, engine_connected: bool | None) -> bool:
-    """Say whether a player is connected: the engine's view counts while no session is known."""
-    known = False
+    """Return whether a player has a live session.
+
+    A player with no known session counts as connected, unless the engine reported otherwise.
+    """
+    has_session = False
     for session in sessions:
         if session.player == player:
             if session.status is SessionStatus.LIVE:
                 return True
-            known = known or session.status is not SessionStatus.GONE
-    return not known and engine_connected is not False
+            has_session = has_session or session.status is not SessionStatus.GONE
+    return not has_session and engine_connected is not False
 
 
 def latest_session(sessions: Iterable[Session], player: int) -> Session | None:
-    """Return the session of which a player was heard last; None if none is known."""
-    known = [
-        one for one in sessions if one.player == player and one.status is not SessionStatus.GONE
+    """Return the player's session that connected or disconnected most recently, if any."""
+    candidates = [
+        session
+        for session in sessions
+        if session.player == player and session.status is not SessionStatus.GONE
     ]
-    return max(known, key=lambda one: one.since, default=None)
+    return max(candidates, key=lambda session: session.since, default=None)
 
 
 def last_disconnected_session(sessions: Iterable[Session], player: int) -> Session | None:
-    """Return the session with which a player was lost; None if he has lost none.
+    """Return the session that determines when and why a player disconnected, if any.
 
-    Of those that were heard of as connected it is the one that has died last.  The loss of another
-    one counts where there are no such, the first one then.
+    This is the last to end among the sessions that had a connect event. If none had one, it is
+    the first to end, so that repeated reports cannot move the disconnect time later.
     """
-    dead = (SessionStatus.DEAD, SessionStatus.KILLED)
-    lost = [one for one in sessions if one.player == player and one.status in dead]
-    lived = [one for one in lost if one.connected_at is not None]
-    if lived:
-        return max(lived, key=lambda one: one.since)
-    return min(lost, key=lambda one: one.since, default=None)
+    ended_statuses = (SessionStatus.DEAD, SessionStatus.KILLED)
+    ended = [
+        session
+        for session in sessions
+        if session.player == player and session.status in ended_statuses
+    ]
+    once_connected = [session for session in ended if session.connected_at is not None]
+    if once_connected:
+        return max(once_connected, key=lambda session: session.since)
+    return min(ended, key=lambda session: session.since, default=None)
 
 
 def sessions_at(sessions: Iterable[Session], instant: int) -> Iterator[Session]:
-    """Yield those that were as they are at an instant, with no loss that came after it."""
-    for one in sessions:
-        if one.since > instant:
+    """Yield the sessions whose status dates from `instant` or before, minus later disconnects."""
+    for session in sessions:
+        if session.since > instant:
             continue
-        losses = tuple([loss for loss in one.disconnects if loss.at <= instant])
-        is_same = one.status is SessionStatus.GONE or len(losses) == len(one.disconnects)
-        yield one if is_same else _with_losses(one, losses)
+        disconnects = tuple(
+            [disconnect for disconnect in session.disconnects if disconnect.at <= instant]
+        )
+        is_unchanged = session.status is SessionStatus.GONE or len(disconnects) == len(
+            session.disconnects
+        )
+        yield session if is_unchanged else _with_disconnects(session, disconnects)
 
 
-def _floor(known: Session | None) -> int | None:
-    """Return up to when words on a session are no news."""
-    if known is None:
+def _stale_until(previous: Session | None) -> int | None:
+    """Return the timestamp up to which events for a session are outdated."""
+    if previous is None:
         return None
-    return known.timestamp if known.status is SessionStatus.GONE else known.stale_until
+    return previous.timestamp if previous.status is SessionStatus.GONE else previous.stale_until
 
 
-def _after_connection(known: Session | None, word: PresenceEvent) -> Session | None:
-    floor = _floor(known)
-    if floor is not None and word.timestamp <= floor:
+def _apply_connect(previous: Session | None, event: PresenceEvent) -> Session | None:
+    stale_until = _stale_until(previous)
+    if stale_until is not None and event.timestamp <= stale_until:
         return None
-    losses = () if known is None or known.status is SessionStatus.GONE else known.disconnects
-    live = Session(
-        word.session,
-        word.player,
-        word.source,
-        word.timestamp,
-        SessionStatus.LIVE,
-        word.timestamp,
-        word.effective_time,
+    disconnects = (
+        () if previous is None or previous.status is SessionStatus.GONE else previous.disconnects
     )
-    return _with_losses(live, tuple(loss for loss in losses if loss.timestamp > word.timestamp))
+    session = Session(
+        event.session,
+        event.player,
+        event.source,
+        event.timestamp,
+        SessionStatus.LIVE,
+        event.timestamp,
+        event.effective_time,
+    )
+    return _with_disconnects(
+        session,
+        tuple(disconnect for disconnect in disconnects if disconnect.timestamp > event.timestamp),
+    )
 
 
-def _after_loss(known: Session | None, word: PresenceEvent) -> Session | None:
-    floor = _floor(known)
-    if floor is not None and word.timestamp <= floor:
+def _apply_disconnect(previous: Session | None, event: PresenceEvent) -> Session | None:
+    stale_until = _stale_until(previous)
+    if stale_until is not None and event.timestamp <= stale_until:
         return None
-    loss = Disconnect(word.timestamp, word.effective_time, word.reason, word.trace)
-    if known is None or known.status is SessionStatus.GONE:
+    disconnect = Disconnect(event.timestamp, event.effective_time, event.reason, event.trace)
+    if previous is None or previous.status is SessionStatus.GONE:
         return Session(
-            word.session, word.player, word.source, word.timestamp, SessionStatus.DEAD, floor, None, None,
-            (loss,),
-        )  # fmt: skip
-    return _with_loss(known, loss)
+            event.session,
+            event.player,
+            event.source,
+            event.timestamp,
+            SessionStatus.DEAD,
+            stale_until,
+            None,
+            None,
+            (disconnect,),
+        )
+    return _add_disconnect(previous, disconnect)
 
 
-def _with_loss(session: Session, loss: Disconnect) -> Session:
-    if any(loss.timestamp == known.timestamp for known in session.disconnects):
+def _add_disconnect(session: Session, disconnect: Disconnect) -> Session:
+    if any(disconnect.timestamp == existing.timestamp for existing in session.disconnects):
         return session
-    first, *others = sorted((*session.disconnects, loss), key=lambda one: one.timestamp)
-    return _with_losses(session, (first, *others[1 - MAX_DISCONNECTS :]))
+    first, *others = sorted((*session.disconnects, disconnect), key=lambda item: item.timestamp)
+    return _with_disconnects(session, (first, *others[1 - MAX_DISCONNECTS :]))
 
 
-def _with_losses(session: Session, losses: tuple[Disconnect, ...]) -> Session:
-    """Return a session with all that is known of its losses since it was last connected."""
-    if losses:
+def _with_disconnects(session: Session, disconnects: tuple[Disconnect, ...]) -> Session:
+    """Replace a session's disconnects, and update its status and timestamp to match."""
+    if disconnects:
         return session._replace(
-            timestamp=losses[-1].timestamp, status=SessionStatus.DEAD, disconnects=losses
+            timestamp=disconnects[-1].timestamp, status=SessionStatus.DEAD, disconnects=disconnects
         )
     status = SessionStatus.LIVE if session.killed_at is None else SessionStatus.KILLED
-    stamp = session.timestamp if session.stale_until is None else session.stale_until
-    return session._replace(timestamp=stamp, status=status, disconnects=())
+    timestamp = session.timestamp if session.stale_until is None else session.stale_until
+    return session._replace(timestamp=timestamp, status=status, disconnects=())
 
 
-def _after_reset(session: Session, reset: SessionReset) -> Session:
+def _reset_session(session: Session, reset: SessionReset) -> Session:
     if session.source != reset.source or session.status is SessionStatus.GONE:
         return session
-    # Of one that was not heard of as connected nobody knows that it was there before its loss.
+    # Without a connect event, the first disconnect is the earliest evidence of the session.
     since = (
         session.disconnects[0].timestamp if session.connected_at is None else session.stale_until
     )
     if since is not None and since >= reset.timestamp:
         return session
-    return _with_loss(session, Disconnect(reset.timestamp, reset.effective_time))
+    return _add_disconnect(session, Disconnect(reset.timestamp, reset.effective_time))
 
 
-def _after_sole(session: Session, word: PresenceEvent) -> Session:
-    if session.player != word.player or session.status is SessionStatus.GONE:
+def _apply_sole_connect(session: Session, event: PresenceEvent) -> Session:
+    """Mark a session as replaced by a `sole` connection, unless it had already ended."""
+    if session.player != event.player or session.status is SessionStatus.GONE:
         return session
-    at, live, killed = word.effective_time, session.connected_at, session.killed_at
-    is_within = live is not None and live <= at
-    if session.status is SessionStatus.DEAD and not (is_within and at < session.disconnects[0].at):
+    at, connected_at, killed_at = event.effective_time, session.connected_at, session.killed_at
+    connected_earlier = connected_at is not None and connected_at <= at
+    if session.status is SessionStatus.DEAD and not (
+        connected_earlier and at < session.disconnects[0].at
+    ):
         return session
-    if killed is not None and live is not None and live <= killed and not live <= at < killed:
+    if (
+        killed_at is not None
+        and connected_at is not None
+        and connected_at <= killed_at
+        and not connected_at <= at < killed_at
+    ):
         return session
     status = SessionStatus.DEAD if session.status is SessionStatus.DEAD else SessionStatus.KILLED
     return session._replace(killed_at=at, status=status)
 
 
-def _bounded(sessions: list[Session], keep: int | None) -> Sessions:
-    """Forget the oldest beyond the bound: of other players first, and dead before live."""
+def _evict_excess(sessions: list[Session], acting_player: int | None) -> Sessions:
+    """Evict sessions over the limit: other players' first, and ended ones before live ones."""
     while len(sessions) > MAX_SESSIONS:
         sessions.remove(
             min(
-                sessions[:-1],  # never the one just heard of; the first of equals is the oldest
-                key=lambda one: (one.player == keep, one.status is SessionStatus.LIVE, -one.status),
+                sessions[:-1],  # never the session just updated; ties go to the oldest
+                key=lambda session: (
+                    session.player == acting_player,
+                    session.status is SessionStatus.LIVE,
+                    -session.status,
+                ),
             )
         )
     return tuple(sessions)

@@ -29,7 +29,7 @@ MAX_PAUSES = 16
 
 
 class Choice(NamedTuple):
-    """A card chosen for the discard of a hand; `card` None withdraws what was chosen before."""
+    """A card chosen for a discard. A `card` of None withdraws the previous choice."""
 
     hand: int
     turn: int | None
@@ -44,7 +44,7 @@ class Choice(NamedTuple):
 
 
 class Extension(NamedTuple):
-    """Extra time for a turn. Despite its name, `seconds` is in microseconds."""
+    """Extra time that the engine has granted for a turn."""
 
     turn: int
     source: int
@@ -110,29 +110,30 @@ class Turn(NamedTuple):
     policy: SkipValidation[Policy]
     source: int
     timestamp: int
-    """`time` of the start, by its source's clock."""
+    """The timestamp of `turn.started`, by its source's clock."""
     started: int
-    """Reference time of the start, from which the turn time counts."""
+    """The effective time of `turn.started`, from which the turn timer counts."""
     deadline: int | None
-    """When the present state ends; None once decided."""
+    """When the current state times out, or None once the turn is decided."""
     engine_connected: bool | None = None
+    """The engine's view of the connection, used while the player has no known session."""
     to_call: int | str | None = None
-    """As the engine gave it; None for a discard."""
+    """The amount to call as the engine sent it, or None if this is not a betting turn."""
     bet: int = 0
-    """`to_call`, `contributed`, `pot` and `big_blind` as integers of one unit."""
+    """The amount to call as an integer, in the unit of `contributed`, `pot` and `big_blind`."""
     contributed: int = 0
     """The player's contribution to the pot, as the policy counts it."""
     pot: int = 0
-    """The pot that counts under the policy."""
+    """The main or total pot, whichever the policy uses to select the grace period."""
     big_blind: int = 0
     cards: tuple[str, ...] = ()
     choice: Choice | None = None
     bank: int = 0
-    """The time bank given with the turn."""
+    """The time bank available in this turn."""
     bank_started: int | None = None
-    """When the bank began to run."""
+    """When the time bank started."""
     bank_credit: int = 0
-    """Time of an interruption, which is not charged to the bank."""
+    """Time added by outages and pauses, which is not charged to the time bank."""
     bank_used: int = 0
     end_snapshots: tuple[PresenceSnapshot, ...] = ()
     """Presence snapshots at the turn end, kept while late reports may still correct them.
@@ -143,9 +144,9 @@ class Turn(NamedTuple):
     grace_end: int | None = None
     has_returned: bool = False
     turn_time: int = 0
-    """The time that the turn was given, in microseconds."""
+    """The initial length of the turn timer."""
     grace_started: bool = False
-    """The grace of this turn has begun."""
+    """Whether this turn's grace period has started."""
     grace_uses: int = 0
     """How many times the player has entered this grace period."""
     charged_from: int | None = None
@@ -153,7 +154,7 @@ class Turn(NamedTuple):
     protection_left: int | None = None
     """Remaining uses of all-in protection, if the engine reports them."""
     is_held: bool = False
-    """Whether a storm has already postponed the decision."""
+    """Whether a disconnect storm has already postponed the decision."""
     away_action_at: int | None = None
     """When to act for a player who is marked away."""
     paused_at: int | None = None
@@ -166,7 +167,7 @@ class Turn(NamedTuple):
 
     @property
     def next_deadline(self) -> int | None:
-        """When the seat changes by itself; None once decided, and while the table is paused."""
+        """When the next timer fires, or None if the turn is decided or the table is paused."""
         if self.paused_at is not None:
             return None
         return self.deadline if self.away_action_at is None else self.away_action_at
@@ -180,28 +181,28 @@ class Seat:
     number: int
     state: State = State.IDLE
     seq: int = 0
-    """Counts up with everything published about this seat."""
+    """The sequence number of the last message published about this seat."""
     turn: Turn | None = None
     sessions: Sessions = ()
     closed_turns: tuple[int, ...] = ()
     latest_starts: tuple[tuple[int, int], ...] = ()
-    """The latest start's stamp by source."""
+    """Pairs of a source and the timestamp of its latest `turn.started`."""
     choices: tuple[Choice, ...] = ()
     """Recent card choices in arrival order, whether applied or not."""
     choices_from: int = 0
-    """Choices up to this reference time belong to a player who has left."""
+    """Choices up to this effective time belong to a player who has left."""
     departures: tuple[Departure, ...] = ()
     uncovered_hand: int | None = None
     """The last hand for which `turn.uncovered` was published."""
     player: int = 0
-    """Digest of the player of the latest start; 0 before there was one."""
+    """The player who had the latest turn, or 0 before the first turn."""
     extensions: tuple[Extension, ...] = ()
     """Recent turn extensions in arrival order, whether applied or not."""
     statuses: AwayStatuses = ()
     """The latest away status for each player and source."""
 
     def copy(self) -> Seat:
-        """Return a seat that can be changed without changing this one."""
+        """Return an independent copy. A shallow one is enough, as all values are immutable."""
         return replace(self)
 
     def remember_closed(self, turn_id: str) -> None:
@@ -230,7 +231,7 @@ class Seat:
 
     @property
     def deadline(self) -> int | None:
-        """The one instant at which this seat changes by itself, if any."""
+        """When the seat's timer fires, or None if no timer is running."""
         return self.turn.next_deadline if self.turn else None
 
 
@@ -238,10 +239,10 @@ class SnapshotError(Exception):
     """A seat snapshot cannot be loaded."""
 
 
-_SEAT = TypeAdapter(Seat)
-_TURN = TypeAdapter(Turn)
+_SEAT_ADAPTER = TypeAdapter(Seat)
+_TURN_ADAPTER = TypeAdapter(Turn)
 _SEAT_FIELDS = tuple(field.name for field in fields(Seat))
-_POLICY = Turn._fields.index("policy")
+_POLICY_INDEX = Turn._fields.index("policy")
 
 
 def dump(seat: Seat) -> tuple[Any, ...]:
@@ -251,7 +252,7 @@ def dump(seat: Seat) -> tuple[Any, ...]:
     """
     values = {name: getattr(seat, name) for name in _SEAT_FIELDS}
     if (turn := seat.turn) is not None:
-        values["turn"] = (*turn[:_POLICY], turn.policy.digest, *turn[_POLICY + 1 :])
+        values["turn"] = (*turn[:_POLICY_INDEX], turn.policy.digest, *turn[_POLICY_INDEX + 1 :])
     return SNAPSHOT_VERSION, *values.values()
 
 
@@ -267,22 +268,24 @@ def load(snapshot: Sequence[Any], policies: Mapping[str, Policy]) -> Seat:
     """
     version, *values = snapshot
     if version != SNAPSHOT_VERSION:
-        raise SnapshotError(f"snapshot version {version!r}, this program reads {SNAPSHOT_VERSION}")
+        raise SnapshotError(
+            f"unsupported snapshot version {version!r}; expected {SNAPSHOT_VERSION}"
+        )
     try:
-        named = dict(zip(_SEAT_FIELDS, values, strict=True))
-        turn = named.pop("turn")
-        seat = _SEAT.validate_python(named)
-        seat.turn = None if turn is None else _turn(turn, policies)
+        by_name = dict(zip(_SEAT_FIELDS, values, strict=True))
+        turn = by_name.pop("turn")
+        seat = _SEAT_ADAPTER.validate_python(by_name)
+        seat.turn = None if turn is None else _load_turn(turn, policies)
     except ValueError as error:
-        raise SnapshotError(f"a snapshot that cannot be read: {error}") from None
+        raise SnapshotError(f"invalid seat snapshot: {error}") from None
     return seat
 
 
-def _turn(snapshot: Sequence[Any], policies: Mapping[str, Policy]) -> Turn:
-    turn = _TURN.validate_python(snapshot)
+def _load_turn(snapshot: Sequence[Any], policies: Mapping[str, Policy]) -> Turn:
+    turn = _TURN_ADAPTER.validate_python(snapshot)
     digest = str(turn.policy)
     if digest not in policies:
         raise SnapshotError(
-            f"turn {turn.turn_id!r} began under policy {digest}, which is not known here"
+            f"turn {turn.turn_id!r} began under policy {digest}, which is not loaded"
         )
     return turn._replace(policy=policies[digest])

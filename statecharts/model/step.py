@@ -1,18 +1,23 @@
-"""One step under way: what guards read and effects change.
-
-The machine takes it for its model: its `state` is the seat's.
-"""
+"""The working state of one statechart step. Times are microseconds since the Unix epoch."""
 
 from __future__ import annotations
 
 from dataclasses import dataclass, field
-from typing import Any, ClassVar
+from enum import Enum
+from typing import ClassVar
 
 from statecharts.base.digests import digest64
 from statecharts.base.states import State, Trigger
 from statecharts.base.time import from_seconds
 from statecharts.messages.events import Event
 from statecharts.messages.outputs import Output
+from statecharts.messages.payloads import (
+    CardChosen,
+    DiscardTurn,
+    PayloadT,
+    SeatVacated,
+    TurnExtended,
+)
 from statecharts.messages.traces import TraceContext
 from statecharts.model import accounts
 from statecharts.model.accounts import Account
@@ -20,23 +25,25 @@ from statecharts.model.context import ANY_GATEWAY, Outage, ShardContext, storm_h
 from statecharts.model.presence import Sessions, is_connected, last_disconnected_session
 from statecharts.model.seat import AwayStatus, Choice, Extension, Seat, Turn
 from statecharts.model.table import Table
-from statecharts.model.transitions import TableEntry
 from statecharts.policies.policy import Policy
 
 
 @dataclass(frozen=True, slots=True)
 class TimerFired:
-    """The deadline `due` has come; `made` is the instant at which that was noticed."""
+    """The input for an expired deadline."""
 
     due: int
+    """The deadline, from `Seat.deadline`."""
     fired_at: int
+    """When the timer actually fired. It is used only to report lateness."""
     name: Trigger = Trigger.DEADLINE
+    """The trigger, from `Seat.timer_trigger`."""
     trace: ClassVar[TraceContext | None] = None
 
 
 @dataclass(frozen=True, slots=True)
 class OutageDetected:
-    """An interruption, told to every seat with a deadline in it."""
+    """The input for a seat whose deadline falls within an outage."""
 
     outage: Outage
     name: Trigger = Trigger.OUTAGE
@@ -45,31 +52,31 @@ class OutageDetected:
 
 @dataclass(slots=True)
 class Step:
-    """A draft of the seat, what happens to it and when; `outputs` in the order of their `seq`."""
+    """An input and a working copy of the seat. Guards read it and effects modify it."""
 
     seat: Seat
     event: Event | TimerFired | OutageDetected
     at: int
-    """When it takes effect: the arrival of an event, the instant of a deadline."""
+    """The event's arrival time, or the deadline that expired."""
     effective_time: int
-    """What its time counts from: its `time`, but never later than its arrival."""
+    """The event's timestamp, capped at its arrival time."""
     policy: Policy
-    """For a turn that this step may open; an open turn has its own."""
+    """The policy for a turn that this step opens. An open turn keeps its own."""
     context: ShardContext
     table: Table
-    """The table's facts as this step leaves them."""
+    """The table state, including changes made by this step."""
     presence_changed: bool = False
-    """Of a presence word: it has been written down."""
-    answers: dict[str, str] = field(default_factory=dict)
-    """The questions answered so far; what they read does not change before a line applies."""
+    """Whether the event changed a session or a presence snapshot."""
+    condition_results: dict[type[Enum], Enum] = field(default_factory=dict)
+    """A cache of the guard conditions evaluated so far."""
     rescheduled_by: Trigger | None = None
-    """What has moved a deadline that this step sets, apart from the row's change of state."""
-    entry: TableEntry | None = None
+    """Set by an effect that moves a deadline, so that the machine publishes `seat.changed`."""
     outputs: list[Output] = field(default_factory=list)
+    """The messages to publish, in order."""
 
     @property
     def state(self) -> State:
-        """The machine's state, which is the seat's."""
+        """The seat's state, which the `transitions` library reads and sets."""
         return self.seat.state
 
     @state.setter
@@ -78,79 +85,99 @@ class Step:
 
     @property
     def turn(self) -> Turn:
-        """The seat's turn, where the table has made sure that there is one."""
-        assert self.seat.turn is not None  # noqa: S101 - the chart's states guarantee it
+        """The current turn. It exists in every state except `idle`."""
+        assert self.seat.turn is not None  # noqa: S101 - guaranteed by the state
         return self.seat.turn
 
     @property
-    def data(self) -> Any:  # noqa: ANN401 - the payload that the trigger names
-        """The event's payload."""
-        assert isinstance(self.event, Event)  # noqa: S101 - the table's cell guarantees it
-        return self.event.data
-
-    @property
-    def timestamp(self) -> int:
-        """The event's `time` by its source's clock."""
-        assert isinstance(self.event, Event)  # noqa: S101 - as above
-        return self.event.timestamp
-
-    @property
-    def source(self) -> int:
-        """Digest of the event's source."""
-        assert isinstance(self.event, Event)  # noqa: S101 - as above
-        return digest64(self.event.source)
-
-    @property
     def account(self) -> Account:
-        """The account of the player on turn."""
+        """The acting player's account."""
         return accounts.find(self.table.accounts, digest64(self.turn.player_id))
 
     @account.setter
     def account(self, account: Account) -> None:
         self.table = self.table._replace(accounts=accounts.store(self.table.accounts, account))
 
-    def choice(self, card: str | None) -> Choice:
-        """The choice of a card that the event makes; None withdraws."""
-        turn_id = getattr(self.data, "turn_id", None)
+    @property
+    def timer(self) -> TimerFired:
+        """The timer that triggered this step."""
+        assert isinstance(self.event, TimerFired)  # noqa: S101 - guaranteed by the trigger
+        return self.event
+
+    @property
+    def outage(self) -> Outage:
+        """The outage that triggered this step."""
+        assert isinstance(self.event, OutageDetected)  # noqa: S101 - guaranteed by the trigger
+        return self.event.outage
+
+    @property
+    def message(self) -> Event:
+        """The incoming event that triggered this step."""
+        assert isinstance(self.event, Event)  # noqa: S101 - guaranteed by the trigger
+        return self.event
+
+    @property
+    def timestamp(self) -> int:
+        """The event's timestamp, by its source's clock."""
+        return self.message.timestamp
+
+    @property
+    def source(self) -> int:
+        """The digest of the event's source."""
+        return digest64(self.message.source)
+
+    @property
+    def departing_player_id(self) -> str | None:
+        """The player who vacated the seat, or None if the whole table closed."""
+        payload = self.message.data
+        return payload.player_id if isinstance(payload, SeatVacated) else None
+
+    def payload(self, model: type[PayloadT]) -> PayloadT:
+        """Return the event's payload.
+
+        Raises:
+            TypeError: If the payload is not an instance of `model`.
+        """
+        return self.message.payload(model)
+
+    def as_choice(self, payload: CardChosen | DiscardTurn) -> Choice:
+        """Convert the event to a card choice."""
         return Choice(
-            hand=digest64(self.data.hand_id),
-            turn=None if turn_id is None else digest64(turn_id),
-            card=card,
+            hand=digest64(payload.hand_id),
+            turn=None if payload.turn_id is None else digest64(payload.turn_id),
+            card=payload.card if isinstance(payload, CardChosen) else payload.chosen,
             source=self.source,
             timestamp=self.timestamp,
             effective_time=self.effective_time,
         )
 
-    def extension(self) -> Extension:
-        """The extension that the event makes."""
-        return Extension(
-            digest64(self.data.turn_id),
-            self.source,
-            self.timestamp,
-            from_seconds(self.data.seconds),
-        )
+    def as_extension(self) -> Extension:
+        """Convert the event to a turn extension."""
+        payload = self.payload(TurnExtended)
+        duration = from_seconds(payload.seconds)
+        return Extension(digest64(payload.turn_id), self.source, self.timestamp, duration)
 
-    def status(self, player: int, *, away: bool) -> AwayStatus:
-        """What the event says of whether a player is away."""
+    def as_away_status(self, player: int) -> AwayStatus:
+        """Convert the event to an away status. Any event but `player.away` clears the status."""
+        away = self.event.name is Trigger.PLAYER_AWAY
         return AwayStatus(player, self.source, self.timestamp, away)
 
     def storm_hold_end(self) -> int | None:
-        """Until when a storm holds what would be decided for the player now; None if none does."""
-        turn = self.turn
-        loss = last_disconnected_session(self.sessions(), digest64(turn.player_id))
-        gateway = ANY_GATEWAY if loss is None else loss.source
-        return storm_hold_end(self.context.storms, turn.policy, gateway, self.at)
+        """Return when the storm hold on the acting player ends, or None if there is none."""
+        session = last_disconnected_session(self.sessions(), digest64(self.turn.player_id))
+        gateway = ANY_GATEWAY if session is None else session.source
+        return storm_hold_end(self.context.storms, self.turn.policy, gateway, self.at)
 
     def is_connected(self) -> bool:
-        """Whether the player on turn is connected, by all that is known now."""
+        """Return whether the acting player is connected."""
         turn = self.turn
         return is_connected(self.sessions(), digest64(turn.player_id), turn.engine_connected)
 
     def sessions(self) -> Sessions:
-        """The seat's sessions; at a deadline only those last heard of until then.
+        """Return the seat's sessions, excluding any that changed after the expired deadline.
 
-        Later words are known when a turn is heard of after its own end.
+        Such sessions can exist when a `turn.started` event arrives after the turn's deadline.
         """
         if isinstance(self.event, TimerFired):
-            return tuple(one for one in self.seat.sessions if one.since <= self.at)
+            return tuple(session for session in self.seat.sessions if session.since <= self.at)
         return self.seat.sessions

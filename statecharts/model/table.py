@@ -1,4 +1,8 @@
-"""What is known of a table as a whole: immutable facts, which its events replace."""
+"""The immutable state that the seats of a poker table share.
+
+Ids are stored as digests, and times are microseconds since the Unix epoch. A source is the engine
+or gateway that sent an event. Timestamps are compared only within one source.
+"""
 
 from __future__ import annotations
 
@@ -7,17 +11,18 @@ from typing import NamedTuple
 from statecharts.base.digests import digest64
 from statecharts.base.states import Trigger
 from statecharts.messages.events import Event
+from statecharts.messages.payloads import HandEnded, ProtectionReset
 from statecharts.model import accounts
 from statecharts.model.accounts import Accounts
 
 MAX_HANDS = 32
-"""When there are so many, the older half is forgotten."""
+"""When this many ended hands are stored, the older half is evicted."""
 MAX_SOURCES = 8
 MAX_PAUSE_INTERVALS = 16
 
 
 class PauseEvent(NamedTuple):
-    """The latest pause or resumption of a table as told by `source`; `at` is its reference."""
+    """A `table.paused` or `table.resumed` event. `at` is its effective time."""
 
     source: int
     timestamp: int
@@ -26,28 +31,26 @@ class PauseEvent(NamedTuple):
 
 
 class PauseInterval(NamedTuple):
-    """A time in which the clocks of a table stand still; `end` None: they do so now."""
+    """A period in which the table was paused. `end` is None until it resumes."""
 
     start: int
     end: int | None
 
 
 class HandWatermarks(NamedTuple):
-    """The latest `time` at which a hand has ended by the clock of `source`, of those told so far.
-
-    Of all; of those told until there were half as many hands as are remembered; and of the hands
-    that are forgotten by now: one that is not later than this is not counted, since it may have
-    been counted before.
-    """
+    """Timestamps that detect a source's duplicate `hand.ended` after the hand id is evicted."""
 
     source: int
     latest: int
+    """The latest timestamp received."""
     halfway: int | None = None
+    """The value of `latest` when the list of ended hands was last half full."""
     evicted: int | None = None
+    """Hands that ended up to this timestamp may be duplicates, so they earn no budget refill."""
 
 
 class ProtectionResetRecord(NamedTuple):
-    """A `protection.reset`, as told by `source`; `player` 0 is everybody."""
+    """A `protection.reset` event, stored to detect duplicates. Player 0 means all players."""
 
     player: int
     source: int
@@ -55,123 +58,134 @@ class ProtectionResetRecord(NamedTuple):
 
 
 class Table(NamedTuple):
-    """A table's facts; ids are digests, instants microseconds since 1970."""
+    """The state of a poker table, apart from its seats."""
 
     ended_hands: tuple[int, ...] = ()
-    """The latest ones, in the order in which they were told."""
+    """Recently ended hands, in arrival order."""
     closings: tuple[tuple[int, int], ...] = ()
-    """The latest closing by source."""
+    """Pairs of a source and the timestamp of its latest `table.closed`."""
     pause_events: tuple[PauseEvent, ...] = ()
-    """Of each source the latest word on that, in order of arrival: the last one counts."""
+    """Each source's latest pause or resume event, in arrival order. The last one applies."""
     accounts: Accounts = ()
     protection_resets: tuple[ProtectionResetRecord, ...] = ()
     hand_watermarks: tuple[HandWatermarks, ...] = ()
     pause_intervals: tuple[PauseInterval, ...] = ()
-    """The latest pauses, of whatever sources, from the first word of it to the last."""
+    """Recent pauses, merged across sources."""
 
     @property
     def paused_at(self) -> int | None:
-        """Since when the table is paused, if it is."""
-        return (
-            None
-            if not self.pause_events or self.pause_events[-1].resumed
-            else self.pause_events[-1].at
-        )
+        """When the table was paused, or None if it is running."""
+        if not self.pause_events or self.pause_events[-1].resumed:
+            return None
+        return self.pause_events[-1].at
 
 
 def apply_table_event(table: Table, event: Event, effective_time: int, at: int) -> Table:
-    """Return a table's facts after an event of the table; the same ones if it is known already.
+    """Apply a table-level event, such as `hand.ended` or `table.paused`.
 
-    `at` is when it arrives.
+    Args:
+        table: The state before the event.
+        event: The event.
+        effective_time: The event's timestamp, capped at its arrival time.
+        at: The arrival time.
+
+    Returns:
+        The new state, or `table` itself if the event is a duplicate, outdated or of another type.
     """
     match event.name:
         case Trigger.HAND_ENDED:
-            return _after_hand(table, event, effective_time)
+            return _apply_hand_ended(table, event, effective_time)
         case Trigger.TABLE_CLOSED:
-            return _after_closing(table, event, at)
+            return _apply_table_closed(table, event, at)
         case Trigger.TABLE_PAUSED | Trigger.TABLE_RESUMED:
-            return _with_stops(_after_pause(table, event, effective_time), at)
+            return _update_pause_intervals(_apply_pause_event(table, event, effective_time), at)
         case Trigger.PROTECTION_RESET:
-            return _after_reset(table, event, effective_time)
+            return _apply_protection_reset(table, event, effective_time)
     return table
 
 
-def _after_hand(table: Table, event: Event, reference: int) -> Table:
-    hand, players = digest64(event.data.hand_id), event.data.players
-    source, stamp = digest64(event.source), event.timestamp
-    ends = {one.source: one for one in table.hand_watermarks}
-    its = ends.pop(source, HandWatermarks(source, stamp - 1))
-    is_known = hand in table.ended_hands
-    if is_known and its.latest >= stamp:
+def _apply_hand_ended(table: Table, event: Event, effective_time: int) -> Table:
+    payload = event.payload(HandEnded)
+    hand, players = digest64(payload.hand_id), payload.players
+    source, timestamp = digest64(event.source), event.timestamp
+    watermarks = {item.source: item for item in table.hand_watermarks}
+    current = watermarks.pop(source, HandWatermarks(source, timestamp - 1))
+    is_duplicate = hand in table.ended_hands
+    if is_duplicate and current.latest >= timestamp:
         return table
-    counts = not is_known and (its.evicted is None or stamp > its.evicted)
-    told = (*ends.values(), its._replace(latest=max(its.latest, stamp)))[-MAX_SOURCES:]
-    table = table._replace(hand_watermarks=told)
-    if not is_known:
-        table = _with_hand(table, hand)
-    if not counts:
+    earns_refill = not is_duplicate and (current.evicted is None or timestamp > current.evicted)
+    current = current._replace(latest=max(current.latest, timestamp))
+    table = table._replace(hand_watermarks=(*watermarks.values(), current)[-MAX_SOURCES:])
+    if not is_duplicate:
+        table = _add_ended_hand(table, hand)
+    if not earns_refill:
         return table
-    played = None if players is None else frozenset(digest64(player) for player in players)
-    return table._replace(accounts=accounts.count_hand(table.accounts, played, reference))
+    dealt_in = None if players is None else frozenset(digest64(player) for player in players)
+    return table._replace(accounts=accounts.count_hand(table.accounts, dealt_in, effective_time))
 
 
-def _with_hand(table: Table, hand: int) -> Table:
-    """Return the facts with a hand that has ended, and of each source how far they are known."""
-    hands, ends, half = (*table.ended_hands, hand), table.hand_watermarks, MAX_HANDS // 2
+def _add_ended_hand(table: Table, hand: int) -> Table:
+    """Store an ended hand, advancing the watermarks and evicting old hands when due."""
+    hands, watermarks, half = (*table.ended_hands, hand), table.hand_watermarks, MAX_HANDS // 2
     if len(hands) == half or len(hands) >= MAX_HANDS:
-        ends = tuple([one._replace(halfway=one.latest, evicted=one.halfway) for one in ends])
+        watermarks = tuple(
+            [item._replace(halfway=item.latest, evicted=item.halfway) for item in watermarks]
+        )
     return table._replace(
-        ended_hands=hands[-half:] if len(hands) >= MAX_HANDS else hands, hand_watermarks=ends
+        ended_hands=hands[-half:] if len(hands) >= MAX_HANDS else hands, hand_watermarks=watermarks
     )
 
 
-def _after_closing(table: Table, event: Event, at: int) -> Table:
+def _apply_table_closed(table: Table, event: Event, at: int) -> Table:
     source = digest64(event.source)
-    last = dict(table.closings)
-    if last.pop(source, event.timestamp - 1) >= event.timestamp:
+    closed_at = dict(table.closings)
+    if closed_at.pop(source, event.timestamp - 1) >= event.timestamp:
         return table
-    closings = (*last.items(), (source, event.timestamp))[-MAX_SOURCES:]
-    pauses = tuple(one._replace(resumed=True) for one in table.pause_events)
-    return _with_stops(table._replace(closings=closings, pause_events=pauses, accounts=()), at)
+    closings = (*closed_at.items(), (source, event.timestamp))[-MAX_SOURCES:]
+    pauses = tuple(pause._replace(resumed=True) for pause in table.pause_events)
+    return _update_pause_intervals(
+        table._replace(closings=closings, pause_events=pauses, accounts=()), at
+    )
 
 
-def _after_pause(table: Table, event: Event, reference: int) -> Table:
-    """Of one source the stamps say which word is the latest (at equal ones the table goes on)."""
+def _apply_pause_event(table: Table, event: Event, effective_time: int) -> Table:
+    """Store a pause or resume unless its source has sent a later one. A resume wins a tie."""
     pause = PauseEvent(
-        digest64(event.source), event.timestamp, reference, event.name is Trigger.TABLE_RESUMED
+        digest64(event.source), event.timestamp, effective_time, event.name is Trigger.TABLE_RESUMED
     )
     others = []
-    for known in table.pause_events:
-        if known.source != pause.source:
-            others.append(known)
-        elif (known.timestamp, known.resumed) >= (pause.timestamp, pause.resumed):
+    for previous in table.pause_events:
+        if previous.source != pause.source:
+            others.append(previous)
+        elif (previous.timestamp, previous.resumed) >= (pause.timestamp, pause.resumed):
             return table
     return table._replace(pause_events=(*others, pause)[-MAX_SOURCES:])
 
 
-def _with_stops(table: Table, at: int) -> Table:
-    """Return the facts with a stop that begins or ends now, when that is heard at an instant."""
-    *stops, last = table.pause_intervals or (PauseInterval(0, 0),)
+def _update_pause_intervals(table: Table, at: int) -> Table:
+    """Open or close a pause interval after an event that arrived at `at`."""
+    *earlier, last = table.pause_intervals or (PauseInterval(0, 0),)
     if table.paused_at is not None and last.end is not None:
-        begun = PauseInterval(max(table.paused_at, last.end), None)
+        interval = PauseInterval(max(table.paused_at, last.end), None)
         return table._replace(
-            pause_intervals=(*table.pause_intervals, begun)[-MAX_PAUSE_INTERVALS:]
+            pause_intervals=(*table.pause_intervals, interval)[-MAX_PAUSE_INTERVALS:]
         )
     if table.paused_at is None and last.end is None:
-        return table._replace(pause_intervals=(*stops, last._replace(end=max(at, last.start))))
+        return table._replace(pause_intervals=(*earlier, last._replace(end=max(at, last.start))))
     return table
 
 
-def _after_reset(table: Table, event: Event, reference: int) -> Table:
-    player = 0 if event.data.player_id is None else digest64(event.data.player_id)
+def _apply_protection_reset(table: Table, event: Event, effective_time: int) -> Table:
+    player_id = event.payload(ProtectionReset).player_id
+    player = 0 if player_id is None else digest64(player_id)
     reset = ProtectionResetRecord(player, digest64(event.source), event.timestamp)
     others = []
-    for known in table.protection_resets:
-        if known[:2] != reset[:2]:
-            others.append(known)
-        elif known.timestamp >= reset.timestamp:
+    for previous in table.protection_resets:
+        if previous[:2] != reset[:2]:
+            others.append(previous)
+        elif previous.timestamp >= reset.timestamp:
             return table
     return table._replace(
         protection_resets=(*others, reset)[-MAX_SOURCES:],
-        accounts=accounts.reset_protection(table.accounts, player or None, reference),
+        accounts=accounts.reset_protection(table.accounts, player or None, effective_time),
     )

@@ -12,9 +12,8 @@ from actors.audit.formatting import format_turn
 from actors.shard.history import MAX_ENTRIES
 from actors.shard.shard import Shard
 from actors.shard.timeline import Timeline
-from statecharts.base.states import State
+from statecharts.base.states import OPEN_STATES, State
 from statecharts.base.time import SECOND
-from statecharts.chart import OPEN_STATES
 from statecharts.messages.outputs import SeatChanged, TurnUncovered
 from statecharts.model.context import Outage
 from tests.property.model import ModelEvent

@@ -21,8 +21,8 @@ from actors.worker.journal import records
 from actors.worker.journal.reader import FencingFilter
 from actors.worker.processor import dedup_key
 from actors.worker.ticks import PROBE_TYPE, TICK_TYPE
+from statecharts.base.states import State
 from statecharts.base.time import MILLISECOND, from_rfc3339, from_seconds, to_rfc3339
-from statecharts.chart import GRACE
 from statecharts.messages.errors import EventRejectedError
 from statecharts.messages.events import decode
 from statecharts.messages.outputs import ConnectionStorm, Output, SeatChanged
@@ -354,7 +354,11 @@ def _unheld(outputs: Iterable[Output]) -> dict[tuple[str, str], str]:
     for one in outputs:
         if isinstance(one, ConnectionStorm) and one.held_until is not None:
             ends.add(one.held_until)
-        if isinstance(one, SeatChanged) and one.to is GRACE and one.until in ends:
+        if (
+            isinstance(one, SeatChanged)
+            and one.to is State.DISCONNECTION_GRACE
+            and one.until in ends
+        ):
             found.setdefault((one.table_id or "", one.turn_id), to_rfc3339(one.at))
     return found
 

@@ -1,135 +1,165 @@
-"""The table covers each state and trigger exactly once, and each of its lines does what it says."""
+"""The transition table is exhaustive and deterministic, and every entry behaves as declared."""
 
 from __future__ import annotations
 
 import itertools
 from collections import Counter
-from unittest.mock import patch
+from dataclasses import replace
 
 import pytest
 
-from statecharts.base.states import State, Trigger
-from statecharts.chart import OPEN_STATES, STATE_DESCRIPTIONS, TABLE, TRANSITIONS
-from statecharts.effects import EFFECTS
-from statecharts.guards import QUESTIONS
-from statecharts.messages.errors import EventRejectedError, RejectionCode
+from statecharts import machine
+from statecharts.base.states import OPEN_STATES, STATE_DESCRIPTIONS, State, Trigger
+from statecharts.chart import (
+    ALL_IN_PROTECTION,
+    GRACE_VARIANTS,
+    MAIN_PATH,
+    STORM_HOLDS,
+    STUD_AND_DRAW,
+    TABLE,
+    TRANSITIONS,
+)
+from statecharts.effects import timeouts, timers, turns
+from statecharts.guards.timeouts import Bet
+from statecharts.messages.errors import EventRejectedError
 from statecharts.messages.outputs import DecisionMade, SeatChanged
 from statecharts.model.seat import dump
 from statecharts.model.step import Step
-from statecharts.model.transitions import Ignored, Rejected, TableEntry, Transition
+from statecharts.model.transitions import Condition, Rejected, TableEntry, Transition, ignore
 from statecharts.policies.rules import Action, Rule
-from tests.unit.statecharts.walks import met
+from tests.unit.statecharts.walks import ADDA52, find_examples
 
-MOVERS = (
-    "move_turn_end",
-    "move_deadlines",
-    "extend_turn",
-    "stop_clock",
-    "start_clock",
-    "forget_and_go_on",
-    "answer_at_once",
-    "hold",
+RESCHEDULING_EFFECTS = (
+    timeouts.hold_in_grace,
+    timers.extend_turn,
+    timers.pause_timers,
+    timers.postpone_deadlines,
+    timers.postpone_turn_end,
+    timers.resume_timers,
+    turns.apply_away_status,
+    turns.record_departure_and_resume,
 )
-CELLS = list(itertools.product(State, Trigger))
+TRANSITION_BY_EFFECT = {entry.effect.__name__: entry for entry in TRANSITIONS}
 
 
-@pytest.mark.parametrize(("state", "trigger"), CELLS)
-def test_exactly_one_line_applies_in_each_cell_whatever_the_answers(
-    state: State, trigger: Trigger
-) -> None:
-    lines = [line for line in TABLE if (line.source, line.trigger) == (state, trigger)]
-    asked = sorted({question for line in lines for question in line.when})
-    possible = [QUESTIONS[question].possible(state, trigger) for question in asked]
-    for answers in itertools.product(*possible):
-        given = dict(zip(asked, answers, strict=True))
-        applying = [line.id for line in lines if _is_for(line, given)]
-        assert len(applying) == 1, f"{state} x {trigger} with {given}: {applying}"
+@pytest.mark.parametrize("trigger", Trigger)
+@pytest.mark.parametrize("state", State)
+def test_exactly_one_entry_matches(state: State, trigger: Trigger) -> None:
+    entries = [entry for entry in TABLE if (entry.source, entry.trigger) == (state, trigger)]
+    conditions = {condition for entry in entries for condition in entry.guard}
+    domains = [condition.possible(state, trigger) for condition in conditions]
+    for values in itertools.product(*domains):
+        results = dict(zip(conditions, values, strict=True))
+        matching = [
+            entry.id
+            for entry in entries
+            if all(results[condition] in accepted for condition, accepted in entry.guard.items())
+        ]
+        assert len(matching) == 1, values
 
 
-@pytest.mark.parametrize("line", TABLE, ids=lambda line: line.id)
-def test_no_line_waits_for_an_answer_that_cannot_come(line: TableEntry) -> None:
-    for question, wanted in line.when.items():
-        possible = QUESTIONS[question].possible(line.source, line.trigger)
-        assert set([wanted] if isinstance(wanted, str) else wanted) <= set(possible)
+def test_guards_accept_only_possible_results() -> None:
+    for entry in TABLE:
+        for condition, accepted in entry.guard.items():
+            assert set(accepted) <= set(condition.possible(entry.source, entry.trigger)), entry.id
+
+
+def test_guard_cannot_repeat_a_condition() -> None:
+    with pytest.raises(ValueError, match="any_of"):
+        ignore("both", State.IDLE, Trigger.DEADLINE, description="", when=[Bet.FACING, Bet.NONE])
+
+
+def test_condition_labels_are_distinct() -> None:
+    # Enum members with equal values would silently become aliases.
+    for condition in Condition.__subclasses__():
+        assert [value.name for value in condition] == list(condition.__members__)
 
 
 def test_ids_are_unique() -> None:
-    assert [id_ for id_, times in Counter(line.id for line in TABLE).items() if times > 1] == []
+    counts = Counter(entry.id for entry in TABLE)
+    assert [entry_id for entry_id, count in counts.items() if count > 1] == []
 
 
-def test_every_effect_and_every_state_is_used() -> None:
-    assert {row.effect for row in TRANSITIONS} == set(EFFECTS)
+def test_every_state_has_a_description() -> None:
     assert set(STATE_DESCRIPTIONS) == set(State)
 
 
-def test_every_rule_is_decided_by_some_row() -> None:
-    assert {row.decision[1] for row in TRANSITIONS if row.decision} == set(Rule)
+def test_every_rule_and_condition_is_used() -> None:
+    assert {entry.decision[1] for entry in TRANSITIONS if entry.decision} == set(Rule)
+    used = {condition for entry in TABLE for condition in entry.guard}
+    assert used == set(Condition.__subclasses__())
 
 
-def test_a_decision_leads_to_auto_action_and_only_a_deadline_makes_one() -> None:
-    for row in TRANSITIONS:
-        decides = row.decision is not None
-        assert decides == (row.target is State.AUTO_ACTION)
-        assert decides == (row.effect == "decide")
-        assert not decides or row.trigger in (Trigger.DEADLINE, Trigger.AWAY_TIMER)
+def test_decisions_follow_a_timer_and_enter_auto_action() -> None:
+    for entry in TRANSITIONS:
+        decides = entry.decision is not None
+        assert decides == (entry.target is State.AUTO_ACTION)
+        assert decides == (entry.effect is timeouts.decide)
+        assert not decides or entry.trigger in (Trigger.DEADLINE, Trigger.AWAY_TIMER)
 
 
-@pytest.mark.parametrize("line", TABLE, ids=lambda line: line.id)
-def test_every_line_is_met_and_does_what_it_says(line: TableEntry) -> None:
-    step = met()[line.id]
-    before = dump(step.seat)
-    if isinstance(line, Rejected):
-        with pytest.raises(EventRejectedError) as refusal:
-            step.again()
-        assert refusal.value.code == RejectionCode(line.code)
-        assert refusal.value.detail == line.description
+def test_default_policy_disables_optional_features() -> None:
+    assert all(entry.is_enabled(ADDA52) for entry in MAIN_PATH)
+    for entry in (*GRACE_VARIANTS, *ALL_IN_PROTECTION, *STORM_HOLDS, *STUD_AND_DRAW):
+        if isinstance(entry, Transition):
+            assert not entry.is_enabled(ADDA52), entry.id
+
+
+@pytest.mark.parametrize("entry", TABLE, ids=lambda entry: entry.id)
+def test_entry_is_reachable_and_behaves_as_declared(entry: TableEntry) -> None:
+    example = find_examples()[entry.id]
+    before = dump(example.seat)
+    if isinstance(entry, Rejected):
+        with pytest.raises(EventRejectedError) as error:
+            example.replay()
+        assert (error.value.code, error.value.detail) == (entry.code, entry.description)
     else:
-        outcome = step.again()
-        assert line in outcome.entries
-        if isinstance(line, Ignored):
-            assert outcome.seat is step.seat
-            assert outcome.outputs == ()
+        outcome = example.replay()
+        assert entry in outcome.entries
+        if isinstance(entry, Transition):
+            _check_transition(entry, outcome)
         else:
-            _check_row(line, outcome.seat.state, list(outcome.outputs))
-            turn = outcome.seat.turn
-            runs = outcome.seat.state in OPEN_STATES and turn is not None and turn.paused_at is None
-            assert (outcome.seat.deadline is not None) == runs
-    assert dump(step.seat) == before, "a step changed the seat that it was given"
+            assert outcome.seat is example.seat
+            assert outcome.outputs == ()
+    assert dump(example.seat) == before, "the step modified its input"
 
 
-@pytest.mark.parametrize("effect", EFFECTS)
-def test_a_failing_effect_leaves_the_seat_unchanged(effect: str) -> None:
-    step = met()[next(row.id for row in TRANSITIONS if row.effect == effect)]
-    before, original = dump(step.seat), EFFECTS[effect]
+@pytest.mark.parametrize("effect", TRANSITION_BY_EFFECT)
+def test_failing_effect_leaves_seat_unchanged(effect: str) -> None:
+    entry = TRANSITION_BY_EFFECT[effect]
+    example = find_examples()[entry.id]
+    before = dump(example.seat)
 
-    def fail_afterwards(draft: Step, row: Transition) -> None:
-        original(draft, row)
+    def run_then_fail(step: Step, transition: Transition) -> None:
+        entry.effect(step, transition)
         raise RuntimeError(effect)
 
-    with patch.dict(EFFECTS, {effect: fail_afterwards}), pytest.raises(RuntimeError, match=effect):
-        step.again()
-    assert dump(step.seat) == before
-    assert step.again() == step.result
+    failing_machine = machine.build_machine([replace(entry, effect=run_then_fail)])
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(machine, "MACHINE", failing_machine)
+        with pytest.raises(RuntimeError, match=effect):
+            example.replay()
+    assert dump(example.seat) == before
+    assert example.replay() == example.result
 
 
-def _check_row(row: Transition, state: State, outputs: list[object]) -> None:
-    changes = [output for output in outputs if isinstance(output, SeatChanged)]
-    decisions = [output for output in outputs if isinstance(output, DecisionMade)]
-    if row.redispatch:
-        assert (changes[0].from_, changes[0].to) == (row.source, row.target)
+def _check_transition(entry: Transition, outcome: machine.Outcome) -> None:
+    state, turn = outcome.seat.state, outcome.seat.turn
+    timer_runs = state in OPEN_STATES and turn is not None and turn.paused_at is None
+    assert (outcome.seat.deadline is not None) == timer_runs
+
+    changes = [output for output in outcome.outputs if isinstance(output, SeatChanged)]
+    if entry.redispatch:
+        assert (changes[0].from_, changes[0].to) == (entry.source, entry.target)
         return
-    assert state is (row.target or row.source)
-    told = [(row.source, state, row.trigger)] if row.target is not None else []
-    if row.effect in MOVERS:
-        told.append((state, state, row.trigger))
-    assert [(change.from_, change.to, change.trigger) for change in changes] == told
-    assert [(one.action, one.rule) for one in decisions] == ([row.decision] if row.decision else [])
-    for one in decisions:
-        assert (one.card is not None) == (one.action is Action.DISCARD)
+    assert state is (entry.target or entry.source)
+    expected = [(entry.source, state, entry.trigger)] if entry.target is not None else []
+    if entry.effect in RESCHEDULING_EFFECTS:
+        expected.append((state, state, entry.trigger))
+    assert [(change.from_, change.to, change.trigger) for change in changes] == expected
 
-
-def _is_for(line: TableEntry, given: dict[str, str]) -> bool:
-    return all(
-        given[question] == wanted or (not isinstance(wanted, str) and given[question] in wanted)
-        for question, wanted in line.when.items()
-    )
+    decisions = [output for output in outcome.outputs if isinstance(output, DecisionMade)]
+    assert len(decisions) == (1 if entry.decision else 0)
+    for decision in decisions:
+        assert (decision.action, decision.rule) == entry.decision
+        assert (decision.card is not None) == (decision.action is Action.DISCARD)

@@ -1,4 +1,4 @@
-"""Timestamps, amounts, slots and policy values."""
+"""Timestamps, amounts, routing keys and policy loading."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ from statecharts.policies.policy import Policy
 
 
 @pytest.mark.parametrize(
-    "stamp",
+    "timestamp",
     [
         "2026-03-01T20:15:00.250Z",
         "2026-03-01t20:15:00.25z",
@@ -26,12 +26,12 @@ from statecharts.policies.policy import Policy
         "2026-03-01T19:45:00.250-00:30",
     ],
 )
-def test_stamps_of_one_instant_are_one_instant(stamp: str) -> None:
-    assert to_rfc3339(from_rfc3339(stamp)) == "2026-03-01T20:15:00.250000Z"
+def test_equivalent_timestamps(timestamp: str) -> None:
+    assert to_rfc3339(from_rfc3339(timestamp)) == "2026-03-01T20:15:00.250000Z"
 
 
 @pytest.mark.parametrize(
-    "stamp",
+    "timestamp",
     [
         "2026-03-01T20:15:00",
         "2026-03-01 20:15:00Z",
@@ -46,12 +46,12 @@ def test_stamps_of_one_instant_are_one_instant(stamp: str) -> None:
         "",
     ],
 )
-def test_anything_else_is_no_stamp(stamp: str) -> None:
+def test_invalid_timestamps(timestamp: str) -> None:
     with pytest.raises(ValueError, match=r"."):
-        from_rfc3339(stamp)
+        from_rfc3339(timestamp)
 
 
-def test_a_pot_counts_in_big_blinds_exactly() -> None:
+def test_pot_in_big_blinds_is_exact() -> None:
     assert in_big_blinds(499, 100) < 5 == in_big_blinds(500, 100)
     assert in_big_blinds(1, 3) == Fraction(1, 3)
 
@@ -59,23 +59,23 @@ def test_a_pot_counts_in_big_blinds_exactly() -> None:
 @pytest.mark.parametrize(
     "amount", [True, None, 0.5, -7, "-1", "1.", ".5", "1e3", "+1", " 1", "٣", ""]
 )
-def test_what_is_no_amount_is_refused(amount: object) -> None:
+def test_invalid_amounts(amount: object) -> None:
     with pytest.raises(ValueError, match=r"must"):
         money.validate_amount(amount)
 
 
 @pytest.mark.parametrize("amount", [10**18, "1" * 19, "0." + "1" * 19])
-def test_more_than_18_significant_digits_are_refused(amount: object) -> None:
+def test_amounts_over_18_digits_are_rejected(amount: object) -> None:
     with pytest.raises(ValueError, match="18"):
         money.validate_amount(amount)
 
 
 @pytest.mark.parametrize("amount", [10**18 - 1, "0" * 40 + "1" * 18, "0." + "0" * 30 + "1" * 17])
-def test_up_to_18_significant_digits_are_taken(amount: object) -> None:
+def test_amounts_up_to_18_digits_are_accepted(amount: object) -> None:
     assert money.validate_amount(amount) == amount
 
 
-def test_one_table_has_one_slot() -> None:
+def test_table_routing() -> None:
     assert (slot_of("table-7"), slot_of("t1")) == (4, 55)
     assert routing_key("a.b").count(".") == 1
     assert is_routed_correctly(routing_key("t1"), "t1")
@@ -85,7 +85,7 @@ def test_one_table_has_one_slot() -> None:
 
 
 @pytest.mark.parametrize(
-    ("text", "told"),
+    ("text", "expected"),
     [
         ("[1]", "mapping"),
         ("name: x", "grace"),
@@ -108,22 +108,20 @@ def test_one_table_has_one_slot() -> None:
         ("a: [", "invalid YAML"),
     ],
 )
-def test_a_policy_file_that_cannot_be_used_is_named_with_key_and_reason(
-    tmp_path: Path, text: str, told: str
-) -> None:
+def test_policy_errors_name_file_and_key(tmp_path: Path, text: str, expected: str) -> None:
     file = tmp_path / "house.yaml"
     file.write_text(text)
     with pytest.raises(PolicyError, match=r"house\.yaml") as error:
         policies.find(str(file))
-    assert told in str(error.value)
+    assert expected in str(error.value)
 
 
-def test_an_unknown_policy_is_answered_with_the_names_there_are() -> None:
+def test_unknown_policy_lists_available_names() -> None:
     with pytest.raises(PolicyError, match="adda52"):
         policies.find("nobody")
 
 
-def test_a_policys_digest_tells_its_rules_apart() -> None:
+def test_policy_digest_depends_on_rules_not_source() -> None:
     policy = policies.load_bundled().default
     keys = policy.model_dump()
     slower = Policy.model_validate({**keys, "buffer_seconds": 4.0})

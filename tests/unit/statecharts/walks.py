@@ -19,7 +19,7 @@ from statecharts.base.digests import digest64
 from statecharts.base.states import State, Trigger
 from statecharts.base.time import SECOND
 from statecharts.chart import TABLE
-from statecharts.guards import QUESTIONS
+from statecharts.guards import timeouts
 from statecharts.machine import Outcome
 from statecharts.messages.errors import EventRejectedError
 from statecharts.messages.events import Event
@@ -29,7 +29,7 @@ from statecharts.model.presence import SessionReset
 from statecharts.model.seat import Seat
 from statecharts.model.step import OutageDetected, Step, TimerFired
 from statecharts.model.table import apply_table_event
-from statecharts.model.transitions import TableEntry
+from statecharts.model.transitions import Condition, TableEntry
 from statecharts.policies.policy import NO_GRACE_DEFAULTS, Policy
 
 ADDA52 = policies.load_bundled().default
@@ -112,59 +112,59 @@ POLICIES = tuple(
 START = 1_800_000_000 * SECOND
 MAX_WALKS = 100_000
 STEPS = 20
-FURTHER = 6
-"""So many steps more where it goes on from where another has been."""
-REPEATED = 0.1
-"""How often an event is one that has come before."""
+RESUMED_STEPS = 6
+"""The length of a walk that resumes from a saved position."""
+DUPLICATE_PROBABILITY = 0.1
+"""How often an earlier event is sent again."""
 
 
 @dataclass(frozen=True)
-class Met:
-    """The arguments of a step in which a line applied, and what it gave."""
+class Example:
+    """The arguments and result of a step that matched a table entry."""
 
     seat: Seat
     event: Event | TimerFired | OutageDetected
     at: int
-    reference: int
+    effective_time: int
     policy: Policy
-    around: ShardContext
+    context: ShardContext
     result: Outcome | EventRejectedError
 
-    def again(self) -> Outcome:
-        """Take the same step once more."""
+    def replay(self) -> Outcome:
+        """Run the same step again."""
         return machine.step(
-            self.seat, self.event, self.at, self.reference, self.policy, self.around
+            self.seat, self.event, self.at, self.effective_time, self.policy, self.context
         )
 
 
-class Place(NamedTuple):
-    """Where a walk has been, and another can go on."""
+class Position(NamedTuple):
+    """A saved point in a walk, from which another walk can resume."""
 
     seat: Seat
-    around: ShardContext
+    context: ShardContext
     now: int
     policy: Policy
-    heard: tuple[Event, ...] = ()
-    """The latest events, any of which may come once more."""
+    recent_events: tuple[Event, ...] = ()
+    """Events that may be resent as duplicates."""
 
 
-Places = dict[State, dict[tuple[str, ...], list[Place]]]
-"""By state, and by what would be answered at its deadline: a walk goes on from the rare as often as
-from the usual."""
+Positions = dict[State, dict[tuple[object, ...], list[Position]]]
+"""Positions by state and signature, so that rare ones are resumed as often as common ones."""
 
-ASKED = (
-    "storm",
-    "player",
-    "own_end",
-    "bank",
-    "grace",
-    "check",
-    "protection",
-    "uses",
-    "silence",
-    "kind",
-    "price",
-    "away_answer",
+TIMEOUT_CONDITIONS: tuple[type[Condition], ...] = (
+    timeouts.StormHold,
+    timeouts.Player,
+    timeouts.OutageGrace,
+    timeouts.TimeBank,
+    timeouts.Grace,
+    timeouts.FreeCheck,
+    timeouts.Protection,
+    timeouts.GraceUses,
+    timeouts.Decider,
+    timeouts.ConnectedTimeout,
+    timeouts.Kind,
+    timeouts.Bet,
+    timeouts.AwayAction,
 )
 PRECURSORS = {
     Trigger.TURN_STARTED: (Trigger.SEAT_VACATED, Trigger.HAND_ENDED),
@@ -176,214 +176,227 @@ PRECURSORS = {
 
 
 @cache
-def met() -> dict[str, Met]:
-    """Return for each line's id a step in which it applied; lines never met are missing."""
-    found: dict[str, Met] = {}
-    places: Places = {}
+def find_examples() -> dict[str, Example]:
+    """Return an example step for each entry id. Entries that no walk reached are omitted."""
+    examples: dict[str, Example] = {}
+    positions: Positions = {}
     missing = list(TABLE)
-    for number in range(MAX_WALKS):
-        missing = [line for line in missing if line.id not in found]
+    for seed in range(MAX_WALKS):
+        missing = [entry for entry in missing if entry.id not in examples]
         if not missing:
             break
-        chance = random.Random(number)
-        aim = chance.choice(missing)
-        place = Place(Seat("t1", 1), ShardContext(), START, chance.choice(POLICIES))
-        state = aim.source if number % 3 else chance.choice([State.IDLE, State.ACTING])
-        if number % 8 and state in places:  # go on from where another walk has been
-            candidates = chance.choices([*places[state]], k=chance.choice([1, 30]))
-            nearest = min(candidates, key=partial(_distance, aim))
-            place = chance.choice(places[state][nearest])
-        _Walk(chance, found, places, place, aim.trigger).go()
-    return found
+        rng = random.Random(seed)
+        target = rng.choice(missing)
+        position = Position(Seat("t1", 1), ShardContext(), START, rng.choice(POLICIES))
+        state = target.source if seed % 3 else rng.choice([State.IDLE, State.ACTING])
+        if seed % 8 and state in positions:  # usually resume an earlier walk
+            candidates = rng.choices([*positions[state]], k=rng.choice([1, 30]))
+            nearest = min(candidates, key=partial(_distance, target))
+            position = rng.choice(positions[state][nearest])
+        _Walk(rng, examples, positions, position, target.trigger).run()
+    return examples
 
 
-def _distance(line: TableEntry, answers: tuple[str, ...]) -> int:
-    """Count the conditions of a line that a place does not meet."""
-    known = dict(zip(ASKED, answers, strict=False))
+def _distance(entry: TableEntry, signature: tuple[object, ...]) -> int:
+    """Count the entry's conditions that a position with this signature does not meet."""
+    results = dict(zip(TIMEOUT_CONDITIONS, signature, strict=False))
     return sum(
-        known[name] not in ((wanted,) if isinstance(wanted, str) else wanted)
-        for name, wanted in line.when.items()
-        if name in known
+        results[condition] not in accepted
+        for condition, accepted in entry.guard.items()
+        if condition in results
     )
 
 
-def _answers(place: Place) -> tuple[str, ...]:
-    seat, around = place.seat, place.around
+def _signature(position: Position) -> tuple[object, ...]:
+    """Summarize a position by the results that conditions would have at its next deadline."""
+    seat, context = position.seat, position.context
     if seat.turn is None:
-        return ("account",) if around.table.accounts else ()
-    due = seat.turn.deadline or place.now
-    draft = Step(seat, TimerFired(due, due), due, due, place.policy, around, around.table)
-    still_arrive = bool(seat.turn.end_snapshots) and place.now < (seat.turn.buffer_end or due)
+        return ("account",) if context.table.accounts else ()
+    due = seat.turn.deadline or position.now
+    draft = Step(seat, TimerFired(due, due), due, due, position.policy, context, context.table)
+    accepts_late_events = bool(seat.turn.end_snapshots) and position.now < (
+        seat.turn.buffer_end or due
+    )
     return (
-        *(QUESTIONS[asked].ask(draft) for asked in ASKED),
-        str(still_arrive),
-        place.policy.away_status,
+        *(condition.evaluate(draft) for condition in TIMEOUT_CONDITIONS),
+        accepts_late_events,
+        position.policy.away_status,
     )
 
 
 class _Walk:
     def __init__(
         self,
-        chance: random.Random,
-        found: dict[str, Met],
-        places: Places,
-        place: Place,
-        favourite: Trigger,
+        rng: random.Random,
+        examples: dict[str, Example],
+        positions: Positions,
+        position: Position,
+        target_trigger: Trigger,
     ) -> None:
-        self.chance = chance
-        self.found = found
-        self.places = places
-        self.seat, self.around, self.now, self.policy, self.heard = place
-        self.turns = count(chance.randrange(1000))
-        # Each walk has a taste for some events and for a pace, so that rare courses come soon.
-        self.pace = chance.choice([0.1, 0.5, 2])
-        self.taste = {
-            trigger: 4 ** chance.randint(0, 3)
+        self.rng = rng
+        self.examples = examples
+        self.positions = positions
+        self.seat, self.context, self.now, self.policy, self.recent_events = position
+        self.ids = count(rng.randrange(1000))
+        # Each walk gets its own event weights and speed, which makes rare sequences more likely.
+        self.time_scale = rng.choice([0.1, 0.5, 2])
+        self.weights = {
+            trigger: 4 ** rng.randint(0, 3)
             for trigger in map(Trigger, EVENT_TYPES)
             if trigger is not Trigger.TURN_STARTED
         }
-        self.taste[Trigger.TURN_STARTED] = 4 ** chance.randint(0, 2)
-        self.wakes = chance.choice([0.2, 0.6] if favourite is Trigger.DEADLINE else [0.02, 0.2])
-        weight = chance.choice([64, 2048])
-        for trigger in (favourite, chance.choice(PRECURSORS.get(favourite, (favourite,)))):
-            if trigger in self.taste:
-                self.taste[trigger] = weight
-        self.lags = chance.sample([0, 0, 0, 0.2, 1, 5, 5, 25, 700], 3)
+        self.weights[Trigger.TURN_STARTED] = 4 ** rng.randint(0, 2)
+        self.timer_probability = rng.choice(
+            [0.2, 0.6] if target_trigger is Trigger.DEADLINE else [0.02, 0.2]
+        )
+        weight = rng.choice([64, 2048])
+        for trigger in (
+            target_trigger,
+            rng.choice(PRECURSORS.get(target_trigger, (target_trigger,))),
+        ):
+            if trigger in self.weights:
+                self.weights[trigger] = weight
+        self.lags = rng.sample([0, 0, 0, 0.2, 1, 5, 5, 25, 700], 3)
 
-    def go(self) -> None:
-        for _ in range(FURTHER if self.heard else STEPS):
+    def run(self) -> None:
+        for _ in range(RESUMED_STEPS if self.recent_events else STEPS):
             deadline = self.seat.deadline
-            kind = self.chance.random()
-            if kind < self.wakes and deadline is not None:
+            roll = self.rng.random()
+            if roll < self.timer_probability and deadline is not None:
                 self.now = max(self.now, deadline)
                 self.step(TimerFired(deadline, self.now, self.seat.timer_trigger), deadline)
-            elif kind < self.wakes + 0.03:
-                wrong = self.chance.choice([Trigger.DEADLINE, Trigger.AWAY_TIMER])
-                self.step(TimerFired(self.now - 1, self.now, wrong), self.now)
-            elif kind < self.wakes + 0.05:
+            elif roll < self.timer_probability + 0.03:
+                stale_trigger = self.rng.choice([Trigger.DEADLINE, Trigger.AWAY_TIMER])
+                self.step(TimerFired(self.now - 1, self.now, stale_trigger), self.now)
+            elif roll < self.timer_probability + 0.05:
                 storm = Storm.begin(self.policy, ANY_GATEWAY, self.now)
-                self.around = self.around._replace(storms=(*self.around.storms, storm)[-4:])
-            elif kind < self.wakes + 0.1:
-                start = self.now - self.chance.choice([1, 30]) * SECOND
-                interruption = Outage(start, self.now + self.chance.choice([0, 30]) * SECOND)
-                self.step(OutageDetected(interruption), self.now)
+                self.context = self.context._replace(storms=(*self.context.storms, storm)[-4:])
+            elif roll < self.timer_probability + 0.1:
+                start = self.now - self.rng.choice([1, 30]) * SECOND
+                outage = Outage(start, self.now + self.rng.choice([0, 30]) * SECOND)
+                self.step(OutageDetected(outage), self.now)
             else:
-                self.now += int(self.chance.choice([0, 0.2, 1, 4]) * self.pace * SECOND)
+                self.now += int(self.rng.choice([0, 0.2, 1, 4]) * self.time_scale * SECOND)
                 while self.seat.deadline is not None and self.seat.deadline < self.now:
                     due = self.seat.deadline
                     self.step(TimerFired(due, self.now, self.seat.timer_trigger), due)
-                self.step(self.event(), self.now)
+                self.step(self.next_event(), self.now)
 
     def step(self, event: Event | TimerFired | OutageDetected, at: int) -> None:
-        reference = min(at, event.timestamp) if isinstance(event, Event) else at
+        effective_time = min(at, event.timestamp) if isinstance(event, Event) else at
         if isinstance(event, Event):
-            self.learn(event, reference)
-        before, around, result = self.seat, self.around, None
+            self.update_context(event, effective_time)
+        before, context, result = self.seat, self.context, None
         try:
-            result = machine.step(before, event, at, reference, self.policy, self.around)
-        except EventRejectedError as refusal:
-            lines: tuple[TableEntry, ...] = tuple(
-                one
-                for one in TABLE
-                if (one.source, one.trigger, one.description)
-                == (before.state, event.name, refusal.detail)
+            result = machine.step(before, event, at, effective_time, self.policy, self.context)
+        except EventRejectedError as error:
+            entries: tuple[TableEntry, ...] = tuple(
+                entry
+                for entry in TABLE
+                if (entry.source, entry.trigger, entry.description)
+                == (before.state, event.name, error.detail)
             )
-            result_or_refusal: Outcome | EventRejectedError = refusal
+            result_or_error: Outcome | EventRejectedError = error
         else:
-            lines, result_or_refusal = result.entries, result
+            entries, result_or_error = result.entries, result
             if result.table is not None:
-                self.around = self.around._replace(table=result.table)
+                self.context = self.context._replace(table=result.table)
             changed = result.seat.state is not before.state
-            if changed or (
-                result.seat.turn and result.seat.turn.end_snapshots
-            ):  # a moved end is rare
-                place = Place(result.seat, self.around, self.now, self.policy, self.heard)
-                of_its_state = self.places.setdefault(result.seat.state, {})
-                known = of_its_state.setdefault(_answers(place), [])
-                if changed or not known:
-                    known.append(place)
+            # Presence snapshots without a state change indicate a postponed turn end, a rare case.
+            if changed or (result.seat.turn and result.seat.turn.end_snapshots):
+                position = Position(
+                    result.seat, self.context, self.now, self.policy, self.recent_events
+                )
+                by_signature = self.positions.setdefault(result.seat.state, {})
+                similar = by_signature.setdefault(_signature(position), [])
+                if changed or not similar:
+                    similar.append(position)
             self.seat = result.seat
-        met_here = Met(before, event, at, reference, self.policy, around, result_or_refusal)
-        self.found.setdefault(lines[0].id, met_here)
+        assert all(entry.is_enabled(self.policy) for entry in entries), entries
+        example = Example(before, event, at, effective_time, self.policy, context, result_or_error)
+        self.examples.setdefault(entries[0].id, example)
 
-    def learn(self, event: Event, reference: int) -> None:
-        """Note what the shard would note around the seat."""
+    def update_context(self, event: Event, effective_time: int) -> None:
+        """Update the table state and gateway resets, as a shard would."""
         if event.seat is None:
-            table = apply_table_event(self.around.table, event, reference, self.now)
-            self.around = self.around._replace(table=table)
+            table = apply_table_event(self.context.table, event, effective_time, self.now)
+            self.context = self.context._replace(table=table)
         if event.name is Trigger.GATEWAY_RESET:
             reset = SessionReset(
-                digest64(event.payload(GatewayReset).gateway), event.timestamp, reference
+                digest64(event.payload(GatewayReset).gateway), event.timestamp, effective_time
             )
-            self.around = self.around._replace(resets={reset.source: (reset,)})
+            self.context = self.context._replace(resets={reset.source: (reset,)})
 
-    def event(self) -> Event:
-        trigger = self.chance.choices(list(self.taste), weights=list(self.taste.values()))[0]
-        told = [event for event in self.heard if event.name is trigger]
-        if told and self.chance.random() < REPEATED:
-            return self.chance.choice(told)
-        event = self.new(trigger)
-        self.heard = (*self.heard, event)[-STEPS:]
+    def next_event(self) -> Event:
+        trigger = self.rng.choices(list(self.weights), weights=list(self.weights.values()))[0]
+        earlier = [event for event in self.recent_events if event.name is trigger]
+        if earlier and self.rng.random() < DUPLICATE_PROBABILITY:
+            return self.rng.choice(earlier)
+        event = self.new_event(trigger)
+        self.recent_events = (*self.recent_events, event)[-STEPS:]
         return event
 
-    def new(self, trigger: Trigger) -> Event:
-        of_table = EVENT_TYPES[trigger].scope is Scope.TABLE
+    def new_event(self, trigger: Trigger) -> Event:
+        is_table_event = EVENT_TYPES[trigger].scope is Scope.TABLE
         return Event(
             id="e",
-            source=self.chance.choice(["/engine", "/gateway"]),
+            source=self.rng.choice(["/engine", "/gateway"]),
             name=trigger,
-            timestamp=self.now - int(self.chance.choice(self.lags) * SECOND),
+            timestamp=self.now - int(self.rng.choice(self.lags) * SECOND),
             table_id="t1",
-            seat=None if of_table else 1,
-            data=self.data(trigger),
+            seat=None if is_table_event else 1,
+            data=self.new_payload(trigger),
         )
 
-    def data(self, trigger: Trigger) -> Payload:
-        one_of = self.chance.choice
+    def new_payload(self, trigger: Trigger) -> Payload:
+        choose = self.rng.choice
         hand_id, player_id = (
-            one_of(["h1", "h2", f"h{next(self.turns)}"]),
-            one_of(["p1", "p1", "p1", "p2"]),
+            choose(["h1", "h2", f"h{next(self.ids)}"]),
+            choose(["p1", "p1", "p1", "p2"]),
         )
-        turn_id = one_of([f"{next(self.turns)}", f"{one_of(range(8))}"])
-        here = self.seat.turn
-        if here and one_of([True, False]):
-            hand_id, turn_id = here.hand_id, here.turn_id
+        turn_id = choose([f"{next(self.ids)}", f"{choose(range(8))}"])
+        turn = self.seat.turn
+        if turn and choose([True, False]):
+            hand_id, turn_id = turn.hand_id, turn.turn_id
         ids = {"hand_id": hand_id, "turn_id": turn_id, "player_id": player_id}
         if trigger is Trigger.TURN_STARTED:
-            contributed = one_of([0, 50])
+            contributed = choose([0, 50])
             betting: dict[str, Any] = {
                 "kind": "betting",
-                "to_call": one_of([0, 100, 100]),
+                "to_call": choose([0, 100, 100]),
                 "contributed": contributed,
-                "contributed_voluntarily": one_of([None, 0, contributed]),
-                "pots": [contributed + one_of([0, 500]), one_of([0, 500])],
+                "contributed_voluntarily": choose([None, 0, contributed]),
+                "pots": [contributed + choose([0, 500]), choose([0, 500])],
                 "big_blind": 100,
-                "time_bank_seconds": one_of([0, 0, 10]),
-                "stack": one_of([None, None, None, 0]),
+                "time_bank_seconds": choose([0, 0, 10]),
+                "stack": choose([None, None, None, 0]),
             }
             discard: dict[str, Any] = {
                 "kind": "discard",
                 "cards": ["As", "Kd", "7c"],
-                "chosen": one_of([None, None, "As", "2h"]),
+                "chosen": choose([None, None, "As", "2h"]),
             }
-            plain = {"kind": one_of(["bring_in", "draw"]), "time_bank_seconds": one_of([0, 10])}
+            bring_in_or_draw = {
+                "kind": choose(["bring_in", "draw"]),
+                "time_bank_seconds": choose([0, 10]),
+            }
             data: dict[str, Any] = {
                 **ids,
-                **one_of([betting, betting, discard, plain]),
-                "turn_seconds": one_of([3, 20]),
-                "format": one_of(["cash", "cash", "cash", "tournament"]),
-                "connected": one_of([None, True, False]),
+                **choose([betting, betting, discard, bring_in_or_draw]),
+                "turn_seconds": choose([3, 20]),
+                "format": choose(["cash", "cash", "cash", "tournament"]),
+                "connected": choose([None, True, False]),
             }
             return TURN_MODELS[data["kind"]].model_validate(data)
         data = {
             **ids,
-            "seconds": one_of([1, 30]),
-            "reason": one_of([None, "closed", "kicked"]),
-            "session_id": one_of(["s1", "s2", "s3"]),
-            "sole": one_of([False, False, True]),
-            "card": one_of(["As", "Kd", "2h", None]),
-            "gateway": one_of(["/engine", "/gateway"]),
+            "seconds": choose([1, 30]),
+            "reason": choose([None, "closed", "kicked"]),
+            "session_id": choose(["s1", "s2", "s3"]),
+            "sole": choose([False, False, True]),
+            "card": choose(["As", "Kd", "2h", None]),
+            "gateway": choose(["/engine", "/gateway"]),
         }
-        if trigger is Trigger.CARD_CHOSEN and one_of([True, True, False]):
+        if trigger is Trigger.CARD_CHOSEN and choose([True, True, False]):
             data["turn_id"] = None
         return EVENT_TYPES[trigger].model.model_validate(data)
