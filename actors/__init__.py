@@ -1,1 +1,1 @@
-"""What runs the statecharts: actors, shards, the way to the broker, and the commands."""
+"""The seatwarden service: broker access, shards, workers, operator tools and the command line."""

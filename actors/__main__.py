@@ -1,11 +1,11 @@
-"""`seatwarden`, and `python -m actors`: the commands of `cli`."""
+"""Entry point for `seatwarden` and `python -m actors`."""
 
 from __future__ import annotations
 
 import signal
 import sys
 
-from actors.cli import hangups
+from actors.cli import sighup
 
 
 def main() -> None:
@@ -15,14 +15,14 @@ def main() -> None:
     worker and an early Ctrl-C prints no traceback.
     """
     if sys.argv[1:2] == ["run"]:
-        hangups.defer()
-    is_usual = signal.getsignal(signal.SIGINT) is signal.default_int_handler
-    if is_usual:
+        sighup.defer()
+    has_default_handler = signal.getsignal(signal.SIGINT) is signal.default_int_handler
+    if has_default_handler:
         signal.signal(signal.SIGINT, signal.SIG_DFL)
-    from actors.cli import app  # noqa: PLC0415 - the signals come first
+    from actors.cli import app  # noqa: PLC0415 - signal handlers must be installed first
 
     command = app.build_requested_app()
-    if is_usual:
+    if has_default_handler:
         signal.signal(signal.SIGINT, signal.default_int_handler)
     app.run(command)
 

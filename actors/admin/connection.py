@@ -31,15 +31,15 @@ async def unless_blocked(connection: Connection, operation: Awaitable[T]) -> T:
         BrokerBlockedError: If the connection stays blocked for `BLOCKED_SECONDS`.
     """
     task = asyncio.ensure_future(operation)
-    blocked = 0.0
+    blocked_seconds = 0.0
     try:
         while not task.done():
             await asyncio.wait([task], timeout=POLL_SECONDS)
-            blocked = blocked + POLL_SECONDS if connection.is_blocked else 0.0
-            if blocked >= BLOCKED_SECONDS and not task.done():
+            blocked_seconds = blocked_seconds + POLL_SECONDS if connection.is_blocked else 0.0
+            if blocked_seconds >= BLOCKED_SECONDS and not task.done():
                 raise BrokerBlockedError(
-                    "the broker takes no messages, being short of memory or disk: give it more"
-                    " (its log says what it lacks), and try again"
+                    "the broker is blocking publishers because of a memory or disk alarm"
+                    " (see `rabbitmq-diagnostics alarms`)"
                 )
         return await task
     finally:

@@ -18,6 +18,7 @@ from typing import Any, NamedTuple
 
 import pydantic_core
 
+from actors.admin.formatting import pluralize
 from actors.broker.slots import BROADCAST_KEY, routing_key
 from actors.broker.topology import DEAD_LETTERS, EVENTS, shared_topology
 from actors.broker.transport import (
@@ -48,7 +49,7 @@ RETRYABLE_CODES = frozenset({RejectionCode.FAILED, RejectionCode.UNKNOWN_CARD})
 """Codes for which an unchanged message may succeed on retry."""
 MAX_SOURCES_SHOWN = 3
 MAX_BYTES_SHOWN = 2000
-_ATTEMPTS = 25
+_POLL_ATTEMPTS = 25
 _DELIVERY_LIMIT_VERSION = 4
 """From this major version, RabbitMQ by default drops a message after 20 redeliveries."""
 _ARGUMENT_MISMATCH = "inequivalent arg"
@@ -56,25 +57,38 @@ _ATTRIBUTES = ("id", "source", "type", "time", "subject")
 _TABLE = re.compile(TABLE_ID_PATTERN, re.ASCII)
 _RESET = f"seatwarden.{Trigger.GATEWAY_RESET}.v1"
 _ANY_SLOT = "0.unreadable"
-"""Routing key for a message without a readable table. Any shard can refuse it."""
-_ADVICE: Mapping[RejectionCode, str] = {
-    RejectionCode.MALFORMED: "the sender must send CloudEvents 1.0 as JSON, one or an array; then drop them",
-    RejectionCode.UNKNOWN_TYPE: "the sender must use a known type; drop, or redrive after an upgrade",
-    RejectionCode.INVALID: "the detail says which field; the sender must put it right; then drop them",
+"""Routing key for a message without a readable table. Any shard can reject it."""
+_REMEDIES: Mapping[RejectionCode, str] = {
+    RejectionCode.MALFORMED: (
+        "Make the publisher send CloudEvents 1.0 JSON (one event or an array), then drop these."
+    ),
+    RejectionCode.UNKNOWN_TYPE: (
+        "Correct the event type and drop these, or upgrade seatwarden and redrive them."
+    ),
+    RejectionCode.INVALID: "Correct the field named in each message's detail, then drop these.",
     RejectionCode.TOO_LARGE: (
-        "the sender must keep to 64 KiB, 16 levels, strings of 256, a batch to 1 MiB and 256"
-        " events; then drop them"
+        "Keep events within 64 KiB, 16 nesting levels and 256 characters per string, and batches"
+        " within 1 MiB and 256 events. Then drop these."
     ),
-    RejectionCode.UNKNOWN_CARD: "a choice that no open discard had; redrive only while that turn is open",
-    RejectionCode.STALE: "starts that came too late: look for what held them up; then drop them",
-    RejectionCode.NO_DECISION_TO_MAKE: "the engine must open no turn for who has no chips; then drop them",
+    RejectionCode.UNKNOWN_CARD: (
+        "The chosen card matched no open discard turn. Redrive only while that turn is open."
+    ),
+    RejectionCode.STALE: (
+        "These turn.started events arrived too late. Check the engine's clock and any publishing"
+        " delay, then drop them."
+    ),
+    RejectionCode.NO_DECISION_TO_MAKE: (
+        "Stop the engine from starting turns for players with no chips, then drop these."
+    ),
     RejectionCode.FORBIDDEN_PUBLISHER: (
-        "somebody said what is not his to say: find out who, by the detail. If he may, put him into"
-        " SEATWARDEN_PUBLISHERS, start the workers again and redrive; else drop them"
+        "Check the broker user in each message's detail. If it should be allowed, add it to"
+        " SEATWARDEN_PUBLISHERS, restart the workers and redrive. Otherwise drop these."
     ),
-    RejectionCode.FAILED: "a fault of ours: tell us, keep them; redrive after the upgrade that mends it",
+    RejectionCode.FAILED: (
+        "Report this internal error with the worker log. Redrive these once it is fixed."
+    ),
 }
-_DEFAULT_ADVICE = "not a code of this version: look at them with `show`"
+_DEFAULT_REMEDY = "Unknown rejection code. Inspect these with `seatwarden dead-letters show`."
 
 
 class QueueUnavailableError(Exception):
@@ -92,16 +106,16 @@ class DeadLetter:
     tag: int
     """The delivery tag."""
     id: str
-    """A stable identifier: a digest of the code, refusal time and body."""
+    """A stable identifier: a digest of the code, rejection time and body."""
     body: bytes
     code: str
     detail: str
     received: str
-    """When the service refused it, RFC 3339."""
+    """When the message was last rejected, in RFC 3339 format."""
     redriven: int
-    """How often it has been redriven."""
+    """How many times the message has been redriven."""
     first_rejected: str
-    """When the service refused it for the first time, RFC 3339; empty where that is not known."""
+    """When the message was first rejected, in RFC 3339 format, or empty if unknown."""
     publisher: str
     """The broker user that published the event, if verified by the broker."""
     event: Any = field(repr=False)
@@ -112,11 +126,11 @@ class DeadLetter:
     @property
     def table(self) -> str | None:
         """The table id in the subject, if valid."""
-        return _table(self.attributes)
+        return _parse_table_id(self.attributes)
 
     @property
     def rejected_at(self) -> int | None:
-        """The refusal time in microseconds since 1970, if known."""
+        """The rejection time in microseconds since 1970, if known."""
         try:
             return from_rfc3339(self.received)
         except ValueError:
@@ -131,18 +145,20 @@ class DeadLetter:
     def routing_key(self) -> str:
         """The routing key for republishing. A batch is routed by its first event."""
         first = self.event[0] if isinstance(self.event, list) and self.event else None
-        attributes = self.attributes if first is None else _attributes(first)
+        attributes = self.attributes if first is None else _read_attributes(first)
         if attributes.get("type") == _RESET:
             return BROADCAST_KEY
-        table = _table(attributes)
+        table = _parse_table_id(attributes)
         return routing_key(table) if table else _ANY_SLOT
 
 
 def parse_dead_letter(delivery: Delivery) -> DeadLetter:
     """Parse a delivery from the dead-letter queue, tolerating any body and headers."""
-    code, detail, received = (_text(delivery, name) for name in ("code", "detail", "received"))
-    times = delivery.headers.get(REDRIVEN)
-    redriven = times if isinstance(times, int) else 0
+    code, detail, received = (
+        _text_header(delivery, name) for name in ("code", "detail", "received")
+    )
+    count = delivery.headers.get(REDRIVEN)
+    redriven = count if isinstance(count, int) else 0
     try:
         event = pydantic_core.from_json(delivery.body, allow_inf_nan=False)
     except ValueError:
@@ -155,34 +171,34 @@ def parse_dead_letter(delivery: Delivery) -> DeadLetter:
         detail=detail,
         received=received,
         redriven=redriven,
-        first_rejected=_first_refused(delivery) if redriven else received,
-        publisher=_text(delivery, PUBLISHER),
+        first_rejected=_parse_first_rejected(delivery) if redriven else received,
+        publisher=_text_header(delivery, PUBLISHER),
         event=event,
-        attributes=_attributes(event),
+        attributes=_read_attributes(event),
     )
 
 
-def _attributes(event: object) -> dict[str, str]:
-    known = event if isinstance(event, dict) else {}
-    return {name: known[name] for name in _ATTRIBUTES if isinstance(known.get(name), str)}
+def _read_attributes(event: object) -> dict[str, str]:
+    fields = event if isinstance(event, dict) else {}
+    return {name: fields[name] for name in _ATTRIBUTES if isinstance(fields.get(name), str)}
 
 
-def _table(attributes: Mapping[str, str]) -> str | None:
+def _parse_table_id(attributes: Mapping[str, str]) -> str | None:
     table = attributes.get("subject", "").partition("/")[0]
     return table if _TABLE.fullmatch(table) else None
 
 
-def _first_refused(delivery: Delivery) -> str:
+def _parse_first_rejected(delivery: Delivery) -> str:
     """Return the header if it is a valid timestamp; publishers can set it to anything."""
-    given = _text(delivery, FIRST_REJECTED)
+    value = _text_header(delivery, FIRST_REJECTED)
     try:
-        from_rfc3339(given)
+        from_rfc3339(value)
     except ValueError:
         return ""
-    return given
+    return value
 
 
-def _text(delivery: Delivery, header: str) -> str:
+def _text_header(delivery: Delivery, header: str) -> str:
     value = delivery.headers.get(header)
     return value if isinstance(value, str) else ""
 
@@ -191,14 +207,14 @@ class Filter(NamedTuple):
     """A filter that selects the dead letters matching all of its non-empty fields."""
 
     ids: tuple[str, ...] = ()
-    """Names of letters, or ids of events."""
+    """Dead-letter ids or event ids."""
     codes: tuple[str, ...] = ()
     source: str | None = None
     table: str | None = None
     type: str | None = None
-    """With or without `seatwarden.` and `.v1`."""
+    """The event type, with or without `seatwarden.` and `.v1`."""
     since: int | None = None
-    """Inclusive lower bound of the refusal time in microseconds; `until` is exclusive."""
+    """Inclusive lower bound of the rejection time in microseconds; `until` is exclusive."""
     until: int | None = None
 
     @property
@@ -219,19 +235,19 @@ class Filter(NamedTuple):
             and (not self.codes or letter.code in self.codes)
             and self.source in (None, attributes.get("source"))
             and self.table in (None, letter.table)
-            and self._is_of_type(attributes.get("type", ""))
-            and self._is_of_time(letter.rejected_at)
+            and self._matches_type(attributes.get("type", ""))
+            and self._matches_time(letter.rejected_at)
         )
 
-    def _is_of_type(self, type_: str) -> bool:
+    def _matches_type(self, type_: str) -> bool:
         return self.type in (None, type_, type_.removeprefix("seatwarden.").removesuffix(".v1"))
 
-    def _is_of_time(self, instant: int | None) -> bool:
+    def _matches_time(self, rejected_at: int | None) -> bool:
         if self.since is None and self.until is None:
             return True
-        if instant is None:
+        if rejected_at is None:
             return False
-        return (self.since or 0) <= instant and (self.until is None or instant < self.until)
+        return (self.since or 0) <= rejected_at and (self.until is None or rejected_at < self.until)
 
 
 class FetchResult(NamedTuple):
@@ -246,84 +262,86 @@ class FetchResult(NamedTuple):
 
 @asynccontextmanager
 async def fetch_dead_letters(
-    connection: Connection, wanted: Filter, *, assume_no_delivery_limit: bool = False
+    connection: Connection, selection: Filter, *, assume_no_delivery_limit: bool = False
 ) -> AsyncIterator[FetchResult]:
     """Fetch the dead letters; those not acknowledged are requeued in order on exit.
 
     Args:
         connection: An open broker connection.
-        wanted: Selects the messages to return.
-        assume_no_delivery_limit: Assume that a broker policy has disabled the queue's delivery limit.
+        selection: Selects the messages to return.
+        assume_no_delivery_limit: Assume that a broker policy has disabled the delivery limit.
 
     Raises:
-        CannotHold: If the queue is missing, has another consumer or may have a delivery limit.
+        QueueUnavailableError: If the queue is missing, is in use or may have a delivery limit.
         TransportError: If the connection fails.
     """
-    survey = await _wait_until_unused(connection)
-    if survey is None:
+    stats = await _wait_until_unused(connection)
+    if stats is None:
         raise QueueUnavailableError(
-            f"there is no queue {DEAD_LETTERS}: `seatwarden topology apply` first"
+            f"queue {DEAD_LETTERS} does not exist; run `seatwarden topology apply`"
         )
-    if survey.consumers:
+    if stats.consumers:
         raise QueueUnavailableError(
-            f"somebody else has taken letters from {DEAD_LETTERS}: two at a time would change"
-            " their order. Try again when he is done"
+            f"another consumer is reading {DEAD_LETTERS}, and a second one would reorder it;"
+            " try again when it has finished"
         )
     if not assume_no_delivery_limit:
-        await _check_limit(connection)
+        await _check_delivery_limit(connection)
     arrived: asyncio.Queue[Delivery] = asyncio.Queue()
     consumer = await connection.consume(DEAD_LETTERS, arrived.put_nowait, prefetch=PREFETCH)
     try:
         letters = []
-        looked_at = 0
-        while looked_at < min(survey.messages, PREFETCH):
-            delivery = await _next(connection, arrived)
+        scanned = 0
+        while scanned < min(stats.messages, PREFETCH):
+            delivery = await _next_delivery(connection, arrived)
             if delivery is None:
                 break
-            looked_at += 1
+            scanned += 1
             letter = parse_dead_letter(delivery)
-            if wanted.matches(letter):
+            if selection.matches(letter):
                 letters.append(letter)
-        yield FetchResult(letters, consumer, looked_at, survey.messages - looked_at)
+        yield FetchResult(letters, consumer, scanned, stats.messages - scanned)
     finally:
         await close_consumer(consumer)
 
 
 async def _wait_until_unused(connection: Connection) -> QueueStats | None:
     """Return the queue's counts, allowing time for a previous command's consumer to close."""
-    for _ in range(_ATTEMPTS):
-        survey = await connection.queue_stats(DEAD_LETTERS)
-        if survey is None or not survey.consumers:
-            return survey
-        await asyncio.sleep(TIMEOUT_SECONDS / _ATTEMPTS)
-    return survey
+    for _ in range(_POLL_ATTEMPTS):
+        stats = await connection.queue_stats(DEAD_LETTERS)
+        if stats is None or not stats.consumers:
+            return stats
+        await asyncio.sleep(TIMEOUT_SECONDS / _POLL_ATTEMPTS)
+    return stats
 
 
-async def _check_limit(connection: Connection) -> None:
-    """Raise CannotHold if repeated reads could make the broker drop messages."""
+async def _check_delivery_limit(connection: Connection) -> None:
+    """Raise QueueUnavailableError if repeated reads could make the broker drop messages."""
     major = connection.broker_version.partition(".")[0]
     if not major.isdecimal() or int(major) < _DELIVERY_LIMIT_VERSION:
         return
-    if found := await connection.differences(shared_topology().only(DEAD_LETTERS)):
-        if _ARGUMENT_MISMATCH not in found[0]:
-            raise QueueUnavailableError(found[0])
+    if differences := await connection.differences(shared_topology().only(DEAD_LETTERS)):
+        if _ARGUMENT_MISMATCH not in differences[0]:
+            raise QueueUnavailableError(differences[0])
         raise QueueUnavailableError(
-            f"{found[0]}\nIt was not made for this RabbitMQ ({connection.broker_version}), which"
-            " may drop a letter that has been looked at 20 times. Lift that limit:\n"
+            f"{differences[0]}\nOn RabbitMQ {connection.broker_version} this queue may drop a"
+            " message after 20 reads. Disable its delivery limit:\n"
             "  rabbitmqctl set_policy -p VHOST --apply-to queues seatwarden-dead-letters"
             " '^seatwarden\\.dead-letters$' '{\"delivery-limit\": -1}'\n"
-            "and say --assume-no-delivery-limit"
+            "Then repeat this command with --assume-no-delivery-limit."
         )
 
 
-async def _next(connection: Connection, arrived: asyncio.Queue[Delivery]) -> Delivery | None:
+async def _next_delivery(
+    connection: Connection, arrived: asyncio.Queue[Delivery]
+) -> Delivery | None:
     """Return the next delivery, or None after a timeout."""
     if not arrived.empty():
         return arrived.get_nowait()
     get = asyncio.ensure_future(arrived.get())
     try:
-        ends: set[asyncio.Future[Any]] = {get, connection.lost}
-        await asyncio.wait(ends, timeout=TIMEOUT_SECONDS, return_when=asyncio.FIRST_COMPLETED)
+        futures: set[asyncio.Future[Any]] = {get, connection.lost}
+        await asyncio.wait(futures, timeout=TIMEOUT_SECONDS, return_when=asyncio.FIRST_COMPLETED)
         if get.done():
             return get.result()
         if connection.lost.done():
@@ -337,45 +355,50 @@ class RedrivePlan(NamedTuple):
     """Which of the selected dead letters to redrive."""
 
     to_send: list[DeadLetter]
-    """In the order in which they were refused."""
+    """In the order in which they were rejected."""
     expected_rejections: list[tuple[DeadLetter, str]]
-    """Messages in `to_send` that will be refused again, with the code."""
+    """Messages in `to_send` that will be rejected again, with the code."""
     skipped: list[tuple[DeadLetter, str]]
     """Messages that stay in the queue, with the reason."""
 
 
 def plan_redrive(
-    letters: Iterable[DeadLetter], wanted: Filter, now: int, *, include_redriven: bool
+    letters: Iterable[DeadLetter], selection: Filter, now: int, *, include_redriven: bool
 ) -> RedrivePlan:
-    """Plan a redrive at time `now`. With `again`, include messages that were redriven before."""
+    """Choose which dead letters to republish.
+
+    Args:
+        letters: The dead letters that match `selection`.
+        selection: Unless it lists ids or codes, messages that are unlikely to succeed are skipped.
+        now: The current time in microseconds since 1970.
+        include_redriven: Whether to include messages that were redriven before.
+    """
     plan = RedrivePlan([], [], [])
+    override = "(use --code or --id to force)"
     for letter in sorted(letters, key=lambda letter: (letter.rejected_at or 0, letter.tag)):
-        refusal_code = predict_rejection(letter, now)
+        predicted = predict_rejection(letter, now)
         if letter.redriven and not include_redriven:
-            times = "once" if letter.redriven == 1 else f"{letter.redriven} times"
-            plan.skipped.append((letter, f"redriven {times} already: --again if it is to be"))
-        elif not wanted.is_explicit and letter.code not in RETRYABLE_CODES:
-            why = "does not get better by itself: --code or --id if it is to be"
-            plan.skipped.append((letter, f"{letter.code or 'without a code'} {why}"))
-        elif refusal_code and not wanted.is_explicit:
-            why = "would be refused again: --code or --id if it is to be"
-            plan.skipped.append((letter, f"{refusal_code}, it {why}"))
+            plan.skipped.append((letter, "already redriven (use --include-redriven to force)"))
+        elif not selection.is_explicit and letter.code not in RETRYABLE_CODES:
+            plan.skipped.append((letter, f"code {letter.code!r} is not retryable {override}"))
+        elif predicted and not selection.is_explicit:
+            plan.skipped.append((letter, f"would be rejected as {predicted} {override}"))
         else:
             plan.to_send.append(letter)
-            if refusal_code:
-                plan.expected_rejections.append((letter, refusal_code))
+            if predicted:
+                plan.expected_rejections.append((letter, predicted))
     return plan
 
 
 def predict_rejection(letter: DeadLetter, now: int) -> str | None:
-    """Return the code with which a message is certain to be refused again, if any."""
+    """Return the code with which a message is certain to be rejected again, if any."""
     try:
         if is_batch(letter.body):
-            Batch(letter.body)  # each of its events gets a verdict of its own
+            Batch(letter.body)  # checks only the array; the worker validates each event
             return None
         event = decode(letter.body)
-    except EventRejectedError as refusal:
-        return str(refusal.code)
+    except EventRejectedError as error:
+        return str(error.code)
     if event.name is Trigger.TURN_STARTED and event.timestamp < now - STALE_AFTER:
         return str(RejectionCode.STALE)
     return None
@@ -388,10 +411,10 @@ async def redrive(connection: Connection, consumer: Consumer, letters: Iterable[
     in between can duplicate one event, which the service ignores.
 
     Raises:
-        Stopped: If the broker returns or rejects a message.
-        ConnectionLost: If the connection closes.
+        RedriveError: If the broker returns or rejects a message.
+        ConnectionLostError: If the connection closes.
     """
-    done = 0
+    count = 0
     for letter in letters:
         headers: dict[str, str | int] = {
             REDRIVEN: letter.redriven + 1,
@@ -402,22 +425,25 @@ async def redrive(connection: Connection, consumer: Consumer, letters: Iterable[
         message = Message(
             EVENTS, letter.routing_key, letter.body, letter.content_type, headers=headers
         )
-        answer = await connection.publish(message)
-        if answer is PublishResult.RETURNED:
+        result = await connection.publish(message)
+        if result is PublishResult.RETURNED:
             raise RedriveError(
-                f"{done} redriven; no queue takes events with the key {letter.routing_key}:"
-                " `seatwarden topology check` tells what is missing"
+                f"stopped after {pluralize(count, 'message')}: no queue is bound for routing key"
+                f" {letter.routing_key}; run `seatwarden topology check`"
             )
-        if answer is PublishResult.NACKED:
-            raise RedriveError(f"{done} redriven; a shard's queue takes no more: try again later")
+        if result is PublishResult.NACKED:
+            raise RedriveError(
+                f"stopped after {pluralize(count, 'message')}: the broker rejected a publish,"
+                " possibly because a shard queue is full; try again later"
+            )
         await consumer.acknowledge(letter.tag)
-        done += 1
-    return done
+        count += 1
+    return count
 
 
 def get_remedy(code: str) -> str:
-    """Return the recommended action for a refusal code."""
-    return _ADVICE[RejectionCode(code)] if code in set(RejectionCode) else _DEFAULT_ADVICE
+    """Return the recommended action for a rejection code."""
+    return _REMEDIES[RejectionCode(code)] if code in set(RejectionCode) else _DEFAULT_REMEDY
 
 
 def summarize_by_code(letters: Iterable[DeadLetter]) -> list[dict[str, Any]]:
@@ -428,7 +454,7 @@ def summarize_by_code(letters: Iterable[DeadLetter]) -> list[dict[str, Any]]:
     return [
         {
             "code": code,
-            "letters": len(group),
+            "count": len(group),
             "redriven": sum(1 for letter in group if letter.redriven),
             "oldest": min((letter.received for letter in group if letter.received), default=None),
             "newest": max((letter.received for letter in group if letter.received), default=None),
@@ -437,36 +463,38 @@ def summarize_by_code(letters: Iterable[DeadLetter]) -> list[dict[str, Any]]:
                     letter.attributes.get("source", "unreadable") for letter in group
                 ).most_common()
             ),
-            "to_do": get_remedy(code),
+            "remedy": get_remedy(code),
         }
-        for code, group in sorted(by_code.items(), key=lambda each: (-len(each[1]), each[0]))
+        for code, group in sorted(by_code.items(), key=lambda item: (-len(item[1]), item[0]))
     ]
 
 
 def format_group(group: dict[str, Any]) -> Iterator[str]:
-    """Yield the text lines for one result of `groups`."""
-    sources = [
-        f"{escape_unprintable(source)} ({count})" for source, count in group["sources"].items()
-    ]
-    more = len(sources) - MAX_SOURCES_SHOWN
-    others = [f"and {more} others"] if more > 0 else []
-    redriven = f", {group['redriven']} redriven before" if group["redriven"] else ""
-    yield f"{escape_unprintable(group['code']) or 'without a code'}: {group['letters']}{redriven}"
-    if group["oldest"]:
-        yield f"  refused  {escape_unprintable(group['oldest'])} to {escape_unprintable(group['newest'])}"
-    yield f"  from     {', '.join((*sources[:MAX_SOURCES_SHOWN], *others))}"
-    yield f"  to do    {group['to_do']}"
+    """Yield the text lines for one result of `summarize_by_code`."""
+    sources = [f"{source} ({count})" for source, count in group["sources"].items()]
+    if len(sources) > MAX_SOURCES_SHOWN:
+        sources[MAX_SOURCES_SHOWN:] = [f"and {len(sources) - MAX_SOURCES_SHOWN} more"]
+    redriven = f" ({group['redriven']} already redriven)" if group["redriven"] else ""
+    yield f"{escape_unprintable(group['code']) or 'no code'}: {group['count']}{redriven}"
+    yield from _format_fields(
+        {
+            "oldest": group["oldest"],
+            "newest": group["newest"],
+            "sources": ", ".join(sources),
+            "fix": group["remedy"],
+        }
+    )
 
 
 def to_summary(letter: DeadLetter) -> dict[str, Any]:
     """Return a dead letter's metadata as JSON types."""
     return {
-        "letter": letter.id,
+        "dead_letter_id": letter.id,
         "code": letter.code,
         "detail": letter.detail,
         "received": letter.received,
         "redriven": letter.redriven,
-        "first_refused": letter.first_rejected or None,
+        "first_rejected": letter.first_rejected or None,
         "publisher": letter.publisher or None,
         **{name: letter.attributes.get(name) for name in ("id", "source", "type", "time")},
         "table": letter.table,
@@ -483,34 +511,39 @@ def to_details(letter: DeadLetter) -> dict[str, Any]:
 
 def format_letter(letter: DeadLetter) -> Iterator[str]:
     """Yield the text lines of a dead letter, including its body."""
-    attributes = {name: escape_unprintable(value) for name, value in letter.attributes.items()}
-    yield f"letter {letter.id}"
-    again = "again " if letter.redriven else ""
-    when = escape_unprintable(letter.received) or "unknown when"
-    if letter.redriven:
-        yield f"  first     refused {escape_unprintable(letter.first_rejected) or 'unknown when'}"
-        yield f"  redriven  {'once' if letter.redriven == 1 else f'{letter.redriven} times'} since"
-    yield f"  refused   {again}{when}, {escape_unprintable(letter.code) or '-'}"
-    yield f"  why       {escape_unprintable(letter.detail) or 'it does not say'}"
-    yield f"  to do     {get_remedy(letter.code)}"
-    names = ("type", "id", "source", "time", "subject")
-    if letter.publisher:
-        yield f"  from      broker user {escape_unprintable(letter.publisher)}"
-    yield "  event     " + ", ".join(f"{name} {attributes.get(name, '-')}" for name in names)
-    yield f"  body      {len(letter.body)} bytes"
-    yield from (f"    {line}" for line in _body(letter))
+    history = (
+        f"{pluralize(letter.redriven, 'time')}, first rejected"
+        f" {letter.first_rejected or 'at an unknown time'}"
+    )
+    yield f"dead letter {letter.id}"
+    yield from _format_fields(
+        {
+            "code": letter.code,
+            "detail": letter.detail,
+            "rejected": letter.received,
+            "redriven": history if letter.redriven else None,
+            "publisher": letter.publisher and f"broker user {letter.publisher}",
+            "fix": get_remedy(letter.code),
+            "body": pluralize(len(letter.body), "byte"),
+        }
+    )
+    yield from (f"    {line}" for line in _format_body(letter))
 
 
 def format_line(letter: DeadLetter) -> str:
-    """Return one line that identifies a letter."""
-    attributes = letter.attributes
-    what = f"{attributes.get('type', 'no type')} {attributes.get('id', 'without id')}"
-    return f"{letter.id}  {escape_unprintable(what)}  {escape_unprintable(attributes.get('subject', '-'))}"
+    """Return the dead letter's id and the event's type, id and subject on one line."""
+    attributes = [letter.attributes.get(name, "-") for name in ("type", "id", "subject")]
+    event = "  ".join(attributes) if letter.attributes else "(no event attributes)"
+    return f"{letter.id}  {escape_unprintable(event)}"
 
 
-def _body(letter: DeadLetter) -> list[str]:
+def _format_fields(fields: Mapping[str, str | None]) -> list[str]:
+    return [f"  {name:<10} {escape_unprintable(value)}" for name, value in fields.items() if value]
+
+
+def _format_body(letter: DeadLetter) -> list[str]:
     if letter.event is not None:
         return json.dumps(letter.event, indent=2, ensure_ascii=True).splitlines()
     start = escape_unprintable(letter.body[:MAX_BYTES_SHOWN].decode(errors="backslashreplace"))
     more = len(letter.body) - MAX_BYTES_SHOWN
-    return [start, f"and {more} bytes more, see --json"] if more > 0 else [start]
+    return [start, f"({more} more bytes; use --json)"] if more > 0 else [start]

@@ -1,8 +1,8 @@
-"""`seatwarden reshard N`: other shards, in a window without workers and publishers.
+"""Change the number of shards while workers and publishers are stopped.
 
-What the old queues hold is worked off first; then the journals are added up, and divided among new
-ones of a new generation.  The new layout is in force with one word, at the end: whatever fails
-before, the old one still is.
+A temporary worker drains the old queues. The state in the old journals is then redistributed over a
+new generation of journals and queues. A single message to the layout stream activates the new
+generation, so the old one stays active if an earlier step fails.
 """
 
 from __future__ import annotations
@@ -13,6 +13,7 @@ from dataclasses import replace
 
 from structlog.typing import FilteringBoundLogger
 
+from actors.admin.formatting import pluralize
 from actors.broker.clock import Clock
 from actors.broker.topology import EVENTS, WORKERS, Layout
 from actors.broker.transport import (
@@ -35,20 +36,20 @@ from actors.worker.worker import Worker
 from statecharts.policies.policy import Policies
 
 WATCH_SECONDS = 3.0
-"""For so long nothing may be published before it begins."""
+"""How long to watch the queues for new messages before starting."""
 POLL_SECONDS = 1.0
-QUIET_ROUNDS = 3
+EMPTY_POLLS = 3
 """The queues count as drained after this many consecutive empty polls."""
 QUIET_SECONDS = 0.5
-"""After so long without a message a queue has given all it held."""
+"""An old queue counts as empty after this long without a delivery."""
 
 
 class ReshardError(Exception):
-    """Somebody works or publishes, or something is in the way; nothing has been changed."""
+    """Resharding cannot proceed. The old layout is still active."""
 
 
 class Resharder:
-    """One change of the number of shards."""
+    """Moves the state of all tables to a new set of shards."""
 
     def __init__(
         self,
@@ -58,7 +59,7 @@ class Resharder:
         options: Options,
         log: FilteringBoundLogger,
     ) -> None:
-        """`options` are those of a worker."""
+        """Store the configuration for the temporary worker that drains the old queues."""
         self._transport = transport
         self._policies = policies
         self._clock = clock
@@ -66,57 +67,72 @@ class Resharder:
         self._log = log
 
     async def run(self, shards: int) -> Layout:
-        """Change to so many shards; raises NotNow, JournalError, LayoutError, TransportError."""
+        """Create and activate a layout with `shards` shards, and return it.
+
+        Raises:
+            ReshardError: If a worker or publisher is running, or outputs are unconfirmed.
+            JournalError: If a journal cannot be read or written.
+            LayoutError: If there is no active layout or the new one cannot be stored.
+            TransportError: If the connection fails.
+        """
         connection = await self._transport.connect()
         try:
             old = await layout.require(connection)
-            await self._check_quiet(connection, old)
-            await self._work_off(connection, old)
-            return await self._change(connection, old, shards)
+            await self._require_idle(connection, old)
+            await self._drain(connection, old)
+            return await self._migrate(connection, old, shards)
         finally:
             await connection.close()
 
-    async def _check_quiet(self, connection: Connection, old: Layout) -> None:
-        survey = await connection.queue_stats(WORKERS)
-        if survey and survey.consumers:
-            raise ReshardError(f"{survey.consumers} workers are at work: stop them first")
-        before = await self._depth(connection, old)
+    async def _require_idle(self, connection: Connection, old: Layout) -> None:
+        stats = await connection.queue_stats(WORKERS)
+        if stats and stats.consumers:
+            raise ReshardError(
+                f"cannot reshard with {pluralize(stats.consumers, 'worker')} running;"
+                " stop all workers first"
+            )
+        before = await self._count_backlog(connection, old)
         await asyncio.sleep(WATCH_SECONDS)
-        after = await self._depth(connection, old)
+        after = await self._count_backlog(connection, old)
         if after > before:
             raise ReshardError(
-                f"{after - before} messages came within {WATCH_SECONDS:g} s: stop those who publish"
+                f"cannot reshard while events are arriving ({after - before} in"
+                f" {WATCH_SECONDS:g} s); stop all engines and gateways first"
             )
 
-    async def _depth(self, connection: Connection, old: Layout) -> int:
-        surveys = [await connection.queue_stats(old.queue(shard)) for shard in range(old.shards)]
-        return sum(survey.messages for survey in surveys if survey)
+    async def _count_backlog(self, connection: Connection, old: Layout) -> int:
+        queues = [await connection.queue_stats(old.queue(shard)) for shard in range(old.shards)]
+        return sum(stats.messages for stats in queues if stats)
 
-    async def _work_off(self, connection: Connection, old: Layout) -> None:
-        """Have a worker take what the old queues hold."""
+    async def _drain(self, connection: Connection, old: Layout) -> None:
+        """Run a temporary worker until the old queues are empty."""
         stop = asyncio.Event()
         worker = Worker(
             self._transport, self._policies, self._clock, self._options, self._log, "reshard"
         )
-        working = asyncio.ensure_future(worker.run(stop))
+        task = asyncio.ensure_future(worker.run(stop))
         try:
-            quiet = 0
-            while quiet < QUIET_ROUNDS:
+            empty_polls = 0
+            while empty_polls < EMPTY_POLLS:
                 await asyncio.sleep(POLL_SECONDS)
-                if working.done():
-                    working.result()
-                survey = await connection.queue_stats(WORKERS)
-                if survey and survey.consumers > 1:
-                    raise ReshardError(f"{survey.consumers - 1} workers have come: stop them first")
-                live = worker.owns(old.shards)
-                quiet = quiet + 1 if live and not await self._depth(connection, old) else 0
+                if task.done():
+                    task.result()
+                stats = await connection.queue_stats(WORKERS)
+                if stats and stats.consumers > 1:
+                    raise ReshardError("a worker started during resharding; stop it and try again")
+                owns_all = worker.owns(old.shards)
+                empty_polls = (
+                    empty_polls + 1
+                    if owns_all and not await self._count_backlog(connection, old)
+                    else 0
+                )
         finally:
             stop.set()
-            await working
+            await task
 
-    async def _change(self, connection: Connection, old: Layout, shards: int) -> Layout:
-        told = await layout.read_history(connection)
-        generation = max(one.generation for one, _ in told) + 1
+    async def _migrate(self, connection: Connection, old: Layout, shards: int) -> Layout:
+        history = await layout.read_history(connection)
+        generation = max(previous.generation for previous, _ in history) + 1
         new = Layout(generation, shards)
         await layout.publish(connection, new, PREPARED)
         journals = [
@@ -125,10 +141,11 @@ class Resharder:
         ]
         try:
             restored = [await journal.open(self._policies) for journal in journals]
-            unsent = sum(len(record.outbox) for record in restored)
-            if unsent:
+            unconfirmed = sum(len(record.outbox) for record in restored)
+            if unconfirmed:
                 raise ReshardError(
-                    f"{unsent} messages of ours could not be sent: run a worker first"
+                    f"cannot reshard with {pluralize(unconfirmed, 'outgoing message')} unconfirmed;"
+                    " run a worker until the outboxes are empty, then try again"
                 )
             await declare_missing(connection, new.journals())
             for shard, record in enumerate(repartition(restored, new)):
@@ -141,17 +158,19 @@ class Resharder:
             for journal in journals:
                 await journal.close()
         for shard, record in enumerate(restored):
-            await self._move_rest(connection, old.queue(shard), set(record.dedup_keys))
+            await self._forward_remaining(connection, old.queue(shard), set(record.dedup_keys))
             await connection.delete(old.queue(shard))
         return new
 
-    def _speaker(self, delivery: Delivery) -> str | None:
-        """Return who has said it first, where that counts."""
-        known = self._options.publishers
-        return None if known is None else known.principal(delivery)
+    def _principal(self, delivery: Delivery) -> str | None:
+        """Return the original publisher, or None if publisher permissions are not enforced."""
+        publishers = self._options.publishers
+        return None if publishers is None else publishers.principal(delivery)
 
-    async def _move_rest(self, connection: Connection, queue: str, covered: set[str]) -> None:
-        """Bring what came at the last moment to the new queues."""
+    async def _forward_remaining(
+        self, connection: Connection, queue: str, dedup_keys: set[str]
+    ) -> None:
+        """Republish events that reached an old queue after it was drained."""
         arrived: asyncio.Queue[Delivery] = asyncio.Queue()
         consumer = await connection.consume(queue, arrived.put_nowait, prefetch=1000)
         try:
@@ -161,14 +180,15 @@ class Resharder:
                         delivery = await arrived.get()
                 except TimeoutError:
                     return
-                speaker = self._speaker(delivery)
-                key = dedup_key(delivery, speaker)
-                if not (is_tick(delivery) or is_probe(delivery) or key in covered):
-                    headers = relay_headers(speaker)
+                principal = self._principal(delivery)
+                key = dedup_key(delivery, principal)
+                if not (is_tick(delivery) or is_probe(delivery) or key in dedup_keys):
+                    headers = relay_headers(principal)
                     moved = Message(EVENTS, delivery.routing_key, delivery.body, headers=headers)
                     if await connection.publish(moved) is not PublishResult.CONFIRMED:
                         raise ConnectionLostError(
-                            f"the new queues do not take what {queue} still held"
+                            f"the new layout is active, but the events left in {queue} could not be"
+                            " moved to it; run `seatwarden topology check`"
                         )
                 await consumer.acknowledge(delivery.tag, multiple=True)
         finally:
@@ -176,37 +196,38 @@ class Resharder:
 
 
 def repartition(restored: Iterable[Record], new: Layout) -> list[Record]:
-    """Add up what the old shards knew, and divide it among the new ones.
+    """Return the first journal record of each new shard, given the state of the old shards.
 
-    What a shard knows beside its seats and tables goes to each: resets, interruptions (they only
-    give time), keys, marks.
+    Seats and tables go to the shard that now owns the table. Shard-wide state (gateway resets,
+    outages, deduplication keys and watermarks) is merged and copied to every shard. Copying an
+    outage to an unaffected shard is safe, because it can only move deadlines later.
     """
     old = list(restored)
-    pictures = [record.changes for record in old]
-    common = Record(
+    snapshots = [record.changes for record in old]
+    shared = Record(
         ShardSnapshot(
             {},
             {},
-            tuple(dict.fromkeys(reset for one in pictures for reset in one.resets)),
-            tuple(dict.fromkeys(each for one in pictures for each in one.outages)),
-            max(one.seq_floor for one in pictures),
-            min(one.last_sweep for one in pictures),
-            max(one.watermark for one in pictures),
+            tuple(dict.fromkeys(reset for snapshot in snapshots for reset in snapshot.resets)),
+            tuple(dict.fromkeys(outage for snapshot in snapshots for outage in snapshot.outages)),
+            max(snapshot.seq_floor for snapshot in snapshots),
+            min(snapshot.last_sweep for snapshot in snapshots),
+            max(snapshot.watermark for snapshot in snapshots),
         ),
         dedup_keys=tuple(dict.fromkeys(key for record in old for key in record.dedup_keys)),
         dedup_window=sum(record.dedup_window for record in old),
         last_heartbeat=min(record.last_heartbeat or 0 for record in old),
-        attempts={key: tries for record in old for key, tries in record.attempts.items()},
+        attempts={key: count for record in old for key, count in record.attempts.items()},
     )
-    seats = [(key, known) for one in pictures for key, known in one.seats.items()]
-    tables = [(key, known) for one in pictures for key, known in one.tables.items()]
+    seats = [(key, entry) for snapshot in snapshots for key, entry in snapshot.seats.items()]
+    tables = [(key, entry) for snapshot in snapshots for key, entry in snapshot.tables.items()]
     return [
         replace(
-            common,
+            shared,
             changes=replace(
-                common.changes,
-                seats={key: known for key, known in seats if new.shard_of(key[0]) == shard},
-                tables={key: known for key, known in tables if new.shard_of(key) == shard},
+                shared.changes,
+                seats={key: entry for key, entry in seats if new.shard_of(key[0]) == shard},
+                tables={key: entry for key, entry in tables if new.shard_of(key) == shard},
             ),
         )
         for shard in range(new.shards)

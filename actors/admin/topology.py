@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import AsyncIterator, Iterator
 from typing import NamedTuple
 
+from actors.admin.formatting import pluralize
 from actors.audit.stream import Event, parse_outputs, read_audit
 from actors.broker.slots import BROADCAST_KEY, SLOTS
 from actors.broker.streams import StreamMissingError, find_end_offset
@@ -23,7 +24,7 @@ from statecharts.messages.outputs import SeatChanged
 from statecharts.policies.policy import Policies
 
 LOOKBACK = 3600 * SECOND
-"""How far back to search the audit for open turns. Engines time out older ones themselves."""
+"""How far back to search the audit stream for open turns. Engines time out older ones."""
 MAX_TURNS_SHOWN = 20
 _CHANGE_FIELDS = {"table_id", "seat", "hand_id", "turn_id", "player_id", "to", "until"}
 _CLOSED_STATES = {State.IDLE, State.AUTO_ACTION}
@@ -32,14 +33,14 @@ _CLOSED_STATES = {State.IDLE, State.AUTO_ACTION}
 class DataLoss(NamedTuple):
     """The consequences of recreating lost journals."""
 
-    faults: list[str]
+    errors: list[str]
     """One error per unusable journal, or one for a missing layout."""
     slots: list[str]
     """The affected slot ranges, such as `0-31`."""
     turns: list[Event]
-    """The latest `seat.changed` event of each open turn found in the audit."""
-    problem: str | None = None
-    """Why the audit could not be read, if it could not."""
+    """The latest `seat.changed` event of each open turn found in the audit stream."""
+    audit_error: str | None = None
+    """Why the audit stream could not be read."""
 
 
 class TopologySpec(NamedTuple):
@@ -49,10 +50,15 @@ class TopologySpec(NamedTuple):
     audit: Retention
 
 
+def describe_layout(active: Layout) -> str:
+    """Return a summary such as `8 shards (generation 1)`."""
+    return f"{pluralize(active.shards, 'shard')} (generation {active.generation})"
+
+
 def describe(active: Layout, audit: Retention) -> Iterator[str]:
     """Yield one line per required exchange, queue and slot range."""
     required = _required_topology(active, audit)
-    yield f"generation {active.generation}, {active.shards} shards"
+    yield describe_layout(active)
     for exchange in required.exchanges:
         yield f"exchange {exchange.name} ({exchange.kind})"
     for queue in required.queues:
@@ -65,7 +71,7 @@ def describe(active: Layout, audit: Retention) -> Iterator[str]:
         yield f"{kind} {queue.name}" + (f" ({', '.join(limits)})" if limits else "")
     for shard in range(active.shards):
         slots = active.slots(shard)
-        yield f"slots {slots.start} to {slots.stop - 1} go to {active.queue(shard)}"
+        yield f"slots {slots.start}-{slots.stop - 1} route to {active.queue(shard)}"
 
 
 async def apply(
@@ -90,78 +96,81 @@ async def apply(
     active = await layout.find(connection)
     if active is None:
         return await _create(connection, spec, now, recreate_journals=recreate_journals)
-    made = await declare_missing(connection, shared_topology(spec.audit))
-    done = [f"made {name}" for name in made + await declare_missing(connection, active.queues())]
-    if [line async for line in _unrouted(connection, active)]:
+    created = await declare_missing(connection, shared_topology(spec.audit))
+    changes = [
+        f"created {name}" for name in created + await declare_missing(connection, active.queues())
+    ]
+    if [line async for line in _find_missing_bindings(connection, active)]:
         await connection.declare(active.bindings())
-        done.append(f"bound the shards' queues to {EVENTS}")
+        changes.append(f"bound the shard queues to {EVENTS}")
     problems = []
     for shard in range(active.shards):
         journal = active.journal(shard)
-        fault = await _journal_error(connection, journal, policies)
-        if fault is None:
+        error = await _check_journal(connection, journal, policies)
+        if error is None:
             continue
         if recreate_journals:
             await _recreate_journal(connection, active, shard, now)
-            done.append(f"began {journal} anew")
+            changes.append(f"recreated {journal}")
         else:
-            problems.append(
-                f"{fault}; --recreate-journals forgets its open turns and makes it again"
-            )
-    return done, problems
+            problems.append(f"{error}; --recreate-journals replaces it but abandons its open turns")
+    return changes, problems
 
 
 async def check(connection: Connection, spec: TopologySpec, policies: Policies) -> list[str]:
     """Return one line per topology difference or journal error, without changing anything."""
     active = await layout.find(connection)
     if active is None:
-        return ["no layout: nothing has been applied to this broker"]
-    found = []
+        queues = await layout.find_existing_queues(connection)
+        if queues and not await layout.read_history(connection):
+            return [layout.ORPHANED_QUEUE.format(queue=queues[-1])]
+        return [layout.NO_LAYOUT]
+    problems = []
     if active.shards != spec.shards:
-        found.append(
-            f"{active.shards} shards, the setting says {spec.shards}:"
-            " `seatwarden reshard` changes it"
+        problems.append(
+            f"the broker has {pluralize(active.shards, 'shard')} but SEATWARDEN_SHARDS is"
+            f" {spec.shards}; change the setting or run `seatwarden reshard {spec.shards}`"
         )
-    found += await differences(connection, active, spec.audit)
-    return [*found, *(await journal_errors(connection, active, policies)).values()]
+    problems += await differences(connection, active, spec.audit)
+    return [*problems, *(await journal_errors(connection, active, policies)).values()]
 
 
 async def differences(connection: Connection, active: Layout, audit: Retention) -> list[str]:
     """Return the exchanges, queues and bindings that are missing or misconfigured."""
-    found = await connection.differences(_required_topology(active, audit))
-    if not any("exchange" in line for line in found):
-        found += [line async for line in _unrouted(connection, active)]
-    return found
+    problems = await connection.differences(_required_topology(active, audit))
+    if not any("exchange" in line for line in problems):
+        problems += [line async for line in _find_missing_bindings(connection, active)]
+    return problems
 
 
 async def journal_errors(
     connection: Connection, active: Layout, policies: Policies
 ) -> dict[int, str]:
     """Try to restore every journal, and return the errors by shard number."""
-    found = {}
+    errors = {}
     for shard in range(active.shards):
-        fault = await _journal_error(connection, active.journal(shard), policies)
-        if fault is not None:
-            found[shard] = fault
-    return found
+        error = await _check_journal(connection, active.journal(shard), policies)
+        if error is not None:
+            errors[shard] = error
+    return errors
 
 
 async def _create(
     connection: Connection, spec: TopologySpec, now: int, *, recreate_journals: bool
 ) -> tuple[list[str], list[str]]:
-    first = Layout(1, spec.shards)
+    new = Layout(1, spec.shards)
     try:
-        first = await layout.prepare(connection, first)
+        new = await layout.prepare(connection, new)
     except LayoutError as error:
         if not recreate_journals:
             return [], [str(error)]
         for queue in await layout.find_existing_queues(connection):
             old = Layout(int(queue.split(".")[2]), 1)
             await _unbind(connection, old)
-            first = first._replace(generation=old.generation + 1)
-    since = now - STALE_AFTER if recreate_journals else now
-    await layout.create(connection, first, spec.audit, since)
-    return [f"made generation {first.generation} with {first.shards} shards"], []
+            new = new._replace(generation=old.generation + 1)
+    last_heartbeat = now - STALE_AFTER if recreate_journals else now
+    await layout.create(connection, new, spec.audit, last_heartbeat)
+    return [f"created {describe_layout(new)}"], []
 
 
 async def _unbind(connection: Connection, old: Layout) -> None:
@@ -177,19 +186,19 @@ async def _unbind(connection: Connection, old: Layout) -> None:
 async def _recreate_journal(connection: Connection, active: Layout, shard: int, now: int) -> None:
     journals = active.journals()
     await declare_missing(connection, journals.only(active.journal(shard)))
-    # The outage's length is unknown. Turn starts older than STALE_AFTER are refused anyway.
+    # The outage's length is unknown. Turn starts older than STALE_AFTER are rejected anyway.
     empty = Record(ShardSnapshot({}, {}), last_heartbeat=now - STALE_AFTER)
     await initialize_journal(connection, active.journal(shard), empty, overwrite=True)
 
 
-async def _journal_error(connection: Connection, journal: str, policies: Policies) -> str | None:
+async def _check_journal(connection: Connection, journal: str, policies: Policies) -> str | None:
     if await connection.queue_stats(journal) is None:
         return f"the journal {journal} is missing"
     last = await reader.find_last_record(
         connection, journal, await find_end_offset(connection, journal)
     )
     if last is None:
-        return f"the journal {journal} has no first record"
+        return f"the journal {journal} is empty"
     try:
         await reader.restore(connection, journal, last, policies)
     except JournalError as error:
@@ -197,7 +206,7 @@ async def _journal_error(connection: Connection, journal: str, policies: Policie
     return None
 
 
-async def _unrouted(connection: Connection, active: Layout) -> AsyncIterator[str]:
+async def _find_missing_bindings(connection: Connection, active: Layout) -> AsyncIterator[str]:
     """Yield a line for each shard whose queue lacks bindings."""
     for shard in range(active.shards):
         missing = []
@@ -209,8 +218,8 @@ async def _unrouted(connection: Connection, active: Layout) -> AsyncIterator[str
             ):
                 missing.append(binding.key)
         if missing:
-            others = f" and {len(missing) - 1} more" if missing[1:] else ""
-            yield f"no queue takes events with the key {missing[0]}{others}"
+            others = f" (and {len(missing) - 1} more)" if missing[1:] else ""
+            yield f"missing binding for routing key {missing[0]}{others}"
 
 
 def _required_topology(active: Layout, audit: Retention) -> Topology:
@@ -222,54 +231,53 @@ def _required_topology(active: Layout, audit: Retention) -> Topology:
 async def preview_loss(connection: Connection, policies: Policies, now: int) -> DataLoss | None:
     """Return what recreating lost journals would abandon, or None if none is lost.
 
-    Open turns are looked up in the audit. Turns still in their first state appear there only if
-    workers publish all state changes.
+    Open turns are looked up in the audit stream. Turns still in their first state appear there only
+    if workers publish all state changes.
     """
     active = await layout.find(connection)
     if active is None:
-        first = Layout(1, 1).queue(0)
-        if await layout.read_history(connection) or await connection.queue_stats(first) is None:
+        queue = Layout(1, 1).queue(0)
+        if await layout.read_history(connection) or await connection.queue_stats(queue) is None:
             return None
-        faults = {0: layout.ORPHANED_QUEUE.format(queue=first)}
+        errors = {0: layout.ORPHANED_QUEUE.format(queue=queue)}
         active = Layout(1, 1)  # a single shard covers all slots
     else:
-        faults = await journal_errors(connection, active, policies)
-    if not faults:
+        errors = await journal_errors(connection, active, policies)
+    if not errors:
         return None
-    slots = [active.slots(shard) for shard in faults]
-    named = [f"{one.start}-{one.stop - 1}" for one in slots]
+    slots = [active.slots(shard) for shard in errors]
+    ranges = [f"{numbers.start}-{numbers.stop - 1}" for numbers in slots]
     try:
-        open_ = await _open_turns(connection, now)
+        open_turns = await _find_open_turns(connection, now)
     except StreamMissingError as error:
-        return DataLoss([*faults.values()], named, [], str(error))
-    turns = [one for one in open_ if active.shard_of(one["data"]["table_id"]) in faults]
-    return DataLoss([*faults.values()], named, turns)
+        return DataLoss([*errors.values()], ranges, [], str(error))
+    turns = [turn for turn in open_turns if active.shard_of(turn["data"]["table_id"]) in errors]
+    return DataLoss([*errors.values()], ranges, turns)
 
 
 def describe_loss(loss: DataLoss) -> Iterator[str]:
     """Yield the lines to show before the operator confirms the loss."""
-    yield from (f"to be begun anew: {escape_unprintable(fault)}" for fault in loss.faults)
-    yield f"given up is every turn that is open at the tables of slots {', '.join(loss.slots)}"
-    if loss.problem is not None:
-        yield f"  which ones cannot be told: {escape_unprintable(loss.problem)}"
+    yield from (escape_unprintable(error) for error in loss.errors)
+    yield f"recreating abandons all open turns at tables in slots {', '.join(loss.slots)}"
+    if loss.audit_error is not None:
+        yield f"  cannot list these turns: {escape_unprintable(loss.audit_error)}"
         return
     for change in loss.turns[:MAX_TURNS_SHOWN]:
         data = change["data"]
-        until = f" until {format_time_of_day(data['until'])}" if data["until"] else ""
+        until = f" until {format_time_of_day(data['until'])} UTC" if data["until"] else ""
         yield escape_unprintable(
             f"  {data['table_id']}/{data['seat']}  turn {data['turn_id']} of hand"
             f" {data['hand_id']}, player {data['player_id']}: {data['to'].replace('_', ' ')}{until}"
         )
     if len(loss.turns) > MAX_TURNS_SHOWN:
         yield f"  and {len(loss.turns) - MAX_TURNS_SHOWN} more"
-    seen = "those above" if loss.turns else "none"
     yield (
-        f"  of the last hour the audit shows {seen}; it does not show turns that have never"
-        " left `acting` or `discarding`, which the engines know"
+        f"  found {pluralize(len(loss.turns), 'open turn')} in the last hour of the audit stream;"
+        " turns still in `acting` or `discarding` may not be listed"
     )
 
 
-async def _open_turns(connection: Connection, now: int) -> list[Event]:
+async def _find_open_turns(connection: Connection, now: int) -> list[Event]:
     """Return the latest state change of every seat with an open turn."""
     seats: dict[tuple[str, int], Event] = {}
     async with read_audit(connection, now - LOOKBACK) as deliveries:

@@ -16,12 +16,13 @@ from rich.table import Table
 from actors import policy as policies
 from actors.admin import owners, topology
 from actors.admin.doctor import CheckContext, Finding, Level, run_checks
+from actors.admin.formatting import pluralize
 from actors.admin.resharding import Resharder, ReshardError
 from actors.admin.topology import TopologySpec
 from actors.broker.clock import SystemClock
 from actors.broker.topology import Layout
 from actors.broker.transport import Connection
-from actors.cli.common import EXIT_FAILURE, EXIT_USAGE, exit_with_error
+from actors.cli.common import EXIT_FAILURE, EXIT_USAGE, confirm_or_exit
 from actors.cli.connection import (
     AmqpOption,
     JsonOption,
@@ -39,18 +40,18 @@ from statecharts.base.formatting import escape_unprintable
 from statecharts.base.time import to_rfc3339
 
 topology_app = typer.Typer(
-    help="What the service needs on the broker: seen, made, checked.", no_args_is_help=True
+    help="Show, create or check exchanges, queues and streams.", no_args_is_help=True
 )
 
 
 @topology_app.command()
 def show(amqp_url: AmqpOption = None) -> None:
-    """Print what there has to be, by the layout in force; makes nothing."""
+    """List the exchanges, queues and streams that the service needs."""
     settings = require_settings(amqp_url)
-    found = run_on_broker(settings, layout.find)
-    if found is None:
-        typer.echo("not applied yet; `seatwarden topology apply`, or the first worker, would make:")
-    for line in topology.describe(found or Layout(1, settings.shards), settings.audit):
+    active = run_on_broker(settings, layout.find)
+    if active is None:
+        typer.echo("not created yet; `seatwarden topology apply` or the first worker will create:")
+    for line in topology.describe(active or Layout(1, settings.shards), settings.audit):
         typer.echo(line)
 
 
@@ -61,166 +62,213 @@ def apply(
     recreate_journals: Annotated[
         bool,
         typer.Option(
-            help="Make lost journals again; it tells which open turns that gives up, and asks."
+            "--recreate-journals",
+            help="Recreate missing or unreadable journals, abandoning their open turns."
+            " Lists the turns and asks for confirmation first.",
         ),
     ] = False,
-    yes: Annotated[bool, typer.Option("--yes", help="Do not ask.")] = False,
+    yes: Annotated[bool, typer.Option("--yes", help="Do not ask for confirmation.")] = False,
 ) -> None:
-    """Make what is missing; nothing is deleted or changed.  Twice is once."""
+    """Create whatever is missing. Safe to run repeatedly."""
     settings = require_settings(amqp_url)
-    spec, known = TopologySpec(settings.shards, settings.audit), require_policies(settings)
-    now = SystemClock().now()
-    lost = None
-    if recreate_journals:
-        lost = run_on_broker(settings, lambda one: topology.preview_loss(one, known, now))
-    if lost is not None:
-        _confirm_loss(lost, asks=not yes)
-    done, problems = run_on_broker(
-        settings,
-        lambda one: topology.apply(one, spec, known, now, recreate_journals=recreate_journals),
+    spec, loaded_policies = (
+        TopologySpec(settings.shards, settings.audit),
+        require_policies(settings),
     )
-    for line in done or (["all is there"] if not problems else []):
+    now = SystemClock().now()
+    loss = None
+    if recreate_journals:
+        loss = run_on_broker(
+            settings, lambda connection: topology.preview_loss(connection, loaded_policies, now)
+        )
+    if loss is not None:
+        for line in topology.describe_loss(loss):
+            typer.echo(line, err=True)
+        if not yes:
+            confirm_or_exit("Abandon these turns and recreate the journals?")
+    changes, problems = run_on_broker(
+        settings,
+        lambda connection: topology.apply(
+            connection, spec, loaded_policies, now, recreate_journals=recreate_journals
+        ),
+    )
+    for line in changes or (["nothing to create"] if not problems else []):
         typer.echo(line)
     for line in problems:
-        typer.echo(f"not done: {line}", err=True)
-    if lost is not None and not problems:
+        typer.echo(f"seatwarden: {line}", err=True)
+    if loss is not None and not problems:
         typer.echo(
-            "now have the gateways tell all their sessions again, and the engines publish"
-            " turn.started again, with `connected`, for the turns that are open at these tables"
-            f" (slots {', '.join(lost.slots)}); not for one of which they have a decision",
+            f"next steps for tables in slots {', '.join(loss.slots)}:\n"
+            "  1. Gateways: republish player.connected for every live session.\n"
+            "  2. Engines: republish turn.started, with `connected` set, for every open turn"
+            " that has no decision yet.",
             err=True,
         )
     if problems:
         raise typer.Exit(EXIT_FAILURE)
 
 
-def _confirm_loss(lost: topology.DataLoss, *, asks: bool) -> None:
-    """Show the turns that would be abandoned, and exit unless the operator agrees."""
-    for line in topology.describe_loss(lost):
-        typer.echo(line, err=True)
-    if not asks:
-        return
-    try:
-        confirmed = typer.confirm("Give them up and begin anew?", err=True)
-    except typer.Abort:
-        typer.echo(err=True)
-        exit_with_error(
-            "nothing was changed: nobody answered; add --yes to begin anew unasked", EXIT_FAILURE
-        )
-    if not confirmed:
-        exit_with_error("nothing was changed", EXIT_FAILURE)
-
-
 @topology_app.command()
 def check(amqp_url: AmqpOption = None) -> None:
-    """Tell what is missing or differs; makes nothing.  Exit 0 if all is as it should be."""
+    """Report anything missing or misconfigured, without changing it.
+
+    Exit status: 0 no problems, 1 problems found, 2 invalid settings.
+    """
     settings = require_settings(amqp_url)
-    spec, known = TopologySpec(settings.shards, settings.audit), require_policies(settings)
-    differences = run_on_broker(settings, lambda one: topology.check(one, spec, known))
+    spec, loaded_policies = (
+        TopologySpec(settings.shards, settings.audit),
+        require_policies(settings),
+    )
+    differences = run_on_broker(
+        settings, lambda connection: topology.check(connection, spec, loaded_policies)
+    )
     for line in differences:
         typer.echo(line)
     if differences:
         raise typer.Exit(EXIT_FAILURE)
-    typer.echo("all is as it should be")
+    typer.echo("topology ok")
 
 
 def shards(amqp_url: AmqpOption = None, *, as_json: JsonOption = False) -> None:
-    """Tell who owns which shard, since when, with backlog and lag."""
+    """Show shard ownership, backlog and lag.
+
+    Backlog is the number of messages waiting for delivery to a worker.
+
+    Lag is the time since the shard last made progress, normally under 2 seconds.
+    """
     settings = require_settings(amqp_url)
-    found = run_on_broker(settings, _holders)
+    ownership = run_on_broker(settings, _read_ownership)
     now = SystemClock().now()
     rows = [
         {
-            "shard": one.shard,
-            "slots": one.slots,
-            "owner": one.owner.worker if one.owner else None,
-            "since": to_rfc3339(one.owner.since) if one.owner and one.owner.since else None,
-            "backlog": one.backlog,
-            "lag_seconds": one.lag(now),
+            "shard": status.shard,
+            "slots": status.slots,
+            "owner": status.owner.worker if status.owner else None,
+            "since": to_rfc3339(status.owner.since)
+            if status.owner and status.owner.since
+            else None,
+            "backlog": status.backlog,
+            "lag_seconds": status.lag(now),
+            "error": status.error,
         }
-        for one in found.shards
+        for status in ownership.shards
     ]
     if as_json:
-        typer.echo(json.dumps({"workers": found.workers, "shards": rows}))
+        typer.echo(json.dumps({"workers": ownership.workers, "shards": rows}))
         return
-    table = Table(*rows[0], title=f"{found.workers} workers", title_justify="left")
+    typer.echo(f"{pluralize(ownership.workers, 'worker')} connected")
+    table = Table(
+        "Shard",
+        "Slots",
+        "Last owner",
+        "Since (UTC)",
+        "Backlog",
+        "Lag (s)",
+        box=None,
+        pad_edge=False,
+    )
+    for column in table.columns:
+        column.overflow = "fold"  # a truncated worker name would be useless
     for row in rows:
-        table.add_row(*("-" if value is None else str(value) for value in row.values()))
+        owner = f"({row['error']})" if row["error"] else row["owner"]
+        since = row["since"] and str(row["since"]).partition(".")[0]
+        cells = (row["shard"], row["slots"], owner, since, row["backlog"], row["lag_seconds"])
+        table.add_row(*("-" if cell is None else escape_unprintable(cell) for cell in cells))
     Console(highlight=False, markup=False).print(table)
 
 
 def reshard(
-    shards: Annotated[int, typer.Argument(min=1, max=256, help="How many there are to be.")],
+    shards: Annotated[int, typer.Argument(min=1, max=256, help="New number of shards.")],
     amqp_url: AmqpOption = None,
 ) -> None:
-    """Change the number of shards, while workers and publishers are stopped; nothing is lost."""
+    """Change the number of shards.
+
+    Stop all workers, engines and gateways first. Open turns and queued events are preserved.
+    """
     settings = require_settings(amqp_url)
-    known, log = require_policies(settings), create_logger(settings.log_format, settings.log_level)
+    loaded_policies, log = (
+        require_policies(settings),
+        create_logger(settings.log_format, settings.log_level),
+    )
     transport = create_transport(settings)
-    change = Resharder(transport, known, SystemClock(), settings.options, log)
-    new = run_or_exit(change.run(shards), expected_errors=(ReshardError,))
+    resharder = Resharder(transport, loaded_policies, SystemClock(), settings.options, log)
+    new = run_or_exit(resharder.run(shards), expected_errors=(ReshardError,))
     typer.echo(
-        f"generation {new.generation} with {new.shards} shards is in force;"
+        f"resharded to {topology.describe_layout(new)};"
         f" set SEATWARDEN_SHARDS={new.shards} and start the workers"
     )
 
 
-async def _holders(connection: Connection) -> owners.Ownership:
+async def _read_ownership(connection: Connection) -> owners.Ownership:
     return await owners.read_ownership(connection, await layout.require(connection))
 
 
 def doctor(amqp_url: AmqpOption = None, *, as_json: JsonOption = False) -> None:
-    """Examine settings, broker and workers: what is wrong, and what to do about it.
+    """Check the settings, broker and workers, and suggest fixes.
 
-    It changes nothing, but for messages without meaning that it sends to itself and to streams.
-    Exit 0 no fault, 1 a fault, 2 settings or policies that cannot be used.
+    Run it with the workers' settings. It is safe in production: it publishes only probes.
+
+    Exit status: 0 no errors, 1 errors found, 2 invalid settings or policies.
     """
-    found: list[Finding] = []
+    findings: list[Finding] = []
 
     def report(finding: Finding) -> None:
-        found.append(finding)
+        findings.append(finding)
         if not as_json:
             typer.echo(_format_finding(finding))
 
     status = _run_checks(amqp_url, report)
-    levels = Counter(finding.level for finding in found)
+    levels = Counter(finding.level for finding in findings)
+    errors, warnings = levels[Level.ERROR], levels[Level.WARNING]
     if as_json:
-        findings = [finding._asdict() for finding in found]
-        counts = {"faults": levels[Level.ERROR], "warnings": levels[Level.WARNING]}
-        typer.echo(json.dumps({**counts, "findings": findings}))
+        details = [finding._asdict() for finding in findings]
+        typer.echo(json.dumps({"errors": errors, "warnings": warnings, "findings": details}))
     else:
-        typer.echo(f"faults: {levels[Level.ERROR]}, warnings: {levels[Level.WARNING]}")
-    if status or levels[Level.ERROR]:
+        typer.echo(f"{pluralize(errors, 'error')}, {pluralize(warnings, 'warning')}")
+    if status or errors:
         raise typer.Exit(status or EXIT_FAILURE)
 
 
 def _format_finding(finding: Finding) -> str:
-    text = f"{finding.level:<8} {finding.check:<13} {finding.message}"
-    if finding.remedy:
-        text += f". To do: {finding.remedy}"
-    return "; ".join(escape_unprintable(part) for part in text.splitlines())
+    """Format a finding and its remedy. Lines are not wrapped, so commands can be copied."""
+    prefix = f"{finding.level:<8} {finding.check:<14} "
+    lines = finding.message.splitlines()
+    for number, line in enumerate(finding.remedy.splitlines()):
+        lines.append(f"     {line}" if number else f"Fix: {line}")
+    separator = "\n" + " " * len(prefix)
+    return prefix + separator.join(map(escape_unprintable, lines))
 
 
 def _run_checks(amqp_url: str | None, report: Callable[[Finding], None]) -> int:
-    """Report every finding. Return `UNUSABLE` for invalid settings or policies, otherwise 0."""
+    """Report every finding. Return `EXIT_USAGE` for invalid settings or policies, otherwise 0."""
     try:
         settings = load_settings(amqp_url=amqp_url)
     except SettingsError as error:
-        report(Finding("settings", Level.ERROR, str(error), "put them right; `seatwarden config`"))
+        report(Finding("settings", Level.ERROR, str(error), "Correct these environment variables."))
         return EXIT_USAGE
-    strays = describe_unknown_variables(os.environ)
-    for stray in strays:
-        report(Finding("settings", Level.WARNING, stray, "it has no effect: rename or remove it"))
-    if not strays:
-        report(Finding("settings", Level.OK, "can be used"))
+    warnings = describe_unknown_variables(os.environ)
+    for warning in warnings:
+        report(Finding("settings", Level.WARNING, warning, "Rename or remove it."))
+    if not warnings:
+        report(Finding("settings", Level.OK, "valid"))
     status = 0
     try:
-        known = policies.load_for_service(settings.policy, settings.policies)
-        report(Finding("policies", Level.OK, f"can be used; {known.default.name} is the default"))
+        loaded_policies = policies.load_for_service(settings.policy, settings.policies)
+        report(
+            Finding("policies", Level.OK, f"valid; the default is {loaded_policies.default.name}")
+        )
     except PolicyError as error:
-        report(Finding("policies", Level.ERROR, str(error), "`seatwarden policy check FILE|DIR`"))
-        known, status = policies.load_bundled(), EXIT_USAGE  # journals contain their own policies
-    context = CheckContext(settings.options, known, SystemClock())
+        report(
+            Finding(
+                "policies",
+                Level.ERROR,
+                str(error),
+                "Correct the policy and verify it with `seatwarden policy check FILE|DIR`.",
+            )
+        )
+        # The broker checks can still run, because journals embed the policies they use.
+        loaded_policies, status = policies.load_bundled(), EXIT_USAGE
+    context = CheckContext(settings.options, loaded_policies, SystemClock())
 
     async def check_broker() -> None:
         async for finding in run_checks(create_transport(settings), context):

@@ -18,24 +18,39 @@ import typer
 from actors.broker.pamqp_patch import patch_pamqp
 from actors.cli.common import EXIT_USAGE, CommandGroup
 
-COMMANDS = {
-    "demo": "actors.cli.demo:demo",
-    "run": "actors.cli.run:run",
-    "config": "actors.cli.run:config",
-    "doctor": "actors.cli.admin:doctor",
-    "explain": "actors.cli.explain:explain",
-    "shards": "actors.cli.admin:shards",
-    "reshard": "actors.cli.admin:reshard",
-    "topology": "actors.cli.admin:topology_app",
-    "dead-letters": "actors.cli.dead_letters:dead_letters",
-    "console": "actors.cli.console:console",
-    "simulate": "actors.cli.simulate:simulate",
-    "policy": "actors.cli.policy:policy",
-    "conform": "actors.cli.conform:conform",
-    "schema": "actors.cli.schema:schema",
-    "diagram": "actors.cli.diagram:diagram",
+HELP_SECTIONS = {
+    "Getting started": {
+        "demo": "actors.cli.demo:demo",
+    },
+    "For operators": {
+        "run": "actors.cli.run:run",
+        "config": "actors.cli.run:config",
+        "doctor": "actors.cli.admin:doctor",
+        "shards": "actors.cli.admin:shards",
+        "reshard": "actors.cli.admin:reshard",
+        "topology": "actors.cli.admin:topology_app",
+        "dead-letters": "actors.cli.dead_letters:dead_letters",
+    },
+    "For support staff": {
+        "explain": "actors.cli.explain:explain",
+        "console": "actors.cli.console:console",
+    },
+    "For policy authors": {
+        "diagram": "actors.cli.diagram:diagram",
+        "simulate": "actors.cli.simulate:simulate",
+        "policy": "actors.cli.policy:policy",
+    },
+    "For backend developers": {
+        "schema": "actors.cli.schema:schema",
+        "conform": "actors.cli.conform:conform",
+    },
 }
-"""Each command's function, or the group of commands of that name."""
+"""The import path of each command, grouped by the heading under which `--help` lists it."""
+COMMANDS = {
+    name: (heading, path)
+    for heading, paths in HELP_SECTIONS.items()
+    for name, path in paths.items()
+}
 _OUTPUT_ERRORS = (errno.EPIPE, errno.ENOSPC)
 
 
@@ -44,32 +59,36 @@ def build_app(*names: str) -> typer.Typer:
     app = typer.Typer(
         name="seatwarden",
         cls=CommandGroup,
-        help="Decides, by a published policy, what happens to a player who is lost on his turn.",
+        help="Decide what happens when a poker player disconnects during their turn.",
         no_args_is_help=True,
         pretty_exceptions_enable=False,
         add_completion=False,
     )
-    app.callback()(_options)
+    app.callback()(_global_options)
     for name in names or COMMANDS:
-        module, _, attribute = COMMANDS[name].partition(":")
+        heading, path = COMMANDS[name]
+        module, _, attribute = path.partition(":")
         command = getattr(import_module(module), attribute)
         if isinstance(command, typer.Typer):
-            app.add_typer(command, name=name)
+            app.add_typer(command, name=name, rich_help_panel=heading)
         else:
-            app.command(name)(command)
+            app.command(name, rich_help_panel=heading)(command)
     return app
 
 
-def _version(wanted: bool) -> None:
-    if wanted:
+def _print_version(requested: bool) -> None:
+    if requested:
         typer.echo(f"seatwarden {version('seatwarden')}")
         raise typer.Exit
 
 
-def _options(
+def _global_options(
     *,
     _: Annotated[
-        bool, typer.Option("--version", callback=_version, is_eager=True, help="Print the version.")
+        bool,
+        typer.Option(
+            "--version", callback=_print_version, is_eager=True, help="Print the version."
+        ),
     ] = False,
 ) -> None:
     # This callback runs before every command, so none can read messages without the patch.
@@ -113,10 +132,10 @@ def _output_error(error: Exception) -> OSError | None:
 
 def _file_id(out: TextIO | None) -> tuple[int, int] | None:
     try:
-        found = os.fstat(out.fileno()) if out is not None else None
+        stat = os.fstat(out.fileno()) if out is not None else None
     except (OSError, ValueError):  # no file descriptor
         return None
-    return found and (found.st_dev, found.st_ino)
+    return stat and (stat.st_dev, stat.st_ino)
 
 
 def _flush(out: TextIO | None) -> OSError | None:

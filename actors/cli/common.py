@@ -12,41 +12,54 @@ from typer.core import TyperGroup
 
 from statecharts.base.time import from_rfc3339
 
-EXIT_FAILURE, EXIT_USAGE = 1, 2
-"""Exit statuses: a check failed; unusable input."""
+EXIT_FAILURE = 1
+"""An operation or a check failed."""
+EXIT_USAGE = 2
+"""An argument, setting or input file is invalid."""
 
 PolicyOption = Annotated[
-    str | None, typer.Option("--policy", help="The name of a policy, or a policy file.")
+    str | None, typer.Option("--policy", metavar="NAME|FILE", help="Policy name or policy file.")
 ]
 PolicyDirectoryOption = Annotated[
     Path | None,
     typer.Option(
         "--policies",
         metavar="DIR",
-        readable=False,  # if it is not, that is told as of any other
+        readable=False,  # checked later, when the policies are loaded
         envvar="SEATWARDEN_POLICIES",
-        help="A folder of policy files, beside the bundled ones.",
+        help="Directory of policy files to load in addition to the bundled ones.",
     ),
 ]
 
-_NUMBER, _WHOLE = "must be a number", "must be a whole number"
-_BOUNDS = {"greater_than_equal", "less_than_equal"}
-_WORDS = {
+_NOT_A_NUMBER, _NOT_AN_INTEGER = "must be a number", "must be a whole number"
+_BOUND_ERRORS = {"greater_than_equal", "less_than_equal"}
+_MESSAGES = {
     "greater_than_equal": "must be {ge} or more",
     "less_than_equal": "must be {le} or less",
-    "float_parsing": _NUMBER,
-    "int_parsing": _WHOLE,
+    "float_parsing": _NOT_A_NUMBER,
+    "int_parsing": _NOT_AN_INTEGER,
     "int_parsing_size": "must be a smaller number",
-    "int_from_float": _WHOLE,
+    "int_from_float": _NOT_AN_INTEGER,
 }
-"""In place of those of the library that reads values, by its names of what is wrong."""
-_PREFIX = "Value error, "
+"""Replacements for pydantic's messages, by error type."""
+_PYDANTIC_PREFIX = "Value error, "
 
 
 def exit_with_error(message: str, status: int = EXIT_USAGE) -> NoReturn:
-    """End the command with a message."""
+    """Print a message to standard error and exit with `status`."""
     typer.echo(f"seatwarden: {message}", err=True)
     raise typer.Exit(status)
+
+
+def confirm_or_exit(question: str) -> None:
+    """Ask for confirmation on standard error, and exit with status 1 unless it is given."""
+    try:
+        confirmed = typer.confirm(question, err=True)
+    except typer.Abort:
+        typer.echo(err=True)
+        exit_with_error("not confirmed; nothing was changed (--yes skips the prompt)", EXIT_FAILURE)
+    if not confirmed:
+        exit_with_error("cancelled; nothing was changed", EXIT_FAILURE)
 
 
 def parse_time(option: str, value: str | None) -> int | None:
@@ -58,25 +71,27 @@ def parse_time(option: str, value: str | None) -> int | None:
 
 
 class CommandGroup(TyperGroup):
-    """All commands; what is wrong with an argument of one is told in words of ours."""
+    """The top-level command group, which simplifies pydantic's messages about invalid arguments."""
 
-    def invoke(self, ctx: Any) -> Any:  # noqa: ANN401 - the library keeps its type to itself
-        """Run the command that is named; raises BadParameter in our words."""
+    def invoke(self, ctx: Any) -> Any:  # noqa: ANN401 - typer's context type is private
+        """Run the requested command, rewording any `BadParameter` error that it raises."""
         try:
             return super().invoke(ctx)
         except typer.BadParameter as error:
             if isinstance(error.__cause__, ValidationError):
-                error.message = _plain(error.message, error.__cause__)
+                error.message = _simplify_message(error.message, error.__cause__)
             raise
 
 
-def _plain(told: str, error: ValidationError) -> str:
-    """Say what is wrong first of all; `told`: the same as the library says it, made printable."""
-    fault = error.errors(include_url=False)[0]
-    if fault["type"] in _BOUNDS and math.isnan(float(fault["input"])):
-        return _NUMBER  # which no bound says of it
-    words = _WORDS.get(fault["type"])
-    if words is None:
-        return told.removeprefix(_PREFIX)
-    bounds = {name: f"{value:g}" for name, value in fault.get("ctx", {}).items() if name != "error"}
-    return words.format(**bounds)
+def _simplify_message(message: str, error: ValidationError) -> str:
+    """Reword the first validation error, falling back to typer's escaped `message`."""
+    detail = error.errors(include_url=False)[0]
+    if detail["type"] in _BOUND_ERRORS and math.isnan(float(detail["input"])):
+        return _NOT_A_NUMBER  # NaN fails every bound, so naming one would mislead
+    template = _MESSAGES.get(detail["type"])
+    if template is None:
+        return message.removeprefix(_PYDANTIC_PREFIX)
+    bounds = {
+        name: f"{value:g}" for name, value in detail.get("ctx", {}).items() if name != "error"
+    }
+    return template.format(**bounds)

@@ -18,7 +18,10 @@ from statecharts.policies.policy import Policies
 
 T = TypeVar("T")
 
-AmqpOption = Annotated[str | None, typer.Option("--amqp", help="The broker's URL.")]
+AmqpOption = Annotated[
+    str | None,
+    typer.Option("--amqp", metavar="URL", help="Broker URL. Overrides SEATWARDEN_AMQP_URL."),
+]
 JsonOption = Annotated[bool, typer.Option("--json", help="Print JSON.")]
 
 
@@ -35,12 +38,12 @@ def require_policies(settings: Settings) -> Policies:
     try:
         return policies.load_for_service(settings.policy, settings.policies)
     except PolicyError as error:
-        exit_with_error(f"policy: {error}")
+        exit_with_error(f"cannot load policies: {error}")
 
 
 def create_transport(settings: Settings, name: str = "operator") -> Transport:
     """Return a RabbitMQ transport whose connections are labelled with `name`."""
-    from actors.broker.rabbitmq import RabbitTransport  # noqa: PLC0415 - AMQP is needed by few commands
+    from actors.broker.rabbitmq import RabbitTransport  # noqa: PLC0415 - slow import
 
     return RabbitTransport(settings.amqp_url, name=f"seatwarden {name}")
 
@@ -51,7 +54,7 @@ def run_on_broker(
     *,
     expected_errors: tuple[type[Exception], ...] = (),
 ) -> T:
-    """Run an operation on a new connection, handling errors as `run` does."""
+    """Run an operation on a new connection, handling errors as `run_or_exit` does."""
     return run_or_exit(
         with_connection(create_transport(settings), operation), expected_errors=expected_errors
     )
@@ -60,7 +63,7 @@ def run_on_broker(
 def run_or_exit(
     operation: Coroutine[Any, Any, T], *, expected_errors: tuple[type[Exception], ...] = ()
 ) -> T:
-    """Run a coroutine. On a broker error or one listed in `also`, print it and exit with 1."""
+    """Run a coroutine. Print a broker error or any of `expected_errors` and exit with status 1."""
     expected: tuple[type[Exception], ...] = (*BROKER_ERRORS, *expected_errors)
     try:
         return asyncio.run(operation)

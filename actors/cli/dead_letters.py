@@ -1,12 +1,13 @@
-"""The commands `dead-letters list|show|redrive|drop`.
+"""The `dead-letters` commands: `list`, `show`, `redrive` and `drop`.
 
-Exit status: 0 all well, 1 nothing found or something is in the way, 2 unusable input.
+Exit status: 0 success, 1 no match (except for `list`) or a broker error, 2 invalid input.
 """
 
 from __future__ import annotations
 
 import json
 from collections.abc import Sequence
+from functools import partial
 from typing import Annotated
 
 import typer
@@ -27,35 +28,37 @@ from actors.admin.dead_letters import (
     to_details,
     to_summary,
 )
+from actors.admin.formatting import pluralize
 from actors.broker.clock import SystemClock
 from actors.broker.transport import Connection
-from actors.cli.common import EXIT_FAILURE, exit_with_error, parse_time
+from actors.cli.common import EXIT_FAILURE, confirm_or_exit, exit_with_error, parse_time
 from actors.cli.connection import AmqpOption, JsonOption, require_settings, run_on_broker
 
 MAX_LISTED = 10
 
-dead_letters = typer.Typer(
-    help="Messages that were refused: seen, published again, dropped.", no_args_is_help=True
-)
+dead_letters = typer.Typer(help="Inspect, redrive or drop rejected messages.", no_args_is_help=True)
 
+_filter_option = partial(typer.Option, rich_help_panel="Filters")
 CodeOption = Annotated[
-    list[str] | None, typer.Option("--code", help="Refused with this code; may be repeated.")
+    list[str] | None, _filter_option("--code", help="Rejection code. Repeatable.")
 ]
 IdOption = Annotated[
-    list[str] | None,
-    typer.Option("--id", help="The letter, or the event's id; may be repeated."),
+    list[str] | None, _filter_option("--id", help="Dead-letter id or event id. Repeatable.")
 ]
-SourceOption = Annotated[str | None, typer.Option(help="From this source, like /engines/ring-3.")]
-TableOption = Annotated[str | None, typer.Option(help="About this table.")]
-TypeOption = Annotated[str | None, typer.Option("--type", help="Of this type: turn.started.")]
+SourceOption = Annotated[str | None, _filter_option(help="Event source, such as /engines/ring-3.")]
+TableOption = Annotated[str | None, _filter_option(help="Table id.")]
+TypeOption = Annotated[
+    str | None, _filter_option("--type", help="Event type, such as turn.started.")
+]
 SinceOption = Annotated[
-    str | None, typer.Option(help="Refused then or later, like 2026-01-31T20:15:00Z.")
+    str | None, _filter_option(help="Rejected at or after this time, such as 2026-01-31T20:15:00Z.")
 ]
-UntilOption = Annotated[str | None, typer.Option(help="Refused before that.")]
-LimitOption = Annotated[
+UntilOption = Annotated[str | None, _filter_option(help="Rejected before this time.")]
+NoDeliveryLimitOption = Annotated[
     bool,
     typer.Option(
-        "--assume-no-delivery-limit", help="A policy of the broker's lifts the delivery limit."
+        "--assume-no-delivery-limit",
+        help="Assume that a RabbitMQ policy has disabled the queue's delivery limit.",
     ),
 ]
 
@@ -71,21 +74,21 @@ def list_(
     until: UntilOption = None,
     amqp_url: AmqpOption = None,
     *,
-    assume_no_delivery_limit: LimitOption = False,
+    assume_no_delivery_limit: NoDeliveryLimitOption = False,
     as_json: JsonOption = False,
 ) -> None:
-    """Tell how many there are of each code, and what to do about them; changes nothing."""
-    wanted = _filter(code, id_, source, table, type_, since, until)
-    found, beyond = _fetch(amqp_url, wanted, assume_no_delivery_limit=assume_no_delivery_limit)
-    by_code = summarize_by_code(found)
+    """Count dead letters by rejection code and suggest fixes."""
+    selection = _build_filter(code, id_, source, table, type_, since, until)
+    letters, unread = _fetch(amqp_url, selection, assume_no_delivery_limit=assume_no_delivery_limit)
+    by_code = summarize_by_code(letters)
     if as_json:
-        report = {"letters": len(found), "not_looked_at": beyond, "codes": by_code}
+        report = {"count": len(letters), "unread": unread, "codes": by_code}
         typer.echo(json.dumps(report))
         return
-    if not found:
-        typer.echo("no dead letters" if wanted.is_empty else "no dead letters of that kind")
+    if not letters:
+        typer.echo("no dead letters" if selection.is_empty else "no matching dead letters")
         return
-    typer.echo(f"{len(found)} dead letters")
+    typer.echo(pluralize(len(letters), "dead letter"))
     for group in by_code:
         typer.echo("\n".join(("", *format_group(group))))
 
@@ -100,22 +103,22 @@ def show(
     since: SinceOption = None,
     until: UntilOption = None,
     amqp_url: AmqpOption = None,
-    limit: Annotated[int, typer.Option(min=1, help="So many at the most, oldest first.")] = 20,
+    limit: Annotated[int, typer.Option(min=1, help="Maximum number to show, oldest first.")] = 20,
     *,
-    assume_no_delivery_limit: LimitOption = False,
+    assume_no_delivery_limit: NoDeliveryLimitOption = False,
     as_json: JsonOption = False,
 ) -> None:
-    """Print letters in full: the event, when and why it was refused; changes nothing."""
-    wanted = _filter(code, id_, source, table, type_, since, until)
-    found, _ = _fetch(amqp_url, wanted, assume_no_delivery_limit=assume_no_delivery_limit)
-    _check_found(found)
-    for number, letter in enumerate(found[:limit]):
+    """Print dead letters in full, leaving them in the queue."""
+    selection = _build_filter(code, id_, source, table, type_, since, until)
+    letters, _ = _fetch(amqp_url, selection, assume_no_delivery_limit=assume_no_delivery_limit)
+    _exit_if_empty(letters)
+    for number, letter in enumerate(letters[:limit]):
         if as_json:
             typer.echo(json.dumps(to_details(letter)))
             continue
         typer.echo("\n".join((*([""] if number else []), *format_letter(letter))))
-    if len(found) > limit:
-        typer.echo(f"{len(found) - limit} more: --limit shows more", err=True)
+    if len(letters) > limit:
+        typer.echo(f"{len(letters) - limit} more not shown; increase --limit to see them", err=True)
 
 
 @dead_letters.command("redrive")
@@ -129,48 +132,62 @@ def redrive_(
     until: UntilOption = None,
     amqp_url: AmqpOption = None,
     *,
-    again: Annotated[bool, typer.Option(help="Those too that were redriven before.")] = False,
-    dry_run: Annotated[bool, typer.Option(help="Only tell what would be done.")] = False,
-    assume_no_delivery_limit: LimitOption = False,
+    include_redriven: Annotated[
+        bool,
+        typer.Option("--include-redriven", help="Include messages that were already redriven."),
+    ] = False,
+    dry_run: Annotated[
+        bool, typer.Option("--dry-run", help="Show what would happen without publishing.")
+    ] = False,
+    assume_no_delivery_limit: NoDeliveryLimitOption = False,
     as_json: JsonOption = False,
 ) -> None:
-    """Publish letters again as the events that they were, oldest first.
+    """Republish dead letters, oldest first.
 
-    Left alone are those that were redriven before (--again), and those that are bound to be refused
-    again, unless --code or --id asks for them.
+    Messages that are unlikely to succeed are skipped unless selected by --code or --id.
     """
-    wanted = _filter(code, id_, source, table, type_, since, until)
+    selection = _build_filter(code, id_, source, table, type_, since, until)
 
-    async def act(connection: Connection) -> tuple[RedrivePlan, int]:
+    async def republish(connection: Connection) -> tuple[RedrivePlan, int]:
         async with fetch_dead_letters(
-            connection, wanted, assume_no_delivery_limit=assume_no_delivery_limit
-        ) as held:
-            _check_found(held.letters)
-            _warn_unread(held.unread)
-            plan = plan_redrive(held.letters, wanted, SystemClock().now(), include_redriven=again)
+            connection, selection, assume_no_delivery_limit=assume_no_delivery_limit
+        ) as fetched:
+            _exit_if_empty(fetched.letters)
+            _warn_unread(fetched.unread)
+            plan = plan_redrive(
+                fetched.letters, selection, SystemClock().now(), include_redriven=include_redriven
+            )
             if not as_json:
                 _print_by_reason(plan.skipped, "{count} skipped: {reason}")
                 _print_by_reason(
-                    plan.expected_rejections, "{count} will be refused again ({reason}):"
+                    plan.expected_rejections, "{count} will be rejected again ({reason}):"
                 )
             if dry_run:
                 return plan, 0
-            return plan, await redrive(connection, held.consumer, plan.to_send)
+            return plan, await redrive(connection, fetched.consumer, plan.to_send)
 
-    plan, done = run_on_broker(
-        require_settings(amqp_url), act, expected_errors=(QueueUnavailableError, RedriveError)
+    plan, count = run_on_broker(
+        require_settings(amqp_url), republish, expected_errors=(QueueUnavailableError, RedriveError)
     )
     if as_json:
-        skipped = [{**to_summary(one), "why": why} for one, why in plan.skipped]
-        hopeless = [{"letter": one.id, "why": why} for one, why in plan.expected_rejections]
-        to_send = [one.id for one in plan.to_send]
+        skipped = [{**to_summary(letter), "reason": reason} for letter, reason in plan.skipped]
+        rejections = [
+            {"dead_letter_id": letter.id, "code": expected}
+            for letter, expected in plan.expected_rejections
+        ]
+        to_send = [letter.id for letter in plan.to_send]
         typer.echo(
             json.dumps(
-                {"redriven": done, "letters": to_send, "hopeless": hopeless, "skipped": skipped}
+                {
+                    "redriven": count,
+                    "dead_letter_ids": to_send,
+                    "expected_rejections": rejections,
+                    "skipped": skipped,
+                }
             )
         )
     else:
-        typer.echo(f"{len(plan.to_send)} would be redriven" if dry_run else f"{done} redriven")
+        typer.echo(f"{len(plan.to_send)} would be redriven" if dry_run else f"{count} redriven")
 
 
 @dead_letters.command()
@@ -184,39 +201,39 @@ def drop(
     until: UntilOption = None,
     amqp_url: AmqpOption = None,
     *,
-    all_: Annotated[bool, typer.Option("--all", help="Every one.")] = False,
-    yes: Annotated[bool, typer.Option("--yes", help="Do not ask.")] = False,
-    assume_no_delivery_limit: LimitOption = False,
+    all_: Annotated[bool, typer.Option("--all", help="Drop all dead letters.")] = False,
+    yes: Annotated[bool, typer.Option("--yes", help="Do not ask for confirmation.")] = False,
+    assume_no_delivery_limit: NoDeliveryLimitOption = False,
     as_json: JsonOption = False,
 ) -> None:
-    """Remove letters for good; it asks first, unless --yes."""
-    wanted = _filter(code, id_, source, table, type_, since, until)
-    if wanted.is_empty and not all_:
-        exit_with_error("say which letters, or --all")
+    """Delete dead letters permanently."""
+    selection = _build_filter(code, id_, source, table, type_, since, until)
+    if selection.is_empty and not all_:
+        exit_with_error("specify a filter, such as --code or --id, or --all")
     # Release the queue during the prompt, then drop only the messages that were confirmed.
-    found, _ = _fetch(amqp_url, wanted, assume_no_delivery_limit=assume_no_delivery_limit)
-    _check_found(found)
+    letters, _ = _fetch(amqp_url, selection, assume_no_delivery_limit=assume_no_delivery_limit)
+    _exit_if_empty(letters)
     if not yes:
-        _print_letters(found, f"{len(found)} letters to drop:")
-        typer.confirm("Drop them for good?", abort=True, err=True)
-    names = {letter.id for letter in found}
+        _print_letters(letters, f"{pluralize(len(letters), 'dead letter')} to drop:")
+        confirm_or_exit("Delete permanently?")
+    confirmed_ids = {letter.id for letter in letters}
 
-    async def act(connection: Connection) -> int:
+    async def acknowledge(connection: Connection) -> int:
         async with fetch_dead_letters(
-            connection, wanted, assume_no_delivery_limit=assume_no_delivery_limit
-        ) as held:
-            selected = [letter for letter in held.letters if letter.id in names]
+            connection, selection, assume_no_delivery_limit=assume_no_delivery_limit
+        ) as fetched:
+            selected = [letter for letter in fetched.letters if letter.id in confirmed_ids]
             for letter in selected:
-                await held.consumer.acknowledge(letter.tag)
+                await fetched.consumer.acknowledge(letter.tag)
             return len(selected)
 
     dropped = run_on_broker(
-        require_settings(amqp_url), act, expected_errors=(QueueUnavailableError,)
+        require_settings(amqp_url), acknowledge, expected_errors=(QueueUnavailableError,)
     )
     typer.echo(json.dumps({"dropped": dropped}) if as_json else f"{dropped} dropped")
 
 
-def _filter(
+def _build_filter(
     code: list[str] | None,
     id_: list[str] | None,
     source: str | None,
@@ -225,49 +242,50 @@ def _filter(
     since: str | None,
     until: str | None,
 ) -> Filter:
-    instants = [parse_time("--since", since), parse_time("--until", until)]
-    return Filter(tuple(id_ or ()), tuple(code or ()), source, table, type_, *instants)
+    times = [parse_time("--since", since), parse_time("--until", until)]
+    return Filter(tuple(id_ or ()), tuple(code or ()), source, table, type_, *times)
 
 
 def _fetch(
-    amqp_url: str | None, wanted: Filter, *, assume_no_delivery_limit: bool
+    amqp_url: str | None, selection: Filter, *, assume_no_delivery_limit: bool
 ) -> tuple[list[DeadLetter], int]:
     """Return the selected dead letters and the number of messages left unread."""
 
-    async def act(connection: Connection) -> tuple[list[DeadLetter], int]:
+    async def fetch(connection: Connection) -> tuple[list[DeadLetter], int]:
         async with fetch_dead_letters(
-            connection, wanted, assume_no_delivery_limit=assume_no_delivery_limit
-        ) as held:
-            return list(held.letters), held.unread
+            connection, selection, assume_no_delivery_limit=assume_no_delivery_limit
+        ) as fetched:
+            return list(fetched.letters), fetched.unread
 
-    found, beyond = run_on_broker(
-        require_settings(amqp_url), act, expected_errors=(QueueUnavailableError,)
+    letters, unread = run_on_broker(
+        require_settings(amqp_url), fetch, expected_errors=(QueueUnavailableError,)
     )
-    _warn_unread(beyond)
-    return found, beyond
+    _warn_unread(unread)
+    return letters, unread
 
 
-def _check_found(found: Sequence[DeadLetter]) -> None:
-    if not found:
-        exit_with_error("no dead letters of that kind", EXIT_FAILURE)
+def _exit_if_empty(letters: Sequence[DeadLetter]) -> None:
+    if not letters:
+        exit_with_error("no matching dead letters", EXIT_FAILURE)
 
 
-def _warn_unread(beyond: int) -> None:
-    if beyond:
+def _warn_unread(unread: int) -> None:
+    if unread:
         typer.echo(
-            f"{beyond} more lie behind those and were not looked at: redrive or drop these first",
+            f"{pluralize(unread, 'message')} at the end of the queue could not be read;"
+            " redrive or drop earlier ones to reach them",
             err=True,
         )
 
 
 def _print_by_reason(letters: list[tuple[DeadLetter, str]], heading: str) -> None:
-    for reason in dict.fromkeys(why for _, why in letters):
-        group = [letter for letter, why in letters if why == reason]
+    for reason in dict.fromkeys(cause for _, cause in letters):
+        group = [letter for letter, cause in letters if cause == reason]
         _print_letters(group, heading.format(count=len(group), reason=reason))
 
 
-def _print_letters(letters: list[DeadLetter], head: str) -> None:
-    typer.echo(head, err=True)
+def _print_letters(letters: list[DeadLetter], heading: str) -> None:
+    typer.echo(heading, err=True)
     for letter in letters[:MAX_LISTED]:
         typer.echo(f"  {format_line(letter)}", err=True)
     if len(letters) > MAX_LISTED:

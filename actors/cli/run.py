@@ -22,7 +22,7 @@ from actors.broker.address import redact_url
 from actors.broker.clock import SystemClock
 from actors.broker.rabbitmq import RabbitTransport
 from actors.broker.transport import TransportError
-from actors.cli import hangups
+from actors.cli import sighup
 from actors.cli.common import EXIT_FAILURE, PolicyDirectoryOption, PolicyOption, exit_with_error
 from actors.cli.connection import AmqpOption, require_policies, require_settings
 from actors.cli.settings import Settings, describe_unknown_variables
@@ -35,32 +35,49 @@ from actors.worker.telemetry.logs import StructlogHandler, create_logger
 from actors.worker.worker import Worker, WorkerAbortedError
 from statecharts.policies.policy import Policies
 
+_POLICIES_KEPT = "the previous policies remain active"
+
 
 def run(
     amqp_url: AmqpOption = None,
     policy: PolicyOption = None,
-    folder: PolicyDirectoryOption = None,
-    prefetch: Annotated[int | None, typer.Option(help="Messages held unacknowledged.")] = None,
+    policy_directory: PolicyDirectoryOption = None,
+    prefetch: Annotated[
+        int | None, typer.Option(help="Maximum unacknowledged messages per shard.")
+    ] = None,
     trust_broker_timestamps: Annotated[
         bool | None,
         typer.Option(
             "--trust-broker-timestamps/--no-trust-broker-timestamps",
-            help="Believe the broker's timestamp_in_ms.",
+            help="Use the broker's timestamp_in_ms header as the arrival time.",
         ),
     ] = None,
     all_changes: Annotated[
         bool | None,
-        typer.Option("--all-changes/--no-all-changes", help="Publish every change of state."),
+        typer.Option(
+            "--all-changes/--no-all-changes",
+            help="Also publish seat.changed when an ordinary turn starts or ends.",
+        ),
     ] = None,
     log_format: Annotated[str | None, typer.Option(help="auto, console or json.")] = None,
     log_level: Annotated[str | None, typer.Option(help="debug, info, warning or error.")] = None,
 ) -> None:
-    """Run the service on RabbitMQ until SIGTERM.  Settings: SEATWARDEN_... and these flags."""
-    settings = _settings(
-        amqp_url=amqp_url, policy=policy, policies=folder, prefetch=prefetch,
-        trust_broker_timestamps=trust_broker_timestamps, all_changes=all_changes,
-        log_format=log_format, log_level=log_level,
-    )  # fmt: skip
+    """Run a worker.
+
+    Settings come from SEATWARDEN_* environment variables; flags override them.
+
+    SIGTERM or Ctrl-C stops the worker gracefully. SIGHUP reloads the policies.
+    """
+    settings = _require_worker_settings(
+        amqp_url=amqp_url,
+        policy=policy,
+        policies=policy_directory,
+        prefetch=prefetch,
+        trust_broker_timestamps=trust_broker_timestamps,
+        all_changes=all_changes,
+        log_format=log_format,
+        log_level=log_level,
+    )
     log = create_logger(settings.log_format, settings.log_level)
     active = require_policies(settings)
     try:
@@ -73,24 +90,26 @@ def run(
 
 
 def config() -> None:
-    """Print the effective settings, without secrets; they are checked as for `run`."""
-    settings = _settings()
+    """Validate and print the settings, with secrets hidden."""
+    settings = _require_worker_settings()
     require_policies(settings)
     for name, value in settings.without_secrets().items():
         typer.echo(f"SEATWARDEN_{name.upper()}={value}")
-    for stray in describe_unknown_variables(os.environ):
-        typer.echo(f"seatwarden: {stray}", err=True)
+    for warning in describe_unknown_variables(os.environ):
+        typer.echo(f"seatwarden: {warning}", err=True)
 
 
-def _settings(amqp_url: str | None = None, **flags: object) -> Settings:
+def _require_worker_settings(amqp_url: str | None = None, **flags: object) -> Settings:
     """Return the settings, or exit if they need an optional dependency that is missing."""
     settings = require_settings(amqp_url, **flags)
     if settings.health and not can_serve_http():
-        exit_with_error("SEATWARDEN_HEALTH needs further packages: pip install '.[http]'")
+        exit_with_error("SEATWARDEN_HEALTH requires optional dependencies: pip install '.[http]'")
     if settings.loop == "uvloop" and find_spec("uvloop") is None:
-        exit_with_error("SEATWARDEN_LOOP=uvloop needs a further package: pip install '.[uvloop]'")
+        exit_with_error(
+            "SEATWARDEN_LOOP=uvloop requires an optional dependency: pip install '.[uvloop]'"
+        )
     if settings.traces and not can_trace():
-        exit_with_error("SEATWARDEN_TRACES needs further packages: pip install '.[traces]'")
+        exit_with_error("SEATWARDEN_TRACES requires optional dependencies: pip install '.[traces]'")
     return settings
 
 
@@ -99,9 +118,9 @@ async def serve(settings: Settings, active: Policies, log: FilteringBoundLogger)
 
     Raises:
         TransportError: If the broker rejects the worker.
-        GivenUp: If the broker stays unreachable.
+        WorkerAbortedError: If the broker stays unreachable.
         LayoutError: If the shard layout on the broker is unusable.
-        HealthError: If the health endpoint cannot listen.
+        ListenError: If the health endpoint cannot listen.
         TracingError: If tracing is misconfigured.
     """
     stopping = asyncio.Event()
@@ -118,48 +137,48 @@ async def serve(settings: Settings, active: Policies, log: FilteringBoundLogger)
         policy=active.default.name,
         digest=active.default.digest,
         loop=type(loop).__module__.partition(".")[0],
-        own=_policy_changes(policies.load_bundled(), active)["added"],
+        custom_policies=_policy_changes(policies.load_bundled(), active)["added"],
     )
-    for stray in describe_unknown_variables(os.environ):
-        log.warning("a stray setting", fault=stray)
+    for warning in describe_unknown_variables(os.environ):
+        log.warning("unknown_environment_variable", detail=warning)
     _warn_overridden(active, log)
     name = f"{socket.gethostname()}-{os.getpid()}"
     transport = RabbitTransport(settings.amqp_url, name=f"seatwarden {name}")
     async with AsyncExitStack() as stack:
         exporter = None
         if settings.traces is not None:
-            exporter = await stack.enter_async_context(_exporting(name, log))
+            exporter = await stack.enter_async_context(_export_traces(name, log))
         clock, options = SystemClock(), settings.options
         worker = Worker(transport, active, clock, options, log, name, ready, exporter)
-        read = partial(policies.load_for_service, settings.policy, settings.policies)
-        reloader = PolicyReloader(active, read, worker.set_policies, log)
-        hangups.set_handler(reloader.request)
+        load = partial(policies.load_for_service, settings.policy, settings.policies)
+        reloader = PolicyReloader(active, load, worker.set_policies, log)
+        sighup.set_handler(reloader.request)
         reload_task = asyncio.create_task(reloader.run())
         stack.callback(reload_task.cancel)
         if listener is not None:
-            await stack.enter_async_context(_answering(listener, worker, log))
+            await stack.enter_async_context(_serve_health(listener, worker, log))
         await worker.run(stopping)
 
 
-def _answering(
+def _serve_health(
     listener: socket.socket, worker: Worker, log: FilteringBoundLogger
 ) -> AbstractAsyncContextManager[None]:
-    from actors.worker.health import serve_health  # noqa: PLC0415 - needs the extra
+    from actors.worker.health import serve_health  # noqa: PLC0415 - optional dependency
 
     return serve_health(listener, worker, log)
 
 
-def _exporting(name: str, log: FilteringBoundLogger) -> AbstractAsyncContextManager[Exporter]:
-    from actors.worker.telemetry.tracing import export_traces  # noqa: PLC0415 - needs the extra
+def _export_traces(name: str, log: FilteringBoundLogger) -> AbstractAsyncContextManager[Exporter]:
+    from actors.worker.telemetry.tracing import export_traces  # noqa: PLC0415 - optional dependency
 
     return export_traces(name, log)
 
 
 class ReadyFile(asyncio.Event):
-    """An event with a file that exists while it is set."""
+    """A readiness flag that is mirrored by a file, for probes that cannot use HTTP."""
 
     def __init__(self, file: Path | None) -> None:
-        """Remove a file that was left behind."""
+        """Start as not ready, removing any file left by a previous process."""
         super().__init__()
         self._file = file
         self.clear()
@@ -181,14 +200,14 @@ class PolicyReloader:
     def __init__(
         self,
         active: Policies,
-        read: Callable[[], Policies],
-        use: Callable[[Policies], None],
+        load: Callable[[], Policies],
+        activate: Callable[[Policies], None],
         log: FilteringBoundLogger,
     ) -> None:
-        """Start from `active`. Each successful result of `read` is passed to `use`."""
+        """Start from `active`. Each successful result of `load` is passed to `activate`."""
         self._active = active
-        self._read = read
-        self._use = use
+        self._load = load
+        self._activate = activate
         self._log = log
         self._requested = asyncio.Event()
 
@@ -202,23 +221,31 @@ class PolicyReloader:
             await self._requested.wait()
             self._requested.clear()
             try:
-                found = await asyncio.to_thread(self._read)  # decisions do not wait for a disk
+                reloaded = await asyncio.to_thread(self._load)  # file I/O must not delay decisions
             except PolicyError as error:
-                for fault in error.problems:
-                    fields = {key: value for key, value in fault._asdict().items() if value}
-                    self._log.error("a fault of the policies", **fields)
-                self._log.error("policies not reloaded: all stay as they were")
-            except Exception as fault:  # noqa: BLE001 - a reload must not stop the worker
-                self._log.error("policies not reloaded: a fault of ours", exc_info=fault)
+                for problem in error.problems:
+                    fields = {key: value for key, value in problem._asdict().items() if value}
+                    self._log.error("policy_invalid", **fields)
+                self._log.error(
+                    "policy_reload_failed", reason="invalid policy", detail=_POLICIES_KEPT
+                )
+            except Exception as error:  # noqa: BLE001 - a reload must not stop the worker
+                self._log.error(
+                    "policy_reload_failed",
+                    reason="internal error",
+                    detail=_POLICIES_KEPT,
+                    exc_info=error,
+                )
             else:
-                before, self._active = self._active, found
-                self._use(found)
+                before, self._active = self._active, reloaded
+                self._activate(reloaded)
                 self._log.info(
-                    "policies reloaded",
-                    policy=found.default.name, digest=found.default.digest,
-                    **_policy_changes(before, found),
-                )  # fmt: skip
-                _warn_overridden(found, self._log)
+                    "policies_reloaded",
+                    policy=reloaded.default.name,
+                    digest=reloaded.default.digest,
+                    **_policy_changes(before, reloaded),
+                )
+                _warn_overridden(reloaded, self._log)
 
 
 def _policy_changes(before: Policies, after: Policies) -> dict[str, dict[str, str]]:
@@ -237,13 +264,15 @@ def _policy_changes(before: Policies, after: Policies) -> dict[str, dict[str, st
 
 def _warn_overridden(active: Policies, log: FilteringBoundLogger) -> None:
     """Log a warning for each bundled policy that a file overrides with different rules."""
-    bundled, here = _digests(policies.load_bundled()), _digests(active)
+    bundled, loaded = _digests(policies.load_bundled()), _digests(active)
     for name in sorted(bundled):
-        if here[name] != bundled[name]:
+        if loaded[name] != bundled[name]:
             log.warning(
-                "a policy file stands for the bundled policy of its name",
-                policy=name, digest=here[name], bundled=bundled[name],
-            )  # fmt: skip
+                "bundled_policy_overridden",
+                policy=name,
+                digest=loaded[name],
+                bundled_digest=bundled[name],
+            )
 
 
 def _digests(active: Policies) -> Mapping[str, str]:

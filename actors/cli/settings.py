@@ -1,4 +1,4 @@
-"""The settings: environment variables `SEATWARDEN_...`, overridden by the flags of a command."""
+"""Settings, read from `SEATWARDEN_*` environment variables and overridden by command-line flags."""
 
 from __future__ import annotations
 
@@ -41,73 +41,72 @@ CONSOLE_PREFIX = f"{PREFIX}CONSOLE"
 
 
 class SettingsError(Exception):
-    """Settings that cannot be used; the message names each key and the reason."""
+    """The settings are invalid. The message has one line per problem."""
 
 
 class Settings(BaseSettings):
-    """Durations are in seconds."""
+    """Settings for workers and operator commands. See deploy/settings.md.
+
+    Durations are in seconds. Field order matters: the validator of `amqp_url` reads the file
+    settings declared before it.
+    """
 
     model_config = SettingsConfigDict(env_prefix=PREFIX, extra="ignore", frozen=True)
 
     amqp_password_file: Path | None = None
-    """A file with the password that is left out of `amqp_url`, as secrets are handed to services;
-    read once."""
+    """File containing the broker password, for a URL without one. Read once at start-up."""
     amqp_ca_file: Path | None = None
-    """Whose certificates are trusted, in PEM; without it, those whom the system trusts."""
+    """Trusted CA certificates (PEM). Defaults to the system's trust store."""
     amqp_cert_file: Path | None = None
-    """The certificate that is shown to the broker, in PEM, if it wants one."""
+    """Client certificate (PEM) for mutual TLS."""
     amqp_key_file: Path | None = None
-    """The key of that, unless it stands in the same file."""
+    """Private key of the client certificate, if it is in a separate file."""
     amqp_key_password_file: Path | None = None
-    """A file with the password of the key."""
+    """File containing the private key's password."""
     amqp_url: str = Field("amqp://guest:guest@127.0.0.1:5672/", validate_default=True, repr=False)
-    """The broker: amqp:// or amqps://, with user, password and virtual host."""
+    """Broker URL. After validation it also contains the password and TLS paths set above."""
     publishers: str | None = None
-    """Which users of the broker may say what, like engine:turns,gateway:sessions."""
+    """What each broker user may publish, for example `engine:turns,gateway:sessions`."""
     policy: str = DEFAULT
-    """The policy of turns that name none: one of those at hand, or a policy file."""
+    """Name or file of the policy for turns that do not specify one."""
     policies: Path | None = None
-    """A folder of policy files, which are at hand beside the bundled ones."""
+    """Directory of policy files to load in addition to the bundled ones."""
     prefetch: int = Field(1000, ge=2, le=65_535)
-    """How many messages the broker gives unacknowledged; one of them an owner always holds."""
+    """Maximum unacknowledged messages per shard. The owner always holds one, so at least 2."""
     commit_batch_size: int = Field(256, ge=1, le=4096)
-    """How many messages are taken, written and confirmed together at the most."""
+    """Maximum messages per journal commit."""
     commit_interval_seconds: float = Field(
         COMMIT_INTERVAL_SECONDS, ge=0, le=0.5, allow_inf_nan=False
     )
-    """A shard that has just taken messages takes the next ones so much later, all together: one
-    commit for many.  What comes to a shard at rest is taken at once."""
+    """Time between commit batches under load. An idle shard processes a message immediately."""
     trust_broker_timestamps: bool = False
-    """The broker stamps each message and overwrites what a publisher put there (RabbitMQ 3.12 and
-    later, message_interceptors.incoming.set_header_timestamp.overwrite = true).  Believed only if
-    set."""
+    """Use `timestamp_in_ms` as the arrival time. Safe only if the broker overwrites that header."""
     max_clock_lag: float = Field(2.0, ge=0, le=600, allow_inf_nan=False)
-    """How far before its arrival a turn's start may count, at most."""
+    """A turn is treated as having started at most this long before its event arrived."""
     outage_threshold_seconds: float = Field(3.0, ge=0.5, le=60, allow_inf_nan=False)
-    """A silence longer than this is an interruption; deadlines in it move to this long after it."""
+    """The gap in processing that counts as an outage, and the recovery time added after one."""
     lease_seconds: float = Field(5.0, ge=1, le=60, allow_inf_nan=False)
-    """A shard is given up after so long without a committed record."""
+    """A worker releases a shard after this long without a successful journal commit."""
     shards: int = Field(8, ge=1, le=SLOTS)
-    """How many shards there are to be; `seatwarden reshard` changes it later."""
+    """Number of shards to create on a new broker. `seatwarden reshard` changes it later."""
     audit_days: int = Field(DEFAULT_RETENTION.days, ge=1, le=36_500)
-    """For how long the audit stream keeps what was decided, and why; see `audit_gib`."""
+    """Maximum age of records in the audit stream."""
     audit_gib: int = Field(DEFAULT_RETENTION.gib, ge=1, le=1_000_000)
-    """How much the audit stream keeps at the most, in GiB; a closed turn takes about 2 KB."""
+    """Maximum size of the audit stream in GiB. A closed turn takes about 2 KB."""
     all_changes: bool = False
-    """Publish the changes between idle and acting or discarding too."""
+    """Also publish `seat.changed` for changes between `idle` and `acting` or `discarding`."""
     reconnect_timeout_seconds: float = Field(300.0, ge=0, le=86_400, allow_inf_nan=False)
-    """Exit when the broker cannot be reached for so long."""
+    """Exit after the broker has been unreachable or unusable for this long."""
     ready_file: Path | None = None
     """A file that exists while the worker is ready."""
     health: str | None = None
-    """host:port on which the worker answers /live, /ready and /metrics; needs the extra `http`."""
+    """The host:port that serves /live, /ready and /metrics. Requires the `http` extra."""
     traces: Literal["otlp"] | None = None
-    """`otlp`: export spans of what is traced; needs the extra `traces`.  OTEL_EXPORTER_OTLP_... say
-    where to."""
+    """Export traces as configured by `OTEL_EXPORTER_OTLP_*`. Requires the `traces` extra."""
     loop: Literal["auto", "asyncio", "uvloop"] = "auto"
-    """The event loop: uvloop's, asyncio's, or (`auto`) uvloop's where that is installed."""
+    """Event loop implementation. `auto` selects uvloop if it is installed."""
     log_format: Literal["auto", "console", "json"] = "auto"
-    """`auto`: for people on a terminal, JSON otherwise."""
+    """`auto` selects `console` on a terminal and `json` otherwise."""
     log_level: Literal["debug", "info", "warning", "error"] = "info"
 
     @field_validator(
@@ -119,72 +118,76 @@ class Settings(BaseSettings):
 
     @field_validator("amqp_password_file")
     @classmethod
-    def _has_a_password(cls, file: Path | None) -> Path | None:
+    def _check_password_file(cls, file: Path | None) -> Path | None:
         if file is not None:
-            _password_in(file)
+            _read_password(file)
         return file
 
     @field_validator("amqp_url")
     @classmethod
-    def _is_amqp(cls, url: str, others: ValidationInfo) -> str:
-        if fault := find_url_error(url):
-            raise ValueError(f"{fault}; like amqp://user:password@host:5672/virtual-host")
-        file = others.data.get("amqp_password_file")
+    def _complete_url(cls, url: str, info: ValidationInfo) -> str:
+        if problem := find_url_error(url):
+            raise ValueError(f"{problem}; expected amqp://user:password@host:5672/virtual-host")
+        file = info.data.get("amqp_password_file")
         if file is not None:
-            url = with_password(url, _password_in(file))
+            url = with_password(url, _read_password(file))
         for option, setting in SETTINGS.items():
-            named = others.data.get(setting)
-            if named is not None and option in tls_files(url):
-                raise ValueError(f"names a {option} although there is {setting}: leave one out")
-            if named is not None:
-                url = with_options(url, **{option: str(named)})
-        if fault := find_url_error(url):
-            raise ValueError(fault)
+            path = info.data.get(setting)
+            if path is not None and option in tls_files(url):
+                raise ValueError(
+                    f"the {option} option conflicts with {PREFIX}{setting.upper()}; set only one"
+                )
+            if path is not None:
+                url = with_options(url, **{option: str(path)})
+        if problem := find_url_error(url):
+            raise ValueError(problem)
         return url
 
     @field_validator("publishers")
     @classmethod
-    def _are_publishers(cls, text: str | None, others: ValidationInfo) -> str | None:
-        if text is None or "amqp_url" not in others.data:
+    def _normalize_publishers(cls, text: str | None, info: ValidationInfo) -> str | None:
+        if text is None or "amqp_url" not in info.data:
             return text
-        return str(parse_publishers(text, url_user(others.data["amqp_url"])))
+        return str(parse_publishers(text, url_user(info.data["amqp_url"])))
 
     @field_validator("policies")
     @classmethod
-    def _can_be_read(cls, folder: Path | None) -> Path | None:
-        if folder is not None and not (folder.is_dir() and os.access(folder, os.R_OK | os.X_OK)):
-            raise ValueError(f"{folder} is no folder that can be read")
-        return folder
+    def _check_policy_directory(cls, directory: Path | None) -> Path | None:
+        if directory is not None and not (
+            directory.is_dir() and os.access(directory, os.R_OK | os.X_OK)
+        ):
+            raise ValueError(f"{directory} is not a readable directory")
+        return directory
 
     @field_validator("ready_file")
     @classmethod
-    def _can_be_made(cls, file: Path | None) -> Path | None:
+    def _check_ready_file(cls, file: Path | None) -> Path | None:
         if file is not None and not os.access(file.parent, os.W_OK):
-            raise ValueError(f"{file.parent} is no folder that can be written to")
+            raise ValueError(f"{file.parent} is not a writable directory")
         return file
 
     @field_validator("health")
     @classmethod
-    def _is_endpoint(cls, text: str | None) -> str | None:
+    def _check_health_address(cls, text: str | None) -> str | None:
         if not text:
             return None
         parse_address(text)
         return text
 
     @model_validator(mode="after")
-    def _can_be_opened(self) -> Self:
+    def _check_tls_files(self) -> Self:
         if urlsplit(self.amqp_url).scheme == "amqps":
             create_context(self.amqp_url)
         return self
 
     @property
     def audit(self) -> Retention:
-        """How much the audit stream keeps."""
+        """The retention limits of the audit stream."""
         return Retention(self.audit_days, self.audit_gib)
 
     @property
     def options(self) -> Options:
-        """What of it is for the worker."""
+        """The settings that a `Worker` uses."""
         return Options(
             prefetch=self.prefetch,
             commit_batch_size=self.commit_batch_size,
@@ -197,48 +200,61 @@ class Settings(BaseSettings):
             outage_threshold_seconds=self.outage_threshold_seconds,
             all_changes=self.all_changes,
             reconnect_timeout_seconds=self.reconnect_timeout_seconds,
-            publishers=None if self.publishers is None else self._publishers(self.publishers),
+            publishers=None if self.publishers is None else self._parse_publishers(self.publishers),
             stall_threshold_seconds=STALL_THRESHOLD_SECONDS,
         )
 
-    def _publishers(self, text: str) -> Publishers:
+    def _parse_publishers(self, text: str) -> Publishers:
         return parse_publishers(text, url_user(self.amqp_url))
 
     def without_secrets(self) -> dict[str, Any]:
-        """Return the effective settings, fit to be shown."""
+        """Return the settings by name, with the broker password redacted."""
         return {**self.model_dump(), "amqp_url": redact_url(self.amqp_url)}
 
 
-def _password_in(file: Path) -> str:
-    """Return the first line of a file; raises ValueError, which quotes none of it."""
+def _read_password(file: Path) -> str:
+    """Read a password file. Errors never include the file's content."""
     try:
         lines = file.read_text().splitlines()
     except OSError as error:
         raise ValueError(f"{file} cannot be read: {error.strerror}") from None
     except UnicodeDecodeError:
-        raise ValueError(f"{file} is no text") from None
+        raise ValueError(f"{file} is not a text file") from None
     if len(lines) != 1 or not lines[0]:
-        raise ValueError(f"{file} must have one line, the password")
+        raise ValueError(f"{file} must contain only the password, on one line")
     return lines[0]
 
 
 def describe_unknown_variables(environment: Iterable[str]) -> list[str]:
-    """Return what is called like a setting and is none, with what may have been meant.
+    """Return a warning for each `SEATWARDEN_*` variable that matches no setting.
 
-    >>> unknown(["SEATWARDEN_SETLE_SECONDS", "SEATWARDEN_SHARDS", "HOME"])
-    ['SEATWARDEN_SETLE_SECONDS is no setting; there is SEATWARDEN_OUTAGE_THRESHOLD_SECONDS']
+    >>> describe_unknown_variables(["SEATWARDEN_SHRADS", "SEATWARDEN_PREFETCH", "HOME"])
+    ['unknown environment variable SEATWARDEN_SHRADS (did you mean SEATWARDEN_SHARDS?)']
+    >>> describe_unknown_variables(["SEATWARDEN_XYZ"])
+    ['unknown environment variable SEATWARDEN_XYZ']
     """
-    known = {f"{PREFIX}{name.upper()}" for name in Settings.model_fields}
-    told = []
-    for name in sorted(set(environment) - known):
-        if name.startswith(PREFIX) and not name.startswith(CONSOLE_PREFIX):
-            near = get_close_matches(name, known, 1)
-            told.append(f"{name} is no setting{f'; there is {near[0]}' if near else ''}")
-    return told
+    names = {name.upper() for name in Settings.model_fields}
+    warnings = []
+    for variable in sorted(environment):
+        if not variable.startswith(PREFIX) or variable.startswith(CONSOLE_PREFIX):
+            continue
+        name = variable.removeprefix(PREFIX)
+        if name not in names:
+            matches = get_close_matches(name, names, 1)
+            hint = f" (did you mean {PREFIX}{matches[0]}?)" if matches else ""
+            warnings.append(f"unknown environment variable {variable}{hint}")
+    return warnings
 
 
-def load_settings(**flags: Any) -> Settings:  # noqa: ANN401 - the flags' types are those of the settings
-    """Return the settings, flags first where they are not None; raises SettingsError."""
+def load_settings(**flags: Any) -> Settings:  # noqa: ANN401 - validated by Settings
+    """Load the settings from the environment.
+
+    Args:
+        **flags: Overrides by field name. Values of None are ignored.
+
+    Raises:
+        SettingsError: If any setting is invalid.
+    """
     try:
         return Settings(**{name: value for name, value in flags.items() if value is not None})
     except ValidationError as error:
@@ -247,7 +263,7 @@ def load_settings(**flags: Any) -> Settings:  # noqa: ANN401 - the flags' types 
 
 def describe_errors(error: ValidationError) -> str:
     """Return one line per invalid setting, starting with its environment variable."""
-    # A model validator starts its message with the name of the setting at fault.
-    messages = [fault.removeprefix("settings: ") for fault in format_errors(error, "settings")]
+    # A model validator starts its message with the name of the invalid setting.
+    messages = [problem.removeprefix("settings: ") for problem in format_errors(error, "settings")]
     parts = [message.partition(":") for message in messages]
     return "\n".join(f"{PREFIX}{name.upper()}:{reason}" for name, _, reason in parts)

@@ -189,10 +189,10 @@ def _describe_group(group: Mapping[str, Any], letters: Iterable[DeadLetter], now
     members = [letter for letter in letters if letter.code == code]
     return {
         "code": code,
-        "count": group["letters"],
+        "count": group["count"],
         "redriven": group["redriven"],
         "description": DESCRIPTIONS.get(code, "Unknown error code."),
-        "advice": group["to_do"],
+        "advice": group["remedy"],
         "retryable": code in RETRYABLE_CODES,
         "expected_rejections": sum(
             1 for letter in members if not letter.redriven and predict_rejection(letter, now)

@@ -16,7 +16,7 @@ from structlog.typing import EventDict, FilteringBoundLogger
 from typer.testing import CliRunner
 
 from actors import policy as policies
-from actors.cli import hangups, run
+from actors.cli import sighup, run
 from actors.cli.run import PolicyReloader
 from statecharts.policies.policy import Policies
 from tests.support.cli import app
@@ -186,15 +186,15 @@ def restore_sighup() -> Iterator[None]:
 
 @pytest.mark.usefixtures("restore_sighup")
 async def test_early_sighup_is_deferred_and_handled_once() -> None:
-    hangups.defer()
+    sighup.defer()
     os.kill(os.getpid(), signal.SIGHUP)  # would end this process
     asked = asyncio.Queue[None]()
-    hangups.set_handler(lambda: asked.put_nowait(None))
+    sighup.set_handler(lambda: asked.put_nowait(None))
     assert asked.qsize() == 1
     asked.get_nowait()
     os.kill(os.getpid(), signal.SIGHUP)
     await asyncio.wait_for(asked.get(), 5)
-    hangups.set_handler(lambda: asked.put_nowait(None))
+    sighup.set_handler(lambda: asked.put_nowait(None))
     assert asked.empty()
     asyncio.get_running_loop().remove_signal_handler(signal.SIGHUP)
 
