@@ -113,7 +113,7 @@ async def apply(
             await _recreate_journal(connection, active, shard, now)
             changes.append(f"recreated {journal}")
         else:
-            problems.append(f"{error}; --recreate-journals replaces it but abandons its open turns")
+            problems.append(f"{error}; --recreate-journals replaces it, abandoning open turns")
     return changes, problems
 
 

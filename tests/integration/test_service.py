@@ -88,7 +88,7 @@ async def test_reconnects_and_handles_signals(broker: Broker, loop: str) -> None
             await service.wait_for("ready", after=seen)
 
             service.reload()
-            await service.wait_for("policies reloaded")
+            await service.wait_for("policies_reloaded")
             assert await service.stop() == 0
             assert service.log_lines()[-1]["event"] == "stopped"
 
@@ -128,7 +128,7 @@ async def test_sighup_reloads_policies_only_if_all_are_valid(
 
         file.write_text(NEW_POLICY)
         service.reload()
-        reloaded = await service.wait_for("policies reloaded")
+        reloaded = await service.wait_for("policies_reloaded")
         assert reloaded["added"] == {"other": other}
         assert reloaded["changed"] == {"house": f"{old} -> {new}"}
         assert reloaded["removed"] == {}

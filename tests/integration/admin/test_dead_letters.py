@@ -188,7 +188,7 @@ def test_they_are_redriven_once_with_a_word_on_what_will_not_help(broker: Broker
     assert len(lying(broker)) == 2
     told = call(broker, "redrive", "--code", "malformed", "--json")
     assert json.loads(told.stdout)["redriven"] == 1
-    again = call(broker, "redrive", "--again")
+    again = call(broker, "redrive", "--include-redriven")
     assert (again.exit_code, again.stdout) == (0, "1 redriven\n")
     nothing = call(broker, "redrive")
     assert (nothing.exit_code, "no dead letters" in nothing.stderr) == (1, True)

@@ -144,7 +144,7 @@ async def test_redrive_does_not_bypass_publisher_roles(deployed: Deployed) -> No
         assert "user_id" in await next_refusal()
 
         for _ in range(2):
-            redrive = ("dead-letters", "redrive", "--code", code, "--again")
+            redrive = ("dead-letters", "redrive", "--code", code, "--include-redriven")
             assert "3 redriven" in await operate(deployed, *redrive, **roles)
             for _ in range(3):
                 await next_refusal()

@@ -76,7 +76,7 @@ async def test_what_was_added_changed_and_removed_is_told_with_digests(tmp_path:
     house.write_text(HOUSE.replace("10", "20"))
     [told] = await desk.reload()
     was, now = digest(HOUSE), digest(HOUSE.replace("10", "20"))
-    assert (told["level"], told["event"]) == ("info", "policies reloaded")
+    assert (told["level"], told["event"]) == ("info", "policies_reloaded")
     assert told["added"] == {"other": digest(OTHER)}
     assert told["changed"] == {"house": f"{was} -> {now}"}
     assert told["removed"] == {}
