@@ -19,13 +19,13 @@ storm: {at_least_players: 1, share: 0.1, within_seconds: 5, hold_seconds: 40}
 """A custom policy under which a single disconnect counts as a storm."""
 
 
-def record_turn(*entries: histories.TimedEvent, policy: str | None = None) -> Json:
+def record_turn(*events: histories.TimedEvent, policy: str | None = None) -> Json:
     """Play events, optionally under a policy given as YAML, and return the turn's record data."""
-    played = histories.ShardDriver()
+    driver = histories.ShardDriver()
     if policy is not None:
-        known = with_default(parse(policy, "own.yaml"))
-        played = histories.ShardDriver(Shard(known, record_histories=True), Shard(known))
-    data: Json = played.send(*entries).finish().records[-1]["data"]
+        policies = with_default(parse(policy, "custom.yaml"))
+        driver = histories.ShardDriver(Shard(policies, record_histories=True), Shard(policies))
+    data: Json = driver.send(*events).finish().records[-1]["data"]
     return data
 
 
