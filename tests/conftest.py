@@ -45,7 +45,7 @@ def _restore_log_handlers() -> Iterator[None]:
 
 @pytest.fixture(scope="session")
 def installation() -> Installation:
-    """The RabbitMQ under test. Without one, tests are skipped, or fail if `CI=true`."""
+    """Provide the RabbitMQ under test. Without one, tests are skipped, or fail if `CI=true`."""
     try:
         return find()
     except BrokerMissingError as error:
@@ -56,7 +56,7 @@ def installation() -> Installation:
 
 @pytest.fixture(scope="session")
 def shared_node(installation: Installation) -> Iterator[Node]:
-    """A node for the whole run.
+    """Provide a node for the whole run.
 
     Each xdist worker has its own, because tests raise alarms, which affect every virtual host.
     """
@@ -66,13 +66,13 @@ def shared_node(installation: Installation) -> Iterator[Node]:
 
 @pytest.fixture
 def broker(shared_node: Node) -> Iterator[Broker]:
-    """An empty virtual host."""
+    """Provide an empty virtual host."""
     with shared_node.vhost() as url:
         yield Broker(url, shared_node)
 
 
 @pytest.fixture
 def own_node(installation: Installation) -> Iterator[Node]:
-    """A node that the test may kill and restart."""
+    """Provide a node that the test may kill and restart."""
     with running(installation) as node:
         yield node

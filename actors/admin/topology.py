@@ -84,7 +84,7 @@ async def apply(
 ) -> tuple[list[str], list[str]]:
     """Create whatever is missing.
 
-    Lost journals are recreated only with `recreate_journals`, because that abandons their open turns.
+    Recreating a lost journal abandons its open turns, so it requires `recreate_journals`.
 
     Returns:
         The changes made, and the problems that remain.

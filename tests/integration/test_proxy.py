@@ -1,4 +1,4 @@
-"""The relay: what clients and servers see of its faults."""
+"""The network failures injected by the test proxy, as clients and servers see them."""
 
 import asyncio
 from collections.abc import AsyncIterator
@@ -9,24 +9,24 @@ import pytest
 from tests.support.rabbitmq.ports import LOCALHOST
 from tests.support.rabbitmq.proxy import Proxy
 
-QUIET = 0.2
-SOON = 60
+DELAY_SECONDS = 0.2
+TIMEOUT_SECONDS = 60
 
 
 class _Server:
-    """Echoes lines, and remembers how connections ended."""
+    """Echoes lines and records how each connection ended."""
 
     def __init__(self) -> None:
-        self.ends: asyncio.Queue[str] = asyncio.Queue()
+        self.close_reasons: asyncio.Queue[str] = asyncio.Queue()
         self.port = 0
 
     async def serve(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         try:
             while line := await reader.readline():
                 writer.write(line)
-            self.ends.put_nowait("closed")
+            self.close_reasons.put_nowait("closed")
         except ConnectionResetError:
-            self.ends.put_nowait("reset")
+            self.close_reasons.put_nowait("reset")
         finally:
             writer.close()
 
@@ -38,13 +38,13 @@ class _Client:
 
     async def echo(self) -> bytes:
         self.writer.write(b"fold\n")
-        async with asyncio.timeout(SOON):
+        async with asyncio.timeout(TIMEOUT_SECONDS):
             return await self.reader.readline()
 
-    async def hears_nothing(self) -> bool:
+    async def echo_times_out(self) -> bool:
         self.writer.write(b"fold\n")
         try:
-            async with asyncio.timeout(QUIET):
+            async with asyncio.timeout(DELAY_SECONDS):
                 await self.reader.readline()
         except TimeoutError:
             return True
@@ -70,82 +70,82 @@ async def _connect(proxy: Proxy) -> _Client:
     return _Client(*await asyncio.open_connection(LOCALHOST, proxy.port))
 
 
-async def _end(server: _Server) -> str:
-    async with asyncio.timeout(SOON):
-        return await server.ends.get()
+async def _next_close_reason(server: _Server) -> str:
+    async with asyncio.timeout(TIMEOUT_SECONDS):
+        return await server.close_reasons.get()
 
 
-async def test_it_relays_until_the_client_closes(proxy: Proxy, server: _Server) -> None:
+async def test_forwards_until_the_client_closes(proxy: Proxy, server: _Server) -> None:
     client = await _connect(proxy)
     assert await client.echo() == b"fold\n"
     client.writer.close()
-    assert await _end(server) == "closed"
+    assert await _next_close_reason(server) == "closed"
 
 
-async def test_a_cut_resets_both_sides_and_lets_new_ones_in(proxy: Proxy, server: _Server) -> None:
+async def test_cut_resets_only_open_connections(proxy: Proxy, server: _Server) -> None:
     client = await _connect(proxy)
     await client.echo()
     proxy.cut()
     with pytest.raises(ConnectionResetError):
         await client.echo()
-    assert await _end(server) == "reset"
-    again = await _connect(proxy)
-    assert await again.echo() == b"fold\n"
-    again.writer.close()
+    assert await _next_close_reason(server) == "reset"
+    new_client = await _connect(proxy)
+    assert await new_client.echo() == b"fold\n"
+    new_client.writer.close()
 
 
-async def test_refused_until_restored_on_the_same_port(proxy: Proxy, server: _Server) -> None:
+async def test_refuse_and_restore(proxy: Proxy, server: _Server) -> None:
     client = await _connect(proxy)
     await client.echo()
     await proxy.refuse()
     with pytest.raises(ConnectionResetError):
         await client.echo()
-    assert await _end(server) == "reset"
+    assert await _next_close_reason(server) == "reset"
     with pytest.raises(ConnectionRefusedError):
         await _connect(proxy)
     await proxy.restore()
-    again = await _connect(proxy)
-    assert await again.echo() == b"fold\n"
-    again.writer.close()
+    new_client = await _connect(proxy)
+    assert await new_client.echo() == b"fold\n"
+    new_client.writer.close()
 
 
-async def test_what_is_swallowed_never_comes(proxy: Proxy, server: _Server) -> None:
+async def test_blackhole_drops_data_and_disconnects(proxy: Proxy, server: _Server) -> None:
     client, leaving = await _connect(proxy), await _connect(proxy)
     await client.echo()
     await leaving.echo()
     proxy.blackhole()
-    assert await client.hears_nothing()
+    assert await client.echo_times_out()
     leaving.writer.close()
     late = await _connect(proxy)
-    assert await late.hears_nothing()
+    assert await late.echo_times_out()
     await proxy.restore()
-    assert await client.hears_nothing()
-    assert server.ends.empty()
-    again = await _connect(proxy)
-    assert await again.echo() == b"fold\n"
-    for one in (client, late, again):
-        one.writer.close()
+    assert await client.echo_times_out()
+    assert server.close_reasons.empty()
+    new_client = await _connect(proxy)
+    assert await new_client.echo() == b"fold\n"
+    for open_client in (client, late, new_client):
+        open_client.writer.close()
 
 
-async def test_what_is_delayed_comes_late_and_in_order(proxy: Proxy, server: _Server) -> None:
+async def test_delay_preserves_order(proxy: Proxy, server: _Server) -> None:
     loop = asyncio.get_running_loop()
     client = await _connect(proxy)
     await client.echo()
-    proxy.delay(QUIET)
-    began = loop.time()
+    proxy.delay(DELAY_SECONDS)
+    start = loop.time()
     for number in range(5):
         client.writer.write(b"%d\n" % number)
         await asyncio.sleep(0.01)
     proxy.delay(0)
     client.writer.write(b"5\n")
-    async with asyncio.timeout(SOON):
+    async with asyncio.timeout(TIMEOUT_SECONDS):
         assert await client.reader.readexactly(12) == b"0\n1\n2\n3\n4\n5\n"
-    assert loop.time() - began >= QUIET
+    assert loop.time() - start >= DELAY_SECONDS
     client.writer.close()
-    assert await _end(server) == "closed"
+    assert await _next_close_reason(server) == "closed"
 
 
-async def test_clients_of_a_server_that_is_away_are_reset() -> None:
+async def test_unreachable_server_resets_the_client() -> None:
     async with Proxy(1) as proxy:
         client = await _connect(proxy)
         with pytest.raises(ConnectionResetError):

@@ -1,4 +1,4 @@
-"""Readiness: told by a file, for probes that can run no more than `test -e`."""
+"""The readiness file, for probes that cannot use HTTP."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ async def test_the_file_exists_while_the_worker_is_ready(broker: Broker, tmp_pat
     file.touch()
     async with Service(broker.url, {"SEATWARDEN_READY_FILE": str(file)}) as service:
         await service.wait_for("starting")
-        assert not file.exists(), "one that was left behind says nothing"
+        assert not file.exists(), "a stale file must be removed at start-up"
         await service.wait_for("ready")
         assert file.exists()
         assert await service.stop() == 0

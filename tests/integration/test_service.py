@@ -114,15 +114,15 @@ async def test_sighup_reloads_policies_only_if_all_are_valid(
     file = tmp_path / "house.yaml"
     file.write_text(OLD_POLICY)
     async with Service(broker.url, {**ONE_SHARD, "SEATWARDEN_POLICIES": str(tmp_path)}) as service:
-        assert (await service.wait_for("starting"))["own"] == {"house": old}
+        assert (await service.wait_for("starting"))["custom_policies"] == {"house": old}
         await service.wait_for("ready")
 
         file.write_text(f"{NEW_POLICY}colour: red\n")
         (tmp_path / "other.yaml").write_text(OTHER_POLICY)
         service.reload()
-        error = await service.wait_for("a fault of the policies")
+        error = await service.wait_for("policy_invalid")
         assert (error["file"], error["line"], error["key"]) == (str(file), 3, "colour")
-        await service.wait_for("policies not reloaded: all stay as they were")
+        await service.wait_for("policy_reload_failed")
         assert (await engine.play("u1", "house"))["data"]["policy"]["digest"] == old
         assert (await engine.play("u2", "other"))["data"]["code"] == "invalid"
 

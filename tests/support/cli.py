@@ -1,4 +1,4 @@
-"""The program with all its commands, for tests that call it within their own process."""
+"""Run `seatwarden` commands inside the test process."""
 
 from typer.testing import CliRunner, Result
 

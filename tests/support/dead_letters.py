@@ -1,4 +1,4 @@
-"""A broker with dead letters, for tests."""
+"""Builders for events and dead letters."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ NOW = from_rfc3339("2026-03-01T20:15:00Z")
 def make_event(
     name: str = "seat.vacated", table: str = "t1", id_: str = "e1", at: int = NOW, **data: Any
 ) -> bytes:
-    """Return the bytes of an event of seat 1 of a table."""
+    """Return an encoded event for seat 1 of a table."""
     return json.dumps(
         {
             "specversion": "1.0",
@@ -35,7 +35,7 @@ def make_event(
 
 
 def make_turn_started(at: int, id_: str = "e1") -> bytes:
-    """Return the bytes of a turn's start."""
+    """Return an encoded `turn.started` event with the timestamp `at`."""
     turn: dict[str, Any] = {
         "hand_id": "h1",
         "turn_id": id_,
@@ -56,9 +56,9 @@ def make_dead_letter(
     redriven: int = 0,
     first: str | None = None,
 ) -> Message:
-    """Return a dead letter as the service publishes it, refused `seconds` after NOW.
+    """Return a dead letter as a worker would publish it, rejected `seconds` after `NOW`.
 
-    `first` is when it was refused for the first time.
+    For a redriven message, `first` is the time of its first rejection.
     """
     headers: dict[str, str | int] = {REDRIVEN: redriven} if redriven else {}
     if first is not None:
@@ -73,7 +73,7 @@ def make_dead_letter(
 
 
 async def populate_broker(connection: Connection, letters: Iterable[Message]) -> None:
-    """Have all that the service needs on a broker, and letters in the queue."""
+    """Create a two-shard topology and publish the dead letters."""
     await layout.find_or_create(connection, 2, DEFAULT_RETENTION, NOW)
     for message in letters:
         await connection.publish(message)

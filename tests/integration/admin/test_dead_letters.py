@@ -1,4 +1,4 @@
-"""`seatwarden dead-letters` on real brokers."""
+"""The `dead-letters` commands against RabbitMQ."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from urllib.parse import urlsplit
 import pytest
 from typer.testing import CliRunner, Result
 
-from actors.admin.dead_letters import Filter, fetch_dead_letters
+from actors.admin.dead_letters import Filter, fetch_dead_letters, get_remedy
 from actors.broker.rabbitmq import RabbitTransport
 from actors.broker.topology import DEAD_LETTERS, Layout
 from actors.broker.transport import Connection, Delivery, Message
@@ -23,82 +23,84 @@ from tests.support.dead_letters import make_dead_letter, make_event, populate_br
 from tests.support.rabbitmq.proxy import Proxy
 
 
-def call(broker: Broker, *arguments: str, told: str | None = None) -> Result:
+def run_command(broker: Broker, *arguments: str, stdin: str | None = None) -> Result:
     command = ["dead-letters", *arguments, "--amqp", broker.url]
-    return CliRunner().invoke(app, command, input=told)
+    return CliRunner().invoke(app, command, input=stdin)
 
 
-def bury(broker: Broker, letters: Iterable[Message]) -> None:
-    async def act() -> None:
+def add_dead_letters(broker: Broker, letters: Iterable[Message]) -> None:
+    async def populate() -> None:
         connection = await RabbitTransport(broker.url).connect()
         await populate_broker(connection, letters)
         await connection.close()
 
-    asyncio.run(act())
+    asyncio.run(populate())
 
 
-def lying(broker: Broker, queue: str = DEAD_LETTERS) -> list[Delivery]:
-    """Return what a queue holds, as it holds it, without a command."""
+def peek(broker: Broker, queue: str = DEAD_LETTERS) -> list[Delivery]:
+    """Return a queue's messages in order, without removing them."""
 
-    async def act() -> list[Delivery]:
+    async def read() -> list[Delivery]:
         connection = await RabbitTransport(broker.url).connect()
-        found = await taken(connection, queue)
+        deliveries = await consume_all(connection, queue)
         await connection.close()
-        return found
+        return deliveries
 
-    return asyncio.run(act())
+    return asyncio.run(read())
 
 
-async def taken(connection: Connection, queue: str) -> list[Delivery]:
-    survey = await connection.queue_stats(queue)
-    assert survey is not None
+async def consume_all(connection: Connection, queue: str) -> list[Delivery]:
+    stats = await connection.queue_stats(queue)
+    assert stats is not None
     arrived: asyncio.Queue[Delivery] = asyncio.Queue()
     await connection.consume(queue, arrived.put_nowait, prefetch=65_535)
-    return [await arrived.get() for _ in range(survey.messages)]
+    return [await arrived.get() for _ in range(stats.messages)]
 
 
 BODIES = [make_event(id_=f"e{number}") for number in range(30)]
 
 
-def test_whatever_is_looked_at_lies_in_its_order_afterwards(broker: Broker) -> None:
-    bury(broker, [make_dead_letter(body) for body in BODIES])
-    for number in range(25):  # oftener than the limit that RabbitMQ 4 would have
-        looked = call(broker, *(("list",) if number % 2 else ("show", "--id", "e3")))
-        assert looked.exit_code == 0
-    found = lying(broker)
-    assert [one.body for one in found] == BODIES
-    assert {one.headers["x-delivery-count"] for one in found} == {25}
+def test_reading_preserves_queue_order(broker: Broker) -> None:
+    add_dead_letters(broker, [make_dead_letter(body) for body in BODIES])
+    for number in range(25):  # exceeds RabbitMQ 4's default delivery limit of 20
+        result = run_command(broker, *(("list",) if number % 2 else ("show", "--id", "e3")))
+        assert result.exit_code == 0
+    deliveries = peek(broker)
+    assert [message.body for message in deliveries] == BODIES
+    assert {message.headers["x-delivery-count"] for message in deliveries} == {25}
 
 
-async def test_who_is_cut_off_while_he_looks_has_changed_nothing(broker: Broker) -> None:
+async def test_connection_loss_while_reading_preserves_order(broker: Broker) -> None:
     direct = await RabbitTransport(broker.url).connect()
     await populate_broker(direct, [make_dead_letter(body) for body in BODIES])
     async with Proxy(broker.node.port) as proxy:
-        way = urlsplit(broker.url)._replace(netloc=f"guest:guest@127.0.0.1:{proxy.port}").geturl()
+        proxy_url = (
+            urlsplit(broker.url)._replace(netloc=f"guest:guest@127.0.0.1:{proxy.port}").geturl()
+        )
         for _ in range(3):
-            looking = await RabbitTransport(way).connect()
-            async with fetch_dead_letters(looking, Filter()) as held:
-                assert [one.body for one in held.letters] == BODIES
+            reader = await RabbitTransport(proxy_url).connect()
+            async with fetch_dead_letters(reader, Filter()) as fetched:
+                assert [message.body for message in fetched.letters] == BODIES
                 proxy.cut()
-                await looking.lost
-            await looking.close()
-            await returned(direct)
-    assert [one.body for one in await taken(direct, DEAD_LETTERS)] == BODIES
+                await reader.lost
+            await reader.close()
+            await wait_for_requeue(direct)
+    assert [message.body for message in await consume_all(direct, DEAD_LETTERS)] == BODIES
     await direct.close()
 
 
-async def returned(connection: Connection) -> None:
-    """Wait until the broker has noticed that a connection is gone."""
+async def wait_for_requeue(connection: Connection) -> None:
+    """Wait until the broker has requeued the messages of a closed connection."""
     for _ in range(400):
-        survey = await connection.queue_stats(DEAD_LETTERS)
-        if survey and survey.messages == len(BODIES) and not survey.consumers:
+        stats = await connection.queue_stats(DEAD_LETTERS)
+        if stats and stats.messages == len(BODIES) and not stats.consumers:
             return
         await asyncio.sleep(0.05)
-    pytest.fail("the letters do not come back")
+    pytest.fail("the messages were not requeued")
 
 
-def test_they_are_listed_by_code_with_what_to_do(broker: Broker) -> None:
-    bury(
+def test_list_groups_by_code(broker: Broker) -> None:
+    add_dead_letters(
         broker,
         [
             make_dead_letter(make_event(id_="e1"), RejectionCode.FAILED, 0),
@@ -106,139 +108,150 @@ def test_they_are_listed_by_code_with_what_to_do(broker: Broker) -> None:
             make_dead_letter(b"\xff\x1b[31m", RejectionCode.MALFORMED, 30),
         ],
     )
-    listed = call(broker, "list")
+    listed = run_command(broker, "list")
     assert listed.exit_code == 0
-    assert listed.stdout.splitlines()[:5] == [
+    assert listed.stdout.splitlines()[:6] == [
         "3 dead letters",
         "",
-        "failed: 2, 1 redriven before",
-        "  refused  2026-03-01T20:15:00.000000Z to 2026-03-01T20:16:00.000000Z",
-        "  from     /engines/ring-3 (2)",
+        "failed: 2 (1 already redriven)",
+        "  oldest     2026-03-01T20:15:00.000000Z",
+        "  newest     2026-03-01T20:16:00.000000Z",
+        "  sources    /engines/ring-3 (2)",
     ]
-    assert "redrive after the upgrade that mends it" in listed.stdout
-    told = json.loads(call(broker, "list", "--json").stdout)
-    assert (told["letters"], told["not_looked_at"]) == (3, 0)
-    failed, malformed = told["codes"]
-    assert (failed["code"], failed["letters"], failed["redriven"]) == ("failed", 2, 1)
+    assert get_remedy("failed") in listed.stdout
+    report = json.loads(run_command(broker, "list", "--json").stdout)
+    assert (report["count"], report["unread"]) == (3, 0)
+    failed, malformed = report["codes"]
+    assert (failed["code"], failed["count"], failed["redriven"]) == ("failed", 2, 1)
     assert failed["oldest"] == "2026-03-01T20:15:00.000000Z"
     assert failed["newest"] == "2026-03-01T20:16:00.000000Z"
     assert malformed["sources"] == {"unreadable": 1}
-    assert json.loads(call(broker, "list", "--json", "--code", "stale").stdout)["letters"] == 0
-    assert "no dead letters of that kind" in call(broker, "list", "--code", "stale").stdout
+    assert json.loads(run_command(broker, "list", "--json", "--code", "stale").stdout)["count"] == 0
+    assert "no matching dead letters" in run_command(broker, "list", "--code", "stale").stdout
 
 
-def test_they_are_shown_in_full_and_cannot_act_on_a_terminal(broker: Broker) -> None:
-    bury(
+def test_show_prints_escaped_details(broker: Broker) -> None:
+    add_dead_letters(
         broker,
         [
             make_dead_letter(make_event(id_="e1")),
             make_dead_letter(b"\xff\x1b[31m", RejectionCode.MALFORMED),
         ],
     )
-    shown = call(broker, "show")
+    shown = run_command(broker, "show")
     assert shown.exit_code == 0
     for part in ("the detail of failed", '"player_id": "p1"', "/engines/ring-3", r"\\xff\x1b[31m"):
         assert part.replace(r"\\", "\\") in shown.stdout
     assert "\x1b" not in shown.stdout
-    first, second = map(json.loads, call(broker, "show", "--json").stdout.splitlines())
+    first, second = map(json.loads, run_command(broker, "show", "--json").stdout.splitlines())
     assert (first["id"], first["body"]) == ("e1", json.loads(make_event(id_="e1")))
     assert base64.b64decode(second["base64"]) == b"\xff\x1b[31m"
-    only = call(broker, "show", "--json", "--id", second["letter"])
+    only = run_command(broker, "show", "--json", "--id", second["dead_letter_id"])
     assert json.loads(only.stdout) == second
-    limited = call(broker, "show", "--limit", "1")
-    assert (limited.stdout.count("letter "), "1 more" in limited.stderr) == (1, True)
-    assert call(broker, "show", "--id", "e9").exit_code == 1
+    limited = run_command(broker, "show", "--limit", "1")
+    assert limited.stdout.count("letter ") == 1
+    assert "1 more" in limited.stderr
+    assert run_command(broker, "show", "--id", "e9").exit_code == 1
 
 
-def test_both_refusals_of_a_redriven_letter_are_shown(broker: Broker) -> None:
+def test_show_includes_the_redrive_history(broker: Broker) -> None:
     first = "2026-03-01T19:00:00.000000Z"
-    bury(
+    add_dead_letters(
         broker,
         [
             make_dead_letter(make_event(id_="e1"), redriven=2, first=first),
             make_dead_letter(make_event(id_="e2")),
         ],
     )
-    one, two = call(broker, "show").stdout.split("\n\n")
-    assert f"  first     refused {first}\n  redriven  2 times since\n  refused   again 20" in one
-    assert "first " not in two
-    told = [json.loads(line) for line in call(broker, "show", "--json").stdout.splitlines()]
-    assert [one["first_refused"] for one in told] == [first, told[1]["received"]]
+    redriven_text, new_text = run_command(broker, "show").stdout.split("\n\n")
+    assert f"2 times, first rejected {first}" in redriven_text
+    assert "first " not in new_text
+    letters = [
+        json.loads(line) for line in run_command(broker, "show", "--json").stdout.splitlines()
+    ]
+    assert [letter["first_rejected"] for letter in letters] == [first, letters[1]["received"]]
 
 
-def test_they_are_redriven_once_with_a_word_on_what_will_not_help(broker: Broker) -> None:
-    bury(
+def test_redrive_reports_skipped_messages(broker: Broker) -> None:
+    add_dead_letters(
         broker,
         [make_dead_letter(body) for body in BODIES[:3]]
         + [
             make_dead_letter(make_event(id_="again"), redriven=1),
-            make_dead_letter(b"no event", RejectionCode.MALFORMED),
+            make_dead_letter(b"not json", RejectionCode.MALFORMED),
         ],
     )
-    tried = call(broker, "redrive", "--dry-run")
-    assert (tried.exit_code, tried.stdout) == (0, "3 would be redriven\n")
-    assert len(lying(broker)) == 5
-    done = call(broker, "redrive")
-    assert (done.exit_code, done.stdout) == (0, "3 redriven\n")
-    assert "1 skipped: redriven once already: --again" in done.stderr
-    assert "1 skipped: malformed does not get better by itself" in done.stderr
-    on_shards = [one for shard in range(2) for one in lying(broker, Layout(1, 2).queue(shard))]
-    assert [one.body for one in on_shards] == BODIES[:3]
-    assert {one.headers[REDRIVEN] for one in on_shards} == {1}
-    assert len(lying(broker)) == 2
-    told = call(broker, "redrive", "--code", "malformed", "--json")
-    assert json.loads(told.stdout)["redriven"] == 1
-    again = call(broker, "redrive", "--include-redriven")
+    dry_run = run_command(broker, "redrive", "--dry-run")
+    assert (dry_run.exit_code, dry_run.stdout) == (0, "3 would be redriven\n")
+    assert len(peek(broker)) == 5
+    result = run_command(broker, "redrive")
+    assert (result.exit_code, result.stdout) == (0, "3 redriven\n")
+    assert "1 skipped: already redriven (use --include-redriven" in result.stderr
+    assert "1 skipped: code 'malformed'" in result.stderr
+    published = [
+        message for shard in range(2) for message in peek(broker, Layout(1, 2).queue(shard))
+    ]
+    assert [message.body for message in published] == BODIES[:3]
+    assert {message.headers[REDRIVEN] for message in published} == {1}
+    assert len(peek(broker)) == 2
+    forced = run_command(broker, "redrive", "--code", "malformed", "--json")
+    assert json.loads(forced.stdout)["redriven"] == 1
+    again = run_command(broker, "redrive", "--include-redriven")
     assert (again.exit_code, again.stdout) == (0, "1 redriven\n")
-    nothing = call(broker, "redrive")
-    assert (nothing.exit_code, "no dead letters" in nothing.stderr) == (1, True)
+    empty = run_command(broker, "redrive")
+    assert empty.exit_code == 1
+    assert "no matching" in empty.stderr
 
 
-def test_they_are_dropped_by_who_says_which_and_means_it(broker: Broker) -> None:
-    bury(
+def test_drop_requires_a_filter_and_confirmation(broker: Broker) -> None:
+    add_dead_letters(
         broker,
         [make_dead_letter(body) for body in BODIES[:4]]
-        + [make_dead_letter(b"no event", RejectionCode.MALFORMED)],
+        + [make_dead_letter(b"not json", RejectionCode.MALFORMED)],
     )
-    refused = call(broker, "drop")
-    assert (refused.exit_code, "or --all" in refused.stderr) == (2, True)
-    doubtful = call(broker, "drop", "--code", "malformed", told="n\n")
-    assert (doubtful.exit_code, "no type without id" in doubtful.stderr) == (1, True)
-    assert len(lying(broker)) == 5
-    meant = call(broker, "drop", "--code", "malformed", told="y\n")
-    assert (meant.exit_code, meant.stdout.endswith("1 dropped\n")) == (0, True)
-    assert call(broker, "drop", "--id", "e1", "--yes", "--json").stdout == '{"dropped": 1}\n'
-    assert [one.body for one in lying(broker)] == [BODIES[0], BODIES[2], BODIES[3]]
-    assert call(broker, "drop", "--all", "--yes").stdout == "3 dropped\n"
-    assert call(broker, "list").stdout == "no dead letters\n"
+    unfiltered = run_command(broker, "drop")
+    assert unfiltered.exit_code == 2
+    assert "or --all" in unfiltered.stderr
+    declined = run_command(broker, "drop", "--code", "malformed", stdin="n\n")
+    assert declined.exit_code == 1
+    assert "1 dead letter to drop" in declined.stderr
+    assert len(peek(broker)) == 5
+    confirmed = run_command(broker, "drop", "--code", "malformed", stdin="y\n")
+    assert confirmed.exit_code == 0
+    assert confirmed.stdout.endswith("1 dropped\n")
+    assert run_command(broker, "drop", "--id", "e1", "--yes", "--json").stdout == '{"dropped": 1}\n'
+    assert [message.body for message in peek(broker)] == [BODIES[0], BODIES[2], BODIES[3]]
+    assert run_command(broker, "drop", "--all", "--yes").stdout == "3 dropped\n"
+    assert run_command(broker, "list").stdout == "no dead letters\n"
 
 
 @pytest.mark.slow
-def test_a_queue_from_before_an_upgrade_is_not_looked_at_until_its_limit_is_lifted(
+def test_queue_with_a_delivery_limit_is_not_read(
     broker: Broker,
 ) -> None:
     if not broker.node.version.startswith("4."):
-        pytest.skip("RabbitMQ has a limit from 4.0 on")
+        pytest.skip("only RabbitMQ 4 has a default delivery limit")
 
-    async def as_3_10_made_it() -> None:
+    async def declare_as_rabbitmq_3() -> None:
         connection = await RabbitTransport(broker.url).connect()
         connection.broker_version = "3.10.8"
         await populate_broker(connection, [make_dead_letter(body) for body in BODIES])
         await connection.close()
 
-    asyncio.run(as_3_10_made_it())
-    refused = call(broker, "list")
-    assert refused.exit_code == 1
-    assert "x-delivery-limit" in refused.stderr
-    assert "rabbitmqctl set_policy" in refused.stderr
+    asyncio.run(declare_as_rabbitmq_3())
+    result = run_command(broker, "list")
+    assert result.exit_code == 1
+    assert "x-delivery-limit" in result.stderr
+    assert "rabbitmqctl set_policy" in result.stderr
     vhost = broker.url.rpartition("/")[2]
-    what = ("seatwarden-dead-letters", r"^seatwarden\.dead-letters$", '{"delivery-limit": -1}')
-    broker.node.ctl("set_policy", "-p", vhost, "--apply-to", "queues", *what)
+    policy = ("seatwarden-dead-letters", r"^seatwarden\.dead-letters$", '{"delivery-limit": -1}')
+    broker.node.ctl("set_policy", "-p", vhost, "--apply-to", "queues", *policy)
     for _ in range(25):
-        assert call(broker, "list", "--assume-no-delivery-limit").exit_code == 0
-    assert [one.body for one in lying(broker)] == BODIES
+        assert run_command(broker, "list", "--assume-no-delivery-limit").exit_code == 0
+    assert [message.body for message in peek(broker)] == BODIES
 
 
-def test_a_stamp_that_is_none_is_unusable() -> None:
+def test_invalid_since_option() -> None:
     result = CliRunner().invoke(app, ["dead-letters", "list", "--since", "yesterday"])
-    assert (result.exit_code, "--since: must be an RFC 3339" in result.stderr) == (2, True)
+    assert result.exit_code == 2
+    assert "--since: must be an RFC 3339" in result.stderr

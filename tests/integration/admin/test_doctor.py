@@ -1,4 +1,4 @@
-"""Broken set-ups on real brokers: the doctor names each, and what to do."""
+"""`seatwarden doctor` against healthy and misconfigured RabbitMQ brokers."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ from actors.admin import doctor
 from actors.admin.doctor import CheckContext, Finding, Level, run_checks
 from actors.broker.clock import SystemClock
 from actors.broker.rabbitmq import RabbitConnection, RabbitTransport
-from actors.broker.topology import DEAD_LETTER_EXCHANGE, LAYOUT, WORKERS, Layout
+from actors.broker.topology import DEAD_LETTER_EXCHANGE, LAYOUT, WORKERS, Layout, Retention
 from actors.broker.transport import Message, Queue, Topology
 from actors.worker import layout
 from actors.worker.options import Options
@@ -29,8 +29,8 @@ from tests.support.service import Service
 OPTIONS = Options(shards=2)
 
 
-class WrongClock(SystemClock):
-    """A clock that is so many seconds ahead."""
+class SkewedClock(SystemClock):
+    """A clock that runs `ahead` seconds ahead of the system clock."""
 
     def __init__(self, ahead: float) -> None:
         super().__init__()
@@ -40,8 +40,8 @@ class WrongClock(SystemClock):
         return super().now() + self._ahead
 
 
-class Announcing(RabbitTransport):
-    """The way to a broker that announces another version."""
+class FakeVersionTransport(RabbitTransport):
+    """A transport that reports a fake broker version."""
 
     version = ""
 
@@ -51,22 +51,22 @@ class Announcing(RabbitTransport):
         return connection
 
 
-def stamps(broker: Broker) -> bool:
-    """Say whether the node stamps: it has been told to, where it can."""
-    return broker.node.version.startswith("4.")
+def has_timestamps(broker: Broker) -> bool:
+    """Return whether the test node timestamps incoming messages."""
+    return broker.node.installation.has_timestamps
 
 
-async def found(
-    broker: Broker | str, settings: Options = OPTIONS, *, ahead: float = 0, announced: str = ""
+async def run_all_checks(
+    broker: Broker | str, settings: Options = OPTIONS, *, ahead: float = 0, version: str = ""
 ) -> dict[str, list[Finding]]:
-    """Return what is found, by check."""
+    """Run the checks and return the findings by check name."""
     transport = RabbitTransport(broker if isinstance(broker, str) else broker.url)
-    if announced and isinstance(broker, Broker):
-        transport = Announcing(broker.url)
-        transport.version = announced
+    if version and isinstance(broker, Broker):
+        transport = FakeVersionTransport(broker.url)
+        transport.version = version
     by_check: dict[str, list[Finding]] = {}
     async for finding in run_checks(
-        transport, CheckContext(settings, policies.load_bundled(), WrongClock(ahead))
+        transport, CheckContext(settings, policies.load_bundled(), SkewedClock(ahead))
     ):
         by_check.setdefault(finding.check, []).append(finding)
     return by_check
@@ -74,181 +74,201 @@ async def found(
 
 async def check(name: str, *arguments: Any, **keywords: Any) -> list[Finding]:
     """Run only the check that reports under `name`, and return those findings."""
-    key = "stamps" if name == "clock" else name
+    key = "timestamps" if name == "clock" else name
     with patch.object(doctor, "CHECKS", {key: doctor.CHECKS[key]}):
-        return (await found(*arguments, **keywords))[name]
+        return (await run_all_checks(*arguments, **keywords))[name]
 
 
-async def furnish(broker: Broker) -> None:
+async def create_topology(broker: Broker) -> None:
     connection = await RabbitTransport(broker.url).connect()
     await layout.find_or_create(connection, 2, OPTIONS.audit, SystemClock().now())
     await connection.close()
 
 
-async def delete(broker: Broker, queue: str) -> None:
+async def delete_queue(broker: Broker, queue: str) -> None:
     async with await aio_pika.connect(broker.url) as connection:
         channel = await connection.channel()
         await channel.queue_delete(queue)
 
 
 def levels(findings: dict[str, list[Finding]], *checks: str) -> set[Level]:
-    return {one.level for check in checks for one in findings[check]}
+    return {finding.level for check in checks for finding in findings[check]}
 
 
-def permit(broker: Broker, configure: str, write: str, read: str) -> None:
+def set_permissions(broker: Broker, configure: str, write: str, read: str) -> None:
     vhost = broker.url.rpartition("/")[2]
-    patterns = ", ".join(f'<<"{one}">>' for one in (configure, write, read))
+    patterns = ", ".join(f'<<"{pattern}">>' for pattern in (configure, write, read))
     broker.node.eval(
         f'ok = rabbit_auth_backend_internal:set_permissions(<<"guest">>, <<"{vhost}">>,'
         f' {patterns}, <<"tests">>)'
     )
 
 
-async def test_a_broker_without_us_has_no_fault(broker: Broker) -> None:
-    told = await found(broker)
-    assert {one.level for ones in told.values() for one in ones} <= {Level.OK, Level.WARNING}
-    [topology] = told["topology"]
-    assert (topology.level, "topology apply" in topology.remedy) == (Level.WARNING, True)
+async def test_empty_broker_has_no_errors(broker: Broker) -> None:
+    findings = await run_all_checks(broker)
+    assert {finding.level for group in findings.values() for finding in group} <= {
+        Level.OK,
+        Level.WARNING,
+    }
+    [topology] = findings["topology"]
+    assert topology.level is Level.WARNING
+    assert "topology apply" in topology.remedy
 
 
-async def test_a_broker_that_is_down_is_the_only_fault_told() -> None:
-    told = await found("amqp://guest:guest@127.0.0.1:1/")
-    assert list(told) == ["broker"]
-    assert levels(told, "broker") == {Level.ERROR}
+async def test_unreachable_broker_ends_the_checks() -> None:
+    findings = await run_all_checks("amqp://guest:guest@127.0.0.1:1/")
+    assert list(findings) == ["broker"]
+    assert levels(findings, "broker") == {Level.ERROR}
 
 
-async def test_a_wrong_password_is_a_fault_of_the_credentials(broker: Broker) -> None:
-    told = await found(broker.url.replace(":guest@", ":hush@"))
-    assert levels(told, "broker") == {Level.OK}
-    [fault] = told["credentials"]
-    assert (fault.level, "hush" in fault.message) == (Level.ERROR, False)
-    assert list(told) == ["broker", "credentials"]
+async def test_wrong_password(broker: Broker) -> None:
+    findings = await run_all_checks(broker.url.replace(":guest@", ":s3cret@"))
+    assert levels(findings, "broker") == {Level.OK}
+    [error] = findings["credentials"]
+    assert error.level is Level.ERROR
+    assert "s3cret" not in error.message
+    assert list(findings) == ["broker", "credentials"]
 
 
-async def test_a_missing_virtual_host_is_a_fault_of_its_own(broker: Broker) -> None:
-    told = await found(broker.url + "-missing")
-    assert levels(told, "broker", "credentials") == {Level.OK}
-    [fault] = told["virtual host"]
-    assert (fault.level, "rabbitmqctl add_vhost" in fault.remedy) == (Level.ERROR, True)
+async def test_missing_virtual_host(broker: Broker) -> None:
+    findings = await run_all_checks(broker.url + "-missing")
+    assert levels(findings, "broker", "credentials") == {Level.OK}
+    [error] = findings["virtual host"]
+    assert error.level is Level.ERROR
+    assert "rabbitmqctl add_vhost" in error.remedy
 
 
 @pytest.mark.parametrize(
     ("permissions", "missing"),
     [
-        (("^$", ".*", ".*"), "may not configure"),
-        ((".*", "^seatwarden", ".*"), "may not write to amq.default"),
-        ((".*", ".*", "^$"), "may not read"),
-        ((".*", "^amq.default$", ".*"), "may not write to seatwarden.events"),
+        (("^$", ".*", ".*"), "no permission to configure"),
+        ((".*", "^seatwarden", ".*"), "no permission to write to amq.default"),
+        ((".*", ".*", "^$"), "no permission to read"),
+        ((".*", "^amq.default$", ".*"), "no permission to write to seatwarden.events"),
     ],
 )
-async def test_a_missing_permission_is_named(
+async def test_missing_permission(
     broker: Broker, permissions: tuple[str, str, str], missing: str
 ) -> None:
-    await furnish(broker)
-    permit(broker, *permissions)
-    told = await found(broker)
-    [fault] = told["permissions"]
-    assert fault.level is Level.ERROR
-    assert missing in fault.message
-    assert "rabbitmqctl set_permissions" in fault.remedy
-    assert set(told) >= set(doctor.CHECKS), "whatever one comes to, the rest is looked at"
+    await create_topology(broker)
+    set_permissions(broker, *permissions)
+    findings = await run_all_checks(broker)
+    [error] = findings["permissions"]
+    assert error.level is Level.ERROR
+    assert missing in error.message
+    assert "rabbitmqctl set_permissions" in error.remedy
+    assert set(findings) >= set(doctor.CHECKS), "the other checks still run"
 
 
-async def test_the_permissions_that_are_documented_are_enough(broker: Broker) -> None:
-    await furnish(broker)
-    permit(broker, *[r"^(seatwarden\\..*|amq\\.default)$"] * 3)
-    told = await found(broker)
-    assert levels(told, "permissions", "topology", "journals") == {Level.OK}
+async def test_documented_permissions_are_sufficient(broker: Broker) -> None:
+    await create_topology(broker)
+    set_permissions(broker, *[r"^(seatwarden\\..*|amq\\.default)$"] * 3)
+    findings = await run_all_checks(broker)
+    assert levels(findings, "permissions", "topology", "journals") == {Level.OK}
 
 
-async def test_a_topology_that_was_altered_is_a_fault(broker: Broker) -> None:
-    await furnish(broker)
-    assert levels(await found(broker), "topology", "journals") == {Level.OK}
-    await delete(broker, Layout(1, 2).queue(1))
-    await delete(broker, WORKERS)
+async def test_altered_topology(broker: Broker) -> None:
+    await create_topology(broker)
+    assert levels(await run_all_checks(broker), "topology", "journals") == {Level.OK}
+    await delete_queue(broker, Layout(1, 2).queue(1))
+    await delete_queue(broker, WORKERS)
     connection = await RabbitTransport(broker.url).connect()
     await connection.declare(Topology(queues=(Queue(WORKERS, max_length=5),)))
     await connection.close()
-    told = [one for one in await check("topology", broker) if one.level is Level.ERROR]
-    missing = [one for one in told if "seatwarden.shard.1.1': missing" in one.message]
-    assert ["topology apply" in one.remedy for one in missing] == [True]
-    assert any("x-max-length" in one.message and "delete it" in one.remedy for one in told)
-    assert any("no queue takes events with the key 128.#" in one.message for one in told)
+    findings = [
+        finding for finding in await check("topology", broker) if finding.level is Level.ERROR
+    ]
+    missing = [
+        finding for finding in findings if "seatwarden.shard.1.1': missing" in finding.message
+    ]
+    assert ["topology apply" in finding.remedy for finding in missing] == [True]
+    assert any(
+        "x-max-length" in finding.message and "delete it" in finding.remedy for finding in findings
+    )
+    assert any("missing binding for routing key 128.#" in finding.message for finding in findings)
 
 
-async def test_other_settings_than_the_broker_has_are_a_warning(broker: Broker) -> None:
-    await furnish(broker)
+async def test_shard_count_mismatch_is_a_warning(broker: Broker) -> None:
+    await create_topology(broker)
     [warning] = await check("topology", broker, Options(shards=8))
-    assert (warning.level, "SEATWARDEN_SHARDS=2" in warning.remedy) == (Level.WARNING, True)
+    assert warning.level is Level.WARNING
+    assert "SEATWARDEN_SHARDS=2" in warning.remedy
 
 
-async def test_a_layout_that_was_deleted_is_a_fault_and_no_worker_is_to_be_started(
+async def test_audit_retention_mismatch_suggests_changing_the_settings(broker: Broker) -> None:
+    await create_topology(broker)
+    [error] = await check("topology", broker, Options(shards=2, audit=Retention(days=30)))
+    assert "SEATWARDEN_AUDIT_DAYS" in error.remedy
+
+
+async def test_deleted_layout(
     broker: Broker,
 ) -> None:
-    await furnish(broker)
-    await delete(broker, LAYOUT)
-    [fault] = await check("topology", broker)
-    assert fault.level is Level.ERROR
-    assert "that was deleted" in fault.message
-    assert "stop all workers" in fault.remedy
+    await create_topology(broker)
+    await delete_queue(broker, LAYOUT)
+    [error] = await check("topology", broker)
+    assert error.level is Level.ERROR
+    assert LAYOUT in error.message
+    assert "Stop all workers" in error.remedy
 
 
-async def test_a_journal_without_its_first_record_is_a_fault(broker: Broker) -> None:
-    await furnish(broker)
+async def test_empty_or_missing_journal(broker: Broker) -> None:
+    await create_topology(broker)
     journal = Layout(1, 2).journal(1)
-    await delete(broker, journal)
+    await delete_queue(broker, journal)
     connection = await RabbitTransport(broker.url).connect()
     await connection.declare(Layout(1, 2).journals().only(journal))
     await connection.close()
-    told = await found(broker)
-    assert levels(told, "topology") == {Level.OK}
-    [fault] = told["journals"]
-    assert (fault.level, fault.message) == (
+    findings = await run_all_checks(broker)
+    assert levels(findings, "topology") == {Level.OK}
+    [error] = findings["journals"]
+    assert (error.level, error.message) == (
         Level.ERROR,
-        f"the journal {journal} has no first record",
+        f"the journal {journal} is empty",
     )
-    assert "--recreate-journals" in fault.remedy
-    await delete(broker, journal)
+    assert "--recreate-journals" in error.remedy
+    await delete_queue(broker, journal)
     async with Service(broker.url) as service:
         await service.wait_for("shard_acquired")
-        [lost] = await check("workers", broker, Options(shards=2))
-        assert (lost.level, lost.message) == (
+        [unavailable] = await check("workers", broker, Options(shards=2))
+        assert (unavailable.level, unavailable.message) == (
             Level.ERROR,
-            "nobody can serve the shards 1 (its journal is missing)",
+            "shards unavailable: 1 (journal missing)",
         )
 
 
 @pytest.mark.parametrize("ahead", [60, -60])
-async def test_a_clock_that_is_off_by_a_minute_is_a_fault_where_the_broker_has_one(
-    broker: Broker, ahead: int
-) -> None:
+async def test_clock_skew(broker: Broker, ahead: int) -> None:
     [clock] = await check("clock", broker, ahead=ahead)
-    if stamps(broker):
+    if has_timestamps(broker):
         assert clock.level is Level.ERROR
         assert ("ahead of" in clock.message) == (ahead > 0)
         assert [finding.level for finding in await check("clock", broker)] == [Level.OK]
     else:
-        assert (clock.level, "cannot be told" in clock.message) == (Level.WARNING, True)
+        assert clock.level is Level.WARNING
+        assert "cannot measure" in clock.message
 
 
-async def test_stamps_and_the_setting_have_to_agree(broker: Broker) -> None:
-    [unset] = await check("stamps", broker)
-    [set_] = await check("stamps", broker, Options(shards=2, trust_broker_timestamps=True))
-    assert unset.level is Level.WARNING
-    assert "the same events give the same decisions" in unset.message
-    if stamps(broker):
-        assert set_.level is Level.OK
-        assert "SEATWARDEN_TRUST_BROKER_TIMESTAMPS=true" in unset.remedy
+async def test_timestamp_setting_must_match_the_broker(broker: Broker) -> None:
+    [untrusted] = await check("timestamps", broker)
+    [trusted] = await check("timestamps", broker, Options(shards=2, trust_broker_timestamps=True))
+    assert untrusted.level is Level.WARNING
+    assert "on time" in untrusted.message
+    if has_timestamps(broker):
+        assert trusted.level is Level.OK
+        assert "SEATWARDEN_TRUST_BROKER_TIMESTAMPS=true" in untrusted.remedy
     else:
-        assert (set_.level, "anybody's is believed" in set_.message) == (Level.ERROR, True)
-        assert "upgrade to RabbitMQ 3.12" in unset.remedy
+        assert trusted.level is Level.ERROR
+        assert "forge" in trusted.message
+        assert "RabbitMQ 3.12" in untrusted.remedy
 
 
-async def test_a_rabbitmq_before_3_10_is_a_fault(broker: Broker) -> None:
-    [fault] = await check("version", broker, announced="3.9.27")
-    assert (fault.level, "needs 3.10" in fault.message) == (Level.ERROR, True)
-    [strange] = await check("version", broker, announced="edge")
-    assert strange.level is Level.WARNING
+async def test_broker_version(broker: Broker) -> None:
+    [error] = await check("version", broker, version="3.9.27")
+    assert error.level is Level.ERROR
+    assert "3.10" in error.message
+    [unknown] = await check("version", broker, version="edge")
+    assert unknown.level is Level.WARNING
     assert [finding.level for finding in await check("version", broker)] == [Level.OK]
 
 
@@ -256,97 +276,101 @@ async def test_resource_alarm_ends_the_checks(
     broker: Broker, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr("actors.admin.connection.BLOCKED_SECONDS", 0.5)
-    await furnish(broker)
+    await create_topology(broker)
     with broker.node.alarm():
-        seen = await found(broker)
-    [fault] = seen["resources"]
-    assert (fault.level, "short of memory" in fault.message) == (Level.ERROR, True)
-    assert "journals" not in seen
+        findings = await run_all_checks(broker)
+    [error] = findings["resources"]
+    assert error.level is Level.ERROR
+    assert "alarm" in error.message
+    assert "journals" not in findings
 
 
 async def test_dead_letters_are_counted(broker: Broker) -> None:
-    await furnish(broker)
+    await create_topology(broker)
     assert [finding.level for finding in await check("dead letters", broker)] == [Level.OK]
     connection = await RabbitTransport(broker.url).connect()
     for _ in range(3):
         await connection.publish(Message(DEAD_LETTER_EXCHANGE, "failed", b""))
     await connection.close()
     [warning] = await check("dead letters", broker)
-    assert (warning.level, "3 messages" in warning.message) == (Level.WARNING, True)
+    assert warning.level is Level.WARNING
+    assert "3 rejected" in warning.message
 
 
-async def test_without_a_worker_nothing_is_decided_and_with_one_all_is_well(
+async def test_worker_count_and_clock(
     broker: Broker,
 ) -> None:
-    await furnish(broker)
-    [nobody] = await check("workers", broker)
-    assert (nobody.level, "nothing is decided" in nobody.message) == (Level.ERROR, True)
+    await create_topology(broker)
+    [no_workers] = await check("workers", broker)
+    assert no_workers.level is Level.ERROR
+    assert "no workers" in no_workers.message
     async with Service(broker.url, {"SEATWARDEN_SHARDS": "2"}) as service:
         await service.wait_for("ready")
-        settings = Options(shards=2, trust_broker_timestamps=stamps(broker))
-        [alone] = await check("workers", broker, settings)
-        assert (alone.level, "start a second one" in alone.remedy) == (Level.WARNING, True)
+        settings = Options(shards=2, trust_broker_timestamps=has_timestamps(broker))
+        [one_worker] = await check("workers", broker, settings)
+        assert one_worker.level is Level.WARNING
+        assert "second worker" in one_worker.remedy
         async with Service(broker.url, {"SEATWARDEN_SHARDS": "2"}) as second:
             await second.wait_for("ready")
-            told = await found(broker, settings)
-            assert levels(told, "workers") == {Level.OK}
-            if stamps(broker):
-                assert {one.level for ones in told.values() for one in ones} == {Level.OK}
+            findings = await run_all_checks(broker, settings)
+            assert levels(findings, "workers") == {Level.OK}
+            if has_timestamps(broker):
+                assert {finding.level for group in findings.values() for finding in group} == {
+                    Level.OK
+                }
             assert await second.stop() == 0
         [ahead] = await check("workers", broker, settings, ahead=-30)
-        assert (ahead.level, "are ahead of this machine's" in ahead.message) == (Level.ERROR, True)
+        assert ahead.level is Level.ERROR
+        assert "are ahead of this machine's" in ahead.message
         assert await service.stop() == 0
 
 
 @pytest.mark.slow
-async def test_a_worker_that_hangs_is_called_that_and_is_to_be_ended(
-    broker: Broker, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    await furnish(broker)
+async def test_hung_worker(broker: Broker, monkeypatch: pytest.MonkeyPatch) -> None:
+    await create_topology(broker)
     monkeypatch.setattr(doctor, "STALLED_SECONDS", 1)
     async with Service(broker.url, {"SEATWARDEN_SHARDS": "2"}) as service:
         await service.wait_for("ready")
         service.freeze()
         async with asyncio.timeout(30):
-            [fault] = await check("workers", broker)
-            while fault.level is not Level.ERROR:
-                [fault] = await check("workers", broker)
+            [error] = await check("workers", broker)
+            while error.level is not Level.ERROR:
+                [error] = await check("workers", broker)
         service.thaw()
         assert await service.stop() == 0
-    assert fault.level is Level.ERROR
-    assert "nobody serves the shards 0, 1, for " in fault.message
-    assert "1 worker is connected" in fault.message
-    assert "hangs: look at its `/live`" in fault.remedy
-    assert "end it (kill -9 if need be) and start it again" in fault.remedy
+    assert error.level is Level.ERROR
+    assert " s: 0, 1 " in error.message
+    assert "1 worker connected" in error.message
+    assert "/live" in error.remedy
+    assert "restart" in error.remedy
 
 
-def call(*arguments: str, **settings: str) -> Result:
+def run_doctor(*arguments: str, **settings: str) -> Result:
     return CliRunner().invoke(
         app, ["doctor", *arguments], env={"SEATWARDEN_SHARDS": "2"} | settings
     )
 
 
-def test_each_finding_is_a_line_and_the_status_tells_of_faults(broker: Broker) -> None:
-    well = call("--amqp", broker.url)
-    assert well.exit_code == 0
-    lines = well.stdout.splitlines()
-    assert {one.split()[0] for one in lines[:-1]} == {"ok", "warning"}
-    assert lines[-1].startswith("faults: 0, warnings: ")
-    ill = call("--amqp", broker.url + "-missing", "--json")
-    assert ill.exit_code == 1
-    told = json.loads(ill.stdout)
-    assert told["faults"] == 1
-    assert told["findings"][-1]["check"] == "virtual host"
+def test_text_and_json_output(broker: Broker) -> None:
+    healthy = run_doctor("--amqp", broker.url)
+    assert healthy.exit_code == 0
+    lines = healthy.stdout.splitlines()
+    assert {line.split()[0] for line in lines[:-1] if not line.startswith(" ")} == {"ok", "warning"}
+    assert lines[-1].startswith("0 errors, ")
+    assert healthy.stdout.count("Fix: ") == sum(line.startswith("warning") for line in lines)
+    broken = run_doctor("--amqp", broker.url + "-missing", "--json")
+    assert broken.exit_code == 1
+    report = json.loads(broken.stdout)
+    assert report["errors"] == 1
+    assert report["findings"][-1]["check"] == "virtual host"
 
 
-def test_settings_and_policies_that_cannot_be_used_are_told_apart(
-    broker: Broker, tmp_path: Path
-) -> None:
-    unusable = call("--amqp", "http://broker/")
-    assert (unusable.exit_code, unusable.stdout.split()[:2]) == (2, ["fault", "settings"])
+def test_invalid_settings_or_policies_exit_with_status_2(broker: Broker, tmp_path: Path) -> None:
+    result = run_doctor("--amqp", "http://broker/")
+    assert (result.exit_code, result.stdout.split()[:2]) == (2, ["error", "settings"])
     policy = tmp_path / "house.yaml"
     policy.write_text("name: house\ngrace: soon\n")
-    unusable = call("--amqp", broker.url, SEATWARDEN_POLICY=str(policy))
-    assert unusable.exit_code == 2
-    assert "fault    policies" in unusable.stdout
-    assert "ok       broker" in unusable.stdout, "the broker is examined all the same"
+    result = run_doctor("--amqp", broker.url, SEATWARDEN_POLICY=str(policy))
+    assert result.exit_code == 2
+    assert "error    policies" in result.stdout
+    assert "ok       broker" in result.stdout, "the broker checks still run"

@@ -13,7 +13,7 @@ from tests.support.rabbitmq.proxy import Proxy
 
 @pytest.fixture
 async def channel(broker: Broker) -> AsyncIterator[AbstractChannel]:
-    """A direct channel to a virtual host that has the service's exchanges."""
+    """Provide a direct channel to a virtual host that has the service's exchanges."""
     async with await aio_pika.connect(broker.url) as connection:
         channel = await connection.channel()
         for exchange in (EVENTS, DECISIONS):
@@ -29,5 +29,5 @@ async def proxy(broker: Broker) -> AsyncIterator[Proxy]:
 
 @pytest.fixture
 def url(broker: Broker, proxy: Proxy) -> str:
-    """The URL of the virtual host, through the proxy."""
+    """Provide the URL of the virtual host, through the proxy."""
     return broker.url.replace(f":{broker.node.port}", f":{proxy.port}")

@@ -1,7 +1,7 @@
-"""`python -m tests.integration.security.audit`: known vulnerabilities of what the lock files name.
+"""Check the lock files for known vulnerabilities with pip-audit.
 
-It asks pip-audit, which uv fetches for the moment.  Exit status 1 if any is found.  Where nobody
-can be asked (no network, or a registry that knows of none), that is said, and is no failure.
+Run `python -m tests.integration.security.audit`. The exit status is 1 if any is found. If no
+vulnerability database is available, the check is reported as skipped and does not fail.
 """
 
 from __future__ import annotations
@@ -16,74 +16,88 @@ from typing import Any, NamedTuple
 
 ROOT = Path(__file__).parents[3]
 LOCKS = (ROOT / "requirements.lock", ROOT / "deploy" / "requirements.lock")
-VERSION = "2.10.1"
-PATIENCE_SECONDS = 180
-_ASK = ("pip-audit", "--disable-pip", "--require-hashes", "--format", "json", "-r")
+PIP_AUDIT_VERSION = "2.10.1"
+TIMEOUT_SECONDS = 180
+_ARGUMENTS = ("pip-audit", "--disable-pip", "--require-hashes", "--format", "json", "-r")
 
 
-class Answer(NamedTuple):
-    """What is said of one lock file."""
+class Report(NamedTuple):
+    """The audit result for one lock file."""
 
-    found: list[str]
-    """Each known vulnerability, in one line."""
+    vulnerabilities: list[str]
+    """One line per vulnerability."""
     audited: int
     skipped: int
-    """Packages of which nothing is known, vulnerable or not."""
+    """The number of packages that could not be audited."""
 
 
 def main() -> int:
-    """Audit the lock files; returns the exit status."""
+    """Audit the lock files and return the exit status."""
     status = 0
     for lock in LOCKS:
-        told, is_well = _audited(lock)
-        status |= not is_well
-        print(f"{lock.relative_to(ROOT)}: {told}")  # noqa: T201
+        summary, passed = _audit(lock)
+        status |= not passed
+        print(f"{lock.relative_to(ROOT)}: {summary}")  # noqa: T201
     return status
 
 
-def _audited(lock: Path) -> tuple[str, bool]:
-    """Return what is to be said of a lock file, and whether it is well."""
+def _audit(lock: Path) -> tuple[str, bool]:
+    """Return the summary for a lock file and whether it passed."""
     uv = Path(sys.executable).with_name("uv")
-    command = (uv, "tool", "run", "--quiet", "--from", f"pip-audit=={VERSION}", *_ASK, lock)
+    command = (
+        uv,
+        "tool",
+        "run",
+        "--quiet",
+        "--from",
+        f"pip-audit=={PIP_AUDIT_VERSION}",
+        *_ARGUMENTS,
+        lock,
+    )
     try:
-        done = subprocess.run(
-            command, capture_output=True, text=True, timeout=PATIENCE_SECONDS, check=False,
+        result = subprocess.run(
+            command, capture_output=True, text=True, timeout=TIMEOUT_SECONDS, check=False,
             env={**os.environ, "PIP_AUDIT_PROGRESS_SPINNER": "off"},
         )  # fmt: skip
     except (OSError, subprocess.TimeoutExpired) as error:
-        return f"SKIPPED, {type(error).__name__}: nobody could be asked", True
-    answer = read(done.stdout)
-    if answer is None:
-        last = (done.stderr.strip().splitlines() or ["it said nothing"])[-1]
-        return f"SKIPPED, nobody could be asked: {last[:200]}", True
-    return verdict(answer)
+        return f"SKIPPED: cannot run pip-audit ({type(error).__name__})", True
+    report = parse_report(result.stdout)
+    if report is None:
+        last = (result.stderr.strip().splitlines() or ["no output"])[-1]
+        return f"SKIPPED: pip-audit failed: {last[:200]}", True
+    return summarize(report)
 
 
-def read(out: str) -> Answer | None:
-    """Read the answer of pip-audit; None if it is none."""
+def parse_report(output: str) -> Report | None:
+    """Parse pip-audit's JSON output, or return None if it is invalid."""
     try:
-        packages: list[dict[str, Any]] = json.loads(out)["dependencies"]
+        packages: list[dict[str, Any]] = json.loads(output)["dependencies"]
     except (ValueError, KeyError, TypeError):
         return None
-    known = [one for one in packages if "skip_reason" not in one]
-    return Answer(list(_lines(known)), len(known), len(packages) - len(known))
+    audited = [package for package in packages if "skip_reason" not in package]
+    return Report(
+        list(_format_vulnerabilities(audited)), len(audited), len(packages) - len(audited)
+    )
 
 
-def verdict(answer: Answer) -> tuple[str, bool]:
-    """Return what is to be said of an answer, and whether all is well."""
-    if answer.found:
-        return "\n  ".join((f"{len(answer.found)} known vulnerabilities", *answer.found)), False
-    if not answer.audited:
-        return "SKIPPED, the registry that was asked knows nothing of vulnerabilities", True
-    skipped = f", {answer.skipped} of which nothing is known" if answer.skipped else ""
-    return f"no known vulnerability in {answer.audited} packages{skipped}", True
+def summarize(report: Report) -> tuple[str, bool]:
+    """Return the summary of a report and whether it passed."""
+    if report.vulnerabilities:
+        return "\n  ".join(
+            (f"{len(report.vulnerabilities)} known vulnerabilities", *report.vulnerabilities)
+        ), False
+    if not report.audited:
+        return "SKIPPED: the package registry has no vulnerability data", True
+    skipped = f", {report.skipped} not audited" if report.skipped else ""
+    return f"no known vulnerability in {report.audited} packages{skipped}", True
 
 
-def _lines(packages: Iterable[dict[str, Any]]) -> Iterable[str]:
-    for one in packages:
-        for fault in one.get("vulns", []):
-            mended = ", ".join(fault.get("fix_versions", [])) or "no version yet"
-            yield f"{one['name']} {one['version']}: {fault['id']}, mended in {mended}"
+def _format_vulnerabilities(packages: Iterable[dict[str, Any]]) -> Iterable[str]:
+    for package in packages:
+        for vulnerability in package.get("vulns", []):
+            fixes = ", ".join(vulnerability.get("fix_versions", [])) or "none"
+            name = f"{package['name']} {package['version']}"
+            yield f"{name}: {vulnerability['id']}, fixed versions: {fixes}"
 
 
 if __name__ == "__main__":

@@ -1,4 +1,4 @@
-"""A node that speaks TLS alone to clients, and wants a certificate of theirs."""
+"""A RabbitMQ node with a mutual TLS listener."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from tests.support.rabbitmq.certificates import CertificateAuthority
 from tests.support.rabbitmq.nodes import Installation, Node, running
 from tests.support.rabbitmq.ports import free_ports
 
-KEY_PASSWORD = "pl@nted key p4ss"  # noqa: S105 - it locks a key that these tests make
+KEY_PASSWORD = "pl@nted key p4ss"  # noqa: S105 - protects a generated test key
 
 _CONFIG = """
 listeners.ssl.1 = 127.0.0.1:{port}
@@ -25,32 +25,32 @@ ssl_options.fail_if_no_peer_cert = true
 
 
 @dataclass(frozen=True)
-class Secured:
-    """A node with TLS, and what one needs to speak it."""
+class TlsBroker:
+    """A node, its TLS port and the CA that it trusts."""
 
     node: Node
     port: int
     authority: CertificateAuthority
 
     def url(self, host: str = "localhost", user: str = "guest:guest", **files: Path) -> str:
-        """Return an address of its default virtual host; `files` stand in it."""
+        """Return the default virtual host's URL, with `files` as query options."""
         query = "&".join(f"{name}={file}" for name, file in files.items())
         return f"amqps://{user}@{host}:{self.port}/{'?' if query else ''}{query}"
 
 
 @pytest.fixture(scope="package")
 def authority(tmp_path_factory: pytest.TempPathFactory) -> CertificateAuthority:
-    """Give whom both sides trust."""
-    return CertificateAuthority(tmp_path_factory.mktemp("tls") / "Ours")
+    """Provide the CA that both the broker and its clients trust."""
+    return CertificateAuthority(tmp_path_factory.mktemp("tls") / "trusted-ca")
 
 
 @pytest.fixture(scope="package")
-def secured(installation: Installation, authority: CertificateAuthority) -> Iterator[Secured]:
-    """A node that requires a client certificate."""
+def tls_broker(installation: Installation, authority: CertificateAuthority) -> Iterator[TlsBroker]:
+    """Provide a node that requires a client certificate."""
     server = authority.sign("node", host="DNS:localhost")
     (port,) = free_ports(1)
     config = _CONFIG.format(
         port=port, ca=authority.certificate, certificate=server.certificate, key=server.key
     )
     with running(installation, config) as node:
-        yield Secured(node, port, authority)
+        yield TlsBroker(node, port, authority)

@@ -1,4 +1,4 @@
-"""The audit of what we depend on: a vulnerability fails, and who cannot be asked does not."""
+"""The dependency audit fails on a vulnerability, but not when it cannot run."""
 
 from __future__ import annotations
 
@@ -8,10 +8,10 @@ from typing import Any
 import pytest
 
 from tests.integration.security import audit
-from tests.integration.security.audit import LOCKS, read, verdict
+from tests.integration.security.audit import LOCKS, parse_report, summarize
 
-WELL: dict[str, Any] = {"name": "a", "version": "1.0", "vulns": []}
-ILL: dict[str, Any] = {
+CLEAN: dict[str, Any] = {"name": "a", "version": "1.0", "vulns": []}
+VULNERABLE: dict[str, Any] = {
     "name": "b",
     "version": "2.0",
     "vulns": [{"id": "PYSEC-2026-1", "fix_versions": ["2.1"]}, {"id": "CVE-2", "fix_versions": []}],
@@ -20,45 +20,43 @@ UNKNOWN: dict[str, Any] = {"name": "c", "skip_reason": "not found"}
 
 
 @pytest.mark.parametrize(
-    ("packages", "told", "is_well"),
+    ("packages", "summary", "passed"),
     [
-        ([WELL], "no known vulnerability in 1 packages", True),
+        ([CLEAN], "no known vulnerability in 1 packages", True),
         (
-            [WELL, UNKNOWN],
-            "no known vulnerability in 1 packages, 1 of which nothing is known",
+            [CLEAN, UNKNOWN],
+            "no known vulnerability in 1 packages, 1 not audited",
             True,
         ),
-        ([UNKNOWN], "SKIPPED, the registry that was asked knows nothing of vulnerabilities", True),
+        ([UNKNOWN], "SKIPPED: the package registry has no vulnerability data", True),
         (
-            [WELL, ILL, UNKNOWN],
+            [CLEAN, VULNERABLE, UNKNOWN],
             (
-                "2 known vulnerabilities\n  b 2.0: PYSEC-2026-1, mended in 2.1\n"
-                "  b 2.0: CVE-2, mended in no version yet"
+                "2 known vulnerabilities\n  b 2.0: PYSEC-2026-1, fixed versions: 2.1\n"
+                "  b 2.0: CVE-2, fixed versions: none"
             ),
             False,
         ),
     ],
 )
-def test_what_is_said_of_an_answer(
-    packages: list[dict[str, Any]], told: str, *, is_well: bool
-) -> None:
-    answer = read(json.dumps({"dependencies": packages, "fixes": []}))
-    assert answer is not None
-    assert verdict(answer) == (told, is_well)
+def test_summary(packages: list[dict[str, Any]], summary: str, *, passed: bool) -> None:
+    report = parse_report(json.dumps({"dependencies": packages, "fixes": []}))
+    assert report is not None
+    assert summarize(report) == (summary, passed)
 
 
-@pytest.mark.parametrize("out", ["", "Traceback", "[]", "{}", "null"])
-def test_what_is_no_answer_is_none(out: str) -> None:
-    assert read(out) is None
+@pytest.mark.parametrize("output", ["", "Traceback", "[]", "{}", "null"])
+def test_invalid_output(output: str) -> None:
+    assert parse_report(output) is None
 
 
-def test_who_cannot_ask_says_so(
+def test_skipped_if_pip_audit_cannot_run(
     monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     monkeypatch.setattr("sys.executable", "/nowhere/python")
     assert audit.main() == 0
-    assert capsys.readouterr().out.count("SKIPPED, FileNotFoundError: nobody could be asked") == 2
+    assert capsys.readouterr().out.count("SKIPPED: cannot run") == 2
 
 
-def test_all_locks_are_there() -> None:
+def test_lock_files_exist() -> None:
     assert all(lock.is_file() for lock in LOCKS)

@@ -1,4 +1,4 @@
-"""Plants known secrets in the configuration and searches all output for them."""
+"""Configure known (canary) secrets and check that no output contains them."""
 
 from __future__ import annotations
 
@@ -18,14 +18,14 @@ from actors.broker.topology import EVENTS
 from actors.broker.transport import Message, PublishResult
 from actors.cli.console import ConsoleSettings
 from actors.cli.settings import load_settings
-from tests.integration.security.conftest import KEY_PASSWORD, Secured
-from tests.integration.security.planted import (
+from tests.integration.security.canaries import (
     COLLECTOR_TOKEN,
     CONSOLE_TOKEN,
     PASSWORD,
     SECRETS,
-    found_in,
+    find_leaks,
 )
+from tests.integration.security.conftest import KEY_PASSWORD, TlsBroker
 from tests.support.cli import invoke
 from tests.support.otlp import otlp_collector
 from tests.support.rabbitmq.certificates import CertificateAuthority, KeyPair
@@ -33,11 +33,11 @@ from tests.support.rabbitmq.ports import LOCALHOST, free_ports
 from tests.support.service import Service
 from tests.support.workers import TURN, encode_event
 
-ENCODED = quote(PASSWORD, safe="")
+ENCODED_PASSWORD = quote(PASSWORD, safe="")
 TIMEOUT = 60
-UNREACHABLE = f"amqp://planted:{ENCODED}@127.0.0.1:1/"
-PATHS = ("/live", "/ready", "/metrics", "/nowhere")
-PAGES = (
+UNREACHABLE = f"amqp://canary:{ENCODED_PASSWORD}@127.0.0.1:1/"
+HEALTH_PATHS = ("/live", "/ready", "/metrics", "/nowhere")
+CONSOLE_PATHS = (
     "/",
     "/sign-in",
     "/api/overview",
@@ -49,33 +49,35 @@ PAGES = (
 
 
 @pytest.fixture(scope="module")
-def locked(authority: CertificateAuthority) -> KeyPair:
-    return authority.sign("planted", password=KEY_PASSWORD)
+def encrypted(authority: CertificateAuthority) -> KeyPair:
+    return authority.sign("canary", password=KEY_PASSWORD)
 
 
 @pytest.fixture(scope="module")
-def planted(secured: Secured) -> Secured:
-    """A node with a user who has the planted password."""
+def canary_broker(tls_broker: TlsBroker) -> TlsBroker:
+    """Provide a node with a user who has the canary password."""
     password = ",".join(map(str, PASSWORD.encode()))
-    all_of_it = ", ".join(['<<".*">>'] * 3)
-    secured.node.eval(
-        f'ok = rabbit_auth_backend_internal:add_user(<<"planted">>, <<{password}>>, <<"tests">>),'
-        f' ok = rabbit_auth_backend_internal:set_permissions(<<"planted">>, <<"/">>,'
-        f' {all_of_it}, <<"tests">>)'
+    patterns = ", ".join(['<<".*">>'] * 3)
+    tls_broker.node.eval(
+        f'ok = rabbit_auth_backend_internal:add_user(<<"canary">>, <<{password}>>, <<"tests">>),'
+        f' ok = rabbit_auth_backend_internal:set_permissions(<<"canary">>, <<"/">>,'
+        f' {patterns}, <<"tests">>)'
     )
-    return secured
+    return tls_broker
 
 
 @pytest.fixture
-def environment(locked: KeyPair, authority: CertificateAuthority, tmp_path: Path) -> dict[str, str]:
-    """Settings that contain or refer to the planted secrets."""
+def environment(
+    encrypted: KeyPair, authority: CertificateAuthority, tmp_path: Path
+) -> dict[str, str]:
+    """Provide settings that contain or refer to the canary secrets."""
     files = {"key": KEY_PASSWORD, "token": CONSOLE_TOKEN, "password": PASSWORD}
     for name, secret in files.items():
         (tmp_path / name).write_text(f"{secret}\n")
     return {
         "SEATWARDEN_AMQP_CA_FILE": str(authority.certificate),
-        "SEATWARDEN_AMQP_CERT_FILE": str(locked.certificate),
-        "SEATWARDEN_AMQP_KEY_FILE": str(locked.key),
+        "SEATWARDEN_AMQP_CERT_FILE": str(encrypted.certificate),
+        "SEATWARDEN_AMQP_KEY_FILE": str(encrypted.key),
         "SEATWARDEN_AMQP_KEY_PASSWORD_FILE": str(tmp_path / "key"),
         "SEATWARDEN_HEALTH": f"{LOCALHOST}:0",
         "SEATWARDEN_CONSOLE": f"{LOCALHOST}:0",
@@ -87,7 +89,7 @@ def environment(locked: KeyPair, authority: CertificateAuthority, tmp_path: Path
 
 
 def assert_no_secrets(text: str, source: str) -> None:
-    assert (found := found_in(text)) == [], f"{source}: {found}"
+    assert (leaks := find_leaks(text)) == [], f"{source}: {leaks}"
 
 
 async def fetch(port: int, path: str, token: str | None) -> str:
@@ -133,9 +135,12 @@ async def running(
 @pytest.mark.slow
 @pytest.mark.parametrize("log_format", ["json", "console"])
 async def test_logs_pages_and_traces(
-    planted: Secured, environment: dict[str, str], log_format: str, monkeypatch: pytest.MonkeyPatch
+    canary_broker: TlsBroker,
+    environment: dict[str, str],
+    log_format: str,
+    monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    url = planted.url(user=f"planted:{ENCODED}")
+    url = canary_broker.url(user=f"canary:{ENCODED_PASSWORD}")
     health_port, console_port = free_ports(2)
     environment |= {
         "SEATWARDEN_LOG_LEVEL": "debug",
@@ -156,9 +161,9 @@ async def test_logs_pages_and_traces(
             await wait_for_page(console_port, "/api/overview", "HTTP/1.1 401")
             await publish_events(url, log_format)
             await wait_for_page(health_port, "/metrics", "seatwarden_decisions_total{")
-            for path in PATHS:
+            for path in HEALTH_PATHS:
                 assert_no_secrets(await fetch(health_port, path, None), path)
-            for path in PAGES:
+            for path in CONSOLE_PATHS:
                 assert_no_secrets(await fetch(console_port, path, None), path)
                 assert_no_secrets(await fetch(console_port, path, CONSOLE_TOKEN), path)
             assert_no_secrets(
@@ -182,10 +187,10 @@ async def wait_for_page(port: int, path: str, text: str) -> None:
 
 
 @pytest.mark.slow
-async def test_failed_login(planted: Secured, environment: dict[str, str]) -> None:
-    url = planted.url(user=f"guest:{ENCODED}")
-    more = {"SEATWARDEN_RECONNECT_TIMEOUT_SECONDS": "1", "SEATWARDEN_LOG_LEVEL": "debug"}
-    async with running(url, {**environment, **more}) as worker:
+async def test_failed_login(canary_broker: TlsBroker, environment: dict[str, str]) -> None:
+    url = canary_broker.url(user=f"guest:{ENCODED_PASSWORD}")
+    overrides = {"SEATWARDEN_RECONNECT_TIMEOUT_SECONDS": "1", "SEATWARDEN_LOG_LEVEL": "debug"}
+    async with running(url, {**environment, **overrides}) as worker:
         entry = await worker.wait_for("connect_failed")
         assert "wrong user name or password" in entry["reason"]
         assert await worker.wait_for_exit() == 1
@@ -197,18 +202,18 @@ CRASHES = {
     "in-the-library": "import aiormq.connection as m\nm.Connection.connect = broken",
     "in-a-task": "import actors.worker.lease as m\nm.Lease._process_next_batch = broken",
     "with-its-locals": "import actors.cli.run as m\nm.serve = broken",
-    "in-the-settings": "import actors.broker.tls as m\nm._load = lambda made, files: 1 / 0",
+    "in-the-settings": "import actors.broker.tls as m\nm._load = lambda context, files: 1 / 0",
 }
-SURVIVED = "in-a-task"
+NON_FATAL_CRASH = "in-a-task"
 """This crash ends a lease but not the worker."""
-TRIED_AGAIN = {"while-connecting", "in-the-library"}
+RETRIED_CRASHES = {"while-connecting", "in-the-library"}
 """The worker treats these crashes as connection failures."""
 _CRASH = """
 import faulthandler
 faulthandler.enable()
 async def broken(*arguments, **options):
-    held = arguments, options
-    raise RuntimeError("planted crash")
+    sensitive_locals = arguments, options
+    raise RuntimeError("injected crash")
 {crash}
 from actors.__main__ import main
 main()
@@ -218,24 +223,27 @@ main()
 @pytest.mark.slow
 @pytest.mark.parametrize("crash", CRASHES)
 async def test_crash_output(
-    planted: Secured, environment: dict[str, str], crash: str, monkeypatch: pytest.MonkeyPatch
+    canary_broker: TlsBroker,
+    environment: dict[str, str],
+    crash: str,
+    monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     entry_point = ("-c", _CRASH.format(crash=CRASHES[crash]))
     monkeypatch.setattr(Service, "start", partialmethod(Service.start, entry_point))
-    url = planted.url(user=f"planted:{ENCODED}")
-    more = {
+    url = canary_broker.url(user=f"canary:{ENCODED_PASSWORD}")
+    overrides = {
         "SEATWARDEN_LOG_LEVEL": "debug",
-        "SEATWARDEN_RECONNECT_TIMEOUT_SECONDS": "1" if crash in TRIED_AGAIN else "60",
+        "SEATWARDEN_RECONNECT_TIMEOUT_SECONDS": "1" if crash in RETRIED_CRASHES else "60",
         "PYTHONASYNCIODEBUG": "1", "PYTHONDEVMODE": "1", "SEATWARDEN_TRACES": "",
     }  # fmt: skip
-    async with running(url, {**environment, **more}) as worker:
-        if crash == SURVIVED:
+    async with running(url, {**environment, **overrides}) as worker:
+        if crash == NON_FATAL_CRASH:
             await worker.wait_for("lease_internal_error", TIMEOUT)
             worker.kill()
         else:
             assert await worker.wait_for_exit(TIMEOUT)
         text = worker.log.read_text()
-        assert "planted crash" in text or "division by zero" in text
+        assert "injected crash" in text or "division by zero" in text
 
 
 # -- The commands
@@ -255,19 +263,19 @@ COMMANDS: dict[str, tuple[str, ...]] = {
     "run": ("run",),
 }
 ADDRESSES = {
-    "nobody-there": UNREACHABLE,
-    "not-encoded": f"amqp://planted:{PASSWORD}@127.0.0.1:1/",
-    "no-port": f"amqp://planted:{ENCODED}@127.0.0.1:{ENCODED}/",
-    "no-host": f"amqp://planted:{ENCODED}@/",
-    "another-scheme": f"http://planted:{ENCODED}@127.0.0.1/",
-    "no-scheme": f"planted:{ENCODED}@127.0.0.1",
-    "in-the-query": f"amqp://planted@127.0.0.1:1/?password={ENCODED}&no_verify_ssl=1",
-    "with-tls": f"amqps://planted:{ENCODED}@127.0.0.1:1/?cafile=/nowhere/ca.pem",
-    "twice": f"amqp://planted:{ENCODED}@planted:{ENCODED}@127.0.0.1:1/",
+    "unreachable": UNREACHABLE,
+    "not-encoded": f"amqp://canary:{PASSWORD}@127.0.0.1:1/",
+    "no-port": f"amqp://canary:{ENCODED_PASSWORD}@127.0.0.1:{ENCODED_PASSWORD}/",
+    "no-host": f"amqp://canary:{ENCODED_PASSWORD}@/",
+    "another-scheme": f"http://canary:{ENCODED_PASSWORD}@127.0.0.1/",
+    "no-scheme": f"canary:{ENCODED_PASSWORD}@127.0.0.1",
+    "in-the-query": f"amqp://canary@127.0.0.1:1/?password={ENCODED_PASSWORD}&no_verify_ssl=1",
+    "with-tls": f"amqps://canary:{ENCODED_PASSWORD}@127.0.0.1:1/?cafile=/nowhere/ca.pem",
+    "twice": f"amqp://canary:{ENCODED_PASSWORD}@canary:{ENCODED_PASSWORD}@127.0.0.1:1/",
 }
 
 
-EVERY = ("config", "doctor", "run")
+MAIN_COMMANDS = ("config", "doctor", "run")
 """The commands tested with every URL. The others are tested with two."""
 
 
@@ -277,15 +285,15 @@ EVERY = ("config", "doctor", "run")
         (command, address)
         for command in COMMANDS
         for address in ADDRESSES
-        if command in EVERY or address in {"nobody-there", "not-encoded"}
+        if command in MAIN_COMMANDS or address in {"unreachable", "not-encoded"}
     ],
 )
 def test_command_output(command: str, address: str) -> None:
-    for given in (("--amqp", ADDRESSES[address]), ()):
-        if given and command == "config":
+    for flags in (("--amqp", ADDRESSES[address]), ()):
+        if flags and command == "config":
             continue
         result = invoke(
-            *COMMANDS[command], *given,
+            *COMMANDS[command], *flags,
             SEATWARDEN_AMQP_URL=ADDRESSES[address], SEATWARDEN_CONSOLE_TOKEN=CONSOLE_TOKEN,
             SEATWARDEN_RECONNECT_TIMEOUT_SECONDS="0", SEATWARDEN_LOG_LEVEL="debug",
             OTEL_EXPORTER_OTLP_HEADERS=f"authorization={COLLECTOR_TOKEN}",

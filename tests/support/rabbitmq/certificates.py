@@ -1,23 +1,20 @@
-"""Certificates for tests, made with openssl: an authority, and what it has signed."""
+"""Generate test certificates with openssl."""
 
 from __future__ import annotations
 
 import shutil
 import subprocess
-from collections.abc import Callable
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
 from typing import NamedTuple
 
 import pytest
 
-Maker = Callable[..., "CertificateAuthority"]
-
-_CA = """
+_OPENSSL_CONFIG = """
 [ca]
-default_ca = own
-[own]
-dir = {folder}
+default_ca = test_ca
+[test_ca]
+dir = {directory}
 database = $dir/index.txt
 serial = $dir/serial
 new_certs_dir = $dir
@@ -30,7 +27,7 @@ commonName = supplied
 [req]
 distinguished_name = name
 [name]
-[of_ca]
+[ca_extensions]
 basicConstraints = critical,CA:TRUE
 keyUsage = critical,keyCertSign,cRLSign
 subjectKeyIdentifier = hash
@@ -39,7 +36,7 @@ basicConstraints = CA:FALSE
 subjectKeyIdentifier = hash
 authorityKeyIdentifier = keyid
 """
-_KEY = ("-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:prime256v1")
+_KEY_OPTIONS = ("-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:prime256v1")
 
 
 class KeyPair(NamedTuple):
@@ -50,38 +47,42 @@ class KeyPair(NamedTuple):
 
 
 class CertificateAuthority:
-    """Somebody who signs certificates."""
+    """A temporary self-signed CA."""
 
-    def __init__(self, folder: Path) -> None:
-        """Make one that keeps everything in a new folder; skips the test without openssl."""
+    def __init__(self, directory: Path) -> None:
+        """Create the CA in a new directory, or skip the test if openssl is missing."""
         if not (openssl := shutil.which("openssl")):
-            pytest.skip("no openssl on this machine, which makes certificates")
-        folder.mkdir()
+            pytest.skip("openssl is not installed")
+        directory.mkdir()
         self._openssl = openssl
-        self._folder = folder
-        self._config = folder / "openssl.cnf"
-        self._config.write_text(_CA.format(folder=folder))
-        (folder / "index.txt").touch()
-        (folder / "serial").write_text("1000\n")
-        self.certificate, self._key = folder / "ca.pem", folder / "ca.key"
+        self._directory = directory
+        self._config = directory / "openssl.cnf"
+        self._config.write_text(_OPENSSL_CONFIG.format(directory=directory))
+        (directory / "index.txt").touch()
+        (directory / "serial").write_text("1000\n")
+        self.certificate, self._key = directory / "ca.pem", directory / "ca.key"
         self._run(
-            "req", "-x509", *_KEY, "-noenc", "-keyout", self._key, "-out", self.certificate,
-            "-subj", f"/CN={folder.name}", "-days", "3", "-extensions", "of_ca",
+            "req", "-x509", *_KEY_OPTIONS, "-noenc", "-keyout", self._key, "-out", self.certificate,
+            "-subj", f"/CN={directory.name}", "-days", "3", "-extensions", "ca_extensions",
         )  # fmt: skip
 
     def sign(
         self, name: str, *, host: str | None = None, days: float = 2, password: str | None = None
     ) -> KeyPair:
-        """Make a certificate for somebody, a server if it is for a `host`.
+        """Issue a certificate.
 
-        It ends after so many days, which have passed if negative.  `password` locks its key.
+        Args:
+            name: The common name, also used for the file names.
+            host: The subject alternative name of a server, such as `DNS:localhost`.
+            days: Days until expiry. A negative value gives an expired certificate.
+            password: Encrypts the private key.
         """
-        pair = KeyPair(self._folder / f"{name}.pem", self._folder / f"{name}.key")
-        request = self._folder / f"{name}.csr"
-        lock = ("-noenc",) if password is None else ("-passout", f"pass:{password}")
+        pair = KeyPair(self._directory / f"{name}.pem", self._directory / f"{name}.key")
+        request = self._directory / f"{name}.csr"
+        encryption = ("-noenc",) if password is None else ("-passout", f"pass:{password}")
         names = ("-addext", f"subjectAltName={host}") if host else ()
         self._run(
-            "req", "-new", *_KEY, *lock, *names, "-keyout", pair.key, "-out", request,
+            "req", "-new", *_KEY_OPTIONS, *encryption, *names, "-keyout", pair.key, "-out", request,
             "-subj", f"/CN={name}",
         )  # fmt: skip
         now = datetime.now(UTC)

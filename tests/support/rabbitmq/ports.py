@@ -7,10 +7,10 @@ LOCALHOST = "127.0.0.1"
 
 
 def free_ports(count: int) -> list[int]:
-    """Return ports that nobody uses, below those that the system lends to outgoing connections.
+    """Return unused ports below the ephemeral range.
 
-    From the lent ones, a client that keeps trying while its broker is away could be given the
-    broker's own port and then talk to itself.
+    With an ephemeral port, a client retrying a stopped broker could be assigned the broker's port
+    as its source port and connect to itself.
     """
     free: list[int] = []
     while len(free) < count:
@@ -21,6 +21,6 @@ def free_ports(count: int) -> list[int]:
 
 
 def is_open(port: int) -> bool:
-    """Return whether somebody listens there."""
+    """Return whether the port accepts connections."""
     with socket.socket() as probe:
         return probe.connect_ex((LOCALHOST, port)) == 0

@@ -1,4 +1,4 @@
-"""A relay between client and broker that can be cut, silenced, slowed down and closed."""
+"""A TCP proxy that injects network failures between a client and the broker."""
 
 import asyncio
 import contextlib
@@ -14,16 +14,13 @@ _RESET_ON_CLOSE = struct.pack("ii", 1, 0)
 
 
 class Proxy:
-    """Relays TCP connections on loopback to a port, until told otherwise.
-
-    With a TLS context it is TLS that clients have to speak to it.
-    """
+    """Forwards loopback connections to a port, terminating TLS if it is given a context."""
 
     def __init__(self, port: int, tls: ssl.SSLContext | None = None) -> None:
         self.port = free_ports(1)[0]
-        """Where to connect to; it stays the same while nobody listens."""
-        self.seconds = 0.0
-        """How long everything is on its way, in each direction."""
+        """The listening port, which stays the same across `refuse` and `restore`."""
+        self.latency = 0.0
+        """The one-way delay in seconds."""
         self._target = port
         self._tls = tls
         self._silent = False
@@ -40,23 +37,23 @@ class Proxy:
         await asyncio.gather(*self._tasks)
 
     def cut(self) -> None:
-        """Reset all connections, on both sides; new ones are relayed as before."""
+        """Reset both sides of all open connections. New connections still work."""
         for side in self._sides:
             side.reset()
         self._sides.clear()
 
     def blackhole(self) -> None:
-        """Pass nothing on any more, not even an end; connections stay open, new ones are made."""
+        """Silently drop all traffic, including disconnects. New connections open but hang."""
         self._silent = True
         for side in self._sides:
             side.silence()
 
     def delay(self, seconds: float) -> None:
-        """Let everything that arrives from now on take so long, in each direction."""
-        self.seconds = seconds
+        """Add latency in each direction to data received from now on."""
+        self.latency = seconds
 
     async def refuse(self) -> None:
-        """Reset all connections and let nobody connect."""
+        """Reset all connections and stop listening."""
         server, self._server = self._server, None
         if server is not None:
             server.close()
@@ -65,43 +62,43 @@ class Proxy:
             await server.wait_closed()
 
     async def restore(self) -> None:
-        """Relay new connections, at once; what was swallowed is lost, and its connections hang."""
+        """Forward new connections without latency. Blackholed connections keep hanging."""
         self._silent = False
-        self.seconds = 0.0
+        self.latency = 0.0
         if self._server is None:
             self._server = await asyncio.get_running_loop().create_server(
-                lambda: _NearSide(self), LOCALHOST, self.port, ssl=self._tls
+                lambda: _ClientSide(self), LOCALHOST, self.port, ssl=self._tls
             )
 
-    def accepted(self, near: "_NearSide") -> None:
-        """Reach out to the target for a client that has arrived."""
-        self._sides.append(near)
+    def on_accept(self, client: "_ClientSide") -> None:
+        """Open the upstream connection for a new client."""
+        self._sides.append(client)
         if self._silent:
-            near.silence()
+            client.silence()
             return
-        task = asyncio.create_task(self._reach_out(near))
+        task = asyncio.create_task(self._connect_upstream(client))
         self._tasks.add(task)
         task.add_done_callback(self._tasks.discard)
 
-    async def _reach_out(self, near: "_NearSide") -> None:
+    async def _connect_upstream(self, client: "_ClientSide") -> None:
         loop = asyncio.get_running_loop()
         try:
-            await loop.create_connection(lambda: near.other, LOCALHOST, self._target)
+            await loop.create_connection(lambda: client.other, LOCALHOST, self._target)
         except OSError:
-            near.reset()  # as good as refused: the client is connected already
+            client.reset()  # too late to refuse: the client is already connected
             return
-        if near.transport.is_closing():
-            near.other.reset()
+        if client.transport.is_closing():
+            client.other.reset()
             return
-        self._sides.append(near.other)
-        if near.silent:
-            near.other.silence()
+        self._sides.append(client.other)
+        if client.silent:
+            client.other.silence()
         else:
-            near.transport.resume_reading()
+            client.transport.resume_reading()
 
 
 class _Side(asyncio.Protocol):
-    """One end of a relayed connection."""
+    """One side of a proxied connection."""
 
     transport: asyncio.Transport
     other: "_Side"
@@ -109,8 +106,8 @@ class _Side(asyncio.Protocol):
     def __init__(self, proxy: Proxy) -> None:
         self.silent = False
         self._proxy = proxy
-        self._coming: deque[bytes | None] = deque()  # what is on its way to here; None is the end
-        self._due = 0.0  # when the last of it arrives
+        self._pending: deque[bytes | None] = deque()  # delayed data; None means close
+        self._due = 0.0  # loop time at which the last pending item is written
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         assert isinstance(transport, asyncio.Transport)
@@ -118,24 +115,24 @@ class _Side(asyncio.Protocol):
         self._socket = transport.get_extra_info("socket")
 
     def data_received(self, data: bytes) -> None:
-        self.other.bring(data)
+        self.other.forward(data)
 
     def connection_lost(self, _: Exception | None) -> None:
         if hasattr(self.other, "transport"):
-            self.other.bring(None)
+            self.other.forward(None)
 
-    def bring(self, data: bytes | None) -> None:
-        """Write what the other side has received, when it is due."""
+    def forward(self, data: bytes | None) -> None:
+        """Write data from the other side after the proxy's latency. None closes this side."""
         loop = asyncio.get_running_loop()
-        self._due = max(self._due, loop.time() + self._proxy.seconds)
-        self._coming.append(data)
-        if len(self._coming) > 1 or self._proxy.seconds:
-            loop.call_at(self._due, self._arrive)
+        self._due = max(self._due, loop.time() + self._proxy.latency)
+        self._pending.append(data)
+        if len(self._pending) > 1 or self._proxy.latency:
+            loop.call_at(self._due, self._write_next)
         else:
-            self._arrive()
+            self._write_next()
 
-    def _arrive(self) -> None:
-        data = self._coming.popleft()
+    def _write_next(self) -> None:
+        data = self._pending.popleft()
         if self.silent:
             return
         if data is None:
@@ -144,19 +141,19 @@ class _Side(asyncio.Protocol):
             self.transport.write(data)
 
     def silence(self) -> None:
-        """Read and write nothing any more; so the end of a connection is not noticed either."""
+        """Stop reading and writing, so that even a disconnect goes unnoticed."""
         self.silent = True
         self.transport.pause_reading()
 
     def reset(self) -> None:
-        """End the connection with a reset, without waiting for anything."""
+        """Abort the connection with a TCP reset."""
         with contextlib.suppress(OSError):  # it may be closed already
             self._socket.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, _RESET_ON_CLOSE)
         self.transport.abort()
 
 
-class _NearSide(_Side):
-    """The end towards the client."""
+class _ClientSide(_Side):
+    """The side that faces the client."""
 
     def __init__(self, proxy: Proxy) -> None:
         super().__init__(proxy)
@@ -166,4 +163,4 @@ class _NearSide(_Side):
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         super().connection_made(transport)
         self.transport.pause_reading()
-        self._proxy.accepted(self)
+        self._proxy.on_accept(self)

@@ -39,81 +39,85 @@ SHARDS = [Layout(1, 2).queue(shard) for shard in range(2)]
 BY_CODE = Filter(codes=tuple(RejectionCode))
 
 
-async def look(connection: MemoryConnection, wanted: Filter | None = None) -> list[DeadLetter]:
-    async with fetch_dead_letters(connection, wanted or Filter()) as held:
-        return list(held.letters)
+async def read_letters(
+    connection: MemoryConnection, selection: Filter | None = None
+) -> list[DeadLetter]:
+    async with fetch_dead_letters(connection, selection or Filter()) as fetched:
+        return list(fetched.letters)
 
 
-async def redrive_all(connection: MemoryConnection, wanted: Filter | None = None) -> int:
-    wanted = wanted or Filter()
-    async with fetch_dead_letters(connection, wanted) as held:
-        plan = plan_redrive(held.letters, wanted, NOW, include_redriven=False)
-        return await redrive(connection, held.consumer, plan.to_send)
+async def redrive_all(connection: MemoryConnection, selection: Filter | None = None) -> int:
+    selection = selection or Filter()
+    async with fetch_dead_letters(connection, selection) as fetched:
+        plan = plan_redrive(fetched.letters, selection, NOW, include_redriven=False)
+        return await redrive(connection, fetched.consumer, plan.to_send)
 
 
-def bodies(broker: MemoryBroker) -> list[bytes]:
-    return [one.body for one in broker.messages(DEAD_LETTERS)]
+def dead_letter_bodies(broker: MemoryBroker) -> list[bytes]:
+    return [letter.body for letter in broker.messages(DEAD_LETTERS)]
 
 
-def on_shards(broker: MemoryBroker) -> list[Message]:
-    return [one for queue in SHARDS for one in broker.messages(queue)]
+def shard_messages(broker: MemoryBroker) -> list[Message]:
+    return [message for queue in SHARDS for message in broker.messages(queue)]
 
 
-async def test_looking_leaves_each_letter_where_it_lay(
+async def test_reading_preserves_queue_order(
     broker: MemoryBroker, connection: MemoryConnection
 ) -> None:
     sent = [make_event(id_=f"e{number}") for number in range(20)]
     await populate_broker(connection, [make_dead_letter(body) for body in sent])
     for _ in range(3):
-        assert [one.body for one in await look(connection)] == sent
-        assert bodies(broker) == sent
-    assert await look(connection, Filter(ids=("e7",)))
-    assert bodies(broker) == sent
+        assert [letter.body for letter in await read_letters(connection)] == sent
+        assert dead_letter_bodies(broker) == sent
+    assert await read_letters(connection, Filter(ids=("e7",)))
+    assert dead_letter_bodies(broker) == sent
 
 
-async def test_filters_are_met_together(connection: MemoryConnection) -> None:
+async def test_filters_are_combined(connection: MemoryConnection) -> None:
     await populate_broker(
         connection,
         [
             make_dead_letter(make_event(id_="e1"), RejectionCode.FAILED, 0),
             make_dead_letter(make_event(id_="e2", table="t2"), RejectionCode.FAILED, 10),
             make_dead_letter(make_event("turn.acted", id_="e3"), RejectionCode.STALE, 20),
-            make_dead_letter(b"no event", RejectionCode.MALFORMED, 30),
+            make_dead_letter(b"not json", RejectionCode.MALFORMED, 30),
         ],
     )
-    everything = {one.attributes.get("id"): one for one in await look(connection)}
+    by_event_id = {letter.attributes.get("id"): letter for letter in await read_letters(connection)}
 
-    async def found(**conditions: Any) -> list[str | None]:
-        wanted = Filter()._replace(**conditions)
-        return [one.attributes.get("id") for one in await look(connection, wanted)]
+    async def matching_ids(**conditions: Any) -> list[str | None]:
+        selection = Filter()._replace(**conditions)
+        return [letter.attributes.get("id") for letter in await read_letters(connection, selection)]
 
-    assert await found(codes=("failed",)) == ["e1", "e2"]
-    assert await found(codes=("stale", "malformed")) == ["e3", None]
-    assert await found(table="t1") == ["e1", "e3"]
-    assert await found(table="t1", codes=("failed",)) == ["e1"]
-    assert await found(source="/engines/ring-3") == ["e1", "e2", "e3"]
-    assert await found(type="turn.acted") == ["e3"]
-    assert await found(since=NOW + 10 * SECOND) == ["e2", "e3", None]
-    assert await found(until=NOW + 10 * SECOND) == ["e1"]
-    assert await found(ids=(everything[None].id,)) == [None]
-    assert await found(ids=("e2", "e9")) == ["e2"]
+    assert await matching_ids(codes=("failed",)) == ["e1", "e2"]
+    assert await matching_ids(codes=("stale", "malformed")) == ["e3", None]
+    assert await matching_ids(table="t1") == ["e1", "e3"]
+    assert await matching_ids(table="t1", codes=("failed",)) == ["e1"]
+    assert await matching_ids(source="/engines/ring-3") == ["e1", "e2", "e3"]
+    assert await matching_ids(type="turn.acted") == ["e3"]
+    assert await matching_ids(since=NOW + 10 * SECOND) == ["e2", "e3", None]
+    assert await matching_ids(until=NOW + 10 * SECOND) == ["e1"]
+    assert await matching_ids(ids=(by_event_id[None].id,)) == [None]
+    assert await matching_ids(ids=("e2", "e9")) == ["e2"]
 
 
-async def test_what_somebody_else_has_put_there_is_a_letter_too(
+async def test_arbitrary_messages_are_tolerated(
     connection: MemoryConnection,
 ) -> None:
-    strange = [b"", b"\xff\x00", b"[1, 2]", b'{"id": 7, "subject": "' + b"x" * 900 + b'/1"}']
+    malformed = [b"", b"\xff\x00", b"[1, 2]", b'{"id": 7, "subject": "' + b"x" * 900 + b'/1"}']
     await populate_broker(connection, [])
-    for body in strange:
+    for body in malformed:
         await connection.publish(Message("", DEAD_LETTERS, body, headers={"received": "when?"}))
-    found = await look(connection)
-    assert [one.body for one in found] == strange
-    assert {(one.code, one.rejected_at, one.table) for one in found} == {("", None, None)}
-    assert len(found[3].routing_key) < 255
-    assert plan_redrive(found, Filter(), NOW, include_redriven=False).to_send == []
+    letters = await read_letters(connection)
+    assert [letter.body for letter in letters] == malformed
+    assert {(letter.code, letter.rejected_at, letter.table) for letter in letters} == {
+        ("", None, None)
+    }
+    assert len(letters[3].routing_key) < 255
+    assert plan_redrive(letters, Filter(), NOW, include_redriven=False).to_send == []
 
 
-async def test_redriven_events_go_to_their_slot_in_the_order_of_their_refusal(
+async def test_redrive_orders_by_rejection_time(
     broker: MemoryBroker, connection: MemoryConnection
 ) -> None:
     late = make_dead_letter(make_event(id_="first"), seconds=0)
@@ -122,13 +126,13 @@ async def test_redriven_events_go_to_their_slot_in_the_order_of_their_refusal(
     ]
     await populate_broker(connection, [*rest, late])
     assert await redrive_all(connection) == 6
-    sent = on_shards(broker)
-    assert [one.body for one in sent] == [late.body, *(one.body for one in rest)]
-    assert {(one.routing_key, one.headers[REDRIVEN]) for one in sent} == {("55.t1", 1)}
-    assert bodies(broker) == []
+    sent = shard_messages(broker)
+    assert [message.body for message in sent] == [late.body, *(message.body for message in rest)]
+    assert {(message.routing_key, message.headers[REDRIVEN]) for message in sent} == {("55.t1", 1)}
+    assert dead_letter_bodies(broker) == []
 
 
-async def test_only_what_may_be_taken_now_is_redriven_unless_asked_for(
+async def test_plan_skips_unlikely_retries_unless_selected(
     connection: MemoryConnection,
 ) -> None:
     old = make_turn_started(NOW - 601 * SECOND, "old")
@@ -137,30 +141,31 @@ async def test_only_what_may_be_taken_now_is_redriven_unless_asked_for(
         [
             make_dead_letter(make_turn_started(NOW, "new")),
             make_dead_letter(old),
-            make_dead_letter(b"no event", RejectionCode.MALFORMED),
+            make_dead_letter(b"not json", RejectionCode.MALFORMED),
             make_dead_letter(make_event(id_="invalid"), RejectionCode.INVALID),
             make_dead_letter(make_event(id_="twice"), redriven=2),
-            make_dead_letter(make_event(id_="newer"), "a-code-to-come"),
+            make_dead_letter(make_event(id_="newer"), "future-code"),
         ],
     )
-    found = await look(connection)
-    plan = plan_redrive(found, Filter(), NOW, include_redriven=False)
-    assert [one.attributes["id"] for one in plan.to_send] == ["new"]
-    assert sorted(why.partition(":")[0] for _, why in plan.skipped) == [
-        "a-code-to-come does not get better by itself",
-        "invalid does not get better by itself",
-        "malformed does not get better by itself",
-        "redriven 2 times already",
-        "stale, it would be refused again",
-    ]
-    named = plan_redrive(
-        found, Filter(codes=tuple({one.code for one in found})), NOW, include_redriven=True
+    letters = await read_letters(connection)
+    plan = plan_redrive(letters, Filter(), NOW, include_redriven=False)
+    assert [letter.attributes["id"] for letter in plan.to_send] == ["new"]
+    reasons = {letter.attributes.get("id"): reason for letter, reason in plan.skipped}
+    assert reasons.keys() == {"old", None, "invalid", "twice", "newer"}
+    assert "stale" in reasons["old"]
+    assert "--include-redriven" in reasons["twice"]
+    assert all("not retryable" in reasons[id_] for id_ in (None, "invalid", "newer"))
+    explicit = plan_redrive(
+        letters,
+        Filter(codes=tuple({letter.code for letter in letters})),
+        NOW,
+        include_redriven=True,
     )
-    assert len(named.to_send) == 6
-    assert {why for _, why in named.expected_rejections} == {"stale", "malformed"}
+    assert len(explicit.to_send) == 6
+    assert {code for _, code in explicit.expected_rejections} == {"stale", "malformed"}
 
 
-async def test_who_dies_between_publishing_and_acknowledging_redrives_twice_at_most(
+async def test_interrupted_redrive_duplicates_at_most_one_event(
     broker: MemoryBroker, connection: MemoryConnection
 ) -> None:
     sent = [make_event(id_="e1"), make_event(id_="e2")]
@@ -169,52 +174,50 @@ async def test_who_dies_between_publishing_and_acknowledging_redrives_twice_at_m
     broker.lose_confirms()
     redriving = asyncio.create_task(redrive_all(connection))
     await settle()
-    assert [one.body for one in on_shards(broker)] == [sent[0]]
+    assert [message.body for message in shard_messages(broker)] == [sent[0]]
     broker.cut(peer, "killed")
     with pytest.raises(ConnectionLostError):
         await redriving
     broker.release_confirms()
-    assert bodies(broker) == sent
+    assert dead_letter_bodies(broker) == sent
     assert await redrive_all(await MemoryTransport(broker).connect()) == 2
-    assert [one.body for one in on_shards(broker)] == [sent[0], *sent]
-    assert bodies(broker) == []
+    assert [message.body for message in shard_messages(broker)] == [sent[0], *sent]
+    assert dead_letter_bodies(broker) == []
 
 
-async def test_where_no_queue_takes_an_event_all_letters_stay(
+async def test_unroutable_redrive_keeps_the_dead_letters(
     broker: MemoryBroker, connection: MemoryConnection
 ) -> None:
     sent = [make_event(id_="e1"), make_event(id_="e2")]
     await populate_broker(connection, [make_dead_letter(body) for body in sent])
     for queue in SHARDS:
         broker.delete(queue)
-    with pytest.raises(
-        RedriveError, match=r"0 redriven; no queue takes events with the key 55\.t1"
-    ):
+    with pytest.raises(RedriveError, match=r"after 0 messages.*routing key 55\.t1"):
         await redrive_all(connection)
-    assert bodies(broker) == sent
+    assert dead_letter_bodies(broker) == sent
 
 
-async def test_two_do_not_look_at_once(
+async def test_concurrent_reader_is_rejected(
     connection: MemoryConnection, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(dead_letters, "TIMEOUT_SECONDS", 0.01)
     await populate_broker(connection, [make_dead_letter(make_event())])
     async with fetch_dead_letters(connection, Filter()):
-        with pytest.raises(QueueUnavailableError, match="somebody else"):
-            await look(connection)
-    assert len(await look(connection)) == 1
+        with pytest.raises(QueueUnavailableError, match="another consumer"):
+            await read_letters(connection)
+    assert len(await read_letters(connection)) == 1
 
 
-async def test_who_is_about_to_go_is_waited_for(connection: MemoryConnection) -> None:
+async def test_reader_waits_for_the_previous_one(connection: MemoryConnection) -> None:
     await populate_broker(connection, [make_dead_letter(make_event())])
     async with fetch_dead_letters(connection, Filter()):
-        second = asyncio.create_task(look(connection))
+        second = asyncio.create_task(read_letters(connection))
         await settle()
         assert not second.done()
     assert len(await second) == 1
 
 
-async def test_more_than_can_be_taken_at_once_is_said(
+async def test_messages_beyond_the_prefetch_are_counted(
     connection: MemoryConnection, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(dead_letters, "PREFETCH", 3)
@@ -222,100 +225,102 @@ async def test_more_than_can_be_taken_at_once_is_said(
         connection, [make_dead_letter(make_event(id_=f"e{number}")) for number in range(5)]
     )
     for _ in range(2):
-        async with fetch_dead_letters(connection, Filter()) as held:
-            assert [one.attributes["id"] for one in held.letters] == ["e0", "e1", "e2"]
-            assert (held.scanned, held.unread) == (3, 2)
+        async with fetch_dead_letters(connection, Filter()) as fetched:
+            assert [letter.attributes["id"] for letter in fetched.letters] == ["e0", "e1", "e2"]
+            assert (fetched.scanned, fetched.unread) == (3, 2)
 
 
-async def test_where_there_is_no_queue_the_way_out_is_named(
+async def test_missing_queue_suggests_topology_apply(
     connection: MemoryConnection,
 ) -> None:
     with pytest.raises(QueueUnavailableError, match="seatwarden topology apply"):
-        await look(connection)
+        await read_letters(connection)
 
 
-async def redriven(house: WorkerHarness, *, again: bool = False) -> int:
-    connection = await MemoryTransport(house.broker).connect()
-    async with fetch_dead_letters(connection, BY_CODE) as held:
-        plan = plan_redrive(held.letters, BY_CODE, house.clock.now(), include_redriven=again)
-        done = await redrive(connection, held.consumer, plan.to_send)
+async def redrive_to_worker(harness: WorkerHarness, *, include_redriven: bool = False) -> int:
+    connection = await MemoryTransport(harness.broker).connect()
+    async with fetch_dead_letters(connection, BY_CODE) as fetched:
+        plan = plan_redrive(
+            fetched.letters, BY_CODE, harness.clock.now(), include_redriven=include_redriven
+        )
+        count = await redrive(connection, fetched.consumer, plan.to_send)
     await connection.close()
     await settle()
-    return done
+    return count
 
 
-async def test_what_a_fault_of_ours_has_refused_is_taken_when_that_is_mended(
+async def test_redrive_succeeds_after_an_internal_error_is_fixed(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    async with running_worker() as house:
+    async with running_worker() as harness:
         with monkeypatch.context() as broken:
             broken.setattr(Shard, "apply", lambda *_: 1 / 0)
-            await house.start_turn("u1")
+            await harness.start_turn("u1")
         await settle()
-        assert [one.headers["code"] for one in house.dead_letters()] == ["failed"]
-        assert await redriven(house) == 1
-        assert house.broker.depth(DEAD_LETTERS) == 0
-        await house.advance(60)
-        assert [turn for turn, *_ in house.decisions()] == ["u1"]
+        assert [letter.headers["code"] for letter in harness.dead_letters()] == ["failed"]
+        assert await redrive_to_worker(harness) == 1
+        assert harness.broker.depth(DEAD_LETTERS) == 0
+        await harness.advance(60)
+        assert [turn for turn, *_ in harness.decisions()] == ["u1"]
 
 
-async def test_a_redriven_event_that_was_applied_already_changes_nothing() -> None:
-    async with running_worker() as house:
-        start_, lost = (
-            make_turn_started(house.clock.now(), "u1"),
+async def test_redriving_an_applied_event_has_no_effect() -> None:
+    async with running_worker() as harness:
+        started, disconnected = (
+            make_turn_started(harness.clock.now(), "u1"),
             make_event("player.disconnected", session_id="s1"),
         )
-        for body in (start_, lost):
-            await house.publish_raw(body, routing_key("t1"))
-        await house.advance(60)
-        before = list(house.outputs)
-        assert len(house.decisions()) == 1
-        connection = await MemoryTransport(house.broker).connect()
-        for body in (start_, lost):
+        for body in (started, disconnected):
+            await harness.publish_raw(body, routing_key("t1"))
+        await harness.advance(60)
+        before = list(harness.outputs)
+        assert len(harness.decisions()) == 1
+        connection = await MemoryTransport(harness.broker).connect()
+        for body in (started, disconnected):
             await connection.publish(make_dead_letter(body))
-        assert await redriven(house) == 2
-        await house.advance(60)
-        assert house.outputs == before
-        assert house.dead_letters() == []
+        assert await redrive_to_worker(harness) == 2
+        await harness.advance(60)
+        assert harness.outputs == before
+        assert harness.dead_letters() == []
 
 
-async def test_what_was_refused_again_is_not_redriven_for_ever() -> None:
-    async with running_worker() as house:
-        await house.publish_raw(b"no event", "55.t1")
-        assert await redriven(house) == 1
-        assert await redriven(house) == 0
-        assert await redriven(house, again=True) == 1
-        [letter] = house.dead_letters()
+async def test_second_redrive_must_be_requested() -> None:
+    async with running_worker() as harness:
+        await harness.publish_raw(b"not json", "55.t1")
+        assert await redrive_to_worker(harness) == 1
+        assert await redrive_to_worker(harness) == 0
+        assert await redrive_to_worker(harness, include_redriven=True) == 1
+        [letter] = harness.dead_letters()
         assert letter.headers[REDRIVEN] == 2
 
 
-async def test_when_it_was_refused_first_is_kept_however_often_it_is_refused() -> None:
-    async with running_worker() as house:
-        await house.publish_raw(b"no event", "55.t1")
-        [first] = house.dead_letters()
+async def test_first_rejection_time_survives_redrives() -> None:
+    async with running_worker() as harness:
+        await harness.publish_raw(b"not json", "55.t1")
+        [first] = harness.dead_letters()
         assert FIRST_REJECTED not in first.headers
         for _ in range(2):
-            await house.advance(60)
-            assert await redriven(house, again=True) == 1
-        [last] = house.dead_letters()
+            await harness.advance(60)
+            assert await redrive_to_worker(harness, include_redriven=True) == 1
+        [last] = harness.dead_letters()
         assert last.headers[FIRST_REJECTED] == first.headers["received"]
         assert str(last.headers["received"]) > str(first.headers["received"])
         letter = parse_dead_letter(Delivery(1, "", "", last.body, headers=last.headers))
         assert letter.first_rejected == first.headers["received"]
 
 
-@pytest.mark.parametrize("given", ["<script>", "", 7, "x" * 70, "2026-02-30T00:00:00Z"])
-def test_a_first_refusal_that_is_no_stamp_counts_as_not_known(given: str | int) -> None:
-    headers = {REDRIVEN: 1, FIRST_REJECTED: given, "received": "2026-03-01T12:00:00Z"}
+@pytest.mark.parametrize("header", ["<script>", "", 7, "x" * 70, "2026-02-30T00:00:00Z"])
+def test_invalid_first_rejection_time_is_ignored(header: str | int) -> None:
+    headers = {REDRIVEN: 1, FIRST_REJECTED: header, "received": "2026-03-01T12:00:00Z"}
     assert parse_dead_letter(Delivery(1, "", "", b"", headers=headers)).first_rejected == ""
 
 
-def test_an_event_that_is_moved_to_its_slot_keeps_its_mark() -> None:
+def test_rerouting_keeps_the_redrive_headers() -> None:
     delivery = Delivery(1, EVENTS, "4.t1", b"", headers={REDRIVEN: 3})
     assert reroute(delivery, "t1").headers[REDRIVEN] == 3
     assert REDRIVEN not in reroute(Delivery(1, EVENTS, "4.t1", b""), "t1").headers
-    stamp = "2026-03-01T12:00:00.000000Z"
-    for given, kept in ((stamp, stamp), ("x" * 1_000, None), (7, None)):
-        headers = {REDRIVEN: 3, FIRST_REJECTED: given}
+    timestamp = "2026-03-01T12:00:00.000000Z"
+    for header, kept in ((timestamp, timestamp), ("x" * 1_000, None), (7, None)):
+        headers = {REDRIVEN: 3, FIRST_REJECTED: header}
         delivery = Delivery(1, EVENTS, "4.t1", b"", headers=headers)
         assert reroute(delivery, "t1").headers.get(FIRST_REJECTED) == kept

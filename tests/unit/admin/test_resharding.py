@@ -1,4 +1,4 @@
-"""Another number of shards: nothing is lost, nothing decided twice, and not while others work."""
+"""Resharding and shard ownership on the in-memory broker."""
 
 from __future__ import annotations
 
@@ -17,88 +17,88 @@ from tests.support.workers import WorkerHarness, running_worker, settle
 
 
 @pytest.fixture(autouse=True)
-def _quickly(monkeypatch: pytest.MonkeyPatch) -> None:
+def _short_waits(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(resharding, "WATCH_SECONDS", 0.1)
     monkeypatch.setattr(resharding, "POLL_SECONDS", 0.05)
     monkeypatch.setattr(resharding, "QUIET_SECONDS", 0.05)
 
 
-def change(house: WorkerHarness) -> Resharder:
+def make_resharder(harness: WorkerHarness) -> Resharder:
     return Resharder(
-        MemoryTransport(house.broker),
+        MemoryTransport(harness.broker),
         policies.load_bundled(),
-        house.clock,
-        house.options,
-        house.log,
+        harness.clock,
+        harness.options,
+        harness.log,
     )
 
 
-async def test_open_turns_and_what_was_not_read_yet_go_to_the_new_shards() -> None:
-    async with running_worker() as house:
-        await house.start_turn("u1")
-        await house.publish("player.disconnected", {"player_id": "p1", "session_id": "s1"})
-        await house.advance(1)
-        await house.stop()
-        await house.start_turn("u2", player_id="p2", subject="t2/5")
-        new = await change(house).run(5)
+async def test_open_turns_and_queued_events_are_preserved() -> None:
+    async with running_worker() as harness:
+        await harness.start_turn("u1")
+        await harness.publish("player.disconnected", {"player_id": "p1", "session_id": "s1"})
+        await harness.advance(1)
+        await harness.stop()
+        await harness.start_turn("u2", player_id="p2", subject="t2/5")
+        new = await make_resharder(harness).run(5)
         assert new == Layout(2, 5)
-        house.restart()
-        await house.worker.ready.wait()
-        await house.advance(60)
-        assert sorted(turn for turn, *_ in house.decisions()) == ["u1", "u2"]
-        assert house.payloads("event.refused") == []
+        harness.restart()
+        await harness.worker.ready.wait()
+        await harness.advance(60)
+        assert sorted(turn for turn, *_ in harness.decisions()) == ["u1", "u2"]
+        assert harness.payloads("event.refused") == []
 
 
-async def test_it_can_be_done_again_and_back() -> None:
-    async with running_worker() as house:
-        await house.start_turn("u1")
-        await house.stop()
+async def test_repeated_resharding_decides_a_turn_once() -> None:
+    async with running_worker() as harness:
+        await harness.start_turn("u1")
+        await harness.stop()
         for shards in (7, 2, 2, 1):
-            await change(house).run(shards)
-        house.restart()
-        await house.worker.ready.wait()
-        await house.advance(60)
-        assert [turn for turn, *_ in house.decisions()] == ["u1"]
+            await make_resharder(harness).run(shards)
+        harness.restart()
+        await harness.worker.ready.wait()
+        await harness.advance(60)
+        assert [turn for turn, *_ in harness.decisions()] == ["u1"]
 
 
-async def test_not_while_a_worker_works() -> None:
-    async with running_worker() as house:
-        await house.advance(1)
-        with pytest.raises(ReshardError, match="1 workers are at work"):
-            await change(house).run(3)
-        connection = await MemoryTransport(house.broker).connect()
+async def test_running_worker_prevents_resharding() -> None:
+    async with running_worker() as harness:
+        await harness.advance(1)
+        with pytest.raises(ReshardError, match="1 worker running"):
+            await make_resharder(harness).run(3)
+        connection = await MemoryTransport(harness.broker).connect()
         assert await layout.find(connection) == Layout(1, 1)
         await connection.close()
 
 
-async def test_not_while_somebody_publishes() -> None:
-    async with running_worker() as house:
-        await house.stop()
+async def test_active_publisher_prevents_resharding() -> None:
+    async with running_worker() as harness:
+        await harness.stop()
 
-        async def meanwhile() -> None:
+        async def keep_publishing() -> None:
             for number in range(50):
-                await house.start_turn(f"u{number}")
+                await harness.start_turn(f"u{number}")
                 await asyncio.sleep(0.01)
 
-        publishing = asyncio.create_task(meanwhile())
-        with pytest.raises(ReshardError, match="messages came"):
-            await change(house).run(3)
+        publishing = asyncio.create_task(keep_publishing())
+        with pytest.raises(ReshardError, match="events are arriving"):
+            await make_resharder(harness).run(3)
         await publishing
 
 
-async def test_who_owns_what_is_told() -> None:
-    async with running_worker() as house:
-        await house.start_turn()
-        await house.advance(2)
-        connection = await MemoryTransport(house.broker).connect()
-        found = await read_ownership(connection, Layout(1, 1))
+async def test_read_ownership() -> None:
+    async with running_worker() as harness:
+        await harness.start_turn()
+        await harness.advance(2)
+        connection = await MemoryTransport(harness.broker).connect()
+        ownership = await read_ownership(connection, Layout(1, 1))
         await settle()
-        assert found.workers == 1
-        [held] = found.shards
-        assert held.owner is not None
-        assert held.owner.worker == "worker"
-        assert (held.slots, held.backlog) == ("0-255", 0)
-        lag = held.lag(house.clock.now())
+        assert ownership.workers == 1
+        [status] = ownership.shards
+        assert status.owner is not None
+        assert status.owner.worker == "worker"
+        assert (status.slots, status.backlog) == ("0-255", 0)
+        lag = status.lag(harness.clock.now())
         assert lag is not None
         assert lag <= 1.1
         await connection.close()

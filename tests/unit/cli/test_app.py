@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import re
 import signal
 import subprocess
 import sys
@@ -12,26 +13,27 @@ from typing import IO
 import pytest
 from typer.testing import CliRunner
 
-from tests.support.cli import app
+from actors.cli.app import HELP_SECTIONS
+from tests.support.cli import app, invoke
 from tests.support.service import ROOT
 
-INTERRUPTED = """
+INTERRUPT_SCRIPT = """
 import os, signal, sys
 
-class Impatient:
+class InterruptOnImport:
     def find_spec(self, name, path, target=None):
         if name == "{module}":
             os.kill(os.getpid(), signal.SIGINT)
 
-sys.meta_path.insert(0, Impatient())
-{first}
+sys.meta_path.insert(0, InterruptOnImport())
+{setup}
 sys.argv[1:] = ["doctor", "--help"]
 from actors.__main__ import main
 main()
 """
-HEEDING = "signal.signal(signal.SIGINT, signal.default_int_handler)"
-IGNORING = "signal.signal(signal.SIGINT, signal.SIG_IGN)"
-WORDS_OF_LIBRARIES = ("Value error", "Input should", "unable to parse")
+DEFAULT_HANDLER = "signal.signal(signal.SIGINT, signal.default_int_handler)"
+IGNORE_SIGINT = "signal.signal(signal.SIGINT, signal.SIG_IGN)"
+PYDANTIC_PHRASES = ("Value error", "Input should", "unable to parse")
 EVENT = (
     '{"specversion":"1.0","id":"a","source":"/e","type":"seatwarden.turn.started.v1",'
     '"time":"2026-03-01T20:15:00Z","subject":"t1/1","data":{"hand_id":"h","turn_id":"u",'
@@ -41,22 +43,22 @@ EVENT = (
 
 
 @pytest.mark.parametrize("module", ["actors.cli.app", "actors.cli.admin"])
-@pytest.mark.parametrize(("first", "status"), [(HEEDING, -signal.SIGINT), (IGNORING, 0)])
-def test_it_ends_without_a_word_unless_that_is_ignored(
-    first: str, status: int, module: str
-) -> None:
-    done = subprocess.run(
-        [sys.executable, "-c", INTERRUPTED.format(first=first, module=module)],
+@pytest.mark.parametrize(
+    ("setup", "status"), [(DEFAULT_HANDLER, -signal.SIGINT), (IGNORE_SIGINT, 0)]
+)
+def test_ctrl_c_during_import_prints_no_traceback(setup: str, status: int, module: str) -> None:
+    result = subprocess.run(
+        [sys.executable, "-c", INTERRUPT_SCRIPT.format(setup=setup, module=module)],
         capture_output=True,
         text=True,
         check=False,
     )
-    assert (done.returncode, done.stderr) == (status, "")
-    assert bool(done.stdout) == (status == 0)
+    assert (result.returncode, result.stderr) == (status, "")
+    assert bool(result.stdout) == (status == 0)
 
 
 @pytest.mark.parametrize(
-    ("arguments", "told"),
+    ("arguments", "expected"),
     [
         (["conform", "dealer"], "'dealer' is not one of 'engine', 'gateway', 'both'"),
         (["conform", "engine", "--for", "nan"], "'--for': must be a number"),
@@ -72,15 +74,15 @@ def test_it_ends_without_a_word_unless_that_is_ignored(
         (["policy", "test", "/nowhere/a.yaml"], "/nowhere/a.yaml"),
     ],
 )
-def test_it_is_said_plainly_by_every_command(arguments: list[str], told: str) -> None:
+def test_invalid_argument_message(arguments: list[str], expected: str) -> None:
     result = CliRunner().invoke(app, arguments)
     assert result.exit_code == 2
     output = " ".join(result.output.replace("│", " ").split())
-    assert told in output
-    assert not any(words in output for words in WORDS_OF_LIBRARIES)
+    assert expected in output
+    assert not any(phrase in output for phrase in PYDANTIC_PHRASES)
 
 
-def test_what_was_typed_is_shown_without_what_a_terminal_obeys() -> None:
+def test_invalid_argument_is_escaped() -> None:
     result = CliRunner().invoke(app, ["conform", "deal\x1b[2Jer"])
     assert result.exit_code == 2
     assert "\x1b[2J" not in result.output
@@ -96,19 +98,19 @@ COMMANDS = [
 
 
 def run(arguments: list[str], out: int | IO[bytes], tmp_path: Path) -> tuple[int, str]:
-    """Run a command with that standard output; returns its status and errors."""
+    """Run a command with `out` as standard output; return its exit status and standard error."""
     events = tmp_path / "events"
     events.write_text(EVENT)
     argv = [sys.executable, "-c", "from actors.__main__ import main; main()"]
     argv += [argument.format(events=events) for argument in arguments]
-    done = subprocess.run(
+    result = subprocess.run(
         argv, stdout=out, stderr=subprocess.PIPE, cwd=ROOT, check=False, text=True
     )
-    return done.returncode, done.stderr
+    return result.returncode, result.stderr
 
 
 @pytest.mark.parametrize("arguments", COMMANDS, ids=" ".join)
-def test_a_full_disk_is_told(arguments: list[str], tmp_path: Path) -> None:
+def test_full_disk_is_reported(arguments: list[str], tmp_path: Path) -> None:
     with Path("/dev/full").open("wb") as full:
         status, err = run(arguments, full, tmp_path)
     assert status == 2
@@ -118,10 +120,17 @@ def test_a_full_disk_is_told(arguments: list[str], tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("arguments", COMMANDS, ids=" ".join)
-def test_who_has_read_enough_hears_no_word(arguments: list[str], tmp_path: Path) -> None:
-    reading, writing = os.pipe()
-    os.close(reading)
+def test_broken_pipe_exits_silently(arguments: list[str], tmp_path: Path) -> None:
+    read_fd, write_fd = os.pipe()
+    os.close(read_fd)
     try:
-        assert run(arguments, writing, tmp_path) == (2, "")
+        assert run(arguments, write_fd, tmp_path) == (2, "")
     finally:
-        os.close(writing)
+        os.close(write_fd)
+
+
+def test_help_groups_commands_by_audience() -> None:
+    output = re.sub(r"\x1b\[[0-9;]*m", "", invoke("--help").stdout)
+    listed = re.findall(r"^╭─ (.+?) ─|^│ ([a-z][a-z-]*)", output, re.MULTILINE)
+    expected = [entry for heading, names in HELP_SECTIONS.items() for entry in (heading, *names)]
+    assert [heading or name for heading, name in listed] == ["Options", *expected]

@@ -1,4 +1,4 @@
-"""The command line: what it prints, its exit statuses, and that no traceback reaches a user."""
+"""Output and exit statuses of the commands that need no running broker."""
 
 from __future__ import annotations
 
@@ -35,7 +35,7 @@ TURN = event(
 )  # fmt: skip
 
 
-def test_policy_test_passes_with_status_0() -> None:
+def test_policy_test_passes() -> None:
     result = invoke(
         "policy", "test", *map(str, sorted((POLICY_FILES / "scenarios").glob("*.yaml")))
     )
@@ -43,7 +43,7 @@ def test_policy_test_passes_with_status_0() -> None:
     assert result.stdout.splitlines()[-1].endswith(" passed, 0 failed")
 
 
-def test_policy_test_fails_with_status_1_and_says_what_was_expected_and_what_came(
+def test_policy_test_reports_a_mismatch(
     tmp_path: Path,
 ) -> None:
     file = tmp_path / "wrong.yaml"
@@ -57,7 +57,7 @@ def test_policy_test_fails_with_status_1_and_says_what_was_expected_and_what_cam
 
 
 @pytest.mark.parametrize("text", [None, "scenarios: ["])
-def test_policy_test_cannot_read_a_file_with_status_2(tmp_path: Path, text: str | None) -> None:
+def test_policy_test_rejects_an_unreadable_file(tmp_path: Path, text: str | None) -> None:
     file = tmp_path / "broken.yaml"
     if text is not None:
         file.write_text(text)
@@ -66,29 +66,29 @@ def test_policy_test_cannot_read_a_file_with_status_2(tmp_path: Path, text: str 
     assert "broken.yaml" in result.stderr
 
 
-def test_simulate_gives_the_same_bytes_twice() -> None:
+def test_simulate_is_deterministic() -> None:
     first, second = (invoke("simulate", stdin=f"{TURN}\n\n") for _ in range(2))
     assert first.exit_code == 0
     assert first.stdout_bytes == second.stdout_bytes
-    made = [json.loads(line) for line in first.stdout.splitlines()]
-    assert [one["type"].split(".", 1)[1] for one in made] == [
+    outputs = [json.loads(line) for line in first.stdout.splitlines()]
+    assert [output["type"].split(".", 1)[1] for output in outputs] == [
         "seat.changed.v1",
         "decision.made.v1",
         "seat.changed.v1",
     ]
-    assert made[1]["data"]["deadline"] == "2026-01-01T00:00:20.000000Z"
-    assert made[1]["data"]["late_ms"] == 0
+    assert outputs[1]["data"]["deadline"] == "2026-01-01T00:00:20.000000Z"
+    assert outputs[1]["data"]["late_ms"] == 0
 
 
-def test_simulate_refuses_a_bad_line_and_goes_on() -> None:
+def test_simulate_continues_after_an_invalid_line() -> None:
     result = invoke("simulate", stdin=f"nonsense\n{TURN}")
     types = [json.loads(line)["type"] for line in result.stdout.splitlines()]
     assert types[0] == "seatwarden.event.refused.v1"
     assert "seatwarden.decision.made.v1" in types
 
 
-def test_simulate_of_something_that_is_no_record_is_status_2(tmp_path: Path) -> None:
-    file = tmp_path / "picture"
+def test_simulate_rejects_a_file_without_events(tmp_path: Path) -> None:
+    file = tmp_path / "image.png"
     file.write_bytes(b"\x89PNG\r\n\x1a\n\x00\n")
     result = invoke("simulate", str(file))
     assert result.exit_code == 2
@@ -96,7 +96,7 @@ def test_simulate_of_something_that_is_no_record_is_status_2(tmp_path: Path) -> 
     assert len(result.stdout.splitlines()) == 3
 
 
-def test_every_fault_of_a_scenario_file_is_told_with_its_line(tmp_path: Path) -> None:
+def test_scenario_errors_have_line_numbers(tmp_path: Path) -> None:
     file = tmp_path / "case.yaml"
     file.write_text(
         "policy: 3\nscenarios:\n"
@@ -114,12 +114,12 @@ def test_every_fault_of_a_scenario_file_is_told_with_its_line(tmp_path: Path) ->
     ]
 
 
-def test_a_file_that_is_not_there_is_told_in_plain_words() -> None:
+def test_missing_scenario_file() -> None:
     result = invoke("policy", "test", "nowhere.yaml")
     assert result.stderr == "seatwarden: nowhere.yaml: cannot be read: No such file or directory\n"
 
 
-def test_simulate_believes_an_arrival() -> None:
+def test_simulate_uses_the_recorded_arrival_time() -> None:
     late = json.loads(event("turn.acted", 19, hand_id="h", turn_id="u"))
     late["arrival"] = "2026-01-01T00:00:21Z"
     in_time = invoke(
@@ -135,33 +135,33 @@ def test_simulate_believes_an_arrival() -> None:
     [
         ("simulate", "no-such-file"),
         ("simulate", "."),
-        ("simulate", "--policy", "nobody", "-"),
-        ("run", "--policy", "nobody"),
+        ("simulate", "--policy", "unknown", "-"),
+        ("run", "--policy", "unknown"),
         ("run", "--amqp", "http://example.com"),
         ("run", "--prefetch", "0"),
     ],
 )
-def test_what_cannot_be_used_is_status_2_with_a_reason(arguments: tuple[str, ...]) -> None:
+def test_invalid_input_exits_with_status_2(arguments: tuple[str, ...]) -> None:
     result = invoke(*arguments)
     assert result.exit_code == 2
     assert result.stderr.startswith("seatwarden: ")
 
 
-def test_config_shows_the_effective_settings_without_secrets() -> None:
+def test_config_hides_secrets_and_warns_about_typos() -> None:
     result = invoke(
         "config",
         SEATWARDEN_AMQP_URL="amqps://me:s3cret@broker.example/games",
         SEATWARDEN_PREFETCH="10",
-        SEATWARDEN_SETLE_SECONDS="9",
+        SEATWARDEN_SHRADS="9",
     )
     assert result.exit_code == 0
-    assert "SEATWARDEN_SETLE_SECONDS is no setting; there is SEATWARDEN_SETTLE" in result.stderr
+    assert "SEATWARDEN_SHRADS (did you mean SEATWARDEN_SHARDS?)" in result.stderr
     assert "SEATWARDEN_AMQP_URL=amqps://me:***@broker.example/games" in result.stdout
     assert "SEATWARDEN_PREFETCH=10" in result.stdout
     assert "s3cret" not in result.output
 
 
-def test_a_bad_setting_is_named_with_the_reason_and_no_secret() -> None:
+def test_config_lists_every_invalid_setting() -> None:
     result = invoke(
         "config",
         SEATWARDEN_AMQP_URL="amqp://me:s3cret@host:port/",
@@ -173,9 +173,9 @@ def test_a_bad_setting_is_named_with_the_reason_and_no_secret() -> None:
     assert "s3cret" not in result.output
 
 
-def test_a_broker_that_cannot_be_reached_is_said_clearly_and_given_up() -> None:
+def test_run_exits_if_the_broker_is_unreachable() -> None:
     environment = {**os.environ, "SEATWARDEN_RECONNECT_TIMEOUT_SECONDS": "1"}
-    done = subprocess.run(
+    result = subprocess.run(
         [
             Path(sys.executable).with_name("seatwarden"),
             "run",
@@ -188,7 +188,7 @@ def test_a_broker_that_cannot_be_reached_is_said_clearly_and_given_up() -> None:
         timeout=30,
         check=False,
     )
-    assert done.returncode == 1
-    assert "127.0.0.1:1" in done.stderr
-    assert "Traceback" not in done.stderr
-    assert "s3cret" not in done.stderr
+    assert result.returncode == 1
+    assert "127.0.0.1:1" in result.stderr
+    assert "Traceback" not in result.stderr
+    assert "s3cret" not in result.stderr

@@ -16,7 +16,7 @@ from structlog.typing import EventDict, FilteringBoundLogger
 from typer.testing import CliRunner
 
 from actors import policy as policies
-from actors.cli import sighup, run
+from actors.cli import run, sighup
 from actors.cli.run import PolicyReloader
 from statecharts.policies.policy import Policies
 from tests.support.cli import app
@@ -25,26 +25,26 @@ HOUSE = "name: house\ngrace: [{seconds: 10}]\n"
 OTHER = "name: other\ngrace: []\n"
 
 
-class Desk:
-    """One who reloads, what he has had used, and what he has logged."""
+class ReloadHarness:
+    """Runs a `PolicyReloader`, recording its log and the policies that it activates."""
 
-    def __init__(self, read: Callable[[], Policies], known: Policies) -> None:
-        self.used: list[Policies] = []
-        self.reloader = PolicyReloader(known, read, self.used.append, self._log())
+    def __init__(self, read: Callable[[], Policies], active: Policies) -> None:
+        self.activated: list[Policies] = []
+        self.reloader = PolicyReloader(active, read, self.activated.append, self._log())
         self._lines: list[EventDict] = []
         self._is_done = asyncio.Event()
 
     async def reload(self, *, times: int = 1) -> list[EventDict]:
-        """Ask once; returns what was logged until it was done `times`."""
+        """Request a reload and return the log entries once `times` reloads have finished."""
         self._lines = []
-        running = asyncio.create_task(self.reloader.run())
+        task = asyncio.create_task(self.reloader.run())
         self.reloader.request()
         async with asyncio.timeout(60):
             for _ in range(times):
                 await self._is_done.wait()
                 self._is_done.clear()
-        await asyncio.to_thread(int)  # a reading that nobody asked for would have begun before it
-        running.cancel()
+        await asyncio.to_thread(int)  # give an unexpected extra reload time to start
+        task.cancel()
         return self._lines
 
     def _log(self) -> FilteringBoundLogger:
@@ -52,13 +52,13 @@ class Desk:
             "FilteringBoundLogger",
             structlog.wrap_logger(
                 structlog.ReturnLogger(),
-                processors=[structlog.processors.add_log_level, self._hear],
+                processors=[structlog.processors.add_log_level, self._capture],
             ),
         )
 
-    def _hear(self, _: object, __: str, line: EventDict) -> EventDict:
+    def _capture(self, _: object, __: str, line: EventDict) -> EventDict:
         self._lines.append(line)
-        if "reloaded" in line["event"]:
+        if line["event"] in {"policies_reloaded", "policy_reload_failed"}:
             self._is_done.set()
         raise structlog.DropEvent
 
@@ -67,114 +67,115 @@ def digest(text: str) -> str:
     return policies.parse(text, "").digest
 
 
-async def test_what_was_added_changed_and_removed_is_told_with_digests(tmp_path: Path) -> None:
+async def test_reload_logs_changed_digests(tmp_path: Path) -> None:
     house, other = tmp_path / "house.yaml", tmp_path / "other.yaml"
     house.write_text(HOUSE)
     read = partial(policies.load_for_service, "adda52", tmp_path)
-    desk = Desk(read, read())
+    harness = ReloadHarness(read, read())
     other.write_text(OTHER)
     house.write_text(HOUSE.replace("10", "20"))
-    [told] = await desk.reload()
-    was, now = digest(HOUSE), digest(HOUSE.replace("10", "20"))
-    assert (told["level"], told["event"]) == ("info", "policies_reloaded")
-    assert told["added"] == {"other": digest(OTHER)}
-    assert told["changed"] == {"house": f"{was} -> {now}"}
-    assert told["removed"] == {}
+    [entry] = await harness.reload()
+    old, new = digest(HOUSE), digest(HOUSE.replace("10", "20"))
+    assert (entry["level"], entry["event"]) == ("info", "policies_reloaded")
+    assert entry["added"] == {"other": digest(OTHER)}
+    assert entry["changed"] == {"house": f"{old} -> {new}"}
+    assert entry["removed"] == {}
     house.unlink()
-    [told] = await desk.reload()
-    assert (told["added"], told["changed"], told["removed"]) == ({}, {}, {"house": now})
-    assert [one.get("house") is not None for one in desk.used] == [True, False]
-    [told] = await desk.reload()
-    assert (told["added"], told["changed"], told["removed"]) == ({}, {}, {})
+    [entry] = await harness.reload()
+    assert (entry["added"], entry["changed"], entry["removed"]) == ({}, {}, {"house": new})
+    assert [loaded.get("house") is not None for loaded in harness.activated] == [True, False]
+    [entry] = await harness.reload()
+    assert (entry["added"], entry["changed"], entry["removed"]) == ({}, {}, {})
 
 
-async def test_with_a_fault_all_stay_and_each_fault_is_a_line(tmp_path: Path) -> None:
+async def test_invalid_file_keeps_the_active_policies(tmp_path: Path) -> None:
     (tmp_path / "house.yaml").write_text(HOUSE)
     read = partial(policies.load_for_service, "house", tmp_path)
-    desk = Desk(read, read())
+    harness = ReloadHarness(read, read())
     (tmp_path / "fine.yaml").write_text(OTHER)
     (tmp_path / "house.yaml").write_text("name: house\ngrace: [{seconds: -1}]\ncolour: red\n")
-    told = await desk.reload()
-    assert desk.used == []
-    assert all(one["level"] == "error" for one in told)
-    places = [(one.get("file"), one.get("line"), one.get("key")) for one in told]
+    entries = await harness.reload()
+    assert harness.activated == []
+    assert all(entry["level"] == "error" for entry in entries)
+    locations = [(entry.get("file"), entry.get("line"), entry.get("key")) for entry in entries]
     file = str(tmp_path / "house.yaml")
-    assert places == [
+    assert locations == [
         (file, 2, "grace[0].seconds"),
         (file, 3, "colour"),
         (None, None, None),
     ]
-    assert told[0]["reason"] == "must be 0, or a number from 0.001 to 3600"
-    assert told[2]["event"] == "policies not reloaded: all stay as they were"
+    assert entries[0]["reason"] == "must be 0, or a number from 0.001 to 3600"
+    assert entries[2]["event"] == "policy_reload_failed"
 
 
-async def test_a_default_that_is_gone_is_a_fault_and_no_other_takes_its_place(
+async def test_reload_fails_if_the_default_policy_is_deleted(
     tmp_path: Path,
 ) -> None:
     file = tmp_path / "house.yaml"
     file.write_text(HOUSE)
     by_name, by_path = (
-        Desk(read, read())
+        ReloadHarness(read, read())
         for read in (
             partial(policies.load_for_service, "house", tmp_path),
             partial(policies.load_for_service, str(file)),
         )
     )
     file.unlink()
-    [told, _] = await by_name.reload()
-    assert (told["file"], "(available: adda52, " in told["reason"]) == ("house", True)
-    [told, _] = await by_path.reload()
-    assert told["file"] == str(file)
-    assert "cannot be read: No such file or directory" in told["reason"]
-    assert by_name.used == by_path.used == []
+    [entry, _] = await by_name.reload()
+    assert entry["file"] == "house"
+    assert "(available: adda52, " in entry["reason"]
+    [entry, _] = await by_path.reload()
+    assert entry["file"] == str(file)
+    assert "cannot be read: No such file or directory" in entry["reason"]
+    assert by_name.activated == by_path.activated == []
 
 
-async def test_a_fault_of_ours_is_logged_and_the_next_time_it_may_work() -> None:
-    known = policies.load_bundled()
-    answers: list[Exception | None] = [RuntimeError("a bug"), None]
+async def test_reload_recovers_from_an_internal_error() -> None:
+    active = policies.load_bundled()
+    outcomes: list[Exception | None] = [RuntimeError("a bug"), None]
 
     def read() -> Policies:
-        if fault := answers.pop(0):
-            raise fault
-        return known
+        if error := outcomes.pop(0):
+            raise error
+        return active
 
-    desk = Desk(read, known)
-    [told] = await desk.reload()
-    assert told["event"] == "policies not reloaded: a fault of ours"
-    assert str(told["exc_info"]) == "a bug"
-    assert desk.used == []
-    await desk.reload()
-    assert desk.used == [known]
+    harness = ReloadHarness(read, active)
+    [entry] = await harness.reload()
+    assert (entry["event"], entry["reason"]) == ("policy_reload_failed", "internal error")
+    assert str(entry["exc_info"]) == "a bug"
+    assert harness.activated == []
+    await harness.reload()
+    assert harness.activated == [active]
 
 
-async def test_asked_while_reading_they_are_read_once_more(tmp_path: Path) -> None:
+async def test_requests_during_a_reload_cause_one_more(tmp_path: Path) -> None:
     loop, reads = asyncio.get_running_loop(), 0
 
     def read() -> Policies:
         nonlocal reads
         reads += 1
-        found = policies.load_for_service("adda52", tmp_path)
+        loaded = policies.load_for_service("adda52", tmp_path)
         if reads == 1:
-            (tmp_path / "house.yaml").write_text(HOUSE)  # behind our back
+            (tmp_path / "house.yaml").write_text(HOUSE)  # too late for this reload
             for _ in range(2):
-                loop.call_soon_threadsafe(desk.reloader.request)
-        return found
+                loop.call_soon_threadsafe(harness.reloader.request)
+        return loaded
 
-    desk = Desk(read, policies.load_bundled())
-    await desk.reload(times=2)
-    assert [one.get("house") is not None for one in desk.used] == [False, True]
+    harness = ReloadHarness(read, policies.load_bundled())
+    await harness.reload(times=2)
+    assert [loaded.get("house") is not None for loaded in harness.activated] == [False, True]
     assert reads == 2
 
 
-async def test_a_file_that_stands_for_a_bundled_policy_is_warned_of(tmp_path: Path) -> None:
+async def test_overriding_a_bundled_policy_logs_a_warning(tmp_path: Path) -> None:
     read = partial(policies.load_for_service, "adda52", tmp_path)
-    desk = Desk(read, read())
-    (tmp_path / "ours.yaml").write_text("name: relax\ngrace: []\n")
-    [told, warned] = await desk.reload()
-    was, now = (known.by_name["relax"].digest for known in (policies.load_bundled(), read()))
-    assert told["changed"] == {"relax": f"{was} -> {now}"}
-    assert (warned["level"], warned["policy"]) == ("warning", "relax")
-    assert (warned["digest"], warned["bundled"]) == (now, was)
+    harness = ReloadHarness(read, read())
+    (tmp_path / "custom.yaml").write_text("name: relax\ngrace: []\n")
+    [entry, warning] = await harness.reload()
+    old, new = (active.by_name["relax"].digest for active in (policies.load_bundled(), read()))
+    assert entry["changed"] == {"relax": f"{old} -> {new}"}
+    assert (warning["level"], warning["policy"]) == ("warning", "relax")
+    assert (warning["digest"], warning["bundled_digest"]) == (new, old)
 
 
 @pytest.fixture
@@ -187,15 +188,15 @@ def restore_sighup() -> Iterator[None]:
 @pytest.mark.usefixtures("restore_sighup")
 async def test_early_sighup_is_deferred_and_handled_once() -> None:
     sighup.defer()
-    os.kill(os.getpid(), signal.SIGHUP)  # would end this process
-    asked = asyncio.Queue[None]()
-    sighup.set_handler(lambda: asked.put_nowait(None))
-    assert asked.qsize() == 1
-    asked.get_nowait()
+    os.kill(os.getpid(), signal.SIGHUP)  # fatal unless deferred
+    calls = asyncio.Queue[None]()
+    sighup.set_handler(lambda: calls.put_nowait(None))
+    assert calls.qsize() == 1
+    calls.get_nowait()
     os.kill(os.getpid(), signal.SIGHUP)
-    await asyncio.wait_for(asked.get(), 5)
-    sighup.set_handler(lambda: asked.put_nowait(None))
-    assert asked.empty()
+    await asyncio.wait_for(calls.get(), 5)
+    sighup.set_handler(lambda: calls.put_nowait(None))
+    assert calls.empty()
     asyncio.get_running_loop().remove_signal_handler(signal.SIGHUP)
 
 
@@ -216,16 +217,16 @@ def test_event_loop_selection(
     assert run.loop_factory(name).__module__.startswith(expected)
 
 
-def test_who_insists_on_what_is_not_there_is_told(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_uvloop_setting_requires_the_package(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(run, "find_spec", lambda _: None)
-    done = CliRunner().invoke(app, ["run"], env={"SEATWARDEN_LOOP": "uvloop"})
-    assert done.exit_code == 2
-    assert "pip install '.[uvloop]'" in done.output
+    result = CliRunner().invoke(app, ["run"], env={"SEATWARDEN_LOOP": "uvloop"})
+    assert result.exit_code == 2
+    assert "pip install '.[uvloop]'" in result.output
 
 
-def test_another_loop_is_no_setting(tmp_path: Path) -> None:
+def test_unknown_event_loop_is_rejected(tmp_path: Path) -> None:
     file = str(tmp_path / "ready")
     env = {"SEATWARDEN_LOOP": "trio", "SEATWARDEN_READY_FILE": file}
-    done = CliRunner().invoke(app, ["run"], env=env)
-    assert done.exit_code == 2
-    assert "SEATWARDEN_LOOP" in done.output
+    result = CliRunner().invoke(app, ["run"], env=env)
+    assert result.exit_code == 2
+    assert "SEATWARDEN_LOOP" in result.output

@@ -11,7 +11,7 @@ from tests.support.cli import invoke
 from tests.support.rabbitmq.certificates import CertificateAuthority, KeyPair
 
 ROOT = Path(__file__).parents[3]
-URL = "amqps://seat%40warden:hush@broker.example/"
+URL = "amqps://seat%40warden:s3cret@broker.example/"
 PUBLISHERS = "engine:turns,gateway:sessions,operator:relays"
 KEY_PASSWORD = "test key p4ss"  # noqa: S105 - protects a generated test key
 
@@ -23,20 +23,20 @@ def authority(tmp_path_factory: pytest.TempPathFactory) -> CertificateAuthority:
 
 @pytest.fixture(scope="module")
 def pair(authority: CertificateAuthority) -> KeyPair:
-    return authority.sign("usual")
+    return authority.sign("worker")
 
 
 @pytest.fixture(scope="module")
-def locked(authority: CertificateAuthority) -> KeyPair:
-    return authority.sign("shut", password=KEY_PASSWORD)
+def encrypted(authority: CertificateAuthority) -> KeyPair:
+    return authority.sign("encrypted", password=KEY_PASSWORD)
 
 
-def refused(**settings: str | Path) -> str:
+def settings_error(**settings: str | Path) -> str:
     with pytest.raises(SettingsError) as caught:
         load_settings(**{"amqp_url": URL, **settings})
     message = str(caught.value)
     assert "\n" not in message
-    assert "hush" not in message
+    assert "s3cret" not in message
     assert KEY_PASSWORD not in message
     assert "PRIVATE KEY" not in message
     return message
@@ -69,66 +69,66 @@ def test_missing_file(tmp_path: Path, pair: KeyPair) -> None:
         ("amqp_cert_file", {}),
         ("amqp_key_file", {"amqp_cert_file": pair.certificate}),
     ):
-        message = refused(**{name: missing}, **others)
+        message = settings_error(**{name: missing}, **others)
         assert message == (
             f"SEATWARDEN_{name.upper()}: {missing} cannot be read: No such file or directory"
         )
 
 
 def test_file_with_the_wrong_content(pair: KeyPair) -> None:
-    assert refused(amqp_ca_file=pair.key).startswith("SEATWARDEN_AMQP_CA_FILE: ")
-    assert refused(amqp_cert_file=pair.key).startswith("SEATWARDEN_AMQP_CERT_FILE: ")
-    message = refused(amqp_cert_file=pair.certificate, amqp_key_file=pair.certificate)
+    assert settings_error(amqp_ca_file=pair.key).startswith("SEATWARDEN_AMQP_CA_FILE: ")
+    assert settings_error(amqp_cert_file=pair.key).startswith("SEATWARDEN_AMQP_CERT_FILE: ")
+    message = settings_error(amqp_cert_file=pair.certificate, amqp_key_file=pair.certificate)
     assert message.startswith("SEATWARDEN_AMQP_KEY_FILE: ")
     assert message.endswith("no valid PEM private key")
 
 
 def test_mismatched_key(pair: KeyPair, authority: CertificateAuthority) -> None:
-    other = authority.sign("somebody-else")
-    message = refused(amqp_cert_file=pair.certificate, amqp_key_file=other.key)
+    other = authority.sign("other")
+    message = settings_error(amqp_cert_file=pair.certificate, amqp_key_file=other.key)
     assert "does not match" in message
 
 
 def test_key_without_a_certificate(pair: KeyPair) -> None:
-    message = refused(amqp_key_file=pair.key)
+    message = settings_error(amqp_key_file=pair.key)
     assert message == "SEATWARDEN_AMQP_KEY_FILE: requires a client certificate; set amqp_cert_file"
 
 
-def test_encrypted_key_needs_its_password(locked: KeyPair, tmp_path: Path) -> None:
-    files = {"amqp_cert_file": locked.certificate, "amqp_key_file": locked.key}
-    assert refused(**files).endswith("is encrypted; set amqp_key_password_file")
+def test_encrypted_key_needs_its_password(encrypted: KeyPair, tmp_path: Path) -> None:
+    files = {"amqp_cert_file": encrypted.certificate, "amqp_key_file": encrypted.key}
+    assert settings_error(**files).endswith("is encrypted; set amqp_key_password_file")
     password = tmp_path / "password"
     password.write_text("another password\n")
-    message = refused(**files, amqp_key_password_file=password)
+    message = settings_error(**files, amqp_key_password_file=password)
     assert "wrong password" in message
     assert "another password" not in message
     password.write_bytes(b"\xff\xfe")
-    assert refused(**files, amqp_key_password_file=password).endswith("not a text file")
+    assert settings_error(**files, amqp_key_password_file=password).endswith("not a text file")
     password.write_text("one\ntwo\n")
-    assert refused(**files, amqp_key_password_file=password).endswith("on one line")
+    assert settings_error(**files, amqp_key_password_file=password).endswith("on one line")
     password.write_text(KEY_PASSWORD + "\n")
     assert load_settings(amqp_url=URL, **files, amqp_key_password_file=password)
 
 
-@pytest.mark.parametrize("url", ["amqp://worker:hush@broker.example/", None])
+@pytest.mark.parametrize("url", ["amqp://worker:s3cret@broker.example/", None])
 def test_tls_files_require_amqps(url: str | None, authority: CertificateAuthority) -> None:
     with pytest.raises(SettingsError, match="cafile requires amqps://; amqp:// is not encrypted"):
         load_settings(amqp_url=url, amqp_ca_file=authority.certificate)
 
 
 def test_file_in_both_url_and_setting(authority: CertificateAuthority) -> None:
-    message = refused(amqp_url=f"{URL}?cafile=/x.pem", amqp_ca_file=authority.certificate)
-    assert "names a cafile although there is amqp_ca_file" in message
+    message = settings_error(amqp_url=f"{URL}?cafile=/x.pem", amqp_ca_file=authority.certificate)
+    assert "cafile option conflicts with SEATWARDEN_AMQP_CA_FILE" in message
 
 
 @pytest.mark.parametrize("option", ["no_verify_ssl=1", "no_verify_ssl=0", "no_verify_ssl"])
 def test_verification_cannot_be_disabled(option: str) -> None:
-    assert "no_verify_ssl is not supported" in refused(amqp_url=f"{URL}?{option}")
+    assert "no_verify_ssl is not supported" in settings_error(amqp_url=f"{URL}?{option}")
 
 
 @pytest.mark.parametrize("option", ["capath=/etc", "cadata=AAAA"])
 def test_unsupported_url_options(option: str) -> None:
-    assert "?cafile=" in refused(amqp_url=f"{URL}?{option}")
+    assert "?cafile=" in settings_error(amqp_url=f"{URL}?{option}")
 
 
 def test_publisher_checks_are_off_by_default() -> None:
@@ -161,7 +161,7 @@ def test_invalid_publishers_prevent_start_up(text: str, message: str) -> None:
     with pytest.raises(SettingsError, match=r"^SEATWARDEN_PUBLISHERS: ") as caught:
         load_settings(publishers=text, amqp_url=URL)
     assert message in str(caught.value)
-    assert "hush" not in str(caught.value)
+    assert "s3cret" not in str(caught.value)
     result = invoke("run", SEATWARDEN_PUBLISHERS=text, SEATWARDEN_AMQP_URL=URL)
     assert result.exit_code == 2
     assert message in result.output
