@@ -1,387 +1,335 @@
-"""Text rendering of turn histories, decisions and moved deadlines.
+"""Text rendering of turn histories, decisions and postponed deadlines.
 
-The text contains untrusted ids and must not be interpreted as markup.
+The text contains untrusted ids. Control characters are escaped here, and callers must not interpret
+the text as markup.
 """
 
 from __future__ import annotations
 
+import json
 from collections.abc import Callable, Iterator, Mapping
-from typing import Any, NamedTuple
+from typing import NamedTuple
 
 from actors.audit import sessions
-from actors.audit.answer import explain_outcome, has_text, reason
-from actors.audit.stream import Decision, Event
+from actors.audit.answer import UNCOVERED_REASONS, Entry, TurnData, elapsed, explain_sentences
+from actors.audit.stream import Decision, Event, find_decision, find_ending
+from actors.shard.history import Payload
 from statecharts.base.formatting import (
     escape_unprintable,
     format_duration,
     format_lateness,
     format_time_of_day,
 )
-from statecharts.base.time import MILLISECOND, SECOND, from_rfc3339
+from statecharts.base.states import State
+from statecharts.base.time import MILLISECOND, SECOND
+from statecharts.policies.rules import Basis
 
-Record = Mapping[str, Any]
-Entry = Mapping[str, Any]
-Facts = Mapping[str, Any]
-INDENT = " " * 11
-_OUTCOMES = {
-    "decision": "played",
-    "player": "not played: the engine closed the turn with his own action",
-    "engine": "not played: the engine closed the turn by itself",
+CITED_POLICY = "adda52"
+"""The policy whose published clauses, such as `I.ii.B`, the audit records cite."""
+
+_ROW = "{:<12}  {:>7}  {:<19}  {}"
+_DETAILS_COLUMN = len(_ROW.format("", "", "", ""))
+_LABEL_WIDTH = 9
+_RAW_INDENT = 14
+_STATE_LABELS: Mapping[str, str] = {
+    State.ACTING: "Turn timer",
+    State.BUFFER: "Buffer time",
+    State.DISCONNECTION_GRACE: "Grace period",
+    State.RETURNED: "Time to act",
+    State.AUTO_ACTION: "Waiting for engine",
+    State.IDLE: "Turn closed",
+}
+_ACTION_ORIGINS = {
+    "decision": "as decided",
+    "player": "chosen by the player",
+    "engine": "chosen by the engine",
 }
 
 
 class Line(NamedTuple):
-    """A line of text and the style (of `rich`) in which it is shown."""
+    """A line of text, its `rich` style and the hanging indent to use if it is wrapped."""
 
     text: str
     style: str = ""
+    indent: int = 0
 
 
-def explained(record: Record) -> dict[str, Any]:
-    """Return the answer beside the record itself, as JSON types."""
-    return {"answer": explain_outcome(record["data"]), "timeline": record}
+class _Row(NamedTuple):
+    """A row of the timeline table. `time` is an RFC 3339 timestamp."""
+
+    time: str
+    label: str
+    details: str = ""
+    style: str = ""
 
 
-def format_turn(record: Record) -> Iterator[Line]:
-    """Yield a turn's heading, timeline and summary."""
+def format_turn(record: Event, *, verbose: bool = False) -> Iterator[Line]:
+    """Yield a turn's outcome, then its ids and rule, then its timeline.
+
+    Args:
+        record: The turn's audit record.
+        verbose: Whether to add the player's sessions, ignored events and each entry's raw fields.
+    """
+    headline, *sentences = explain_sentences(record["data"])
+    lines = [
+        Line(headline, "bold"),
+        *(Line(f"- {sentence}", indent=2) for sentence in sentences),
+        Line(""),
+        *(
+            Line(f"{label:<{_LABEL_WIDTH}}{value}", indent=_LABEL_WIDTH)
+            for label, value in _summary_fields(record, verbose=verbose)
+        ),
+        Line(""),
+        *_format_timeline(record, verbose=verbose),
+    ]
+    for line in lines:
+        yield line._replace(text=escape_unprintable(line.text))
+
+
+def _summary_fields(record: Event, *, verbose: bool) -> Iterator[tuple[str, str]]:
+    data = record["data"]
+    policy = data["policy"]["name"]
+    yield "Player", f"{data['player_id']} at table {data['table_id']}, seat {data['seat']}"
+    yield "Turn", f"{data['turn_id']} of hand {data['hand_id']}, {record['time'][:10]}"
+    yield "Policy", f"{policy} (digest {data['policy']['digest']})" if verbose else policy
+    if decision := find_decision(data["entries"]):
+        yield "Rule", _format_rule(decision, policy)
+        ending = find_ending(data["entries"])
+        if ending is None or ending.by == "decision":
+            yield "Reply", f'"{decision["player_message"]}"'
+    if verbose:
+        for session in sessions.at_start(data).values():
+            status = {True: "connected", False: "disconnected", None: "expired"}[session.is_live]
+            since = format_time_of_day(session.since)
+            yield "Session", f"{session.name}: {status} at the start of the turn, since {since}"
+            if session.name.startswith("#"):
+                yield "", "To match this digest to a session id: printf %s ID | b2sum -l 64"
+
+
+def _format_rule(decision: Entry, policy: str) -> str:
+    rule: str = decision["rule"]
+    if policy != CITED_POLICY:
+        return rule
+    if decision["basis"] == Basis.TEXT:
+        return f"{rule} (clause {decision['clause']} of the published policy)"
+    return f"{rule} (an assumption: the published policy does not cover this case)"
+
+
+def _format_timeline(record: Event, *, verbose: bool) -> Iterator[Line]:
     data = record["data"]
     entries = data["entries"]
-    start = _start(entries, record["time"])
-    yield Line(
-        f"Turn {escape_unprintable(data['turn_id'])} of hand {escape_unprintable(data['hand_id'])}, "
-        f"table {escape_unprintable(data['table_id'])}, seat {data['seat']}, "
-        f"player {escape_unprintable(data['player_id'])}",
-        "bold",
-    )
-    policy = data["policy"]
-    yield Line(
-        f"{record['time'][:10]}, all times in UTC; "
-        f"policy {escape_unprintable(policy['name'])} ({escape_unprintable(policy['digest'])})"
-    )
-    yield from _sessions(data)
-    yield Line("")
-    is_decided = False
-    for index, entry in enumerate(entries):
-        after = entries[index + 1] if index + 1 < len(entries) else {}
-        render: Renderer = _RENDERERS.get(entry["kind"], _unknown)
-        yield from render(entry, _Context(start, data, after, is_decided))
-        is_decided = is_decided or entry["kind"] == "decision"
-    if data["omitted_entries"]:
-        yield Line(
-            f"{INDENT}({data['omitted_entries']} more entries of the middle were counted and not kept)",
-            "dim",
-        )
-    yield Line("")
-    yield Line(explain_outcome(data), "bold")
+    # A history that began in the middle of a turn has no `turn.started`.
+    start = entries[0].get("effective_time") if entries else None
+    yield Line(_ROW.format("TIME (UTC)", "ELAPSED", "EVENT", "DETAILS"), "bold")
+    for entry in entries:
+        if not verbose and _is_routine(entry):
+            continue
+        build_row = _ROW_BUILDERS.get(entry["kind"])
+        if build_row is None:
+            yield Line(f"Unknown entry {entry['kind']!r}. Upgrade seatwarden to read it.", "dim")
+            continue
+        row = build_row(entry, data)
+        start = start or row.time
+        offset = f"{elapsed(start, row.time) / SECOND:.1f} s"
+        text = _ROW.format(format_time_of_day(row.time), offset, row.label, row.details)
+        yield Line(text.rstrip(), row.style, _DETAILS_COLUMN)
+        if verbose:
+            yield from _format_raw_fields(entry, data["policy"]["name"])
+    ignored = sum(entry.get("verdict") == "ignored" for entry in entries)
+    if ignored and not verbose:
+        yield Line(f"{_count(ignored, 'ignored event')} hidden. Use --verbose to show all.", "dim")
+    if omitted := data["omitted_entries"]:
+        yield Line(f"The history was too long to keep in full. Entries dropped: {omitted}.", "dim")
 
 
-class _Context(NamedTuple):
-    """The turn that an entry belongs to, and the entry's position in it."""
-
-    start: int
-    data: Mapping[str, Any]
-    after: Entry
-    is_decided: bool
-
-    def when(self, stamp: str) -> str:
-        """Format a timestamp as seconds since the start of the turn."""
-        return f"{(from_rfc3339(stamp) - self.start) / SECOND:+9.3f}  "
+def _is_routine(entry: Entry) -> bool:
+    """Return whether an entry had no effect, or only repeats the row before it."""
+    if entry.get("to") == State.IDLE:
+        return bool(entry["trigger"] == "turn.acted")
+    return entry.get("to") == State.AUTO_ACTION or entry.get("verdict") == "ignored"
 
 
-def _start(entries: list[Entry], closed: str) -> int:
-    """Return the instant from which the turn's time counts, or the first that is known."""
-    first = next((one for one in entries if one["kind"] == "event"), None)
-    if first is None:
-        return from_rfc3339(closed)
-    return from_rfc3339(first["effective_time" if first["type"] == "turn.started" else "arrival"])
+def _format_raw_fields(entry: Entry, policy: str) -> Iterator[Line]:
+    hidden = {"kind", "player_message"}
+    if policy != CITED_POLICY:
+        hidden |= {"basis", "clause", "citation"}
+    for name, value in entry.items():
+        if name not in hidden and value is not None:
+            label = f"{'':<{_RAW_INDENT}}{name:<16}"
+            text = value if isinstance(value, str) else json.dumps(value, ensure_ascii=False)
+            yield Line(label + text, "dim", len(label))
 
 
-def _sessions(data: Mapping[str, Any]) -> Iterator[Line]:
-    """List the sessions known at the start of the turn."""
-    known = sessions.at_start(data)
-    for one in data["sessions"]:
-        session = known[one["session"]]
-        status = {"live": "live", "gone": "forgotten"}.get(one["status"], "dead")
-        yield Line(
-            f"known when the turn began: {session}, {status} since {format_time_of_day(session.since)}"
-        )
-    if any(session.name.startswith("#") for session in known.values()):
-        yield Line(f"({sessions.HOW})", "dim")
-
-
-def _input(entry: Entry, context: _Context) -> Iterator[Line]:
-    words = _PHRASES.get(entry["type"], _generic)(entry["payload"], context)
-    style = {"applied": "", "ignored": "dim"}.get(entry["verdict"], "yellow")
-    name = entry["type"] or "a message that we could not take"
-    yield Line(f"{context.when(entry['arrival'])}{name}{f': {words}' if words else ''}", style)
-    ours = entry["processed_at"]
-    stamps = [
-        f"{escape_unprintable(entry['source'])} said it {format_time_of_day(entry['time']) if entry['time'] else '?'}",
-        f"broker {format_time_of_day(entry['arrival'])}",
-        f"ours {format_time_of_day(ours)}" if ours else "ours: in virtual time",
+def _event_row(entry: Entry, data: TurnData) -> _Row:
+    name = entry["type"] or "message"
+    label = "Action applied" if name == "turn.acted" else _humanize(name)
+    if entry["verdict"] == "refused":
+        details = f"{name} ({entry['code']}): {entry['reason']}"
+        return _Row(entry["arrival"], "Rejected", details, "yellow")
+    if entry["verdict"] == "ignored":
+        return _Row(entry["arrival"], "Ignored", name, "dim")
+    # Ids are shown only if they belong to another turn, hand or player.
+    payload = entry["payload"]
+    ids = {key: payload[key] for key in ("turn_id", "hand_id", "player_id") if key in payload}
+    other_ids = [
+        f"{key.removesuffix('_id')} {value}" for key, value in ids.items() if value != data[key]
     ]
-    yield Line(f"{INDENT}{', '.join(stamps)}; {_verdict(entry, context)}", "dim")
+    fields = {key: value for key, value in payload.items() if key not in ids}
+    return _Row(entry["arrival"], label, ", ".join([*other_ids, *_describe_payload(name, fields)]))
 
 
-def _verdict(entry: Entry, context: _Context) -> str:
-    verdict, why = entry["verdict"], _why(entry, context)
-    code = f" ({entry['code']})" if "code" in entry else ""
-    if verdict == "applied" and context.after.get("transition_id") == entry["transition_id"]:
-        why = None  # the change tells it
-    elif verdict == "applied" and context.is_decided:
-        why = "noted, but the decision is final"
-    about = f", event {escape_unprintable(entry['id'])}"
-    return f"{verdict}{code}{f': {escape_unprintable(why)}' if why else ''}{about}"
+def _describe_payload(event_type: str, payload: Payload) -> Iterator[str]:
+    match event_type:
+        case "turn.started" if payload:
+            yield from _describe_start(payload)
+        case "turn.acted":
+            yield payload.get("action", "unspecified action")
+            yield _ACTION_ORIGINS[payload["by"]]
+        case "turn.extended":
+            yield f"by {payload['seconds']:g} s"
+        case "card.chosen":
+            yield payload.get("card", "for another discard") or "choice withdrawn"
+        case "player.connected" | "player.disconnected":
+            yield f"session {payload['session_id']}"
+            if payload.get("sole"):
+                yield "replaces all other sessions"
+            if "reason" in payload:
+                yield payload["reason"]
+        case _:
+            yield from (f"{name} {value}" for name, value in payload.items())
 
 
-def _why(entry: Entry, context: _Context) -> str | None:
-    why: str | None = entry["reason"]
-    return why and reason(why, context.data["policy"]["name"])
+def _describe_start(payload: Payload) -> Iterator[str]:
+    yield f"{payload['turn_seconds']:g} s to act"
+    if payload.get("time_bank_seconds"):
+        yield f"time bank {payload['time_bank_seconds']:g} s"
+    if payload["kind"] != "betting":
+        yield payload["kind"].replace("_", "-")
+    if "to_call" in payload:
+        voluntary = payload.get("contributed_voluntarily")
+        note = "" if voluntary is None else f" ({voluntary} voluntarily)"
+        yield f"{payload['to_call']} to call"
+        yield f"put in {payload['contributed']}{note}"
+        yield f"pot {' + '.join(map(str, payload['pots']))}"
+        yield f"big blind {payload['big_blind']}"
+    if "chosen" in payload:
+        yield f"{payload['chosen']} selected"
 
 
-def _change(entry: Entry, context: _Context) -> Iterator[Line]:
-    until = entry["until"]
-    lasts = ""
-    if until:
-        span = format_duration(from_rfc3339(until) - from_rfc3339(entry["at"]))
-        lasts = f", until {format_time_of_day(until)} ({span})"
-    source, target = (entry[name].replace("_", " ") for name in ("from", "to"))
-    stays = source == target
-    if stays and not until:
-        lasts = ", and its time stands still"
-    change = source if stays else f"{source} -> {target}"
-    yield Line(f"{context.when(entry['at'])}{change}{lasts}", "cyan")
-    late = f"; noticed {format_lateness(entry['late_ms'])}" if "late_ms" in entry else ""
-    why = escape_unprintable(_why(entry, context) or entry["transition_id"])
-    yield Line(
-        f"{INDENT}{format_time_of_day(entry['at'])}, by {entry['trigger']}{late}: {why}", "dim"
-    )
-    yield from _left(entry)
-
-
-def _left(entry: Entry) -> Iterator[Line]:
-    if (left := entry.get("budget_left_ms")) is not None:
-        yield Line(
-            f"{INDENT}{format_duration(left * MILLISECOND)} of his disconnection time is left",
-            "dim",
-        )
-    if (left := entry.get("protection_left")) is not None:
-        yield Line(f"{INDENT}all-in protection is left {left} times", "dim")
-
-
-def _advice(entry: Entry, context: _Context) -> Iterator[Line]:
-    advice = {"sit_out": "have him sit out", "vacate": "give his seat to others"}
-    when = " at the hand's end" if entry["when"] == "hand_end" else ""
-    yield Line(
-        f"{context.when(entry['at'])}advice to the backend: "
-        f"{advice.get(entry['advice'], entry['advice'])}{when}"
-    )
-    yield Line(
-        f"{INDENT}after {entry['decisions']} decisions without him, in {entry['hands']} hands",
-        "dim",
-    )
-
-
-def _decision(entry: Entry, context: _Context) -> Iterator[Line]:
-    card = f" {escape_unprintable(entry['card'])}" if "card" in entry else ""
-    yield Line(f"{context.when(entry['deadline'])}DECISION: {entry['action']}{card}", "bold red")
-    point = entry["clause"]
-    policy = context.data["policy"]["name"]
-    if not has_text(policy):
-        basis = f"of the policy {escape_unprintable(policy)}"
-    elif entry["basis"] == "text":
-        basis = f"point {point} of the policy"
-    elif point == "assumption":
-        basis = "our reading of what the policy leaves open"
+def _transition_row(entry: Entry, _data: TurnData) -> _Row:
+    state, until = entry["to"], entry["until"]
+    if state in {State.IDLE, State.AUTO_ACTION}:
+        details = entry["reason"] or ""
+    elif until is None:
+        details = "paused"
     else:
-        basis = f"our reading of point {point} of the policy"
-    late = format_lateness(entry["late_ms"])
-    yield Line(
-        f"{INDENT}rule {entry['rule']}, {basis}; due {format_time_of_day(entry['deadline'])}, made {late}"
-    )
-    yield Line(f'{INDENT}"{entry["player_message"]}"', "italic")
-    yield from _left(entry)
+        remaining = format_duration(elapsed(entry["at"], until))
+        details = f"until {format_time_of_day(until)} ({remaining} left)"
+    label = _STATE_LABELS.get(state, _humanize(state))
+    return _Row(entry["at"], label, ", ".join([details, *_describe_allowances(entry)]), "cyan")
 
 
-def _interruption(entry: Entry, context: _Context) -> Iterator[Line]:
-    span = "within a time in which nothing could be heard"
+def _decision_row(entry: Entry, _data: TurnData) -> _Row:
+    details = ", ".join([_format_action(entry), *_describe_allowances(entry)])
+    return _Row(entry["deadline"], "Decision", details, "bold red")
+
+
+def _describe_allowances(entry: Entry) -> Iterator[str]:
+    if "budget_left_ms" in entry:
+        yield f"grace budget {format_duration(entry['budget_left_ms'] * MILLISECOND)}"
+    if "protection_left" in entry:
+        yield f"{_count(entry['protection_left'], 'all-in protection')} left"
+
+
+def _outage_row(entry: Entry, _data: TurnData) -> _Row:
+    details = _format_new_deadline(entry["until"])
     if entry["start"]:
-        span = f"nothing could be heard from {format_time_of_day(entry['start'])} to {format_time_of_day(entry['end'])}"
-    until = (
-        f"; the deadline moves to {format_time_of_day(entry['until'])}" if entry["until"] else ""
+        details = f"began at {format_time_of_day(entry['start'])}, {details}"
+    return _Row(entry["at"], "Service outage", details, "magenta")
+
+
+def _advice_row(entry: Entry, _data: TurnData) -> _Row:
+    advice = {"sit_out": "sit the player out", "vacate": "vacate the seat"}
+    when = " after this hand" if entry["when"] == "hand_end" else ""
+    details = (
+        f"{advice.get(entry['advice'], entry['advice'])}{when}"
+        f" ({_count(entry['decisions'], 'automatic decision')} in {_count(entry['hands'], 'hand')})"
     )
-    yield Line(f"{context.when(entry['at'])}interruption: {span}{until}", "magenta")
+    return _Row(entry["at"], "Advice to engine", details)
 
 
-def _uncovered(entry: Entry, context: _Context) -> Iterator[Line]:
-    yield Line(f"{context.when(entry['at'])}turn.uncovered ({entry['reason']}): nothing is decided")
+def _uncovered_row(entry: Entry, _data: TurnData) -> _Row:
+    reason = entry["reason"]
+    return _Row(entry["at"], "Left to engine", UNCOVERED_REASONS.get(reason, reason))
 
 
-def _unknown(entry: Entry, _context: _Context) -> Iterator[Line]:
-    yield Line(f"{INDENT}{escape_unprintable(entry['kind'])}: of a newer version than this program")
-
-
-Renderer = Callable[[Entry, _Context], Iterator[Line]]
-
-_RENDERERS: Mapping[str, Renderer] = {
-    "event": _input,
-    "transition": _change,
-    "decision": _decision,
-    "outage": _interruption,
-    "advice": _advice,
-    "uncovered": _uncovered,
-}
-
-
-def _started(facts: Facts, context: _Context) -> str:
-    if facts["turn_id"] != context.data["turn_id"]:
-        return f"another turn, {escape_unprintable(facts['turn_id'])} of hand {escape_unprintable(facts['hand_id'])}"
-    if "turn_seconds" not in facts:
-        return "this turn, told again"
-    parts = [f"{facts['turn_seconds']:g} s to act", f"{facts['format']} game", facts["kind"]]
-    parts += [f"{name} {facts[name]}" for name in ("variant", "street", "policy") if name in facts]
-    if "to_call" in facts:
-        pots = " + ".join(map(str, facts["pots"]))
-        own = facts.get("contributed_voluntarily")
-        parts += [
-            f"{facts['to_call']} to call",
-            f"{facts['contributed']} of his in the pot",
-            *([] if own is None else [f"{own} of it voluntarily"]),
-            f"pots {pots}",
-            f"big blind {facts['big_blind']}",
-        ]
-    if "protection_left" in facts:
-        parts.append(f"all-in protection left {facts['protection_left']} times, says the engine")
-    if facts.get("time_bank_seconds"):
-        parts.append(f"time bank {facts['time_bank_seconds']:g} s")
-    if "chosen" in facts:
-        parts.append(f"chosen {facts['chosen']}")
-    if "connected" in facts:
-        parts.append(
-            "connected, says the engine" if facts["connected"] else "away, says the engine"
-        )
-    return escape_unprintable(", ".join(parts))
-
-
-def _acted(facts: Facts, context: _Context) -> str:
-    action = f": {facts['action']}" if "action" in facts else ""
-    return escape_unprintable(
-        f"{_named(facts, context)} is closed{action}, by {facts.get('by', 'player')}"
-    )
-
-
-def _named(facts: Facts, context: _Context) -> str:
-    own = facts["turn_id"] == context.data["turn_id"]
-    return "the turn" if own else f"turn {facts['turn_id']}"
-
-
-def _cancelled(facts: Facts, context: _Context) -> str:
-    return escape_unprintable(f"{_named(facts, context)} is called off")
-
-
-def _extended(facts: Facts, context: _Context) -> str:
-    return escape_unprintable(f"{_named(facts, context)} lasts {facts['seconds']:g} s longer")
-
-
-def _chosen(facts: Facts, _context: _Context) -> str:
-    if "card" not in facts:
-        return "a choice that is none of this discard"
-    return (
-        "the choice is withdrawn"
-        if facts["card"] is None
-        else escape_unprintable(f"he chose {facts['card']}")
-    )
-
-
-def _session(facts: Facts, context: _Context) -> str:
-    parts = [f"session {facts['session_id']}"]
-    if facts["player_id"] != context.data["player_id"]:
-        parts.append(f"of another player, {facts['player_id']}")
-    if facts.get("sole"):
-        parts.append("all his others are dead")
-    if "reason" in facts:
-        parts.append(facts["reason"])
-    return escape_unprintable(", ".join(parts))
-
-
-def _generic(facts: Facts, _context: _Context) -> str:
-    return escape_unprintable(", ".join(f"{name} {value}" for name, value in facts.items()))
-
-
-def _template(name: str, text: str) -> Callable[[Facts, _Context], str]:
-    return lambda facts, _: escape_unprintable(text.format(facts.get(name, "?")))
-
-
-_PHRASES: Mapping[str, Callable[[Facts, _Context], str]] = {
-    "turn.started": _started,
-    "turn.acted": _acted,
-    "turn.cancelled": _cancelled,
-    "turn.extended": _extended,
-    "card.chosen": _chosen,
-    "player.connected": _session,
-    "player.disconnected": _session,
-    "player.away": _template("player_id", "player {} says that he is away"),
-    "player.back": _template("player_id", "player {} says that he is back"),
-    "seat.vacated": _template("player_id", "player {} has left the seat"),
-    "hand.ended": _template("hand_id", "hand {} is over"),
-    "table.closed": lambda _facts, _context: "the table is closed",
-    "table.paused": lambda _facts, _context: "the table's clocks stand still",
-    "table.resumed": lambda _facts, _context: "the table's clocks go on",
-    "protection.reset": lambda facts, _context: escape_unprintable(
-        f"the all-in protection of {facts.get('player_id', 'everybody at the table')} is whole"
-    ),
-    "gateway.reset": _template("gateway", "all older sessions of {} are dead"),
+_ROW_BUILDERS: Mapping[str, Callable[[Entry, TurnData], _Row]] = {
+    "event": _event_row,
+    "transition": _transition_row,
+    "decision": _decision_row,
+    "outage": _outage_row,
+    "advice": _advice_row,
+    "uncovered": _uncovered_row,
 }
 
 
 def format_decision(decision: Decision) -> str:
-    """Format a decision and its outcome on one line."""
+    """Format a decision and the engine's response on one line."""
     data = decision.event["data"]
-    card = f" {data['card']}" if data.get("card") else ""
-    deadline = data["deadline"]
-    return escape_unprintable(
-        f"{deadline[:10]} {format_time_of_day(deadline)}  {data['table_id']}/{data['seat']}"
-        f"  {data['action']}{card}  {data['rule']}"
-        f"  turn {data['turn_id']} of hand {data['hand_id']}, player {data['player_id']},"
-        f" policy {data['policy']['name']}; made {format_lateness(data['late_ms'])}; {_outcome(decision)}"
-    )
+    summary = f"{_format_action(data)} ({data['rule']})  {_format_response(decision)}"
+    notes = f"policy {data['policy']['name']}", f"decided {format_lateness(data['late_ms'])}"
+    return _format_list_item(data["deadline"], data, summary, *notes)
 
 
-def _outcome(decision: Decision) -> str:
+def _format_response(decision: Decision) -> str:
     if decision.ending is None:
-        return "no word that it was played"
-    by, when = decision.ending.by, format_time_of_day(decision.ending.at)
+        return "unconfirmed"
+    by, time = decision.ending.by, format_time_of_day(decision.ending.at)
+    if by == "decision":
+        return f"applied at {time}"
     if decision.is_acknowledged:
-        return f"{_OUTCOMES[by]}, said at {when}"
-    return f"no word that it was played; the turn closed at {when} by {by}"
+        return f"replaced by the {by}'s action at {time}"
+    return f"unconfirmed, closed by {by} at {time}"
 
 
 def summarize_decisions(decisions: list[Decision]) -> str:
-    """Format the number of decisions, and how many no engine has reported on."""
-    pending = sum(not decision.is_acknowledged for decision in decisions)
-    total = _count(len(decisions), "decision")
-    return f"{total}, of which {pending} without a word of the engine on what became of it"
+    """Format the number of decisions, and how many no engine has responded to."""
+    unconfirmed = sum(not decision.is_acknowledged for decision in decisions)
+    return f"{_count(len(decisions), 'decision')}, {unconfirmed} unconfirmed"
 
 
 def format_moved_deadline(change: Event) -> str:
-    """Format a moved deadline on one line."""
+    """Format the `seat.changed` message for a postponed deadline on one line."""
     data = change["data"]
-    until = (
-        f"moved to {format_time_of_day(data['until'])}"
-        if data["until"]
-        else "its time stands still"
-    )
-    return escape_unprintable(
-        f"{change['time'][:10]} {format_time_of_day(change['time'])}  {data['table_id']}/{data['seat']}"
-        f"  {data['to'].replace('_', ' ')}  turn {data['turn_id']} of hand {data['hand_id']},"
-        f" player {data['player_id']}: {until}"
-    )
+    summary = _format_new_deadline(data["until"])
+    return _format_list_item(change["time"], data, summary, f"state {data['to']}")
 
 
 def summarize_moved_deadlines(changes: list[Event]) -> str:
-    """Format the number of moved deadlines and of affected tables."""
+    """Format the number of postponed deadlines and of affected tables."""
     tables = {change["data"]["table_id"] for change in changes}
-    return f"{_count(len(changes), 'deadline')} moved, at {_count(len(tables), 'table')}"
+    return f"{_count(len(changes), 'deadline')} moved at {_count(len(tables), 'table')}"
+
+
+def _format_list_item(time: str, data: Payload, summary: str, *notes: str) -> str:
+    ids = f"turn {data['turn_id']}, hand {data['hand_id']}, player {data['player_id']}"
+    return escape_unprintable(
+        f"{time[:10]} {format_time_of_day(time)}  {data['table_id']}/{data['seat']}"
+        f"  {summary}  {', '.join([ids, *notes])}"
+    )
+
+
+def _format_action(decision: Entry) -> str:
+    card = f" {decision['card']}" if decision.get("card") else ""
+    return f"{decision['action']}{card}"
+
+
+def _format_new_deadline(until: str | None) -> str:
+    return f"deadline moved to {format_time_of_day(until)}" if until else "timer paused"
+
+
+def _humanize(name: str) -> str:
+    return name.replace(".", " ").replace("_", " ").capitalize()
 
 
 def _count(number: int, noun: str) -> str:

@@ -1,4 +1,4 @@
-"""The connections of a player in the course of a turn, from its timeline's record."""
+"""Reconstruct a player's sessions from the audit record of a turn."""
 
 from __future__ import annotations
 
@@ -7,65 +7,61 @@ from typing import Any, NamedTuple
 
 from actors.shard.timeline import session_digest
 from statecharts.base.digests import digest64
-from statecharts.base.formatting import escape_unprintable, format_time_of_day
 
 Entry = Mapping[str, Any]
 
 DIGITS = 8
-"""Of a digest; who looks for the session among a gateway's finds it by them."""
-HOW = (
-    f"#... are the first {DIGITS} digits of the digest of a session's id, where no word of this"
-    " turn gives the id: `printf %s ID | b2sum -l 64` of the gateway's id begins with them"
-)
+"""The number of hex digits shown of a session digest."""
+_CONNECTS = {"player.connected": True, "player.disconnected": False}
 
 
 class Session(NamedTuple):
-    """A connection as far as it is known; stamps as in the record."""
+    """The state of one connection between a player and a gateway."""
 
     name: str
-    """As the gateway gives it, or the beginning of its digest behind a `#`."""
+    """The session id, or `#` and a digest prefix if no event in the turn contains the id."""
     since: str
-    """The word since which it is as it is."""
+    """When the session last connected or disconnected (RFC 3339)."""
     is_live: bool | None
-    """None: forgotten, or maybe of a gateway that was reset since."""
+    """None if unknown: the session expired, or may belong to a gateway that was reset."""
     source: str | None = None
-    """Which gateway spoke of it; None if none did in this turn."""
-
-    def __str__(self) -> str:
-        """Return what it is called, in words."""
-        return f"session {escape_unprintable(self.name)}"
+    """The session's gateway, if an event in the turn identifies it."""
 
 
-def names(entries: Iterable[Entry]) -> dict[str, str]:
-    """Return the ids of the sessions that the words of a turn name, by their digests."""
-    told = (one["payload"]["session_id"] for one in entries if "session_id" in one.get("payload", {}))
-    return {session_digest(digest64(name)): name for name in told}
+def _ids_by_digest(entries: Iterable[Entry]) -> dict[str, str]:
+    """Map digests to session ids, for the sessions that appear in these entries."""
+    ids = (
+        entry["payload"]["session_id"]
+        for entry in entries
+        if "session_id" in entry.get("payload", {})
+    )
+    return {session_digest(digest64(name)): name for name in ids}
 
 
 def at_start(data: Mapping[str, Any]) -> dict[str, Session]:
-    """Return the sessions that were known when the turn began, by digest; forgotten ones too."""
-    named = names(data["entries"])
+    """Return the player's sessions at the start of the turn, by digest."""
+    ids = _ids_by_digest(data["entries"])
     return {
-        one["session"]: Session(
-            named.get(one["session"], f"#{one['session'][:DIGITS]}"),
-            one["since"],
-            None if one["status"] == "gone" else one["status"] == "live",
+        session["session"]: Session(
+            ids.get(session["session"], f"#{session['session'][:DIGITS]}"),
+            session["since"],
+            None if session["status"] == "gone" else session["status"] == "live",
         )
-        for one in data["sessions"]
+        for session in data["sessions"]
     }
 
 
-def after(data: Mapping[str, Any], entries: Iterable[Entry]) -> dict[str, Session]:
-    """Return how they were after some of the turn's entries, by digest."""
-    known = at_start(data)
+def replay(data: Mapping[str, Any], entries: Iterable[Entry]) -> dict[str, Session]:
+    """Return the player's sessions after the given entries, by digest."""
+    sessions = at_start(data)
     for entry in entries:
         if entry["kind"] == "event" and entry["verdict"] == "applied":
-            _hear(known, entry, data["player_id"])
-    return known
+            _apply_event(sessions, entry, data["player_id"])
+    return sessions
 
 
-def losses(data: Mapping[str, Any], entries: Iterable[Entry]) -> Iterator[Entry]:
-    """Yield the words that a session of the player was lost, though he was connected by another."""
+def partial_disconnects(data: Mapping[str, Any], entries: Iterable[Entry]) -> Iterator[Entry]:
+    """Yield the disconnects after which the player was still connected through another session."""
     for entry in entries:
         if (
             entry["kind"] == "event"
@@ -77,28 +73,21 @@ def losses(data: Mapping[str, Any], entries: Iterable[Entry]) -> Iterator[Entry]
             yield entry
 
 
-def listed(sessions: Iterable[Session]) -> str:
-    """Name sessions with the time since which they are open."""
-    told = [f"{one}, open since {format_time_of_day(one.since)}" for one in sessions]
-    return "; ".join(told)
-
-
-def _hear(known: dict[str, Session], entry: Entry, player: str) -> None:
-    facts, stamp = entry["payload"], entry["effective_time"]
+def _apply_event(sessions: dict[str, Session], entry: Entry, player: str) -> None:
+    payload, effective_time = entry["payload"], entry["effective_time"]
     if entry["type"] == "gateway.reset":
-        for digest, one in known.items():
-            if one.is_live and one.source in (None, facts["gateway"]):
-                known[digest] = one._replace(is_live=None if one.source is None else False)
+        for digest, session in sessions.items():
+            if session.is_live and session.source in (None, payload["gateway"]):
+                sessions[digest] = session._replace(
+                    is_live=None if session.source is None else False
+                )
         return
-    if entry["type"] not in _WORDS or facts["player_id"] != player:
+    if entry["type"] not in _CONNECTS or payload["player_id"] != player:
         return
-    digest, opens = session_digest(digest64(facts["session_id"])), _WORDS[entry["type"]]
-    before = known.get(digest)
-    if facts.get("sole") and opens:
-        known.update({key: one._replace(is_live=False) for key, one in known.items()})
-    stays = before is not None and before.is_live == opens
-    since = before.since if before is not None and stays else stamp
-    known[digest] = Session(facts["session_id"], since, opens, entry["source"])
-
-
-_WORDS = {"player.connected": True, "player.disconnected": False}
+    digest, connects = session_digest(digest64(payload["session_id"])), _CONNECTS[entry["type"]]
+    before = sessions.get(digest)
+    if payload.get("sole") and connects:
+        sessions.update({key: session._replace(is_live=False) for key, session in sessions.items()})
+    unchanged = before is not None and before.is_live == connects
+    since = before.since if before is not None and unchanged else effective_time
+    sessions[digest] = Session(payload["session_id"], since, connects, entry["source"])

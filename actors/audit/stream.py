@@ -1,7 +1,7 @@
 """Queries on the audit stream, which holds published outputs and the histories of closed turns.
 
-Every query raises `StreamMissing` if the stream does not exist, and `ConnectionLost` if the
-connection closes. Times are microseconds since 1970.
+Every query raises `StreamMissingError` if the stream does not exist, and `TransportError` if the
+connection fails. Times are microseconds since the Unix epoch.
 """
 
 from __future__ import annotations
@@ -29,12 +29,12 @@ Event = Mapping[str, Any]
 CLOCK_MARGIN = 60 * SECOND
 """Allowed skew between event times and the broker's clock, which indexes the stream."""
 READ_AHEAD = 3600 * SECOND
-"""How far past the end of a span to look for related messages."""
+"""How far past the end of a time range to look for related messages."""
 _TURN_FIELDS = {"table_id", "seat", "hand_id", "turn_id", "player_id"}
 _DECISION_FIELDS = _TURN_FIELDS | {"action", "rule", "policy", "deadline", "late_ms"}
 _CHANGE_FIELDS = _TURN_FIELDS | {"to", "trigger", "until"}
 _START_TRANSITIONS = {
-    line.id for line in TABLE if isinstance(line, Transition) and line.effect is open_turn
+    entry.id for entry in TABLE if isinstance(entry, Transition) and entry.effect is open_turn
 }
 
 
@@ -44,10 +44,10 @@ class TimeRange(NamedTuple):
     since: int | None = None
     until: int | None = None
 
-    def contains(self, instant: int) -> bool:
-        """Return whether the range contains an instant."""
-        return (self.since is None or instant >= self.since) and (
-            self.until is None or instant < self.until
+    def contains(self, time: int) -> bool:
+        """Return whether the range contains a time."""
+        return (self.since is None or time >= self.since) and (
+            self.until is None or time < self.until
         )
 
 
@@ -77,11 +77,13 @@ class TurnFilter(NamedTuple):
 
 
 class Ending(NamedTuple):
-    """How a decided turn was closed, and when (RFC 3339)."""
+    """How a turn was closed, and when (RFC 3339)."""
 
     by: str
-    """The `by` field of `turn.acted`, or the type of any other event that closed the turn."""
+    """The `by` field of `turn.acted`, or whichever other trigger closed the turn."""
     at: str
+    action: str | None = None
+    """The action that the engine reported, if any."""
 
 
 class Decision(NamedTuple):
@@ -93,15 +95,15 @@ class Decision(NamedTuple):
 
     @property
     def is_acknowledged(self) -> bool:
-        """Whether the engine has closed the turn, with this decision or otherwise."""
+        """Whether the engine has reported an action for the turn: this decision or another."""
         return self.ending is not None and self.ending.by in {"decision", "player", "engine"}
 
 
 class AuditScan:
     """Accumulates the decisions made and the policies used in a time range."""
 
-    def __init__(self, span: TimeRange) -> None:
-        self._span = span
+    def __init__(self, time_range: TimeRange) -> None:
+        self._range = time_range
         self._events: dict[tuple[str, str], Event] = {}
         self._endings: dict[tuple[str, str], Ending] = {}
         self.latest = 0
@@ -116,30 +118,30 @@ class AuditScan:
     @property
     def is_past_range(self) -> bool:
         """Whether later messages can no longer concern the range."""
-        return self._span.until is not None and self.latest > self._span.until + READ_AHEAD
+        return self._range.until is not None and self.latest > self._range.until + READ_AHEAD
 
     def add(self, delivery: Delivery) -> None:
         """Process an audit message. Unknown messages are ignored."""
         for event in parse_outputs(delivery, DecisionMade, _DECISION_FIELDS):
-            at = self._at(event)
-            if self._span.contains(at):
-                self._events.setdefault(_turn(event), event)
+            at = self._observe_time(event)
+            if self._range.contains(at):
+                self._events.setdefault(_turn_key(event), event)
         for record in parse_records(delivery):
-            if self._span.contains(self._at(record)):
+            if self._range.contains(self._observe_time(record)):
                 policy = record["data"]["policy"]
-                which = policy["name"], policy["digest"]
-                self.policies[which] += 1
-                self.defaults[which] += _uses_default_policy(record["data"]["entries"])
-            ending = _ending(record["data"]["entries"])
-            if ending is not None:
-                self._endings[_turn(record)] = ending
+                key = policy["name"], policy["digest"]
+                self.policies[key] += 1
+                self.defaults[key] += _uses_default_policy(record["data"]["entries"])
+            entries = record["data"]["entries"]
+            if find_decision(entries) and (ending := find_ending(entries)):
+                self._endings[_turn_key(record)] = ending
 
     def decisions(self) -> list[Decision]:
         """Return the decisions in order of their deadlines, each once."""
-        found = [Decision(one, self._endings.get(turn)) for turn, one in self._events.items()]
-        return sorted(found, key=lambda one: from_rfc3339(one.event["data"]["deadline"]))
+        found = [Decision(event, self._endings.get(turn)) for turn, event in self._events.items()]
+        return sorted(found, key=lambda decision: from_rfc3339(decision.event["data"]["deadline"]))
 
-    def _at(self, event: Event) -> int:
+    def _observe_time(self, event: Event) -> int:
         at = from_rfc3339(event["time"])
         self.latest = max(self.latest, at)
         return at
@@ -168,9 +170,13 @@ def parse_outputs(
         batch = pydantic_core.from_json(delivery.body)
     except ValueError:
         return
-    for one in batch if isinstance(batch, list) else ():
-        if isinstance(one, dict) and one.get("type") == type_ and one["data"].keys() >= set(fields):
-            yield one
+    for event in batch if isinstance(batch, list) else ():
+        if (
+            isinstance(event, dict)
+            and event.get("type") == type_
+            and event["data"].keys() >= set(fields)
+        ):
+            yield event
 
 
 async def search(connection: Connection, turns: TurnFilter) -> list[Event]:
@@ -195,11 +201,11 @@ def most_complete(histories: Iterable[Event]) -> list[Event]:
 
 
 async def scan_decisions(
-    connection: Connection, span: TimeRange, limit: int | None = None
+    connection: Connection, time_range: TimeRange, limit: int | None = None
 ) -> AuditScan:
     """Collect the decisions in a time range, reading at most `limit` messages."""
-    scan, count = AuditScan(span), 0
-    async with read_audit(connection, span.since, margin=CLOCK_MARGIN) as deliveries:
+    scan, count = AuditScan(time_range), 0
+    async with read_audit(connection, time_range.since, margin=CLOCK_MARGIN) as deliveries:
         async for delivery in deliveries:
             scan.add(delivery)
             count += 1
@@ -211,41 +217,45 @@ async def scan_decisions(
     return scan
 
 
-async def moved_deadlines(connection: Connection, span: TimeRange) -> list[Event]:
+async def moved_deadlines(connection: Connection, time_range: TimeRange) -> list[Event]:
     """Return the distinct state changes in which an outage moved a deadline, oldest first."""
     found: dict[str, Event] = {}
-    async with read_audit(connection, span.since, margin=CLOCK_MARGIN) as deliveries:
+    async with read_audit(connection, time_range.since, margin=CLOCK_MARGIN) as deliveries:
         async for delivery in deliveries:
             latest = 0
-            for one in parse_outputs(delivery, SeatChanged, _CHANGE_FIELDS):
-                latest = from_rfc3339(one["time"])
-                if one["data"]["trigger"] == Trigger.OUTAGE and span.contains(latest):
-                    found.setdefault(one["id"], one)
-            if span.until is not None and latest > span.until + READ_AHEAD:
+            for event in parse_outputs(delivery, SeatChanged, _CHANGE_FIELDS):
+                latest = from_rfc3339(event["time"])
+                if event["data"]["trigger"] == Trigger.OUTAGE and time_range.contains(latest):
+                    found.setdefault(event["id"], event)
+            if time_range.until is not None and latest > time_range.until + READ_AHEAD:
                 break
-    return sorted(found.values(), key=lambda one: from_rfc3339(one["time"]))
+    return sorted(found.values(), key=lambda event: from_rfc3339(event["time"]))
 
 
-def _turn(event: Event) -> tuple[str, str]:
+def _turn_key(event: Event) -> tuple[str, str]:
     return event["data"]["table_id"], event["data"]["turn_id"]
 
 
 def _uses_default_policy(entries: list[dict[str, Any]]) -> bool:
     starts = (
-        one
-        for one in entries
-        if one["kind"] == "event" and one["transition_id"] in _START_TRANSITIONS
+        entry
+        for entry in entries
+        if entry["kind"] == "event" and entry["transition_id"] in _START_TRANSITIONS
     )
     return any("policy" not in start["payload"] for start in starts)
 
 
-def _ending(entries: list[Event]) -> Ending | None:
-    """Return how a turn was closed after its decision; None if it was not, or without one."""
-    is_decided = False
-    for before, entry in pairwise([{}, *entries]):
-        is_decided = is_decided or entry["kind"] == "decision"
-        if is_decided and entry["kind"] == "transition" and entry["to"] == "idle":
-            acted = before.get("type") == "turn.acted"
-            by = before["payload"].get("by", "player") if acted else entry["trigger"]
-            return Ending(by, entry["at"])
+def find_decision(entries: list[Event]) -> Event | None:
+    """Return the decision entry of a turn's record, if it has one."""
+    return next((entry for entry in entries if entry["kind"] == "decision"), None)
+
+
+def find_ending(entries: list[Event]) -> Ending | None:
+    """Return how a turn was closed, or None if its record ends before that."""
+    for cause, entry in pairwise([{}, *entries]):
+        if entry["kind"] == "transition" and entry["to"] == "idle":
+            if cause.get("type") == entry["trigger"] == "turn.acted":
+                payload = cause["payload"]
+                return Ending(payload["by"], entry["at"], payload.get("action"))
+            return Ending(entry["trigger"], entry["at"])
     return None

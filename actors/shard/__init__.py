@@ -1,1 +1,1 @@
-"""A shard: many seats of many tables, as a function of what comes through its queue."""
+"""The in-memory core of a shard: seat actors, deadlines, snapshots and turn histories. No I/O."""

@@ -1,55 +1,56 @@
-"""The story of an open turn: what was heard, what changed, what was decided, in order.
+"""The history of a turn: its events, transitions and decision, in processing order.
 
-A seat's actor keeps it beside the seat while there is a turn, and a picture takes it along, so that
-a successor goes on with it.  Plain values in tuples: cheap to add to, written out only when the
-turn has closed (`timeline`).  Instants are microseconds since 1970.
+A seat actor holds the history of its current turn. Snapshots include it, so it survives a failover.
+Entries are compact tuples, which `timeline` converts to an audit record when the turn is decided or
+closed. Times are microseconds since the Unix epoch.
 """
 
 from __future__ import annotations
 
 from collections.abc import Mapping
-from typing import Any, Literal, NamedTuple
+from typing import Any, Literal, NamedTuple, get_args
 
 from statecharts.model.seat import Turn
 
 MAX_ENTRIES = 64
 PROTECTED_ENTRIES = MAX_ENTRIES // 2
-"""The first entries, which are never left out."""
+"""The number of leading entries that are never dropped."""
 
 Verdict = Literal["applied", "ignored", "refused"]
 Payload = Mapping[str, Any]
-"""Fields of the contract, by their names; lists are tuples."""
+"""The recorded fields of an event's `data`. Lists are stored as tuples."""
 
 
 class EventEntry(NamedTuple):
-    """An event, its stamps, and what this seat made of it.
+    """An incoming event and how the seat handled it.
 
-    Of a message that never became an event `name` and `stamp` are None.
+    `name` and `timestamp` are None for a message that was rejected before it reached the shard.
     """
 
     name: str | None
     id: str
     source: str
     timestamp: int | None
-    """`time`, by its source's clock."""
+    """The event time, set by the producer."""
     arrival: int
-    """When it reached the broker, as far as we know: what is in time is decided by this."""
+    """The arrival time, which determines whether the event met a deadline."""
     processed_at: int | None
-    """When we took it; None in virtual time."""
+    """When the worker processed the event. None in a simulation."""
     effective_time: int
+    """The event time, corrected for clock skew. Never later than the arrival time."""
     verdict: Verdict
     transition: str | None
-    """The line of the table; None if it never came to the table."""
+    """The id of the transition table entry that applied or ignored the event, if any."""
     reason: str | None
-    """Of what never came to the table, or was refused: why."""
+    """Why the event was not applied, if `transition` is None."""
     code: str | None
     connected: bool | None
-    """Of a word of presence: whether the player is connected after it."""
+    """For a connection event, whether the player is connected afterwards."""
     payload: Payload
 
 
 class TransitionEntry(NamedTuple):
-    """A change of state, `noticed` when if a deadline brought it."""
+    """A change of state or deadline. `processed_at` is set only if a timer caused it."""
 
     at: int
     source: str
@@ -63,7 +64,7 @@ class TransitionEntry(NamedTuple):
 
 
 class OutageEntry(NamedTuple):
-    """A deadline lay in an interruption and moved to its end."""
+    """An outage from `start` to `end` that postponed the deadline to `until`."""
 
     at: int
     start: int | None
@@ -72,7 +73,7 @@ class OutageEntry(NamedTuple):
 
 
 class DecisionEntry(NamedTuple):
-    """What was decided for the player; `at` is the deadline."""
+    """The action decided for the player. `at` is the deadline."""
 
     at: int
     processed_at: int
@@ -86,7 +87,7 @@ class DecisionEntry(NamedTuple):
 
 
 class AdviceEntry(NamedTuple):
-    """What the backend is advised to do with the seat, after so many decisions in so many hands."""
+    """Advice to sit a player out or vacate their seat after repeated automatic decisions."""
 
     at: int
     advice: str
@@ -96,7 +97,7 @@ class AdviceEntry(NamedTuple):
 
 
 class UncoveredEntry(NamedTuple):
-    """Nothing will be decided."""
+    """A notice that the service will not decide this turn."""
 
     at: int
     reason: str
@@ -106,7 +107,7 @@ Entry = EventEntry | TransitionEntry | OutageEntry | DecisionEntry | AdviceEntry
 
 
 class InitialSession(NamedTuple):
-    """A session of the player that was known when his turn began; ids are digests."""
+    """One of the player's sessions at the start of the turn. `id` is a digest of the session id."""
 
     id: int
     timestamp: int
@@ -115,7 +116,7 @@ class InitialSession(NamedTuple):
 
 
 class TurnHistory(NamedTuple):
-    """The story of one turn so far."""
+    """An immutable, bounded history of one turn."""
 
     turn_id: str
     hand_id: str
@@ -125,73 +126,66 @@ class TurnHistory(NamedTuple):
     sessions: tuple[InitialSession, ...] = ()
     entries: tuple[Entry, ...] = ()
     omitted: int = 0
-    """Entries of the middle that were counted and not kept."""
+    """The number of entries dropped to stay within `MAX_ENTRIES`."""
 
     def add(self, *entries: Entry) -> TurnHistory:
-        """Return the story with some entries more, bounded."""
+        """Return a copy with entries appended, dropping the least important beyond the limit."""
         kept = [*self.entries, *entries]
         dropped = max(0, len(kept) - MAX_ENTRIES)
         while len(kept) > MAX_ENTRIES:
             middle = range(PROTECTED_ENTRIES, len(kept) - 1)
-            del kept[min(middle, key=lambda place: _weight(kept[place]))]
+            del kept[min(middle, key=lambda index: _importance(kept[index]))]
         return self._replace(entries=tuple(kept), omitted=self.omitted + dropped)
 
 
 def empty_history(turn: Turn) -> TurnHistory:
-    """Return the empty story of a turn whose beginning has not been told."""
+    """Return an empty history for a turn whose start was not recorded."""
     policy = (turn.policy.name, turn.policy.digest)
     return TurnHistory(turn.turn_id, turn.hand_id, turn.player_id, policy)
 
 
-def _weight(entry: Entry) -> int:
-    """Say how much an entry is worth keeping; of equals the oldest goes."""
+def _importance(entry: Entry) -> int:
+    """Rank an entry. The lowest rank is dropped first, and the oldest entry within a rank."""
     if not isinstance(entry, EventEntry):
         return 2
     return int(entry.verdict == "applied")
 
 
-# -- As JSON types
+# -- Serialization
 
 _KINDS: Mapping[str, type[Entry]] = {
-    kind.__name__.lower(): kind
-    for kind in (
-        EventEntry,
-        TransitionEntry,
-        OutageEntry,
-        DecisionEntry,
-        AdviceEntry,
-        UncoveredEntry,
-    )
+    kind.__name__.removesuffix("Entry"): kind for kind in get_args(Entry)
 }
-_FACTS = EventEntry._fields.index("payload")
+_TAGS = {kind: tag for tag, kind in _KINDS.items()}
+_PAYLOAD_INDEX = EventEntry._fields.index("payload")
 
 
-def dump(story: TurnHistory) -> list[Any]:
-    """Return a story as JSON types."""
-    *names, sessions, entries, left_out = story
-    told = [[type(entry).__name__.lower(), *entry] for entry in entries]
-    return [*names, [list(one) for one in sessions], told, left_out]
+def dump(history: TurnHistory) -> list[Any]:
+    """Convert a history to JSON-serializable values."""
+    *header, sessions, entries, omitted = history
+    tagged = [[_TAGS[type(entry)], *entry] for entry in entries]
+    return [*header, [list(session) for session in sessions], tagged, omitted]
 
 
-def load(plain: list[Any]) -> TurnHistory | None:
-    """Return the story that `dump` gave; None if another version wrote it in another form.
+def load(data: list[Any]) -> TurnHistory | None:
+    """Rebuild a history from the output of `dump`, or return None if it is unreadable.
 
-    A turn must be decided whether its story can be read or not.
+    An unreadable history must not prevent the turn from being restored and decided.
     """
     try:
-        turn_id, hand_id, player_id, policy, sessions, entries, left_out = plain
-        known = tuple(InitialSession(*one) for one in sessions)
-        told = tuple(_entry(*entry) for entry in entries)
-        return TurnHistory(turn_id, hand_id, player_id, tuple(policy), known, told, left_out)
+        turn_id, hand_id, player_id, policy, sessions, entries, omitted = data
+        initial = tuple(InitialSession(*session) for session in sessions)
+        loaded = tuple(_load_entry(*entry) for entry in entries)
+        return TurnHistory(turn_id, hand_id, player_id, tuple(policy), initial, loaded, omitted)
     except (AttributeError, IndexError, KeyError, TypeError, ValueError):
         return None
 
 
-def _entry(kind: str, *values: Any) -> Entry:  # noqa: ANN401 - the fields of any entry
+def _load_entry(kind: str, *values: Any) -> Entry:  # noqa: ANN401 - the fields of any entry
     if _KINDS[kind] is EventEntry:
-        facts = {
+        payload = {
             name: tuple(value) if isinstance(value, list) else value
-            for name, value in values[_FACTS].items()
+            for name, value in values[_PAYLOAD_INDEX].items()
         }
-        values = (*values[:_FACTS], facts)
+        values = (*values[:_PAYLOAD_INDEX], payload)
     return _KINDS[kind](*values)

@@ -35,7 +35,7 @@ from statecharts.model.step import OutageDetected, TimerFired
 from statecharts.model.transitions import Ignored, TableEntry, Transition
 from statecharts.policies.policy import Policy
 
-OPENING = (open_turn, publish_uncovered)
+_OPENING_EFFECTS = (open_turn, publish_uncovered)
 """The effects that start a new history."""
 
 
@@ -45,7 +45,7 @@ _OTHER_TURN_FIELDS = ("hand_id", "turn_id")
 
 
 class ReceivedEvent(NamedTuple):
-    """An event with its arrival, processing and reference times (see `history.Input`)."""
+    """An event with its arrival, processing and effective times (see `EventEntry`)."""
 
     event: Event
     arrival: int
@@ -54,7 +54,7 @@ class ReceivedEvent(NamedTuple):
 
 
 class HistoryRecorder:
-    """Records turn histories. The caller must drain `timelines` and `faults`."""
+    """Records turn histories. The caller must drain `timelines` and `internal_errors`."""
 
     def __init__(self) -> None:
         """Create a recorder with empty buffers."""
@@ -68,23 +68,23 @@ class HistoryRecorder:
         cause: ReceivedEvent | TimerFired | OutageDetected,
         outcome: Outcome,
         policy: Policy,
-        interruptions: tuple[Outage, ...],
+        outages: tuple[Outage, ...],
     ) -> None:
         """Record a step. `policy` is that of the turn it opened, if any."""
-        line = outcome.entries[-1]
-        opens = isinstance(line, Transition) and line.effect in OPENING
+        table_entry = outcome.entries[-1]
+        opens = isinstance(table_entry, Transition) and table_entry.effect in _OPENING_EFFECTS
         if actor.history is None and not opens:
             return
         with self._isolate_errors(actor):
-            entries = [*_output_entries(cause, outcome, interruptions)] if outcome.outputs else []
+            entries = [*_output_entries(cause, outcome, outages)] if outcome.outputs else []
             if actor.history is not None:
-                first = _event_entry(cause, actor.history, outcome.entries[0], outcome.seat)
-                self._append(actor, actor.history, first, entries)
+                event_entry = _event_entry(cause, actor.history, outcome.entries[0], outcome.seat)
+                self._append(actor, actor.history, event_entry, entries)
             if opens:
                 assert isinstance(cause, ReceivedEvent)  # noqa: S101 - only events open a turn
                 history = _new_history(cause.event, policy, outcome.seat)
                 self._append(
-                    actor, history, _event_entry(cause, history, line, outcome.seat), entries
+                    actor, history, _event_entry(cause, history, table_entry, outcome.seat), entries
                 )
                 if outcome.seat.turn is None and actor.history is not None:
                     # Only the first uncovered turn of a hand has an output that closes it.
@@ -93,27 +93,27 @@ class HistoryRecorder:
     def record_unapplied(
         self,
         actor: SeatActor,
-        heard: ReceivedEvent,
+        received: ReceivedEvent,
         *,
         reason: str,
-        refusal: EventRejectedError | None = None,
+        rejection: EventRejectedError | None = None,
     ) -> None:
         """Record a rejected or duplicate event."""
         history = actor.history
         if history is None:
             return
         with self._isolate_errors(actor):
-            actor.history = history.add(_unapplied_entry(heard, history, reason, refusal))
+            actor.history = history.add(_unapplied_entry(received, history, reason, rejection))
 
     def record_undecoded(
-        self, actor: SeatActor, refusal: EventRejectedError, received: int
+        self, actor: SeatActor, rejection: EventRejectedError, processed_at: int
     ) -> None:
         """Record a message for this seat that could not be decoded."""
         history = actor.history
         if history is None:
             return
         with self._isolate_errors(actor):
-            actor.history = history.add(_undecoded_entry(refusal, received))
+            actor.history = history.add(_undecoded_entry(rejection, processed_at))
 
     def record_abandoned(self, actor: SeatActor, cause: object, outcome: Outcome) -> None:
         """Close the history of a turn that was abandoned after an internal error."""
@@ -121,21 +121,23 @@ class HistoryRecorder:
         if history is None:
             return
         with self._isolate_errors(actor):
-            row = outcome.entries[-1]
+            transition = outcome.entries[-1]
             (notice,) = outcome.outputs
-            assert isinstance(row, Transition)  # noqa: S101 - so `machine.abandon` made it
-            assert isinstance(notice, TurnUncovered)  # noqa: S101 - the same
+            assert isinstance(transition, Transition)  # noqa: S101 - see `machine.abandon`
+            assert isinstance(notice, TurnUncovered)  # noqa: S101 - see `machine.abandon`
             changes = [entry for entry in history.entries if isinstance(entry, TransitionEntry)]
             source = changes[-1].target if changes else State.ACTING
             if isinstance(cause, ReceivedEvent):
-                failed = EventRejectedError(RejectionCode.FAILED, row.description)
-                history = history.add(_unapplied_entry(cause, history, row.description, failed))
-            trigger = cause.event.name if isinstance(cause, ReceivedEvent) else row.trigger
+                failed = EventRejectedError(RejectionCode.FAILED, transition.description)
+                history = history.add(
+                    _unapplied_entry(cause, history, transition.description, failed)
+                )
+            trigger = cause.event.name if isinstance(cause, ReceivedEvent) else transition.trigger
             connected = changes[-1].connected if changes else True
             actor.history = history.add(
                 UncoveredEntry(notice.at, notice.reason),
                 TransitionEntry(
-                    notice.at, source, State.IDLE, trigger, None, row.id, connected, None
+                    notice.at, source, State.IDLE, trigger, None, transition.id, connected, None
                 ),
             )
             self._close(actor, notice.at)
@@ -144,11 +146,12 @@ class HistoryRecorder:
         self,
         actor: SeatActor,
         history: TurnHistory,
-        first: EventEntry | None,
+        event_entry: EventEntry | None,
         entries: list[tuple[str, Entry]],
     ) -> None:
+        """Append this turn's entries, and emit the history if they decide or close the turn."""
         own = [entry for turn_id, entry in entries if turn_id == history.turn_id]
-        actor.history = history.add(*own) if first is None else history.add(first, *own)
+        actor.history = history.add(*own) if event_entry is None else history.add(event_entry, *own)
         for entry in own:
             if isinstance(entry, UncoveredEntry):
                 self._close(actor, entry.at)
@@ -156,15 +159,15 @@ class HistoryRecorder:
                 if entry.target == State.IDLE:
                     self._close(actor, entry.at)
                 elif entry.target == State.AUTO_ACTION:
-                    self._record(actor, entry.at)
+                    self._emit(actor, entry.at)
 
-    def _record(self, actor: SeatActor, at: int) -> None:
+    def _emit(self, actor: SeatActor, at: int) -> None:
         if actor.history is not None:
             seat = actor.seat
             self.timelines.append(Timeline(seat.table_id, seat.number, at, actor.history))
 
     def _close(self, actor: SeatActor, at: int) -> None:
-        self._record(actor, at)
+        self._emit(actor, at)
         actor.history = None
 
     @contextmanager
@@ -182,65 +185,95 @@ def _new_history(event: Event, policy: Policy, seat: Seat) -> TurnHistory:
     data = event.payload(TurnStarted)
     player = digest64(data.player_id)
     sessions = tuple(
-        InitialSession(item.id, item.timestamp, item.since, int(item.status))
-        for item in seat.sessions
-        if item.player == player
+        InitialSession(session.id, session.timestamp, session.since, int(session.status))
+        for session in seat.sessions
+        if session.player == player
     )
-    name = (policy.name, policy.digest)
-    return TurnHistory(data.turn_id, data.hand_id, data.player_id, name, sessions)
+    policy_ref = (policy.name, policy.digest)
+    return TurnHistory(data.turn_id, data.hand_id, data.player_id, policy_ref, sessions)
 
 
 def _event_entry(
     cause: ReceivedEvent | TimerFired | OutageDetected,
     history: TurnHistory,
-    line: TableEntry,
+    table_entry: TableEntry,
     seat: Seat,
 ) -> EventEntry | None:
     """Return the entry for an event that the statechart handled, or None for other inputs."""
     if not isinstance(cause, ReceivedEvent):
         return None
-    event, arrival, received, reference = cause
+    event, arrival, processed_at, effective_time = cause
     connected = None
     if event.name in PRESENCE_TRIGGERS and seat.turn is not None:
-        told_connected = seat.turn.engine_connected
-        connected = is_connected(seat.sessions, digest64(history.player_id), told_connected)
+        engine_connected = seat.turn.engine_connected
+        connected = is_connected(seat.sessions, digest64(history.player_id), engine_connected)
     return EventEntry(
-        event.name.value, event.id, event.source, event.timestamp, arrival, received, reference,
-        "ignored" if isinstance(line, Ignored) else "applied", line.id, None, None, connected,
-        _facts(event, history, seat.turn),
-    )  # fmt: skip
+        event.name.value,
+        event.id,
+        event.source,
+        event.timestamp,
+        arrival,
+        processed_at,
+        effective_time,
+        "ignored" if isinstance(table_entry, Ignored) else "applied",
+        table_entry.id,
+        None,
+        None,
+        connected,
+        _recorded_payload(event, history, seat.turn),
+    )
 
 
 def _unapplied_entry(
-    heard: ReceivedEvent, history: TurnHistory, reason: str, refusal: EventRejectedError | None
+    received: ReceivedEvent, history: TurnHistory, reason: str, rejection: EventRejectedError | None
 ) -> EventEntry:
     """Return the entry for a rejected or duplicate event."""
-    event, arrival, received, reference = heard
+    event, arrival, processed_at, effective_time = received
     return EventEntry(
-        event.name.value, event.id, event.source, event.timestamp, arrival, received, reference,
-        "ignored" if refusal is None else "refused", None, reason,
-        None if refusal is None else refusal.code.value, None, _facts(event, history, None),
-    )  # fmt: skip
+        event.name.value,
+        event.id,
+        event.source,
+        event.timestamp,
+        arrival,
+        processed_at,
+        effective_time,
+        "ignored" if rejection is None else "refused",
+        None,
+        reason,
+        None if rejection is None else rejection.code.value,
+        None,
+        _recorded_payload(event, history, None),
+    )
 
 
-def _undecoded_entry(refusal: EventRejectedError, received: int) -> EventEntry:
+def _undecoded_entry(rejection: EventRejectedError, processed_at: int) -> EventEntry:
     """Return the entry for a message that could not be decoded."""
-    identity = refusal.identity
+    identity = rejection.identity
     ids = {name: getattr(identity, name) for name in _ID_FIELDS}
     return EventEntry(
-        None, identity.id or "?", identity.source or "?", None, received, received, received,
-        "refused", None, refusal.detail, refusal.code.value, None,
+        None,
+        identity.id or "?",
+        identity.source or "?",
+        None,
+        processed_at,
+        processed_at,
+        processed_at,
+        "refused",
+        None,
+        rejection.detail,
+        rejection.code.value,
+        None,
         {name: value for name, value in ids.items() if value is not None},
-    )  # fmt: skip
+    )
 
 
-def _facts(event: Event, history: TurnHistory, turn: Turn | None) -> Payload:
+def _recorded_payload(event: Event, history: TurnHistory, turn: Turn | None) -> Payload:
     """Return the payload fields to record, including a chosen card only if the player holds it."""
     data = event.data
     names, fields = event.type.audit_fields, vars(data)
     if isinstance(data, TurnStarted) and (history.entries or data.turn_id != history.turn_id):
         names = _OTHER_TURN_FIELDS
-    facts: dict[str, Any] = {
+    payload: dict[str, Any] = {
         field: value for field in names if (value := fields.get(field)) is not None
     }
     if (
@@ -250,46 +283,59 @@ def _facts(event: Event, history: TurnHistory, turn: Turn | None) -> Payload:
         and data.turn_id in (None, history.turn_id)
         and data.card in (None, *turn.cards)
     ):
-        facts["card"] = data.card  # None withdraws
-    return facts
+        payload["card"] = data.card  # None withdraws the choice.
+    return payload
 
 
 def _output_entries(
     cause: ReceivedEvent | TimerFired | OutageDetected,
     outcome: Outcome,
-    interruptions: tuple[Outage, ...],
+    outages: tuple[Outage, ...],
 ) -> Iterator[tuple[str, Entry]]:
     """Yield the turn id and history entry for each output of a step."""
-    rows = iter(
+    transitions = iter(
         [
-            item
-            for item in outcome.entries
-            if isinstance(item, Transition) and item.target is not None
+            entry
+            for entry in outcome.entries
+            if isinstance(entry, Transition) and entry.target is not None
         ]
     )
-    noticed = cause.fired_at if isinstance(cause, TimerFired) else None
+    fired_at = cause.fired_at if isinstance(cause, TimerFired) else None
     for output in outcome.outputs:
         if isinstance(output, SeatChanged):
             if output.trigger is Trigger.OUTAGE:
-                yield output.turn_id, _moved(output, interruptions)
+                yield output.turn_id, _outage_entry(output, outages)
             else:
-                row = outcome.entry if output.from_ is output.to else next(rows)
+                transition = outcome.entry if output.from_ is output.to else next(transitions)
                 yield (
                     output.turn_id,
                     TransitionEntry(
-                        output.at, output.from_.value, output.to.value, output.trigger.value,
-                        output.until, row.id, output.connected, noticed, output.budget_left_ms,
+                        output.at,
+                        output.from_.value,
+                        output.to.value,
+                        output.trigger.value,
+                        output.until,
+                        transition.id,
+                        output.connected,
+                        fired_at,
+                        output.budget_left_ms,
                     ),
-                )  # fmt: skip
+                )
         elif isinstance(output, DecisionMade):
             yield (
                 output.turn_id,
                 DecisionEntry(
-                    output.at, output.at if noticed is None else noticed, output.action,
-                    output.card, output.rule, output.basis, output.connected,
-                    output.budget_left_ms, output.protection_left,
+                    output.at,
+                    output.at if fired_at is None else fired_at,
+                    output.action,
+                    output.card,
+                    output.rule,
+                    output.basis,
+                    output.connected,
+                    output.budget_left_ms,
+                    output.protection_left,
                 ),
-            )  # fmt: skip
+            )
         elif isinstance(output, SeatAdvice):
             yield (
                 output.turn_id,
@@ -299,6 +345,6 @@ def _output_entries(
             yield output.turn_id, UncoveredEntry(output.at, output.reason)
 
 
-def _moved(change: SeatChanged, interruptions: tuple[Outage, ...]) -> OutageEntry:
-    start, end = next((item for item in interruptions if item.end == change.until), (None, None))
+def _outage_entry(change: SeatChanged, outages: tuple[Outage, ...]) -> OutageEntry:
+    start, end = next((outage for outage in outages if outage.end == change.until), (None, None))
     return OutageEntry(change.at, start, end, change.until)

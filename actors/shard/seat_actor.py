@@ -35,18 +35,18 @@ class SeatActor:
         self,
         event: Event | TimerFired | OutageDetected,
         at: int,
-        reference: int,
+        effective_time: int,
         policy: Policy,
-        around: ShardContext,
+        context: ShardContext,
     ) -> Outcome:
         """Run `machine.step` and keep the resulting seat.
 
         Raises:
-            Refusal: If the transition table rejects the event.
+            EventRejectedError: If the transition table rejects the event.
         """
         if isinstance(event, Event):
             self.last_arrival = at
-        outcome = machine.step(self.seat, event, at, reference, policy, around)
+        outcome = machine.step(self.seat, event, at, effective_time, policy, context)
         self.seat = outcome.seat
         return outcome
 

@@ -34,13 +34,15 @@ from statecharts.model.transitions import Ignored
 from statecharts.policies.policy import Policies, Policy
 
 MAX_GATEWAYS = 1024
+"""The number of gateways whose resets are remembered."""
 MAX_RESETS = 4
+"""The number of resets remembered per gateway."""
 MAX_OUTAGES = 16
-DUPLICATE_REASON = "known already"
+DUPLICATE_REASON = "duplicate or outdated table event"
 
 
 class Verdict(StrEnum):
-    """What became of one event; each gets exactly one."""
+    """How an event was handled."""
 
     APPLIED = "applied"
     IGNORED = "ignored"
@@ -49,7 +51,14 @@ class Verdict(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class EventResult:
-    """The verdict on one event, why if it had no effect, and what is to be published."""
+    """The result of applying one event.
+
+    Attributes:
+        verdict: Whether the event was applied, ignored or rejected.
+        outputs: The messages to publish, including those of overdue deadlines that fired first.
+        reason: Why the event was ignored or rejected.
+        rejection: The error, if the event was rejected.
+    """
 
     verdict: Verdict
     outputs: list[Output]
@@ -58,7 +67,7 @@ class EventResult:
 
 
 class Shard:
-    """Seats by table, their deadlines, and what is known around them."""
+    """Routes events to seat actors and fires their deadlines."""
 
     def __init__(
         self,
@@ -68,16 +77,21 @@ class Shard:
         record_histories: bool = False,
         spans: SpanCollector | None = None,
     ) -> None:
-        """`max_clock_lag` (microseconds): how far a start may reach back before its arrival.
+        """Create an empty shard.
 
-        `timelines`: tell them, for whoever takes them (`take_timelines`).  `spans` collects those
-        of what is traced.
+        Args:
+            policies: The policies that turns may use.
+            max_clock_lag: How long before its arrival a turn may start, in microseconds. This
+                protects players from an engine whose clock is behind. None means no limit.
+            record_histories: Whether to record turn histories for the audit stream. If so, the
+                caller must call `drain_timelines` regularly.
+            spans: Collects tracing spans, if tracing is enabled.
         """
         self.policies = policies
-        """For turns that begin; may be replaced between two calls.  An open turn has its own."""
+        """The policies for new turns. May be replaced between calls; open turns keep theirs."""
         self.max_clock_lag = max_clock_lag
         self.internal_errors: list[Exception] = []
-        """Errors of ours, for the log; who has logged them clears the list."""
+        """Unexpected exceptions. The caller logs them and clears the list."""
         self.spans = spans
         self._recorder = HistoryRecorder() if record_histories else None
         self._store = SeatStore()
@@ -86,181 +100,219 @@ class Shard:
         self._resets: dict[int, tuple[SessionReset, ...]] = {}
         self._outages: tuple[Outage, ...] = ()
         self._watermark = 0
-        """The latest arrival."""
+        """The latest arrival time processed."""
 
     def __len__(self) -> int:
-        """The number of seats held."""
+        """Return the number of seats in memory."""
         return len(self._store)
 
     @property
     def state_counts(self) -> Counter[State]:
-        """How many seats are in which state."""
+        """The number of seats in each state."""
         return self._store.state_counts
 
-    # -- What comes in
+    # -- Inputs
 
     def apply(self, event: Event, arrival: int, processed_at: int | None = None) -> EventResult:
-        """Take one event; `made` is when that is being done, if not in time.
+        """Fire the affected seats' overdue deadlines, then apply an event.
 
-        Deadlines of the seats that it touches fire first where they lie strictly before its
-        arrival.
+        Args:
+            event: The decoded event.
+            arrival: Its arrival time. An event that arrives exactly at a deadline is on time.
+            processed_at: The wall-clock time, used only to report delays. None in a simulation.
+
+        Returns:
+            The verdict and the outputs. A rejection is returned, not raised.
         """
-        for dropped in self._store.sweep(arrival):
-            self.storms.update((dropped.seat.table_id, dropped.seat.number), dropped.player, None)
+        for evicted in self._store.sweep(arrival):
+            self.storms.update((evicted.seat.table_id, evicted.seat.number), evicted.player, None)
         outputs: list[Output] = []
+        received = ReceivedEvent(event, arrival, processed_at, self._effective_time(event, arrival))
         try:
-            policy = self._policy(event)
-            touched = self._store.register_arrival(event, arrival)
-            self._fire_of(touched, arrival, processed_at, outputs)
+            policy = self._resolve_policy(event)
+            actors = self._store.register_arrival(event, arrival)
+            self._fire_overdue(actors, arrival, processed_at, outputs)
             self._watermark = max(self._watermark, arrival)
-            heard = ReceivedEvent(event, arrival, processed_at, self._reference(event, arrival))
-            return self._tell(heard, policy, touched, outputs)
-        except EventRejectedError as refusal:
-            heard = ReceivedEvent(event, arrival, processed_at, self._reference(event, arrival))
-            self._note(self._seats_of(event), heard, refusal.detail, refusal)
-            notice = build_rejection_notice(refusal, arrival)
+            return self._dispatch(received, policy, actors, outputs)
+        except EventRejectedError as rejection:
+            self._record_unapplied(
+                self._addressed_actors(event), received, rejection.detail, rejection
+            )
+            notice = build_rejection_notice(rejection, arrival)
             outputs.append(notice)
             if self.spans is not None:
-                taken = arrival if processed_at is None else processed_at
-                self.spans.record_rejection(notice, refusal, arrival, taken)
-            return EventResult(Verdict.REJECTED, outputs, refusal.detail, refusal)
+                end = arrival if processed_at is None else processed_at
+                self.spans.record_rejection(notice, rejection, arrival, end)
+            return EventResult(Verdict.REJECTED, outputs, rejection.detail, rejection)
 
     def last_arrival(self, event: Event) -> int:
-        """Return when the last event of the tables arrived that an event concerns, 0 if none."""
-        concerned = {event.table_id}
+        """Return the latest arrival time at the tables that an event affects, or 0."""
+        table_ids = {event.table_id}
         if event.name is Trigger.GATEWAY_RESET:
-            concerned = {actor.seat.table_id for actor in self._store.affected_actors(event)}
-        entries = (self._store.tables[one] for one in concerned if one in self._store.tables)
+            table_ids = {actor.seat.table_id for actor in self._store.affected_actors(event)}
+        entries = (
+            self._store.tables[table_id] for table_id in table_ids if table_id in self._store.tables
+        )
         return max((entry.last_arrival for entry in entries), default=0)
 
     def fire(self, before: int, processed_at: int | None = None) -> list[Output]:
-        """Fire every deadline strictly before an instant, each at its own, in order."""
+        """Fire overdue deadlines, earliest first.
+
+        Args:
+            before: Only deadlines strictly before this time fire.
+            processed_at: The wall-clock time, used only to report delays. None in a simulation.
+
+        Returns:
+            The messages to publish. Each is dated at its deadline.
+        """
         outputs: list[Output] = []
-        while (soonest := self.deadlines.next(before)) is not None:
-            due, key = soonest
-            self._wake(self._at(key), due, processed_at, outputs)
+        while (earliest := self.deadlines.next(before)) is not None:
+            due, key = earliest
+            self._fire_timer(self._actor(key), due, processed_at, outputs)
         return outputs
 
     @property
     def outages(self) -> tuple[Outage, ...]:
-        """The latest interruptions."""
+        """The most recent outages."""
         return self._outages
 
     def apply_outage(self, outage: Outage, at: int) -> list[Output]:
-        """Move every deadline that lies in an interruption, now or later, to its end."""
-        merged, others = _merged(outage, self._outages)
+        """Postpone the deadlines that fall within an outage, including ones set later, to its end.
+
+        Args:
+            outage: A period in which the service could not receive events.
+            at: When the outage was detected.
+
+        Returns:
+            The messages that announce the new deadlines.
+        """
+        merged, others = _merge_outage(outage, self._outages)
         self._outages = (*others, merged)[-MAX_OUTAGES:]
         outputs: list[Output] = []
         for key in self.deadlines.within(merged.start, merged.end):
-            self._step(self._at(key), OutageDetected(merged), at, self.policies.default, outputs)
+            self._step(self._actor(key), OutageDetected(merged), at, self.policies.default, outputs)
         return outputs
 
-    # -- One event
+    # -- Event handling
 
-    def _reference(self, event: Event, arrival: int) -> int:
-        reference = min(event.timestamp, arrival)
+    def _effective_time(self, event: Event, arrival: int) -> int:
+        """Return the event time, capped at the arrival time and bounded by `max_clock_lag`."""
+        effective_time = min(event.timestamp, arrival)
         if event.name is Trigger.TURN_STARTED and self.max_clock_lag is not None:
-            return max(reference, arrival - self.max_clock_lag)
-        return reference
+            return max(effective_time, arrival - self.max_clock_lag)
+        return effective_time
 
-    def _tell(
-        self, heard: ReceivedEvent, policy: Policy, touched: list[SeatActor], outputs: list[Output]
+    def _dispatch(
+        self,
+        received: ReceivedEvent,
+        policy: Policy,
+        actors: list[SeatActor],
+        outputs: list[Output],
     ) -> EventResult:
-        event, arrival, _, reference = heard
+        """Apply an event to the shared state and then to each affected seat."""
+        event, arrival, _, effective_time = received
         if event.name is Trigger.TURN_STARTED:
-            self._check_unique(event)
-        if not self._learn(event, reference, arrival):
-            self._note(touched, heard, DUPLICATE_REASON)
+            self._check_unique_turn_id(event)
+        if not self._update_shared_state(event, effective_time, arrival):
+            self._record_unapplied(actors, received, DUPLICATE_REASON)
             if self.spans is not None:
-                self.spans.record_event(heard, Verdict.IGNORED)
+                self.spans.record_event(received, Verdict.IGNORED)
             return EventResult(Verdict.IGNORED, outputs, DUPLICATE_REASON)
-        if self.spans is not None and not touched:
-            self.spans.record_event(heard, Verdict.APPLIED)
+        if self.spans is not None and not actors:
+            self.spans.record_event(received, Verdict.APPLIED)
         reasons: list[str | None] = []
-        failed = len(self.internal_errors)
-        for actor in touched:
-            outcome = self._step(actor, heard, arrival, policy, outputs)
+        errors_before = len(self.internal_errors)
+        for actor in actors:
+            outcome = self._step(actor, received, arrival, policy, outputs)
             if outcome is not None:
                 reasons.append(
                     outcome.entry.description if isinstance(outcome.entry, Ignored) else None
                 )
-        if event.name in DISCONNECT_TRIGGERS and None in reasons:  # a word told twice is no loss
-            outputs.extend(self._storms_after(heard))
-        if len(self.internal_errors) > failed:
+        if event.name in DISCONNECT_TRIGGERS and None in reasons:  # At least one seat applied it.
+            outputs.extend(self._detect_storms(received))
+        if len(self.internal_errors) > errors_before:
             raise EventRejectedError(
-                RejectionCode.FAILED, "the event could not be processed because of an internal error", event.identity
+                RejectionCode.FAILED,
+                "the event could not be processed because of an internal error",
+                event.identity,
             )
         if event.seat is not None and reasons[0] is not None:
             return EventResult(Verdict.IGNORED, outputs, reasons[0])
         return EventResult(Verdict.APPLIED, outputs)
 
-    def _storms_after(self, heard: ReceivedEvent) -> Iterator[Output]:
-        """Yield the storms that a loss makes; a turn left to the engine by then is not counted.
+    def _detect_storms(self, received: ReceivedEvent) -> Iterator[Output]:
+        """Yield a notice for each disconnect storm that an event starts.
 
-        Other deadlines wait for a tick: it may tell of an interruption, which would move them.
+        Overdue turns that the policy may hand back to the engine fire first, so that they are not
+        counted. Other deadlines wait for the next tick, which may reveal an outage that moves them.
         """
-        if self.storms.is_storm_possible(heard.arrival):
+        if self.storms.is_storm_possible(received.arrival):
             outputs: list[Output] = []
-            for actor in map(self._at, self.deadlines.within(0, heard.arrival)):
+            for actor in map(self._actor, self.deadlines.within(0, received.arrival)):
                 if actor.seat.turn and actor.seat.turn.policy.on_connected_timeout == "engine":
-                    self._fire_of([actor], heard.arrival, heard.processed_at, outputs)
+                    self._fire_overdue([actor], received.arrival, received.processed_at, outputs)
             yield from outputs
-            for storm in self.storms.detect(heard.event, heard.arrival):
-                told = storm.with_trace(heard.event.trace)
+            for storm in self.storms.detect(received.event, received.arrival):
+                notice = storm.with_trace(received.event.trace)
                 if self.spans is not None:
-                    self.spans.record_output(heard, told)
-                yield told
+                    self.spans.record_output(received, notice)
+                yield notice
 
-    def _check_unique(self, event: Event) -> None:
-        """Refuse a start whose turn stands in another seat: who decides it would be chance."""
+    def _check_unique_turn_id(self, event: Event) -> None:
+        """Reject a `turn.started` whose turn id is in use at another seat of the table."""
         for number, actor in self._store.tables[event.table_id].seats.items():
             if number != event.seat and actor.has_turn(event.payload(TurnStarted).turn_id):
-                detail = f"data.turn_id: stands in seat {number}; a turn_id is unique at its table"
+                detail = f"data.turn_id: already in use at seat {number}; must be unique per table"
                 raise EventRejectedError(RejectionCode.INVALID, detail, event.identity)
 
-    def _learn(self, event: Event, reference: int, arrival: int) -> bool:
-        """Note what an event tells about a table or a gateway; False if that is known already."""
+    def _update_shared_state(self, event: Event, effective_time: int, arrival: int) -> bool:
+        """Apply an event to table or gateway state. Return False for a redundant table event."""
         if event.seat is None and event.table_id:
-            known = self._store.tables[event.table_id].state
-            facts = apply_table_event(known, event, reference, arrival)
-            if facts is known:
+            before = self._store.tables[event.table_id].state
+            after = apply_table_event(before, event, effective_time, arrival)
+            if after is before:
                 return False
-            self._store.update_table(event.table_id, facts)
+            self._store.update_table(event.table_id, after)
         elif isinstance(event.data, GatewayReset):
-            reset = SessionReset(digest64(event.data.gateway), event.timestamp, reference)
-            told = self._resets.pop(reset.source, ())
-            others = (one for one in told if one.timestamp != reset.timestamp)
-            latest = sorted((*others, reset), key=lambda one: one.timestamp)[-MAX_RESETS:]
+            reset = SessionReset(digest64(event.data.gateway), event.timestamp, effective_time)
+            previous = self._resets.pop(reset.source, ())
+            others = (other for other in previous if other.timestamp != reset.timestamp)
+            latest = sorted((*others, reset), key=lambda other: other.timestamp)[-MAX_RESETS:]
             self._resets[reset.source] = tuple(latest)
             if len(self._resets) > MAX_GATEWAYS:
                 self._resets.pop(next(iter(self._resets)))
         return True
 
-    def _policy(self, event: Event) -> Policy:
+    def _resolve_policy(self, event: Event) -> Policy:
         name = event.data.policy if isinstance(event.data, TurnStarted) else None
         policy = self.policies.get(name)
-        if policy is None and self._knows_turn(event):
-            policy = self.policies.default  # not looked at: a repeated start opens nothing
+        if policy is None and self._is_duplicate_start(event):
+            # The policy was removed after the turn began. A duplicate is ignored under any policy.
+            policy = self.policies.default
         if policy is None:
-            known = ", ".join(sorted(self.policies.by_name))
-            detail = f"data.policy: there is no policy {name!r}; there are: {known}"
+            available = ", ".join(sorted(self.policies.by_name))
+            detail = f"data.policy: there is no policy {name!r}; available: {available}"
             raise EventRejectedError(RejectionCode.INVALID, detail, event.identity)
         return policy
 
-    def _knows_turn(self, event: Event) -> bool:
-        """Say whether a start repeats one that was taken before its policy was removed."""
+    def _is_duplicate_start(self, event: Event) -> bool:
+        """Return whether the seat has already seen the turn that an event starts."""
+        turn_id = event.payload(TurnStarted).turn_id
         return any(
-            actor.has_turn(event.payload(TurnStarted).turn_id)
-            or digest64(event.payload(TurnStarted).turn_id) in actor.seat.closed_turns
-            for actor in self._seats_of(event)
+            actor.has_turn(turn_id) or digest64(turn_id) in actor.seat.closed_turns
+            for actor in self._addressed_actors(event)
         )
 
     # -- Steps
 
-    def _fire_of(
-        self, actors: Iterable[SeatActor], before: int, made: int | None, outputs: list[Output]
+    def _fire_overdue(
+        self,
+        actors: Iterable[SeatActor],
+        before: int,
+        processed_at: int | None,
+        outputs: list[Output],
     ) -> None:
-        """Fire the deadlines of some seats that lie strictly before an instant, in order."""
+        """Fire these seats' deadlines that are strictly earlier than `before`, earliest first."""
         while True:
             due = [
                 (deadline, actor.seat.table_id, actor.seat.number, actor)
@@ -269,13 +321,15 @@ class Shard:
             ]
             if not due:
                 return
-            soonest = min(due, key=lambda entry: entry[:3])
-            self._wake(soonest[3], soonest[0], made, outputs)
+            earliest = min(due, key=lambda entry: entry[:3])
+            self._fire_timer(earliest[3], earliest[0], processed_at, outputs)
 
-    def _wake(self, actor: SeatActor, due: int, made: int | None, outputs: list[Output]) -> None:
-        # In virtual time it is noticed when it is due, or when its turn is heard of after that.
-        noticed = max(due, self._watermark) if made is None else made
-        cause = TimerFired(due, noticed, actor.seat.timer_trigger)
+    def _fire_timer(
+        self, actor: SeatActor, due: int, processed_at: int | None, outputs: list[Output]
+    ) -> None:
+        # A simulated timer fires on time, unless the event that set it arrived after it was due.
+        fired_at = max(due, self._watermark) if processed_at is None else processed_at
+        cause = TimerFired(due, fired_at, actor.seat.timer_trigger)
         self._step(actor, cause, due, self.policies.default, outputs)
 
     def _step(
@@ -288,141 +342,145 @@ class Shard:
     ) -> Outcome | None:
         """Step one actor. On an internal error, abandon its open turn and return None."""
         outcome, seat, deadline = None, actor.seat, actor.seat.deadline
-        event, reference = (
+        event, effective_time = (
             (cause.event, cause.effective_time) if isinstance(cause, ReceivedEvent) else (cause, at)
         )
-        around = self._around(seat.table_id)
+        context = self._context(seat.table_id)
         try:
-            outcome = actor.handle(event, at, reference, policy, around)
+            outcome = actor.handle(event, at, effective_time, policy, context)
         except EventRejectedError:
             raise
-        except Exception as fault:  # noqa: BLE001 - whatever it is, the other seats go on
-            self.internal_errors.append(fault)
-            left = actor.abandon(at)
-            if left is not None:
-                outputs.extend(left.outputs)
+        except Exception as error:  # noqa: BLE001 - one seat must not stop the others
+            self.internal_errors.append(error)
+            result = actor.abandon(at)
+            if result is not None:
+                outputs.extend(result.outputs)
                 if self._recorder:
-                    self._recorder.record_abandoned(actor, cause, left)
+                    self._recorder.record_abandoned(actor, cause, result)
         else:
             outputs.extend(outcome.outputs)
             if outcome.table is not None:
                 self._store.update_table(actor.seat.table_id, outcome.table)
             if self._recorder:
                 self._recorder.record_step(actor, cause, outcome, policy, self._outages)
-            left = outcome
-        if self.spans is not None and left is not None:
-            self.spans.record_step(seat, cause, left)
-        now = actor.seat
-        key = (now.table_id, now.number)
-        self._store.count_transition(seat.state, now.state)
+            result = outcome
+        if self.spans is not None and result is not None:
+            self.spans.record_step(seat, cause, result)
+        updated = actor.seat
+        key = (updated.table_id, updated.number)
+        self._store.count_transition(seat.state, updated.state)
         self.deadlines.move(key, deadline, actor.seat.deadline)
-        actor.player = self.storms.update(key, actor.player, now)
+        actor.player = self.storms.update(key, actor.player, updated)
         self._store.mark_changed(key)
         return outcome
 
-    def _around(self, table_id: str) -> ShardContext:
-        facts = self._store.tables[table_id].state
-        return ShardContext(facts, self._resets, self._outages, self.storms.recent)
+    def _context(self, table_id: str) -> ShardContext:
+        table = self._store.tables[table_id].state
+        return ShardContext(table, self._resets, self._outages, self.storms.recent)
 
-    # -- Timelines
+    # -- Turn histories
 
     def drain_timelines(self) -> list[Timeline]:
-        """Return those of the turns that have closed since this was last asked, in that order.
+        """Return and clear the histories of the turns that were decided or closed, oldest first.
 
-        What went wrong in telling is in `faults` then.
+        Errors raised while recording them are moved to `internal_errors`.
         """
         if self._recorder is None:
             return []
-        told, self._recorder.timelines = self._recorder.timelines, []
+        timelines, self._recorder.timelines = self._recorder.timelines, []
         self.internal_errors.extend(self._recorder.internal_errors)
         self._recorder.internal_errors.clear()
-        return told
+        return timelines
 
-    def record_rejection(self, refusal: EventRejectedError, received: int) -> None:
-        """Tell of a refused message that never became an event, if it names a seat with a turn.
-
-        `received` (microseconds since 1970) is when it was taken.  It moves no deadline.
-        """
-        identity = refusal.identity
+    def record_rejection(self, rejection: EventRejectedError, processed_at: int) -> None:
+        """Add a message that was rejected before `apply` to its seat's turn history, if any."""
+        identity = rejection.identity
         actor = self._store.actor((identity.table_id or "", identity.seat or 0))
         if self._recorder and actor and actor.history is not None:
-            self._recorder.record_undecoded(actor, refusal, received)
+            self._recorder.record_undecoded(actor, rejection, processed_at)
             self._store.mark_changed((actor.seat.table_id, actor.seat.number))
 
-    def _note(
+    def _record_unapplied(
         self,
         actors: Iterable[SeatActor],
-        heard: ReceivedEvent,
+        received: ReceivedEvent,
         reason: str,
-        refusal: EventRejectedError | None = None,
+        rejection: EventRejectedError | None = None,
     ) -> None:
-        """Have it told in open stories that an event came which no seat was asked about."""
+        """Add a rejected or duplicate event to the seats' turn histories."""
         if self._recorder is None:
             return
         for actor in actors:
             if actor.history is not None:
-                self._recorder.record_unapplied(actor, heard, reason=reason, refusal=refusal)
+                self._recorder.record_unapplied(actor, received, reason=reason, rejection=rejection)
                 self._store.mark_changed((actor.seat.table_id, actor.seat.number))
 
-    def _seats_of(self, event: Event) -> list[SeatActor]:
-        """Return the actor of the one seat that an event names, if it is known."""
+    def _addressed_actors(self, event: Event) -> list[SeatActor]:
+        """Return the existing actor that a seat event addresses, as a list of at most one."""
         return [] if event.seat is None else self._store.affected_actors(event)
 
-    def _at(self, key: SeatKey) -> SeatActor:
+    def _actor(self, key: SeatKey) -> SeatActor:
         """Return the actor of a seat that has a deadline."""
         actor = self._store.actor(key)
-        assert actor is not None  # noqa: S101 - it is known as long as it has one
+        assert actor is not None  # noqa: S101 - a seat with a deadline is never evicted
         return actor
 
-    # -- Pictures, for the journal
+    # -- Snapshots
 
     @property
     def changed_seat_count(self) -> int:
-        """How many seats have changed since their changes were last taken."""
+        """The number of seats changed since the last `drain_changes`."""
         return self._store.changed_seat_count
 
     def drain_changes(self) -> ShardSnapshot:
-        """Return what has changed since this was last asked; no value is ever changed in place."""
-        return self._picture(*self._store.drain_changes())
+        """Return a snapshot of the seats and tables that changed since the last call."""
+        return self._build_snapshot(*self._store.drain_changes())
 
     def snapshot(self) -> ShardSnapshot:
-        """Return all that the shard knows."""
-        return self._picture(*self._store.select_all())
+        """Return a full snapshot."""
+        return self._build_snapshot(*self._store.select_all())
 
     def partial_snapshot(self, keys: Collection[SeatKey | str]) -> ShardSnapshot:
-        """Return what the shard knows of some seats and tables."""
+        """Return a snapshot limited to the given seat keys and table ids."""
         seats = [key for key in keys if isinstance(key, tuple)]
-        return self._picture(
+        return self._build_snapshot(
             *self._store.select(seats, [key for key in keys if isinstance(key, str)])
         )
 
-    def restore(self, picture: ShardSnapshot) -> None:
-        """Take over a picture of all that another shard knew."""
+    def restore(self, snapshot: ShardSnapshot) -> None:
+        """Replace the shard's state with a full snapshot."""
         self.deadlines, self.storms = DeadlineQueue(self._store.deadline), StormDetector()
-        for key, actor in self._store.restore(picture, keep_histories=self._recorder is not None):
+        for key, actor in self._store.restore(snapshot, keep_histories=self._recorder is not None):
             if self._recorder and actor.history is None and actor.seat.turn:
-                actor.history = empty_history(
-                    actor.seat.turn
-                )  # who knew the seat before has told none
+                # The previous owner recorded no history, or it was unreadable.
+                actor.history = empty_history(actor.seat.turn)
             self.deadlines.move(key, None, actor.seat.deadline)
             actor.player = self.storms.update(key, None, actor.seat)
-        self.storms.recent = picture.storms
+        self.storms.recent = snapshot.storms
         self._resets = {}
-        for reset in picture.resets:
+        for reset in snapshot.resets:
             self._resets[reset.source] = (*self._resets.get(reset.source, ()), reset)
-        self._outages, self._watermark = picture.outages, picture.watermark
+        self._outages, self._watermark = snapshot.outages, snapshot.watermark
 
-    def _picture(self, seats: Seats, tables: Tables) -> ShardSnapshot:
-        resets = tuple(reset for known in self._resets.values() for reset in known)
+    def _build_snapshot(self, seats: Seats, tables: Tables) -> ShardSnapshot:
+        resets = tuple(reset for by_gateway in self._resets.values() for reset in by_gateway)
         return ShardSnapshot(
             seats, tables, resets, self._outages,
             self._store.seq_floor, self._store.last_sweep, self._watermark, self.storms.recent,
         )  # fmt: skip
 
 
-def build_rejection_notice(refusal: EventRejectedError, at: int, body: str = "") -> EventRefused:
-    """Return the notice of a refusal; `body` is a digest of what could not be read."""
-    identity = refusal.identity
+def build_rejection_notice(
+    rejection: EventRejectedError, at: int, body_digest: str = ""
+) -> EventRefused:
+    """Build the `event.refused` message for a rejection.
+
+    Args:
+        rejection: The error, with any ids that could be read from the rejected message.
+        at: The time of the rejection.
+        body_digest: A digest of the message, which identifies it if its ids are unreadable.
+    """
+    identity = rejection.identity
     notice = EventRefused(
         at=at,
         table_id=identity.table_id,
@@ -432,17 +490,20 @@ def build_rejection_notice(refusal: EventRejectedError, at: int, body: str = "")
         hand_id=identity.hand_id,
         turn_id=identity.turn_id,
         player_id=identity.player_id,
-        code=refusal.code,
-        detail=refusal.detail,
-        body_digest=body,
+        code=rejection.code,
+        detail=rejection.detail,
+        body_digest=body_digest,
     )
     return notice.with_trace(identity.trace)
 
 
-def _merged(new: Outage, known: tuple[Outage, ...]) -> tuple[Outage, tuple[Outage, ...]]:
-    """Merge an interruption with those that it overlaps; also return the others."""
-    overlapping = [one for one in known if one.start <= new.end and new.start <= one.end]
+def _merge_outage(new: Outage, known: tuple[Outage, ...]) -> tuple[Outage, tuple[Outage, ...]]:
+    """Return an outage merged with those that it overlaps, and the remaining outages."""
+    overlapping = [
+        outage for outage in known if outage.start <= new.end and new.start <= outage.end
+    ]
     merged = Outage(
-        min(one.start for one in (*overlapping, new)), max(one.end for one in (*overlapping, new))
+        min(outage.start for outage in (*overlapping, new)),
+        max(outage.end for outage in (*overlapping, new)),
     )
-    return merged, tuple(one for one in known if one not in overlapping)
+    return merged, tuple(outage for outage in known if outage not in overlapping)

@@ -1,7 +1,7 @@
-"""Pictures of a shard: what it knows, or what of it has changed, and their form as JSON types.
+"""Full and partial snapshots of a shard, and their JSON encoding.
 
-A picture shares the shard's values, which are replaced and never changed in place: taking one
-copies nothing.
+Seats and tables are immutable, so a snapshot shares them with the shard instead of copying them.
+Times are microseconds since the Unix epoch.
 """
 
 from __future__ import annotations
@@ -22,7 +22,7 @@ from statecharts.model.table import Table
 from statecharts.policies.policy import Policy
 
 SeatKey = tuple[str, int]
-"""Table id and seat number: the order in which deadlines of one instant fire."""
+"""Table id and seat number. Simultaneous deadlines fire in the order of their keys."""
 
 Value = TypeVar("Value")
 
@@ -31,17 +31,28 @@ _TABLE = TypeAdapter(Table)
 
 
 class SnapshotEntry(NamedTuple, Generic[Value]):
-    """A value, and when something last arrived for it (microseconds since 1970)."""
+    """A seat or table, with the arrival time of its last event."""
 
     value: Value
     last_arrival: int
     history: TurnHistory | None = None
-    """Of a seat's turn, where stories are told."""
+    """The history of a seat's current turn, if the shard records histories."""
 
 
 @dataclass(frozen=True, slots=True)
 class ShardSnapshot:
-    """A shard's seats and tables (None: dropped), and its own facts, which are always complete."""
+    """All or some of a shard's seats and tables. The other fields (metadata) are always complete.
+
+    Attributes:
+        seats: Seats by key. None marks an evicted seat.
+        tables: Tables by id. None marks an evicted table.
+        resets: Recent gateway resets.
+        outages: Recent outages.
+        seq_floor: The initial sequence number of new seats.
+        last_sweep: When the shard last looked for idle seats to evict.
+        watermark: The latest arrival time processed.
+        storms: Recent disconnect storms.
+    """
 
     seats: Mapping[SeatKey, SnapshotEntry[Seat] | None]
     tables: Mapping[str, SnapshotEntry[Table] | None]
@@ -53,92 +64,100 @@ class ShardSnapshot:
     storms: tuple[Storm, ...] = ()
 
 
-def dump(picture: ShardSnapshot) -> dict[str, Any]:
-    """Return a whole picture, fit for JSON."""
+def dump(snapshot: ShardSnapshot) -> dict[str, Any]:
+    """Convert a full snapshot to JSON-serializable values."""
     return {
-        "seats": [dump_seat(known) for known in picture.seats.values() if known is not None],
+        "seats": [dump_seat(entry) for entry in snapshot.seats.values() if entry is not None],
         "tables": [
-            dump_table(table_id, known)
-            for table_id, known in picture.tables.items()
-            if known is not None
+            dump_table(table_id, entry)
+            for table_id, entry in snapshot.tables.items()
+            if entry is not None
         ],
-        **dump_metadata(picture),
+        **dump_metadata(snapshot),
     }
 
 
-def load(plain: Mapping[str, Any], policies: Mapping[str, Policy]) -> ShardSnapshot:
-    """Return the picture that `dump` gave; raises SnapshotError (see `seat.load`)."""
-    known = [load_seat(seat, policies) for seat in plain["seats"]]
+def load(data: Mapping[str, Any], policies: Mapping[str, Policy]) -> ShardSnapshot:
+    """Rebuild a snapshot from the output of `dump`.
+
+    Args:
+        data: The decoded JSON.
+        policies: The policies of the snapshot's turns, by digest.
+
+    Raises:
+        SnapshotError: If a seat cannot be restored.
+    """
+    entries = [load_seat(seat, policies) for seat in data["seats"]]
     return load_metadata(
-        plain,
-        {(one.value.table_id, one.value.number): one for one in known},
-        dict(load_table(table) for table in plain["tables"]),
+        data,
+        {(entry.value.table_id, entry.value.number): entry for entry in entries},
+        dict(load_table(table) for table in data["tables"]),
     )
 
 
-def dump_seat(known: SnapshotEntry[Seat]) -> tuple[Any, ...]:
-    """Return one seat, fit for JSON."""
-    story = None if known.history is None else history.dump(known.history)
-    return known.last_arrival, story, seats.dump(known.value)
+def dump_seat(entry: SnapshotEntry[Seat]) -> tuple[Any, ...]:
+    """Convert a seat and its turn history to JSON-serializable values."""
+    history_data = None if entry.history is None else history.dump(entry.history)
+    return entry.last_arrival, history_data, seats.dump(entry.value)
 
 
-def load_seat(plain: Sequence[Any], policies: Mapping[str, Policy]) -> SnapshotEntry[Seat]:
-    """Return the seat that `dump_seat` gave; raises SnapshotError (see `seat.load`)."""
-    touched, story, snapshot = plain
-    known = None if story is None else history.load(story)
-    return SnapshotEntry(seats.load(snapshot, policies), touched, known)
+def load_seat(data: Sequence[Any], policies: Mapping[str, Policy]) -> SnapshotEntry[Seat]:
+    """Rebuild a seat from the output of `dump_seat`. Arguments and errors are as for `load`."""
+    last_arrival, history_data, seat_data = data
+    turn_history = None if history_data is None else history.load(history_data)
+    return SnapshotEntry(seats.load(seat_data, policies), last_arrival, turn_history)
 
 
-def dumped_seat_key(plain: Sequence[Any]) -> SeatKey:
-    """Return whose seat `dump_seat` gave."""
-    _, table_id, number, *_ = plain[2]
+def dumped_seat_key(data: Sequence[Any]) -> SeatKey:
+    """Read the seat's key from the output of `dump_seat`, without loading the seat."""
+    _, table_id, number, *_ = data[2]
     return table_id, number
 
 
-def dump_table(table_id: str, known: SnapshotEntry[Table]) -> tuple[Any, ...]:
-    """Return one table, fit for JSON."""
-    return table_id, known.last_arrival, *known.value
+def dump_table(table_id: str, entry: SnapshotEntry[Table]) -> tuple[Any, ...]:
+    """Convert a table to JSON-serializable values."""
+    return table_id, entry.last_arrival, *entry.value
 
 
-def load_table(plain: Sequence[Any]) -> tuple[str, SnapshotEntry[Table]]:
-    """Return the table that `dump_table` gave."""
-    table_id, touched, *values = plain
-    return table_id, SnapshotEntry(_TABLE.validate_python(values), touched)
+def load_table(data: Sequence[Any]) -> tuple[str, SnapshotEntry[Table]]:
+    """Rebuild a table's id and entry from the output of `dump_table`."""
+    table_id, last_arrival, *values = data
+    return table_id, SnapshotEntry(_TABLE.validate_python(values), last_arrival)
 
 
-def dump_metadata(picture: ShardSnapshot) -> dict[str, Any]:
-    """Return the shard's own facts, fit for JSON."""
+def dump_metadata(snapshot: ShardSnapshot) -> dict[str, Any]:
+    """Convert everything except seats and tables to JSON-serializable values."""
     return {
-        "resets": picture.resets,
-        "outages": picture.outages,
-        "seq_floor": picture.seq_floor,
-        "last_sweep": picture.last_sweep,
-        "watermark": picture.watermark,
-        "storms": picture.storms,
+        "resets": snapshot.resets,
+        "outages": snapshot.outages,
+        "seq_floor": snapshot.seq_floor,
+        "last_sweep": snapshot.last_sweep,
+        "watermark": snapshot.watermark,
+        "storms": snapshot.storms,
     }
 
 
 def load_metadata(
-    plain: Mapping[str, Any],
+    data: Mapping[str, Any],
     seats: Mapping[SeatKey, SnapshotEntry[Seat] | None],
     tables: Mapping[str, SnapshotEntry[Table] | None],
 ) -> ShardSnapshot:
-    """Return the picture of these seats and tables with the facts that `dump_facts` gave."""
+    """Build a snapshot from the output of `dump_metadata` and the given seats and tables."""
     return ShardSnapshot(
         seats,
         tables,
-        tuple(SessionReset(*reset) for reset in plain["resets"]),
-        tuple(Outage(*one) for one in plain["outages"]),
-        plain["seq_floor"],
-        plain["last_sweep"],
-        plain["watermark"],
-        tuple(Storm(*storm) for storm in plain["storms"]),
+        tuple(SessionReset(*reset) for reset in data["resets"]),
+        tuple(Outage(*outage) for outage in data["outages"]),
+        data["seq_floor"],
+        data["last_sweep"],
+        data["watermark"],
+        tuple(Storm(*storm) for storm in data["storms"]),
     )
 
 
-def build_context(facts: ShardSnapshot, table: Table) -> ShardContext:
-    """Return what a step of a seat reads beside it: the facts of a shard, and of its table."""
+def build_context(snapshot: ShardSnapshot, table: Table) -> ShardContext:
+    """Return the context needed to step one of the table's seats outside a shard."""
     resets: dict[int, tuple[SessionReset, ...]] = {}
-    for reset in facts.resets:
+    for reset in snapshot.resets:
         resets[reset.source] = (*resets.get(reset.source, ()), reset)
-    return ShardContext(table, resets, facts.outages, facts.storms)
+    return ShardContext(table, resets, snapshot.outages, snapshot.storms)

@@ -1,7 +1,7 @@
-"""The spans of a shard's steps, as plain values: made when their group is committed.
+"""Tracing spans for a shard's steps, independent of OpenTelemetry.
 
-Only of what somebody traces: a step without a trace, or in one that is not sampled, has none.  An
-attribute is an id or one of few words, never what a message says.
+Only steps in a sampled trace have spans. Attributes hold ids, enumerated values and durations,
+never cards or amounts. Times are microseconds since the Unix epoch.
 """
 
 from __future__ import annotations
@@ -27,92 +27,94 @@ Attributes = Mapping[str, str | int | None]
 
 
 class Span(NamedTuple):
-    """One span; instants are microseconds since 1970."""
+    """A finished span."""
 
     name: str
     parent: TraceContext
     id: str | None
-    """16 digits of hex that messages have named already; None: any."""
+    """The span id (16 hex digits) that the outputs carry, or None to generate one."""
     start: int
     end: int
     attributes: Attributes
-    """Those that are None are left out."""
+    """Attributes with the value None are not exported."""
     links: tuple[str, ...] = ()
-    """`traceparent` of each."""
+    """The `traceparent` of each linked span."""
     is_consumer: bool = True
-    """Of a message, not of a deadline."""
+    """Whether the span covers the processing of an incoming message."""
 
 
 class Commit(NamedTuple):
-    """The record of a group: when it was written and read back, and of what."""
+    """A journal commit, timed from writing the record to reading it back."""
 
     queue: str
     start: int
     end: int
     deliveries: int
     size: int
-    """In bytes."""
+    """The size of the record in bytes."""
 
 
 SpanFactory = Callable[[], Span]
-"""Makes a span, later: no decision waits for that, and none is lost if it fails."""
+"""Builds a span after the commit, so that tracing cannot delay or prevent a decision."""
 
 
 class Exporter(Protocol):
-    """Takes spans away; never waits, and never fails."""
+    """A destination for spans. Implementations must not block or raise."""
 
     def committed(self, spans: Sequence[SpanFactory], commit: Commit) -> None:
-        """Take the spans of a group that is committed."""
+        """Export the spans of a committed batch."""
 
 
 class SpanCollector:
     """Collects the spans of one shard."""
 
     def __init__(self) -> None:
-        """Begin with none."""
+        """Create an empty collector."""
         self._spans: list[SpanFactory] = []
 
     def drain(self) -> list[SpanFactory]:
-        """Return those collected since this was last asked."""
-        taken, self._spans = self._spans, []
-        return taken
+        """Return and clear the collected spans."""
+        spans, self._spans = self._spans, []
+        return spans
 
     def record_step(self, seat: Seat, cause: Cause, outcome: Outcome) -> None:
-        """Tell of a step; `seat` is as it was before."""
+        """Record a step, given the seat as it was before the step."""
         if (trace := _sampled(outcome.trace)) is not None:
-            self._spans.append(partial(_of_step, trace, seat, cause, outcome))
+            self._spans.append(partial(_step_span, trace, seat, cause, outcome))
 
-    def record_event(self, heard: ReceivedEvent, verdict: str) -> None:
-        """Tell of an event that no seat was asked about: its table has none, or knows it."""
-        if (trace := _sampled(heard.event.trace)) is not None:
-            self._spans.append(partial(_of_event, trace, heard, verdict))
+    def record_event(self, received: ReceivedEvent, verdict: str) -> None:
+        """Record a table or gateway event that was a duplicate or affected no seat."""
+        if (trace := _sampled(received.event.trace)) is not None:
+            self._spans.append(partial(_event_span, trace, received, verdict))
 
     def record_rejection(
-        self, notice: EventRefused, refusal: EventRejectedError, arrival: int, taken: int
+        self, notice: EventRefused, rejection: EventRejectedError, arrival: int, processed_at: int
     ) -> None:
-        """Tell of a message that was refused; `notice` says so to its sender."""
-        if (trace := _sampled(refusal.identity.trace)) is not None:
-            self._spans.append(partial(_of_refusal, trace, notice, refusal, arrival, taken))
+        """Record a rejected message, using the span id of its `event.refused` notice."""
+        if (trace := _sampled(rejection.identity.trace)) is not None:
+            self._spans.append(
+                partial(_rejection_span, trace, notice, rejection, arrival, processed_at)
+            )
 
-    def record_output(self, heard: ReceivedEvent, output: Output) -> None:
-        """Tell of what was published beside the steps of an event."""
-        if (trace := _sampled(heard.event.trace)) is not None:
-            self._spans.append(partial(_of_output, trace, output))
+    def record_output(self, received: ReceivedEvent, output: Output) -> None:
+        """Record an output that belongs to no seat, such as a disconnect storm notice."""
+        if (trace := _sampled(received.event.trace)) is not None:
+            self._spans.append(partial(_output_span, trace, output))
 
 
 def _sampled(trace: TraceContext | None) -> TraceContext | None:
     return trace if trace is not None and trace.is_sampled else None
 
 
-def _of_step(trace: TraceContext, seat: Seat, cause: Cause, outcome: Outcome) -> Span:
-    outputs, turn, line = outcome.outputs, seat.turn or outcome.seat.turn, outcome.entry
+def _step_span(trace: TraceContext, seat: Seat, cause: Cause, outcome: Outcome) -> Span:
+    outputs, turn, entry = outcome.outputs, seat.turn or outcome.seat.turn, outcome.entry
     start, end = _times(cause, outputs)
-    decision = next((one for one in outputs if isinstance(one, DecisionMade)), None)
-    heard = cause if isinstance(cause, ReceivedEvent) else None
-    trigger = heard.event.name if heard else cause.name  # type: ignore[union-attr]
-    waited = (end - start) // MILLISECOND
+    decision = next((output for output in outputs if isinstance(output, DecisionMade)), None)
+    received = cause if isinstance(cause, ReceivedEvent) else None
+    trigger = cause.event.name if isinstance(cause, ReceivedEvent) else cause.name
+    delay_ms = (end - start) // MILLISECOND
     return Span(
-        f"{'step' if heard else 'timer'} {trigger}",
+        f"{'step' if received else 'timer'} {trigger}",
         trace,
         outputs[0].span_id if outputs else None,
         start,
@@ -122,23 +124,23 @@ def _of_step(trace: TraceContext, seat: Seat, cause: Cause, outcome: Outcome) ->
             "seat": seat.number,
             "turn": turn.turn_id if turn else None,
             "trigger": trigger,
-            "event_id": heard.event.id if heard else None,
-            "verdict": "ignored" if isinstance(line, Ignored) else "applied",
-            "transition": line.id,
+            "event_id": received.event.id if received else None,
+            "verdict": "ignored" if isinstance(entry, Ignored) else "applied",
+            "transition": entry.id,
             "from": seat.state,
             "to": outcome.seat.state,
-            "waited_ms": waited if heard else None,
-            "late_ms": None if heard else waited,
+            "waited_ms": delay_ms if received else None,
+            "late_ms": None if received else delay_ms,
             "rule": decision.rule if decision else None,
             "action": decision.action if decision else None,
         },
         tuple(_links(seat, turn, cause, outputs)),
-        is_consumer=heard is not None,
+        is_consumer=received is not None,
     )
 
 
-def _of_event(trace: TraceContext, heard: ReceivedEvent, verdict: str) -> Span:
-    event, arrival, received, _ = heard
+def _event_span(trace: TraceContext, received: ReceivedEvent, verdict: str) -> Span:
+    event, arrival, processed_at, _ = received
     attributes = {
         "table": event.table_id or None,
         "seat": event.seat,
@@ -147,34 +149,38 @@ def _of_event(trace: TraceContext, heard: ReceivedEvent, verdict: str) -> Span:
         "event_id": event.id,
         "verdict": verdict,
     }
-    end = max(arrival, received or 0)
+    end = max(arrival, processed_at or 0)
     return Span(f"step {event.name}", trace, None, arrival, end, attributes)
 
 
-def _of_refusal(
-    trace: TraceContext, notice: EventRefused, refusal: EventRejectedError, arrival: int, taken: int
+def _rejection_span(
+    trace: TraceContext,
+    notice: EventRefused,
+    rejection: EventRejectedError,
+    arrival: int,
+    processed_at: int,
 ) -> Span:
-    identity = refusal.identity
+    identity = rejection.identity
     attributes = {
         "table": identity.table_id,
         "seat": identity.seat,
         "turn": identity.turn_id,
         "event_id": identity.id,
         "verdict": "refused",
-        "code": refusal.code,
+        "code": rejection.code,
     }
-    end = max(arrival, taken)
+    end = max(arrival, processed_at)
     return Span("step rejected", trace, notice.span_id, arrival, end, attributes)
 
 
-def _of_output(trace: TraceContext, output: Output) -> Span:
+def _output_span(trace: TraceContext, output: Output) -> Span:
     return Span(
         f"publish {output.name}", trace, output.span_id, output.at, output.at, {}, is_consumer=False
     )
 
 
 def _times(cause: Cause, outputs: Sequence[Output]) -> tuple[int, int]:
-    """Return from when until when: of an event from its arrival, of a deadline since it was due."""
+    """Return a span's start (the arrival time or deadline) and end (the processing time)."""
     if isinstance(cause, ReceivedEvent):
         return cause.arrival, max(cause.arrival, cause.processed_at or 0)
     if isinstance(cause, TimerFired):
@@ -184,21 +190,22 @@ def _times(cause: Cause, outputs: Sequence[Output]) -> tuple[int, int]:
 
 
 def _links(seat: Seat, turn: Turn | None, cause: Cause, outputs: Sequence[Output]) -> Iterator[str]:
-    """Yield what else it comes from.
+    """Yield the `traceparent` of each related span.
 
-    The turn's start, where the event is of another trace; the word of the loss, where a deadline
-    finds the player away.
+    An event from another trace links to the start of the turn. A deadline that expires while the
+    player is disconnected links to the disconnect.
     """
     if turn is None:
         return
     if isinstance(cause, ReceivedEvent):
-        told, begun = cause.event.trace, seat.turn.trace if seat.turn else None
-        if told and begun and begun.trace_id != told.trace_id:
-            yield begun.parent
+        event_trace, turn_trace = cause.event.trace, seat.turn.trace if seat.turn else None
+        if event_trace and turn_trace and turn_trace.trace_id != event_trace.trace_id:
+            yield turn_trace.parent
     elif isinstance(cause, TimerFired) and any(
-        isinstance(one, DecisionMade | SeatChanged) and not one.connected for one in outputs
+        isinstance(output, DecisionMade | SeatChanged) and not output.connected
+        for output in outputs
     ):
-        known = (one for one in seat.sessions if one.since <= cause.due)
-        loss = last_disconnected_session(known, digest64(turn.player_id))
-        if loss is not None and loss.trace is not None:
-            yield loss.trace
+        sessions = (session for session in seat.sessions if session.since <= cause.due)
+        disconnect = last_disconnected_session(sessions, digest64(turn.player_id))
+        if disconnect is not None and disconnect.trace is not None:
+            yield disconnect.trace

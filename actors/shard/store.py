@@ -40,15 +40,15 @@ class StoredTable:
 
 
 class SeatStore:
-    """Seats by table."""
+    """Holds seat actors by table, and tracks which have changed for the journal."""
 
     def __init__(self) -> None:
         """Create an empty store."""
         self.tables: dict[str, StoredTable] = {}
         self.state_counts: Counter[State] = Counter(dict.fromkeys(State, 0))
-        """How many seats are in which state."""
+        """The number of seats in each state."""
         self.seq_floor = 0
-        """Initial sequence number of new seats, so that an evicted seat's never goes back."""
+        """The initial sequence number of new seats. Keeps numbers increasing after an eviction."""
         self.last_sweep = 0
         # Ordered sets, so that the same steps produce the same journal record.
         self._changed_seats: dict[SeatKey, None] = {}
@@ -89,7 +89,7 @@ class SeatStore:
         """Record an arrival and return the affected actors, creating a new seat or table."""
         if event.type.scope is Scope.GLOBAL:
             actors = self.affected_actors(event)
-            for table_id in dict.fromkeys(one.seat.table_id for one in actors):
+            for table_id in dict.fromkeys(actor.seat.table_id for actor in actors):
                 self.tables[table_id].last_arrival = arrival
                 self._changed_tables[table_id] = None
             return actors
@@ -107,7 +107,7 @@ class SeatStore:
 
     @property
     def changed_seat_count(self) -> int:
-        """The number of seats changed since the last `take_changed`."""
+        """The number of seats changed since the last `drain_changes`."""
         return len(self._changed_seats)
 
     def mark_changed(self, key: SeatKey) -> None:
@@ -120,9 +120,9 @@ class SeatStore:
             self.state_counts[before] -= 1
             self.state_counts[after] += 1
 
-    def update_table(self, table_id: str, facts: Table) -> None:
+    def update_table(self, table_id: str, state: Table) -> None:
         """Replace a table's state."""
-        self.tables[table_id].state = facts
+        self.tables[table_id].state = state
         self._changed_tables[table_id] = None
 
     def drain_changes(self) -> tuple[Seats, Tables]:
@@ -151,25 +151,29 @@ class SeatStore:
 
     def select_all(self) -> tuple[Seats, Tables]:
         """Return all seats and tables."""
-        keys = ((table_id, n) for table_id, entry in self.tables.items() for n in entry.seats)
+        keys = (
+            (table_id, number) for table_id, entry in self.tables.items() for number in entry.seats
+        )
         return self.select(keys, self.tables)
 
     def select(self, seats: Iterable[SeatKey], tables: Iterable[str]) -> tuple[Seats, Tables]:
         """Return the given seats and tables, with None for those that do not exist."""
-        return {key: self._seat(key) for key in seats}, {one: self._table(one) for one in tables}
+        return {key: self._seat(key) for key in seats}, {
+            table_id: self._table(table_id) for table_id in tables
+        }
 
     def restore(
-        self, picture: ShardSnapshot, *, keep_histories: bool
+        self, snapshot: ShardSnapshot, *, keep_histories: bool
     ) -> Iterator[tuple[SeatKey, SeatActor]]:
-        """Load a snapshot and yield each actor. Histories are kept only if `stories` is set."""
+        """Load a full snapshot and yield each actor with its key."""
         self.tables = {
-            table_id: StoredTable(known.value, {}, known.last_arrival)
-            for table_id, known in picture.tables.items()
-            if known is not None
+            table_id: StoredTable(entry.value, {}, entry.last_arrival)
+            for table_id, entry in snapshot.tables.items()
+            if entry is not None
         }
         self.state_counts = Counter(dict.fromkeys(State, 0))
-        self.seq_floor, self.last_sweep = picture.seq_floor, picture.last_sweep
-        for (table_id, number), seat in picture.seats.items():
+        self.seq_floor, self.last_sweep = snapshot.seq_floor, snapshot.last_sweep
+        for (table_id, number), seat in snapshot.seats.items():
             if seat is not None:
                 self.state_counts[seat.value.state] += 1
                 actor = SeatActor(
@@ -189,7 +193,9 @@ class SeatStore:
 
 def _is_idle_since(seat: Seat, before: int) -> bool:
     """Return whether a seat has no open turn and no turn start dated at or after `before`."""
-    return seat.state not in OPEN_STATES and all(stamp < before for _, stamp in seat.latest_starts)
+    return seat.state not in OPEN_STATES and all(
+        timestamp < before for _, timestamp in seat.latest_starts
+    )
 
 
 class DeadlineQueue:
@@ -198,45 +204,45 @@ class DeadlineQueue:
     Superseded entries are deleted lazily. The heap is rebuilt once they outnumber the live ones.
     """
 
-    def __init__(self, running: Callable[[SeatKey], int | None]) -> None:
-        """Create an empty queue. `running` returns a seat's current deadline, or None."""
-        self._running = running
-        self._number = 0
+    def __init__(self, current_deadline: Callable[[SeatKey], int | None]) -> None:
+        """Create an empty queue. `current_deadline` returns a seat's deadline, or None."""
+        self._current_deadline = current_deadline
+        self._size = 0
         self._heap: list[tuple[int, str, int]] = []
 
     def __len__(self) -> int:
-        return self._number
+        return self._size
 
-    def move(self, seat: SeatKey, before: int | None, now: int | None) -> None:
+    def move(self, seat: SeatKey, before: int | None, after: int | None) -> None:
         """Record that a seat's deadline changed. None means no deadline."""
-        if before == now:
+        if before == after:
             return
-        self._number += (now is not None) - (before is not None)
-        if now is not None:
-            heapq.heappush(self._heap, (now, *seat))
-        if len(self._heap) > 2 * self._number + _SLACK:
-            self._heap = sorted({entry for entry in self._heap if self._runs(entry)})
+        self._size += (after is not None) - (before is not None)
+        if after is not None:
+            heapq.heappush(self._heap, (after, *seat))
+        if len(self._heap) > 2 * self._size + _SLACK:
+            self._heap = sorted({entry for entry in self._heap if self._is_current(entry)})
 
     def next(self, before: float = math.inf) -> tuple[int, SeatKey] | None:
-        """Return the earliest deadline before an instant, with its seat, or None."""
+        """Return the earliest deadline strictly before a time, with its seat, or None."""
         while self._heap and self._heap[0][0] < before:
             entry = self._heap[0]
-            if self._runs(entry):
+            if self._is_current(entry):
                 return entry[0], entry[1:]
             heapq.heappop(self._heap)
         return None
 
     def within(self, start: int, end: int) -> list[SeatKey]:
         """Return the seats with a deadline in [start, end), earliest first."""
-        found, places = set[tuple[int, str, int]](), [0]
-        while places:
-            place = places.pop()
-            if place < len(self._heap) and self._heap[place][0] < end:
-                places += (2 * place + 1, 2 * place + 2)
-                entry = self._heap[place]
-                if entry[0] >= start and self._runs(entry):
+        found, pending = set[tuple[int, str, int]](), [0]
+        while pending:
+            index = pending.pop()
+            if index < len(self._heap) and self._heap[index][0] < end:
+                pending += (2 * index + 1, 2 * index + 2)
+                entry = self._heap[index]
+                if entry[0] >= start and self._is_current(entry):
                     found.add(entry)
         return [entry[1:] for entry in sorted(found)]
 
-    def _runs(self, entry: tuple[int, str, int]) -> bool:
-        return self._running(entry[1:]) == entry[0]
+    def _is_current(self, entry: tuple[int, str, int]) -> bool:
+        return self._current_deadline(entry[1:]) == entry[0]

@@ -1,7 +1,8 @@
-"""Whether many players lose their connection at once: counted per policy, from the seats alone.
+"""Detect disconnect storms, in which many players lose their connection within a short time.
 
-What is counted can be counted anew from the seats at any time, so that a restart changes nothing.
-Instants are microseconds since 1970, gateways digests of their `source`.
+Players are counted per policy, both per gateway and in total. The counts are derived from the
+seats, so they can be rebuilt after a restart. Gateways are identified by a digest of their
+`source`, and times are microseconds since the Unix epoch.
 """
 
 from __future__ import annotations
@@ -26,13 +27,14 @@ from statecharts.policies.policy import Policy
 
 MAX_STORMS = 64
 DISCONNECT_TRIGGERS = (Trigger.PLAYER_DISCONNECTED, Trigger.GATEWAY_RESET)
-"""Events after which there may be a storm."""
+"""The events that can start a storm."""
 
 
 class Player(NamedTuple):
-    """A player on turn: by which gateway he plays or has played, and when he was lost.
+    """A player whose turn it is: their policy's digest, latest gateway and disconnect time.
 
-    Until the engine closes the turn: when it is decided would hang on interruptions.
+    The player counts until the turn closes. Stopping at the decision instead would make the counts
+    depend on outages, which postpone decisions.
     """
 
     policy: str
@@ -41,113 +43,128 @@ class Player(NamedTuple):
 
 
 @dataclass(slots=True)
-class _Weather:
-    """The players of one policy: on turn, and lost of late, by gateway and in all."""
+class _PolicyCounts:
+    """Open turns and recent disconnects under one policy, by gateway. `ANY_GATEWAY` has totals."""
 
     policy: Policy
     open_turns: Counter[int] = field(default_factory=Counter)
-    lost: Counter[int] = field(default_factory=Counter)
+    disconnected: Counter[int] = field(default_factory=Counter)
     counted: dict[SeatKey, Player] = field(default_factory=dict)
-    """Whose loss is counted."""
-    losses: list[tuple[int, SeatKey]] = field(default_factory=list)
-    """A heap; some of them may no longer be true."""
+    """The players included in `disconnected`."""
+    expiry_heap: list[tuple[int, SeatKey]] = field(default_factory=list)
+    """Disconnect times, earliest first. Stale entries are skipped when popped."""
 
-    def is_storm(self, whose: int) -> bool:
-        """Say whether so many of a gateway's players, or of all, are a storm."""
-        rule, lost = self.policy.storm, self.lost[whose]
-        return lost >= rule.at_least_players and lost > rule.share * self.open_turns[whose]
+    def is_storm(self, gateway: int) -> bool:
+        """Return whether a gateway's disconnects meet both of the policy's thresholds."""
+        rule, disconnected = self.policy.storm, self.disconnected[gateway]
+        return (
+            disconnected >= rule.at_least_players
+            and disconnected > rule.share * self.open_turns[gateway]
+        )
 
 
 class StormDetector:
-    """The players of a shard, and the storms that have come over them."""
+    """Counts a shard's disconnected players and remembers recent storms."""
 
     def __init__(self) -> None:
-        """Nobody plays yet."""
+        """Create a detector with no players."""
         self.recent: tuple[Storm, ...] = ()
-        self._weather: dict[str, _Weather] = {}
+        self._counts: dict[str, _PolicyCounts] = {}
 
     def update(self, key: SeatKey, before: Player | None, seat: Seat | None) -> Player | None:
-        """Take a seat as it is now; returns who plays there, `before` is who it was last."""
-        now = _player(seat)
-        if now == before:
+        """Update the counts after a seat has changed.
+
+        Args:
+            key: The seat's key.
+            before: The result of the previous call for this seat.
+            seat: The seat's new value, or None if it was evicted.
+
+        Returns:
+            The player now counted for the seat, or None if it has no turn.
+        """
+        after = _player(seat)
+        if after == before:
             return before
         if before is not None:
             self._count(key, before, -1)
-        if now is not None:
-            assert seat is not None  # noqa: S101 - a player has one
-            assert seat.turn is not None  # noqa: S101 - an open turn
-            self._weather.setdefault(now.policy, _Weather(seat.turn.policy))
-            self._count(key, now, 1)
-        return now
+        if after is not None:
+            assert seat is not None  # noqa: S101 - implied by `_player`
+            assert seat.turn is not None  # noqa: S101 - implied by `_player`
+            self._counts.setdefault(after.policy, _PolicyCounts(seat.turn.policy))
+            self._count(key, after, 1)
+        return after
 
     def is_storm_possible(self, at: int) -> bool:
-        """Say whether enough were lost, of any gateway, for a storm to begin at an instant."""
-        for weather in self._weather.values():
-            self._forget(weather, at - from_seconds(weather.policy.storm.within_seconds))
+        """Expire old disconnects, and return whether any policy still has enough for a storm."""
+        for counts in self._counts.values():
+            self._expire(counts, at - from_seconds(counts.policy.storm.within_seconds))
         return any(
-            weather.lost[ANY_GATEWAY] >= weather.policy.storm.at_least_players
-            for weather in self._weather.values()
+            counts.disconnected[ANY_GATEWAY] >= counts.policy.storm.at_least_players
+            for counts in self._counts.values()
         )
 
     def detect(self, event: Event, at: int) -> Iterator[ConnectionStorm]:
-        """Yield the storms that begin with a loss that arrived at an instant; see `may_come`."""
-        gateway = event.data.gateway if isinstance(event.data, GatewayReset) else event.source
-        for digest, weather in self._weather.items():
-            policy = weather.policy
-            for whose in (ANY_GATEWAY, digest64(gateway)):
-                if not weather.is_storm(whose):
+        """Record and yield the storms that an event starts. `at` is its arrival time.
+
+        Call `is_storm_possible` first, to expire old disconnects.
+        """
+        source = event.data.gateway if isinstance(event.data, GatewayReset) else event.source
+        for digest, counts in self._counts.items():
+            policy = counts.policy
+            for gateway in (ANY_GATEWAY, digest64(source)):
+                if not counts.is_storm(gateway):
                     continue
-                if any(one.is_active(digest, whose, at) for one in self.recent):
+                if any(storm.is_active(digest, gateway, at) for storm in self.recent):
                     continue
-                storm = Storm.begin(policy, whose, at)
+                storm = Storm.begin(policy, gateway, at)
                 self.recent = (*self.recent, storm)[-MAX_STORMS:]
                 yield ConnectionStorm(
                     at=at,
                     table_id=None,
                     seat=None,
                     policy=PolicyRef(name=policy.name, digest=digest),
-                    gateway=gateway if whose else None,
-                    lost=weather.lost[whose],
-                    open_turns=weather.open_turns[whose],
+                    gateway=source if gateway else None,
+                    lost=counts.disconnected[gateway],
+                    open_turns=counts.open_turns[gateway],
                     within_seconds=policy.storm.within_seconds,
                     held_until=storm.held_until if policy.storm.hold_seconds else None,
-                    one_of_them="/".join(map(str, min(weather.counted))),
+                    one_of_them="/".join(map(str, min(counts.counted))),
                 )
 
-    def _count(self, key: SeatKey, player: Player, by: int) -> None:
-        weather = self._weather[player.policy]
-        for whose in {ANY_GATEWAY, player.gateway}:
-            weather.open_turns[whose] += by
-        if by < 0:
-            self._forgive(weather, key, player)
+    def _count(self, key: SeatKey, player: Player, delta: int) -> None:
+        counts = self._counts[player.policy]
+        for gateway in {ANY_GATEWAY, player.gateway}:
+            counts.open_turns[gateway] += delta
+        if delta < 0:
+            self._remove_disconnect(counts, key, player)
         elif player.disconnected_at is not None:
-            heappush(weather.losses, (player.disconnected_at, key))
-            weather.counted[key] = player
-            weather.lost.update({ANY_GATEWAY, player.gateway})
-        if not weather.open_turns[ANY_GATEWAY]:
-            del self._weather[player.policy]
+            heappush(counts.expiry_heap, (player.disconnected_at, key))
+            counts.counted[key] = player
+            counts.disconnected.update({ANY_GATEWAY, player.gateway})
+        if not counts.open_turns[ANY_GATEWAY]:
+            del self._counts[player.policy]
 
-    def _forget(self, weather: _Weather, before: int) -> None:
-        """No longer count the losses until then."""
-        while weather.losses and weather.losses[0][0] <= before:
-            lost_at, key = heappop(weather.losses)
-            player = weather.counted.get(key)
-            if player is not None and player.disconnected_at == lost_at:
-                self._forgive(weather, key, player)
+    def _expire(self, counts: _PolicyCounts, cutoff: int) -> None:
+        """Stop counting the disconnects at or before `cutoff`."""
+        while counts.expiry_heap and counts.expiry_heap[0][0] <= cutoff:
+            disconnected_at, key = heappop(counts.expiry_heap)
+            player = counts.counted.get(key)
+            if player is not None and player.disconnected_at == disconnected_at:
+                self._remove_disconnect(counts, key, player)
 
     @staticmethod
-    def _forgive(weather: _Weather, key: SeatKey, player: Player) -> None:
-        if key in weather.counted:
-            del weather.counted[key]
-            weather.lost.subtract({ANY_GATEWAY, player.gateway})
+    def _remove_disconnect(counts: _PolicyCounts, key: SeatKey, player: Player) -> None:
+        if key in counts.counted:
+            del counts.counted[key]
+            counts.disconnected.subtract({ANY_GATEWAY, player.gateway})
 
 
 def _player(seat: Seat | None) -> Player | None:
     if seat is None or seat.turn is None:
         return None
-    turn, his = seat.turn, digest64(seat.turn.player_id)
-    is_lost = not is_connected(seat.sessions, his, turn.engine_connected)
-    last = (last_disconnected_session if is_lost else latest_session)(seat.sessions, his)
-    if last is None:
+    turn, player = seat.turn, digest64(seat.turn.player_id)
+    disconnected = not is_connected(seat.sessions, player, turn.engine_connected)
+    session = (last_disconnected_session if disconnected else latest_session)(seat.sessions, player)
+    if session is None:
         return Player(turn.policy.digest, ANY_GATEWAY, None)
-    return Player(turn.policy.digest, last.source, last.since if is_lost else None)
+    return Player(turn.policy.digest, session.source, session.since if disconnected else None)

@@ -1,7 +1,7 @@
 """Encode turn histories as CloudEvents, and batch them for the audit stream.
 
 A decided turn is written twice: at the decision, and again when the engine closes it. Readers
-keep the record with the greater `fullness`.
+keep the record with the greater `entry_count`.
 """
 
 from __future__ import annotations
@@ -39,10 +39,20 @@ KIND = "seatwarden.timeline"
 CONTENT_TYPE = "application/cloudevents-batch+json"
 MAX_BYTES = 4 * 1024 * 1024
 """Larger batches are split. RabbitMQ 4 accepts up to 16 MiB by default."""
-FIELDS = {"table_id", "seat", "hand_id", "turn_id", "player_id", "policy", "sessions", "entries",
-          "omitted_entries"}  # fmt: skip
+_REQUIRED_FIELDS = {
+    "table_id",
+    "seat",
+    "hand_id",
+    "turn_id",
+    "player_id",
+    "policy",
+    "sessions",
+    "entries",
+    "omitted_entries",
+}
 
-_WHY = {line.id: line.description for line in (*TABLE, ABANDONED)}
+_REASONS = {entry.id: entry.description for entry in (*TABLE, ABANDONED)}
+_CITATIONS = {entry.id: entry.citation for entry in TABLE}
 
 
 class Timeline(NamedTuple):
@@ -61,8 +71,8 @@ class Timeline(NamedTuple):
 
     def as_json(self) -> dict[str, Any]:
         """Return the CloudEvent, as JSON types."""
-        story = self.history
-        name, digest = story.policy
+        history = self.history
+        name, digest = history.policy
         return {
             "specversion": "1.0",
             "id": self.id,
@@ -74,13 +84,13 @@ class Timeline(NamedTuple):
             "data": {
                 "table_id": self.table_id,
                 "seat": self.seat,
-                "hand_id": story.hand_id,
-                "turn_id": story.turn_id,
-                "player_id": story.player_id,
+                "hand_id": history.hand_id,
+                "turn_id": history.turn_id,
+                "player_id": history.player_id,
                 "policy": {"name": name, "digest": digest},
-                "sessions": [_session(item) for item in story.sessions],
-                "entries": [_WRITERS[type(entry)](entry) for entry in story.entries],
-                "omitted_entries": story.omitted,
+                "sessions": [_encode_session(session) for session in history.sessions],
+                "entries": [_ENCODERS[type(entry)](entry) for entry in history.entries],
+                "omitted_entries": history.omitted,
             },
         }
 
@@ -94,12 +104,12 @@ def audit_messages(timelines: Iterable[Timeline]) -> list[Message]:
     for timeline in timelines:
         body = pydantic_core.to_json(timeline.as_json())
         if bodies and size + len(body) > MAX_BYTES:
-            messages.append(_message(ids, bodies))
+            messages.append(_batch_message(ids, bodies))
             ids, bodies, size = [], [], 0
         ids.append(timeline.id)
         bodies.append(body)
         size += len(body)
-    return [*messages, _message(ids, bodies)] if bodies else messages
+    return [*messages, _batch_message(ids, bodies)] if bodies else messages
 
 
 def parse_records(delivery: Delivery) -> list[dict[str, Any]]:
@@ -111,12 +121,12 @@ def parse_records(delivery: Delivery) -> list[dict[str, Any]]:
     except ValueError:
         return []
     return [
-        item
-        for item in (batch if isinstance(batch, list) else ())
-        if isinstance(item, dict)
-        and item.get("type") == TYPE
-        and isinstance(item.get("data"), dict)
-        and item["data"].keys() >= FIELDS
+        record
+        for record in (batch if isinstance(batch, list) else ())
+        if isinstance(record, dict)
+        and record.get("type") == TYPE
+        and isinstance(record.get("data"), dict)
+        and record["data"].keys() >= _REQUIRED_FIELDS
     ]
 
 
@@ -131,50 +141,51 @@ def session_digest(id_: int) -> str:
     return f"{id_:016x}"
 
 
-def _session(item: InitialSession) -> dict[str, Any]:
+def _encode_session(session: InitialSession) -> dict[str, Any]:
     return {
-        "session": session_digest(item.id),
-        "status": SessionStatus(item.status).name.lower(),
-        "time": to_rfc3339(item.timestamp),
-        "since": to_rfc3339(item.since),
+        "session": session_digest(session.id),
+        "status": SessionStatus(session.status).name.lower(),
+        "time": to_rfc3339(session.timestamp),
+        "since": to_rfc3339(session.since),
     }
 
 
-def _input(entry: EventEntry) -> dict[str, Any]:
+def _encode_event(entry: EventEntry) -> dict[str, Any]:
     record: dict[str, Any] = {
         "kind": "event",
         "type": entry.name,
         "id": entry.id,
         "source": entry.source,
-        "time": _stamp(entry.timestamp),
+        "time": _optional_time(entry.timestamp),
         "arrival": to_rfc3339(entry.arrival),
-        "processed_at": _stamp(entry.processed_at),
+        "processed_at": _optional_time(entry.processed_at),
         "effective_time": to_rfc3339(entry.effective_time),
         "verdict": entry.verdict,
         "transition_id": entry.transition,
-        "reason": entry.reason or _WHY.get(entry.transition or ""),
+        "reason": entry.reason or _REASONS.get(entry.transition or ""),
     }
     if entry.code is not None:
         record["code"] = entry.code
     if entry.connected is not None:
         record["connected"] = entry.connected
-    facts = {
+    payload = {
         name: [*value] if isinstance(value, tuple) else value
         for name, value in entry.payload.items()
     }
-    return {**record, "payload": facts}
+    return {**record, "payload": payload}
 
 
-def _change(entry: TransitionEntry) -> dict[str, Any]:
+def _encode_transition(entry: TransitionEntry) -> dict[str, Any]:
     record: dict[str, Any] = {
         "kind": "transition",
         "at": to_rfc3339(entry.at),
         "from": str(entry.source),
         "to": str(entry.target),
         "trigger": str(entry.trigger),
-        "until": _stamp(entry.until),
+        "until": _optional_time(entry.until),
         "transition_id": entry.transition,
-        "reason": _WHY.get(entry.transition),
+        "reason": _REASONS.get(entry.transition),
+        "citation": _CITATIONS.get(entry.transition),
         "connected": entry.connected,
     }
     if entry.budget_left_ms is not None:
@@ -184,68 +195,72 @@ def _change(entry: TransitionEntry) -> dict[str, Any]:
     return {
         **record,
         "processed_at": to_rfc3339(entry.processed_at),
-        "late_ms": _late(entry.at, entry.processed_at),
+        "late_ms": _delay_ms(entry.at, entry.processed_at),
     }
 
 
-def _moved(entry: OutageEntry) -> dict[str, Any]:
+def _encode_outage(entry: OutageEntry) -> dict[str, Any]:
     return {
         "kind": "outage",
         "at": to_rfc3339(entry.at),
-        "start": _stamp(entry.start),
-        "end": _stamp(entry.end),
-        "until": _stamp(entry.until),
+        "start": _optional_time(entry.start),
+        "end": _optional_time(entry.end),
+        "until": _optional_time(entry.until),
     }
 
 
-def _decision(entry: DecisionEntry) -> dict[str, Any]:
+def _encode_decision(entry: DecisionEntry) -> dict[str, Any]:
     rule = Rule(entry.rule)
-    ground = RATIONALES[rule]
+    rationale = RATIONALES[rule]
     return {
         "kind": "decision",
         "action": str(entry.action),
         **({} if entry.card is None else {"card": entry.card}),
         "rule": str(entry.rule),
         "basis": str(entry.basis),
-        "clause": ground.source,
+        "clause": rationale.source,
         "player_message": explain_to_player(rule, Action(entry.action)),
         "deadline": to_rfc3339(entry.at),
         "processed_at": to_rfc3339(entry.processed_at),
-        "late_ms": _late(entry.at, entry.processed_at),
+        "late_ms": _delay_ms(entry.at, entry.processed_at),
         "connected": entry.connected,
         **({} if entry.budget_left_ms is None else {"budget_left_ms": entry.budget_left_ms}),
         **({} if entry.protection_left is None else {"protection_left": entry.protection_left}),
     }
 
 
-def _advised(entry: AdviceEntry) -> dict[str, Any]:
+def _encode_advice(entry: AdviceEntry) -> dict[str, Any]:
     return {"kind": "advice", **entry._asdict(), "at": to_rfc3339(entry.at)}
 
 
-def _uncovered(entry: UncoveredEntry) -> dict[str, Any]:
+def _encode_uncovered(entry: UncoveredEntry) -> dict[str, Any]:
     return {"kind": "uncovered", "at": to_rfc3339(entry.at), "reason": entry.reason}
 
 
-_WRITERS: Mapping[type[Entry], Callable[[Any], dict[str, Any]]] = {
-    EventEntry: _input,
-    TransitionEntry: _change,
-    OutageEntry: _moved,
-    DecisionEntry: _decision,
-    AdviceEntry: _advised,
-    UncoveredEntry: _uncovered,
+_ENCODERS: Mapping[type[Entry], Callable[[Any], dict[str, Any]]] = {
+    EventEntry: _encode_event,
+    TransitionEntry: _encode_transition,
+    OutageEntry: _encode_outage,
+    DecisionEntry: _encode_decision,
+    AdviceEntry: _encode_advice,
+    UncoveredEntry: _encode_uncovered,
 }
 
 
-def _late(at: int, noticed: int) -> int:
-    return max(0, noticed - at) // MILLISECOND
+def _delay_ms(at: int, processed_at: int) -> int:
+    return max(0, processed_at - at) // MILLISECOND
 
 
-def _stamp(instant: int | None) -> str | None:
-    return None if instant is None else to_rfc3339(instant)
+def _optional_time(time: int | None) -> str | None:
+    return None if time is None else to_rfc3339(time)
 
 
-def _message(ids: list[str], bodies: list[bytes]) -> Message:
+def _batch_message(ids: list[str], bodies: list[bytes]) -> Message:
     return Message(
-        "", AUDIT, b"[" + b",".join(bodies) + b"]",
-        content_type=CONTENT_TYPE, kind=KIND, id=digest128(KIND, *ids),
-    )  # fmt: skip
+        "",
+        AUDIT,
+        b"[" + b",".join(bodies) + b"]",
+        content_type=CONTENT_TYPE,
+        kind=KIND,
+        id=digest128(KIND, *ids),
+    )

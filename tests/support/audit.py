@@ -1,4 +1,4 @@
-"""In-memory audit streams filled from played turns."""
+"""In-memory audit streams filled from simulated turns."""
 
 import json
 
@@ -9,11 +9,11 @@ from actors.shard.timeline import KIND
 from tests.support.histories import ShardDriver
 
 
-async def publish(connection: Connection, played: ShardDriver) -> None:
+async def publish(connection: Connection, driver: ShardDriver) -> None:
     """Write outputs and turn histories to the audit stream, as a worker does."""
-    outputs = b"[" + b",".join(output.encode() for output in played.outputs) + b"]"
+    outputs = b"[" + b",".join(output.encode() for output in driver.outputs) + b"]"
     await connection.publish(Message("", AUDIT, outputs, kind=OUTPUTS_TYPE))
-    await connection.publish(Message("", AUDIT, json.dumps(played.records).encode(), kind=KIND))
+    await connection.publish(Message("", AUDIT, json.dumps(driver.records).encode(), kind=KIND))
 
 
 async def audit_with(*contents: ShardDriver | Message) -> Connection:

@@ -1,4 +1,4 @@
-"""Turns played in virtual time for the tests of their timelines."""
+"""Simulate turns and collect their audit records."""
 
 from __future__ import annotations
 
@@ -13,10 +13,11 @@ from actors.shard.snapshots import dump, load
 from statecharts.base.time import SECOND, from_rfc3339, from_seconds, to_rfc3339
 from statecharts.messages.events import decode
 from statecharts.messages.outputs import Output
+from statecharts.model.context import Outage
+from statecharts.policies.policy import Policies, Policy
 
 POLICIES = policies.load_bundled()
 START = from_rfc3339("2026-03-01T20:15:00Z")
-FOR_EVER = START + 3600 * SECOND
 
 TURN = {
     "hand_id": "h77", "turn_id": "h77-12", "player_id": "p9", "turn_seconds": 20, "format": "cash",
@@ -34,7 +35,7 @@ DECISION_APPLIED = {"hand_id": "h77", "turn_id": "h77-12", "action": "fold", "by
 
 @dataclass
 class TimedEvent:
-    """An event: seconds of its stamp and of its arrival, after the start."""
+    """A test event. `seconds` (event time) and `arrives` are in seconds after `START`."""
 
     name: str
     seconds: float
@@ -46,13 +47,13 @@ class TimedEvent:
 
     @property
     def arrival(self) -> float:
-        """When it reaches the broker."""
+        """The arrival time, which defaults to the event time."""
         return self.seconds if self.arrives is None else self.arrives
 
 
 @dataclass
 class ShardDriver:
-    """A shard that tells timelines, and one that does not, fed alike."""
+    """Drives a shard that records histories, and checks its outputs against one that does not."""
 
     shard: Shard = field(default_factory=lambda: Shard(POLICIES, record_histories=True))
     control: Shard = field(default_factory=lambda: Shard(POLICIES))
@@ -61,51 +62,59 @@ class ShardDriver:
     internal_errors: list[Exception] = field(default_factory=list)
     count: int = 0
 
-    def send(self, *told: TimedEvent) -> ShardDriver:
-        """Let events arrive, in this order."""
-        for one in told:
+    def send(self, *events: TimedEvent) -> ShardDriver:
+        """Apply events in order, each 2 ms after its arrival."""
+        for event in events:
             self.count += 1
-            self.advance_to(one.arrival)
+            self.advance_to(event.arrival)
             message = {
                 "specversion": "1.0",
-                "id": one.id or f"e{self.count}",
-                "source": one.source,
-                "type": f"seatwarden.{one.name}.v1",
-                "time": to_rfc3339(START + from_seconds(one.seconds)),
-                "subject": one.subject,
-                "data": one.data,
+                "id": event.id or f"e{self.count}",
+                "source": event.source,
+                "type": f"seatwarden.{event.name}.v1",
+                "time": to_rfc3339(START + from_seconds(event.seconds)),
+                "subject": event.subject,
+                "data": event.data,
             }
-            event = decode(json.dumps(message).encode())
-            arrival = START + from_seconds(one.arrival)
-            came = self.shard.apply(event, arrival, arrival + 2000).outputs
-            assert came == self.control.apply(event, arrival, arrival + 2000).outputs
-            self.outputs += came
-        return self._taken()
+            decoded = decode(json.dumps(message).encode())
+            arrival = START + from_seconds(event.arrival)
+            outputs = self.shard.apply(decoded, arrival, arrival + 2000).outputs
+            assert outputs == self.control.apply(decoded, arrival, arrival + 2000).outputs
+            self.outputs += outputs
+        return self._collect()
 
     def advance_to(self, seconds: float) -> ShardDriver:
-        """Let the deadlines before an instant pass; each is noticed 3 ms after it."""
+        """Fire the deadlines before this time, each 3 ms late."""
         until = START + from_seconds(seconds)
-        while (soonest := self.shard.deadlines.next()) is not None and soonest[0] < until:
-            due = soonest[0] + 1
-            came = self.shard.fire(due, due + 2999)
-            assert came == self.control.fire(due, due + 2999)
-            self.outputs += came
-        return self._taken()
+        while (earliest := self.shard.deadlines.next()) is not None and earliest[0] < until:
+            due = earliest[0] + 1
+            outputs = self.shard.fire(due, due + 2999)
+            assert outputs == self.control.fire(due, due + 2999)
+            self.outputs += outputs
+        return self._collect()
+
+    def outage(self, start: int, end: int, *, detected: int) -> ShardDriver:
+        """Apply an outage. Times are in seconds after `START`."""
+        outage, at = Outage(START + start * SECOND, START + end * SECOND), START + detected * SECOND
+        outputs = self.shard.apply_outage(outage, at)
+        assert outputs == self.control.apply_outage(outage, at)
+        self.outputs += outputs
+        return self
 
     def finish(self, internal_errors: int = 0) -> ShardDriver:
-        """Let all deadlines pass; there have been so many faults of ours."""
+        """Fire all remaining deadlines and check the number of internal errors."""
         self.advance_to(3600)
         assert len(self.internal_errors) == internal_errors
         return self
 
     def fail_over(self) -> ShardDriver:
-        """Go on with a successor of the shard."""
+        """Replace the shard with one restored from its snapshot."""
         self.shard = restore_copy(self.shard)
         return self
 
-    def _taken(self) -> ShardDriver:
-        for one in self.shard.drain_timelines():
-            self.records.append(json.loads(json.dumps(one.as_json())))
+    def _collect(self) -> ShardDriver:
+        for timeline in self.shard.drain_timelines():
+            self.records.append(json.loads(json.dumps(timeline.as_json())))
         assert not self.control.drain_timelines()
         self.internal_errors += self.shard.internal_errors
         self.shard.internal_errors.clear()
@@ -119,23 +128,31 @@ class ShardDriver:
 
 
 def restore_copy(shard: Shard) -> Shard:
-    """Return a shard that has a picture of this one, as JSON, for all that it knows."""
-    picture = shard.snapshot()
-    again = load(json.loads(json.dumps(dump(picture))), POLICIES.by_digest)
-    assert again == picture
+    """Return a new shard restored from this one's snapshot, after a JSON round trip."""
+    snapshot = shard.snapshot()
+    restored = load(json.loads(json.dumps(dump(snapshot))), POLICIES.by_digest)
+    assert restored == snapshot
     successor = Shard(POLICIES, record_histories=True)
-    successor.restore(again)
+    successor.restore(restored)
     return successor
 
 
-def play(*told: TimedEvent) -> ShardDriver:
-    """Play events and all the deadlines after them."""
-    return ShardDriver().send(*told).finish()
+def play(*events: TimedEvent) -> ShardDriver:
+    """Apply events to a new shard and fire all remaining deadlines."""
+    return ShardDriver().send(*events).finish()
 
 
-def entries_of(entries: Iterable[dict[str, Any]], what: str) -> list[dict[str, Any]]:
+def play_under(keys: dict[str, Any], *events: TimedEvent) -> ShardDriver:
+    """Run `play` under a custom policy: a 25 s grace period, overridden by `keys`."""
+    policy = Policy.model_validate({"name": "custom", "grace": [{"seconds": 25}], **keys})
+    available = Policies({policy.name: policy}, policy.name)
+    driver = ShardDriver(Shard(available, record_histories=True), Shard(available))
+    return driver.send(*events).finish()
+
+
+def entries_of(entries: Iterable[dict[str, Any]], kind: str) -> list[dict[str, Any]]:
     """Return the entries of one kind."""
-    return [one for one in entries if one["kind"] == what]
+    return [entry for entry in entries if entry["kind"] == kind]
 
 
 FOLDED = (
@@ -148,4 +165,4 @@ FOLDED = (
     TimedEvent("player.connected", 48.1, NEW_SESSION, 49.1, id="g2-107", source="/gateways/eu-2"),
     TimedEvent("turn.acted", 49, DECISION_APPLIED, 49.3, id="9f2c-2", source="/engines/ring-3"),
 )  # fmt: skip
-"""Away with money in a pot of 5.7 big blinds: the grace ends at 48.25; his return comes later."""
+"""A disconnect in a pot of 5.7 big blinds. Grace ends at 48.25 s, before the reconnect arrives."""

@@ -1,4 +1,4 @@
-"""What an answer must not say: another policy's text, half of why, or names that nobody knows."""
+"""The plain-English explanation of a turn's outcome."""
 
 from __future__ import annotations
 
@@ -6,16 +6,11 @@ import re
 
 import pytest
 
-from actors import policy as policies
-from actors.audit.answer import reason
-from actors.audit.formatting import format_turn
-from actors.audit.stream import most_complete
-from actors.shard.shard import Shard
+from actors.audit.answer import UNCOVERED_REASONS, explain_outcome, explain_sentences
 from statecharts.base.digests import digest64
-from statecharts.chart import TABLE
-from statecharts.policies.policy import Policies
 from tests.support.histories import (
     DECISION_APPLIED,
+    DISCARD,
     FOLDED,
     FREE_CHECK,
     NEW_SESSION,
@@ -23,190 +18,240 @@ from tests.support.histories import (
     TURN,
     ShardDriver,
     TimedEvent,
+    entries_of,
     play,
+    play_under,
 )
 
-CITED = re.compile(r"\bI\.i|\b[TD]\d|\breading \d|\bours: ")
-HOUSE = """
-name: night
-grace: [{seconds: 25}]
-free_check: after_grace
-storm: {share: 0.5, within_seconds: 10, at_least_players: 2, hold_seconds: 30}
-"""
+STARTED = TimedEvent("turn.started", 0, FREE_CHECK)
+CLOSED = TimedEvent("turn.acted", 60, DECISION_APPLIED)
+RAISE = {**DECISION_APPLIED, "action": "raise", "by": "player"}
 
 
-def house(*events: TimedEvent, policy: str = HOUSE) -> ShardDriver:
-    """Play events under a policy of an operator's own."""
-    own = policies.parse(policy, "night.yaml")
-    known = Policies({own.name: own}, own.name)
-    return ShardDriver(Shard(known, record_histories=True), Shard(known)).send(*events).finish()
+def explain(driver: ShardDriver) -> str:
+    """Explain the last turn at table t1."""
+    turns = [record["data"] for record in driver.records if record["data"]["table_id"] == "t1"]
+    return explain_outcome(turns[-1])
 
 
-def text(played: ShardDriver, table: str = "t1") -> list[str]:
-    """Return the lines of the last turn at a table."""
-    found = [one for one in most_complete(played.records) if one["data"]["table_id"] == table]
-    return [line.text for line in format_turn(found[-1])]
+def answer(*events: TimedEvent) -> str:
+    return explain(play(*events))
 
 
-# -- Whose text it is
+# -- Outcomes
 
 
-def test_the_published_text_is_cited_for_its_own_policy_alone() -> None:
-    assert CITED.search("\n".join(text(play(*FOLDED))))
-    lines = text(house(*FOLDED))
-    assert any("policy night (" in line for line in lines)
-    assert any(": the buffer stands before the disconnection grace" in line for line in lines)
-    assert not CITED.search("\n".join(lines))
+def test_fold_with_late_reconnect() -> None:
+    headline, disconnect, reconnect, gateway_time, confirmation = explain_sentences(
+        play(*FOLDED).records[-1]["data"]
+    )
+    assert headline.startswith("Folded at 20:15:48.250")
+    assert "20:15:07.000 (reported 40 ms later)" in disconnect
+    assert "20:15:49.100, 850 ms after" in reconnect
+    assert "20:15:48.100" in gateway_time
+    assert "(fold) at 20:15:49.300" in confirmation
 
 
-@pytest.mark.parametrize("why", sorted({line.description for line in TABLE}))
-def test_each_reason_of_the_table_holds_without_its_citation(why: str) -> None:
-    assert not CITED.search(reason(why, "night"))
-    assert reason(why, "night") in why
-    assert reason(why, policies.DEFAULT) == why
+def test_unconfirmed_check() -> None:
+    text = answer(STARTED, TimedEvent("player.disconnected", 5, SESSION))
+    assert text.startswith("Checked at 20:15:20.000")
+    assert "No later reconnect" in text
+    assert "No engine has confirmed" in text
 
 
-# -- A storm
+def test_rightmost_discard() -> None:
+    text = answer(TimedEvent("turn.started", 0, DISCARD))
+    assert text.startswith("Discarded 7c at 20:15:10.000")
+    assert "rightmost" in text
 
 
-OTHERS = {"player_id": "p2", "session_id": "s-2"}
+@pytest.mark.parametrize(
+    ("closing", "expected"),
+    [
+        (TimedEvent("turn.acted", 48, RAISE, 49), "the player's action (raise)"),
+        (TimedEvent("turn.acted", 49, {**RAISE, "by": "engine"}), "its own action (raise)"),
+        (TimedEvent("hand.ended", 49, {"hand_id": "h77"}, subject="t1"), "(hand.ended)"),
+    ],
+)
+def test_unapplied_decision_leads_with_actual_outcome(closing: TimedEvent, expected: str) -> None:
+    data = play(*FOLDED[:3], closing).records[-1]["data"]
+    assert expected in explain_sentences(data)[0]
+    text = explain_outcome(data)
+    assert "Folded" not in text
+    assert "20:15:49.000" in text
+    assert "(fold) was made at 20:15:48.250" in text
+
+
+@pytest.mark.parametrize(
+    ("closing", "expected"),
+    [
+        (TimedEvent("turn.acted", 3, RAISE), "acted in time (raise)"),
+        (TimedEvent("turn.acted", 3, {**DECISION_APPLIED, "by": "engine"}), "engine acted"),
+        (TimedEvent("turn.acted", 3, DECISION_APPLIED), "none was made"),
+        (TimedEvent("seat.vacated", 3, {"player_id": "p9"}), "without a decision"),
+    ],
+)
+def test_turn_without_decision(closing: TimedEvent, expected: str) -> None:
+    text = answer(STARTED, closing)
+    assert expected in text
+    assert "20:15:03.000" in text
+
+
+def test_action_for_another_turn_is_not_the_outcome() -> None:
+    other = TimedEvent("turn.acted", 2, {**RAISE, "turn_id": "other", "action": "call"})
+    assert "(raise)" in answer(STARTED, other, TimedEvent("turn.acted", 3, RAISE))
+
+
+def test_uncovered_turns() -> None:
+    tournament = {**TURN, "format": "tournament"}
+    first = TimedEvent("turn.started", 0, tournament)
+    assert UNCOVERED_REASONS["format"] in answer(first)
+    second = TimedEvent("turn.started", 9, {**tournament, "turn_id": "h77-13"})
+    assert "left to the engine" in answer(first, second)
+
+
+def test_slow_decision() -> None:
+    data = play(*FOLDED).records[-1]["data"]
+    entries_of(data["entries"], "decision")[0]["late_ms"] = 4000
+    assert "4 s late" in explain_outcome(data)
+
+
+# -- Connection status
+
+
+def test_disconnected_before_turn() -> None:
+    disconnect = TimedEvent("player.disconnected", -30, SESSION)
+    text = answer(disconnect, STARTED, TimedEvent("player.connected", 21, NEW_SESSION), CLOSED)
+    assert "20:14:30.000, before the turn" in text
+    assert "reconnect was reported at 20:15:21.000" in text
+
+
+def test_disconnected_according_to_engine() -> None:
+    started = TimedEvent("turn.started", 0, {**FREE_CHECK, "connected": False})
+    assert "engine reported the player as disconnected" in answer(started)
+
+
+def test_connected_timeout() -> None:
+    assert "connected at the deadline" in answer(STARTED, CLOSED)
+
+
+def test_disconnect_reported_after_deadline() -> None:
+    text = answer(STARTED, TimedEvent("player.disconnected", 19, SESSION, 21.5), CLOSED)
+    assert "connected at the deadline" in text
+    assert "disconnect was reported at 20:15:21.500, 1500 ms after" in text
+    assert "20:15:19.000" in text
+
+
+def test_timeout_after_reconnect() -> None:
+    text = answer(*FOLDED[:3], TimedEvent("player.connected", 30, NEW_SESSION))
+    assert "reconnected at 20:15:30.000" in text
+
+
+def test_gateway_clock_ahead() -> None:
+    assert "ahead" in answer(STARTED, TimedEvent("player.disconnected", 6, SESSION, 5))
+
+
+def test_submillisecond_delays() -> None:
+    text = answer(
+        TimedEvent("turn.started", 0.000251, FREE_CHECK),
+        TimedEvent("player.disconnected", 5.0002505, SESSION, 5.0007),
+        TimedEvent("player.connected", 20.0003, NEW_SESSION, 20.0004),
+        CLOSED,
+    )
+    assert not re.search(r"\d\d:\d\d:\d\d\.\d{4}", text)
+    assert " 0 ms" not in text
+    assert "20:15:20.000, less than 1 ms after" in text
+
+
+# -- Disconnect storms
+
+HOLD = {"storm": {"share": 0.5, "within_seconds": 10, "at_least_players": 2, "hold_seconds": 30}}
 STORM = (
     TimedEvent("turn.started", 0, TURN),
     TimedEvent("turn.started", 0, {**TURN, "turn_id": "o", "player_id": "p2"}, subject="t2/5"),
-    TimedEvent("player.disconnected", 18, OTHERS, subject="t2/5"),
+    TimedEvent("player.disconnected", 18, {"player_id": "p2", "session_id": "s-2"}, subject="t2/5"),
     TimedEvent("player.disconnected", 18.5, SESSION),
 )
 
 
-def test_a_hold_and_the_true_end_of_the_grace_are_told() -> None:
-    # Without a storm the grace is over at 20:15:48; one at 20:15:18.500 holds until 20:15:48.500.
-    answer = text(house(*STORM))[-1]
-    assert answer.startswith(
-        "Folded at 20:15:48.500: the grace was over. The grace itself was over at 20:15:48.000;"
-        " many players had been lost at once (a storm), so the decision was held for 500 ms more,"
-        " until 20:15:48.500. He had been away since 20:15:18.500"
+def test_storm_extends_grace_period() -> None:
+    text = explain(play_under(HOLD, *STORM))
+    assert text.startswith("Folded at 20:15:48.500")
+    assert "grace period was extended by 500 ms, from 20:15:48.000 to 20:15:48.500" in text
+
+
+def test_storm_without_grace_period() -> None:
+    text = explain(play_under({**HOLD, "grace": []}, *STORM))
+    assert text.startswith("Folded at 20:15:48.500")
+    assert "28.5 s, from 20:15:20.000 to 20:15:48.500" in text
+    assert "grace" not in text
+
+
+def test_action_during_storm_hold() -> None:
+    text = explain(play_under(HOLD, *STORM, TimedEvent("turn.acted", 48.2, RAISE)))
+    assert "in time (raise) at 20:15:48.200" in text
+    assert "from 20:15:48.000" in text
+
+
+# -- Multiple sessions
+
+TWO_SESSIONS = (
+    TimedEvent("player.connected", -9, SESSION, source="/gateways/a"),
+    TimedEvent("player.connected", -2, NEW_SESSION, source="/gateways/b"),
+)
+DISCONNECT = TimedEvent("player.disconnected", 0.6, SESSION, 0.64)
+THIRD_SESSION = {**SESSION, "session_id": "s-33"}
+
+
+def test_other_session_stays_open() -> None:
+    text = answer(
+        *TWO_SESSIONS, STARTED, DISCONNECT, TimedEvent("player.connected", 5, NEW_SESSION)
     )
+    assert "s-31 disconnected at 20:15:00.640 (gateway time 20:15:00.600)" in text
+    assert "s-32, open since 20:14:58.000, was not reported closed" in text
 
 
-def test_who_had_no_grace_and_was_held_is_not_told_of_a_grace() -> None:
-    no_grace = HOUSE.replace("grace: [{seconds: 25}]", "grace: []").replace("after_grace", "never")
-    no_grace = "\n".join(line for line in no_grace.splitlines() if "free_check" not in line)
-    answer = text(house(*STORM, policy=no_grace))[-1]
-    assert answer.startswith(
-        "Folded at 20:15:48.500: he was still away when it was held no longer. His time was over at"
-        " 20:15:20.000; many players had been lost at once (a storm), so the decision was held for"
-        " 28.5 s more, until 20:15:48.500."
-    )
-
-
-def test_who_acts_while_it_is_held_is_told_that_it_was() -> None:
-    acted = TimedEvent("turn.acted", 48.2, {**DECISION_APPLIED, "action": "call", "by": "player"})
-    answer = text(house(*STORM, acted))[-1]
-    assert (
-        "he acted in time (call), at 20:15:48.200. The grace itself was over at 20:15:48.000;"
-        in answer
-    )
-
-
-# -- Another connection of his
-
-
-OPENED = TimedEvent("player.connected", -2, NEW_SESSION)
-FIRST = TimedEvent("player.connected", -9, SESSION)
-LOST = TimedEvent("player.disconnected", 0.6, SESSION, 0.64)
-BEGUN = TimedEvent("turn.started", 0, FREE_CHECK)
-
-
-def test_another_connection_that_was_never_reported_closed_is_told() -> None:
-    again = TimedEvent("player.connected", 5, NEW_SESSION)
-    answer = text(play(FIRST, OPENED, BEGUN, LOST, again))[-1]
-    assert (
-        "For us he was connected: the word that his session s-31 was lost came at 20:15:00.640"
-        " (the gateway's stamp: 20:15:00.600), but another connection of his (session s-32, open"
-        " since 20:14:58.000) was never reported closed." in answer
-    )
-
-
-def test_a_connection_that_no_word_of_the_turn_names_is_told_by_its_digest() -> None:
-    lines = text(play(FIRST, OPENED, BEGUN, LOST))
-    digest = f"{digest64('s-32'):016x}"[:8]
-    assert f"(session #{digest}, open since 20:14:58.000) was never reported closed" in lines[-1]
-    assert f"known when the turn began: session #{digest}, live since 20:14:58.000" in lines
-    [how] = [line for line in lines if "b2sum" in line]
-    assert "`printf %s ID | b2sum -l 64`" in how
-    assert not any("b2sum" in line for line in text(play(FIRST, BEGUN, LOST)))
-
-
-def test_a_connection_that_was_reported_closed_too_late_is_told_as_that() -> None:
+def test_other_session_closes_after_deadline() -> None:
     late = TimedEvent("player.disconnected", 20.5, NEW_SESSION, 21)
-    closed = TimedEvent("turn.acted", 22, DECISION_APPLIED)
-    answer = text(play(FIRST, OPENED, BEGUN, LOST, late, closed))[-1]
-    assert "(session s-32, open since 20:14:58.000) was reported closed only later" in answer
-    assert "the word that he was lost came 1 s after the deadline" in answer
+    text = answer(*TWO_SESSIONS, STARTED, DISCONNECT, late, CLOSED)
+    assert "s-32, open since 20:14:58.000, closed only later" in text
+    assert "1 s after the deadline" in text
 
 
-def test_several_connections_are_all_named() -> None:
-    third = TimedEvent("player.connected", 3, {**SESSION, "session_id": "s-33"})
-    answer = text(play(FIRST, OPENED, BEGUN, third, LOST))[-1]
-    assert "but 2 other connections of his (session #" in answer
-    assert "; session s-33, open since 20:15:03.000) were never reported closed" in answer
+def test_open_sessions_are_named_by_id_or_digest() -> None:
+    third = TimedEvent("player.connected", 3, THIRD_SESSION)
+    text = answer(*TWO_SESSIONS, STARTED, third, DISCONNECT)
+    digest = f"{digest64('s-32'):016x}"[:8]
+    assert f"#{digest}, open since 20:14:58.000" in text
+    assert "s-33, open since 20:15:03.000" in text
 
 
-def test_one_lost_before_the_turn_is_told_if_the_other_is_older() -> None:
-    before = TimedEvent("player.disconnected", -1, SESSION)
-    answer = text(play(FIRST, OPENED, before, BEGUN))[-1]
-    assert " was lost at 20:14:59.000, before his turn began, but another connection" in answer
-    back = TimedEvent("player.connected", -0.5, NEW_SESSION)
-    assert "For us he was connected. We" in text(play(FIRST, before, back, BEGUN))[-1]
+def test_earlier_disconnect_is_mentioned_unless_player_reconnected() -> None:
+    disconnect = TimedEvent("player.disconnected", -1, SESSION)
+    assert "20:14:59.000, before the turn" in answer(*TWO_SESSIONS, disconnect, STARTED)
+    reconnect = TimedEvent("player.connected", -0.5, NEW_SESSION)
+    assert "Session" not in answer(TWO_SESSIONS[0], disconnect, reconnect, STARTED)
 
 
-def test_who_may_have_been_of_a_gateway_that_was_reset_is_not_named() -> None:
-    first = TimedEvent("player.connected", -9, SESSION, source="/gateways/a")
-    opened = TimedEvent("player.connected", -2, NEW_SESSION, source="/gateways/b")
-    one = TimedEvent("player.connected", 1, {**SESSION, "session_id": "s-33"}, source="/gateways/c")
-    reset = TimedEvent("gateway.reset", 2, {"gateway": "/gateways/b"}, subject="")
-    lost = TimedEvent(
-        "player.disconnected", 4, {**SESSION, "session_id": "s-33"}, source="/gateways/c"
+@pytest.mark.parametrize(("gateway", "is_named"), [("/gateways/b", False), ("/gateways/d", True)])
+def test_possibly_reset_session_is_not_named(gateway: str, is_named: bool) -> None:
+    text = answer(
+        *TWO_SESSIONS,
+        STARTED,
+        TimedEvent("player.connected", 1, THIRD_SESSION, source="/gateways/c"),
+        TimedEvent("gateway.reset", 2, {"gateway": gateway}, subject=""),
+        TimedEvent("player.disconnected", 4, THIRD_SESSION, source="/gateways/c"),
     )
-    answer = text(play(first, opened, BEGUN, one, reset, lost))[-1]
-    assert "but another connection of his was open." in answer
-    elsewhere = TimedEvent("gateway.reset", 2, {"gateway": "/gateways/d"}, subject="")
-    answer = text(play(opened, BEGUN, one, elsewhere, lost))[-1]
-    assert "open since 20:14:58.000) was never reported closed" in answer
+    assert "another session open" in text
+    assert ("open since" in text) == is_named
 
 
-def test_all_others_are_closed_by_a_word_that_says_so() -> None:
-    sole = TimedEvent("player.connected", 1, {**NEW_SESSION, "session_id": "s-40", "sole": True})
-    more = TimedEvent("player.connected", 2, {**NEW_SESSION, "session_id": "s-41"})
-    lost = TimedEvent("player.disconnected", 3, {**NEW_SESSION, "session_id": "s-41"})
-    answer = text(play(FIRST, OPENED, BEGUN, sole, more, lost))[-1]
-    assert "another connection of his (session s-40, open since 20:15:01.000) was never" in answer
-
-
-# -- Words and numbers
-
-
-@pytest.mark.parametrize(("to_call", "became"), [(100, "folded"), (0, "checked")])
-def test_the_player_is_told_what_was_done_not_what_may_be(to_call: int, became: str) -> None:
-    lines = text(play(TimedEvent("turn.started", 0, {**TURN, "to_call": to_call})))
-    [sentence] = [line for line in lines if line.strip().startswith('"')]
-    assert sentence.endswith(f'you were {became}."')
-    assert "a check where it was free, else a fold" not in sentence
-
-
-def test_what_was_said_of_an_away_status_is_told_as_it_was_done() -> None:
-    away = TimedEvent("player.away", -1, {"player_id": "p9"})
-    rule = "\naway_status: check_else_fold\n"
-    lines = text(house(away, TimedEvent("turn.started", 0, FREE_CHECK), policy=HOUSE + rule))
-    assert any("you checked automatically" in one for one in lines)
-
-
-def test_stamps_have_three_digits_and_no_span_is_of_0_ms() -> None:
-    begun = TimedEvent("turn.started", 0.000251, FREE_CHECK)
-    lost = TimedEvent("player.disconnected", 5.0002505, SESSION, 5.0007)
-    back = TimedEvent("player.connected", 20.0003, NEW_SESSION, 20.0004)
-    told_ = "\n".join(text(play(begun, lost, back, TimedEvent("turn.acted", 22, DECISION_APPLIED))))
-    assert not re.search(r"\d\d:\d\d:\d\d\.\d{4}", told_)
-    assert " 0 ms" not in told_
-    assert "(the gateway's stamp; we heard it at once)" in told_
-    assert "20:15:20.000, less than 1 ms after the deadline" in told_
+def test_sole_session_replaces_others() -> None:
+    text = answer(
+        *TWO_SESSIONS,
+        STARTED,
+        TimedEvent("player.connected", 1, {**SESSION, "session_id": "s-40", "sole": True}),
+        TimedEvent("player.connected", 2, THIRD_SESSION),
+        TimedEvent("player.disconnected", 3, THIRD_SESSION),
+    )
+    assert re.findall(r"(\S+), open since (\S+),", text) == [("s-40", "20:15:01.000")]

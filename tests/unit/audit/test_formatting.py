@@ -1,278 +1,177 @@
-"""The text of turn histories."""
+"""The layout and content of `explain`'s output for a turn."""
 
 from __future__ import annotations
 
-import json
+import re
+from dataclasses import replace
 from io import StringIO
 from pathlib import Path
 
 import pytest
 from rich.console import Console
 
-from actors.audit.formatting import explained, format_turn
-from actors.audit.stream import most_complete
+from actors.audit.formatting import format_turn
 from actors.cli.explain import print_turns
-from statecharts.base.time import SECOND
-from statecharts.model.context import Outage
+from statecharts.chart import TABLE
+from statecharts.policies.rules import Action, Rule, explain_to_player
 from tests.support.histories import (
     DECISION_APPLIED,
     DISCARD,
     FOLDED,
     FREE_CHECK,
     NEW_SESSION,
-    SESSION,
-    START,
     TURN,
     ShardDriver,
     TimedEvent,
+    entries_of,
     play,
-)  # fmt: skip
+    play_under,
+)
 
-NOTHING = "Nothing was decided for him:"
-ACTED = TimedEvent("turn.acted", 60, DECISION_APPLIED)
-
-
-def text(played: ShardDriver) -> str:
-    """Return the last turn, as it is told."""
-    return "\n".join(line.text for line in format_turn(most_complete(played.records)[-1]))
+CITATION = re.compile(r"\bI\.i|\b[TD]\d|\bassumption")
 
 
-def answer(*events: TimedEvent) -> str:
-    return text(play(*events)).splitlines()[-1]
+def render(driver: ShardDriver, *, verbose: bool = False) -> str:
+    return "\n".join(line.text for line in format_turn(driver.records[-1], verbose=verbose))
 
 
-# -- Why was I folded?
+def print_on_terminal(driver: ShardDriver, width: int) -> str:
+    output = StringIO()
+    console = Console(file=output, force_terminal=True, color_system=None, width=width, height=25)
+    print_turns(driver.records[-1:], console)
+    return output.getvalue()
 
 
-def test_a_return_after_the_grace_is_told_with_both_stamps() -> None:
-    assert answer(*FOLDED) == (
-        "Folded at 20:15:48.250: the grace was over. He had been away since 20:15:07.000 (the"
-        " gateway's stamp; we heard it 40 ms later), and came back, for us, at 20:15:49.100, 850 ms"
-        " after the deadline. The gateway stamped that word 20:15:48.100, before the deadline; what"
-        " counts is when it reached the broker. We made the decision 3 ms after its deadline. The"
-        " engine has played it (fold): it said so at 20:15:49.300."
-    )
-
-
-def test_every_entry_has_its_stamps_its_state_and_its_reason() -> None:
-    lines = text(play(*FOLDED)).splitlines()
-    assert lines[:3] == [
-        "Turn h77-12 of hand h77, table t1, seat 4, player p9",
-        lines[1],
-        "known when the turn began: session s-31, live since 20:14:50.000",
+def test_answer_precedes_timeline() -> None:
+    answer, _, timeline = render(play(*FOLDED)).split("\n\n")
+    assert answer.startswith("Folded at 20:15:48.250")
+    assert [re.split(r" {2,}", row)[:3] for row in timeline.splitlines()[1:]] == [
+        ["20:15:00.262", "0.0 s", "Turn started"],
+        ["20:15:00.262", "0.0 s", "Turn timer"],
+        ["20:15:07.040", "6.8 s", "Player disconnected"],
+        ["20:15:20.250", "20.0 s", "Buffer time"],
+        ["20:15:23.250", "23.0 s", "Grace period"],
+        ["20:15:48.250", "48.0 s", "Decision"],
+        ["20:15:49.100", "48.9 s", "Player connected"],
+        ["20:15:49.300", "49.0 s", "Action applied"],
     ]
-    assert lines[1].startswith("2026-03-01, all times in UTC; policy adda52 (")
-    lost = lines.index("   +6.790  player.disconnected: session s-31, ping-timeout")
-    assert lines[lost + 1].strip() == (
-        "/gateways/eu-1 said it 20:15:07.000, broker 20:15:07.040, ours 20:15:07.042; applied: who"
-        " is connected counts at the turn end, not before, event g1-884"
-    )
-    buffer = lines.index("  +20.000  acting -> buffer, until 20:15:23.250 (3 s)")
-    assert lines[buffer + 1].strip() == (
-        "20:15:20.250, by deadline; noticed 3 ms late: I.ii.B, T7: the buffer stands before the"
-        " disconnection grace"
-    )
 
 
-def test_a_decision_comes_with_the_sentence_of_the_policy() -> None:
-    lines = text(play(*FOLDED)).splitlines()
-    made = lines.index("  +48.000  DECISION: fold")
-    assert lines[made + 1].strip() == (
-        "rule grace-expired, point I.ii.B of the policy; due 20:15:48.250, made 3 ms late"
-    )
-    assert lines[made + 2].strip().startswith('"You were disconnected')
-
-
-def test_its_page_shows_what_is_told() -> None:
+def test_documented_example_is_current() -> None:
     page = (Path(__file__).parents[3] / "deploy" / "explain.md").read_text("utf-8")
-    assert text(play(*FOLDED[1:])) in page
+    assert print_on_terminal(play(*FOLDED), 100) in page
 
 
-def test_what_he_put_in_of_his_own_will_is_told_where_the_engine_tells_it() -> None:
-    turn = {**TURN, "contributed_voluntarily": 0}
-    assert "50 of his in the pot, 0 of it voluntarily, pots" in text(
-        play(TimedEvent("turn.started", 0, turn))
-    )
-
-
-def test_a_check_is_told() -> None:
-    assert answer(
-        TimedEvent("turn.started", 0, FREE_CHECK),
-        TimedEvent("player.disconnected", 5, SESSION, 5.04),
-    ) == (
-        "Checked at 20:15:20.000: he was away when his time was over, and a check was free. He had"
-        " been away since 20:15:05.000 (the gateway's stamp; we heard it 40 ms later); no word of a"
-        " return came before this was written. We made the decision 3 ms after its deadline."
-    )
-
-
-def test_who_was_away_before_his_turn_is_told_so() -> None:
-    lost = TimedEvent("player.disconnected", -30, SESSION)
-    assert "He had been away since 20:14:30.000, before his turn began, and came back" in answer(
-        lost,
-        TimedEvent("turn.started", 0, FREE_CHECK),
-        TimedEvent("player.connected", 21, NEW_SESSION),
-        ACTED,
-    )
-    assert "away since before his turn began, as the engine said" in answer(
-        TimedEvent("turn.started", 0, {**FREE_CHECK, "connected": False})
-    )
-
-
-def test_who_was_connected_and_silent_is_told_so() -> None:
-    silent = answer(
-        TimedEvent("turn.started", 0, FREE_CHECK), TimedEvent("turn.acted", 21, DECISION_APPLIED)
-    )
-    assert "his time was over, and he had not acted. For us he was connected." in silent
-
-
-def test_a_loss_that_was_heard_of_too_late_is_told() -> None:
-    late = answer(
-        TimedEvent("player.connected", -9, SESSION),
-        TimedEvent("turn.started", 0, FREE_CHECK),
-        TimedEvent("player.disconnected", 19, SESSION, 21.5),
-        ACTED,
-    )
-    assert (
-        "For us he was connected; the word that he was lost came 1500 ms after the deadline"
-        " (the gateway's stamp: 20:15:19.000)." in late
-    )
-
-
-def test_who_was_back_in_the_grace_but_silent_is_told_so() -> None:
-    back = answer(*FOLDED[:3], TimedEvent("player.connected", 30, NEW_SESSION))
-    assert "For us he was back since 20:15:30.000." in back
-
-
-def test_an_action_that_came_too_late_is_told() -> None:
-    late = {**DECISION_APPLIED, "action": "call", "by": "player"}
-    assert "with his own action (call): its word came 750 ms after the deadline." in answer(
-        *FOLDED[:3], TimedEvent("turn.acted", 48, late, 49)
-    )
-    by_itself = {**DECISION_APPLIED, "by": "engine"}
-    assert "The engine has closed the turn by itself (fold)" in answer(
-        *FOLDED[:3], TimedEvent("turn.acted", 49, by_itself)
-    )
-    assert "The turn was over at 20:15:50.000: the hand is over" in answer(
-        *FOLDED[:3], TimedEvent("hand.ended", 50, {"hand_id": "h77"}, subject="t1")
-    )
+@pytest.mark.parametrize("width", [60, 80])
+def test_wraps_to_terminal_width(width: int) -> None:
+    text = print_on_terminal(play(*FOLDED), width)
+    assert max(map(len, text.splitlines())) <= width
+    assert text.split() == render(play(*FOLDED)).split()
 
 
 @pytest.mark.parametrize(
-    ("events", "expected"),
-    [
-        (
-            [TimedEvent("turn.acted", 3, {**DECISION_APPLIED, "action": "call", "by": "player"})],
-            f"{NOTHING} he acted in time (call), at 20:15:03.000.",
-        ),
-        (
-            [TimedEvent("turn.acted", 3, {**DECISION_APPLIED, "by": "engine"})],
-            f"{NOTHING} the engine has closed the turn by itself (fold), at 20:15:03.000.",
-        ),
-        (
-            [TimedEvent("turn.acted", 3, DECISION_APPLIED)],
-            (
-                f"{NOTHING} the engine says that it has played a decision (fold), but there was"
-                " none; it closed the turn at 20:15:03.000."
-            ),
-        ),
-        (
-            [TimedEvent("seat.vacated", 3, {"player_id": "p9"})],
-            f"{NOTHING} at 20:15:03.000, the player has left, his turn is off.",
-        ),
-    ],
+    "detail", ["g1-884", "/gateways/eu-1", "20:15:07.042", "buffer-begins", "20:14:50.000"]
 )
-def test_a_turn_without_a_decision_is_told(events: list[TimedEvent], expected: str) -> None:
-    assert answer(TimedEvent("turn.started", 0, TURN), *events) == expected
+def test_raw_detail_requires_verbose(detail: str) -> None:
+    driver = play(*FOLDED)
+    assert detail not in render(driver)
+    assert detail in render(driver, verbose=True)
 
 
-def test_an_uncovered_turn_is_told_whether_announced_or_not() -> None:
-    tournament = {**TURN, "format": "tournament"}
-    first = TimedEvent("turn.started", 0, tournament)
-    assert "the policy does not cover this format" in answer(first)
-    second = TimedEvent("turn.started", 9, {**tournament, "turn_id": "h77-13"})
-    assert "as was told before in this hand" in answer(first, second)
+def test_arrival_is_not_attributed_to_the_broker() -> None:
+    # Without broker timestamps, the worker determines the arrival time.
+    assert "broker" not in render(play(*FOLDED), verbose=True)
 
 
-def test_an_interruption_is_told() -> None:
-    played = ShardDriver().send(TimedEvent("turn.started", 0, FREE_CHECK))
-    for shard in (played.shard, played.control):
-        shard.apply_outage(Outage(START + 15 * SECOND, START + 40 * SECOND), START + 37 * SECOND)
-    lines = text(played.finish()).splitlines()
-    assert (
-        "  +37.000  interruption: nothing could be heard from 20:15:15.000 to 20:15:40.000; the"
-        " deadline moves to 20:15:40.000" in lines
-    )
-    assert lines[-1].endswith(
-        "An interruption had moved his deadline to 20:15:40.000, which gave him more time."
-    )
+def test_ignored_events_require_verbose() -> None:
+    driver = play(*FOLDED[:3], replace(FOLDED[2], arrives=9))
+    assert "1 ignored event hidden" in render(driver)
+    assert "20:15:09.000" not in render(driver)
+    assert entries_of(driver.entries, "event")[-1]["reason"] in render(driver, verbose=True)
 
 
-def test_entries_left_out_are_counted() -> None:
-    lost = FOLDED[2]
-    repeats = [TimedEvent(lost.name, 7, lost.data, 8 + n / 20, source="/g") for n in range(200)]
-    assert "(146 more entries of the middle were counted and not kept)" in text(
-        play(*FOLDED[:3], *repeats, *FOLDED[3:])
-    )
+def test_dropped_entries_are_counted() -> None:
+    duplicates = [replace(FOLDED[2], arrives=8 + index / 20) for index in range(200)]
+    assert "dropped: 146" in render(play(*FOLDED[:3], *duplicates, *FOLDED[3:]))
 
 
-def test_a_repeated_event_is_shown_as_ignored() -> None:
-    lost = FOLDED[2]
-    again = TimedEvent(lost.name, 7, lost.data, 9, id=lost.id, source=lost.source)
-    assert "; ignored: a word as new or newer about that session is known already" in text(
-        play(*FOLDED[:3], again)
-    )
+def test_clauses_are_cited_only_for_the_published_policy() -> None:
+    assert "clause I.ii.B" in render(play(*FOLDED))
+    assert not CITATION.search(render(play_under({}, *FOLDED), verbose=True))
+    assert not [entry.id for entry in TABLE if CITATION.search(entry.description)]
 
 
-# -- What may be told
+def test_assumption_is_marked() -> None:
+    assert "turn-timeout (an assumption" in render(play(TimedEvent("turn.started", 0, TURN)))
 
 
-def test_no_card_is_told_but_the_one_that_goes_and_those_he_chose() -> None:
-    chosen = [TimedEvent("card.chosen", at, {"hand_id": "h77", "card": card})
-              for at, card in ((3, "As"), (4, "Kd"), (5, "Qh"))]  # fmt: skip
-    told_ = text(play(TimedEvent("turn.started", 0, DISCARD), *chosen))
-    assert "Discarded Kd at 20:15:10.000" in told_
-    assert "he chose As" in told_
-    assert "7c" not in told_
-    assert "Qh" not in told_
+@pytest.mark.parametrize(("to_call", "action"), [(100, Action.FOLD), (0, Action.CHECK)])
+@pytest.mark.parametrize("rule", [Rule.TURN_TIMEOUT, Rule.AWAY_STATUS])
+def test_reply_names_the_action_taken(rule: Rule, to_call: int, action: Action) -> None:
+    events = [TimedEvent("turn.started", 0, {**TURN, "to_call": to_call})]
+    if rule is Rule.AWAY_STATUS:
+        events.insert(0, TimedEvent("player.away", -1, {"player_id": "p9"}))
+    reply = explain_to_player(rule, action)
+    assert reply in render(play_under({"away_status": "check_else_fold"}, *events))
+    assert ("fold" in reply) == (action is Action.FOLD)
 
 
-def test_the_rightmost_card_is_told() -> None:
-    assert answer(TimedEvent("turn.started", 0, DISCARD)).startswith(
-        "Discarded 7c at 20:15:10.000: his time was over with no card chosen, so the rightmost went"
-    )
+def test_no_reply_for_replaced_decision() -> None:
+    raised = TimedEvent("turn.acted", 49, {**DECISION_APPLIED, "action": "raise", "by": "player"})
+    reply = explain_to_player(Rule.GRACE_EXPIRED, Action.FOLD)
+    assert reply in render(play(*FOLDED))
+    assert reply not in render(play(*FOLDED[:3], raised), verbose=True)
 
 
-STRANGE = "[red]x[/nosuch] \x1b[31m\u202e"
+def test_voluntary_contribution() -> None:
+    started = TimedEvent("turn.started", 0, {**TURN, "contributed_voluntarily": 0})
+    assert "50 (0 voluntarily)" in render(play(started))
 
 
-def test_what_others_have_named_acts_neither_on_the_terminal_nor_as_markup() -> None:
-    player = {"player_id": STRANGE, "session_id": STRANGE}
-    played = play(
-        TimedEvent("turn.started", 0, {**TURN, **player, "turn_id": STRANGE, "variant": STRANGE}),
+def test_outage() -> None:
+    driver = ShardDriver().send(TimedEvent("turn.started", 0, FREE_CHECK))
+    answer, _, timeline = render(driver.outage(15, 40, detected=37).finish()).split("\n\n")
+    assert re.search(r"outage.*20:15:40.000", answer)
+    assert re.search(r"20:15:37.000.*outage.*20:15:15.000.*20:15:40.000", timeline)
+
+
+def test_digest_hint_only_for_unnamed_sessions() -> None:
+    unnamed = TimedEvent("player.connected", -20, NEW_SESSION)
+    assert "b2sum -l 64" in render(play(unnamed, *FOLDED[:3]), verbose=True)
+    assert "b2sum" not in render(play(*FOLDED[:3]), verbose=True)
+
+
+def test_unknown_entry_kind() -> None:
+    driver = play(*FOLDED)
+    driver.entries.insert(2, {"kind": "from-the-future"})
+    assert "from-the-future" in render(driver)
+
+
+@pytest.mark.parametrize("verbose", [False, True])
+def test_only_chosen_cards_are_shown(verbose: bool) -> None:
+    choices = [
+        TimedEvent("card.chosen", at, {"hand_id": "h77", "card": card})
+        for at, card in ((3, "As"), (4, "Kd"), (5, "Qh"))
+    ]
+    text = render(play(TimedEvent("turn.started", 0, DISCARD), *choices), verbose=verbose)
+    assert text.startswith("Discarded Kd at 20:15:10.000")
+    assert set(re.findall(r"\b(?:As|Kd|7c|Qh)\b", text)) == {"As", "Kd"}
+
+
+@pytest.mark.parametrize("verbose", [False, True])
+def test_untrusted_text_is_escaped(verbose: bool) -> None:
+    hostile = "[red]x[/nosuch] \x1b[31m\u202e"
+    player = {"player_id": hostile, "session_id": hostile}
+    driver = play(
+        TimedEvent("turn.started", 0, {**TURN, **player, "turn_id": hostile, "variant": hostile}),
         TimedEvent(
-            "player.disconnected", 3, {**player, "reason": STRANGE}, id=STRANGE, source=STRANGE
+            "player.disconnected", 3, {**player, "reason": hostile}, id=hostile, source=hostile
         ),
-        TimedEvent("turn.started", 4, {**TURN, "policy": STRANGE, "turn_id": "other"}),
-        TimedEvent("turn.acted", 70, {"hand_id": "h77", "turn_id": STRANGE, "action": STRANGE}),
+        TimedEvent("turn.started", 4, {**TURN, "policy": hostile, "turn_id": "other"}),
+        TimedEvent("turn.acted", 70, {"hand_id": "h77", "turn_id": hostile, "action": hostile}),
     )
-    out = StringIO()
-    print_turns(most_complete(played.records), Console(file=out, highlight=False))
-    assert "[red]x[/nosuch]" in out.getvalue()
-    assert "\x1b" not in out.getvalue()
-    assert "\u202e" not in out.getvalue()
-
-
-# -- Which turns
-
-
-def test_the_fuller_record_of_a_turn_is_taken_in_any_order() -> None:
-    first, second = play(*FOLDED).records
-    assert most_complete([first, second]) == most_complete([second, first]) == [second]
-
-
-def test_json_has_the_answer_beside_the_record() -> None:
-    record = play(*FOLDED).records[-1]
-    told_ = json.loads(json.dumps(explained(record)))
-    assert told_["timeline"] == record
-    assert told_["answer"] == answer(*FOLDED)
+    output = StringIO()
+    print_turns(driver.records, Console(file=output, highlight=False), verbose=verbose)
+    assert "[red]x[/nosuch]" in output.getvalue()
+    assert "\x1b" not in output.getvalue()
+    assert "\u202e" not in output.getvalue()

@@ -16,35 +16,35 @@ from actors.shard.store import DeadlineQueue
         )
     )
 )
-def test_deadlines_come_in_order_of_instant_table_and_seat(
+def test_ordered_by_time_table_and_seat(
     changes: list[tuple[str, int, int | None]],
 ) -> None:
-    running: dict[SeatKey, int] = {}
-    deadlines = DeadlineQueue(running.get)
+    current: dict[SeatKey, int] = {}
+    deadlines = DeadlineQueue(current.get)
 
-    def move(key: SeatKey, instant: int | None) -> None:
-        before = running.pop(key, None)
-        if instant is not None:
-            running[key] = instant
-        deadlines.move(key, before, instant)
+    def move(key: SeatKey, time: int | None) -> None:
+        before = current.pop(key, None)
+        if time is not None:
+            current[key] = time
+        deadlines.move(key, before, time)
 
-    for table, seat, instant in changes:
-        move((table, seat), instant)
-        assert len(deadlines) == len(running)
-    in_order = sorted((instant, key) for key, instant in running.items())
-    assert deadlines.within(2, 7) == [key for instant, key in in_order if 2 <= instant < 7]
-    for instant, seat_key in in_order:
-        assert deadlines.next() == (instant, seat_key)
+    for table, seat, time in changes:
+        move((table, seat), time)
+        assert len(deadlines) == len(current)
+    in_order = sorted((time, key) for key, time in current.items())
+    assert deadlines.within(2, 7) == [key for time, key in in_order if 2 <= time < 7]
+    for time, seat_key in in_order:
+        assert deadlines.next() == (time, seat_key)
         move(seat_key, None)
     assert deadlines.next() is None
 
 
-def test_the_heap_stays_bounded_however_often_a_deadline_moves() -> None:
-    running: dict[SeatKey, int] = {}
-    deadlines = DeadlineQueue(running.get)
-    for instant in range(10_000):
-        before = running.get(("t1", 1))
-        running["t1", 1] = instant
-        deadlines.move(("t1", 1), before, instant)
+def test_heap_stays_bounded() -> None:
+    current: dict[SeatKey, int] = {}
+    deadlines = DeadlineQueue(current.get)
+    for time in range(10_000):
+        before = current.get(("t1", 1))
+        current["t1", 1] = time
+        deadlines.move(("t1", 1), before, time)
     assert deadlines.next() == (9_999, ("t1", 1))
-    assert len(deadlines._heap) < 100  # noqa: SLF001 - the bound is the point
+    assert len(deadlines._heap) < 100  # noqa: SLF001 - the heap size has no public accessor
