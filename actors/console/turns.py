@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 
-from actors.audit.answer import explain_outcome
+from actors.audit.answer import explain_sentences
 from actors.broker.streams import StreamMissingError
 from actors.broker.transport import TransportError
 from actors.console.errors import ApiError, broker_unavailable
@@ -117,7 +117,7 @@ def describe_record(data: Record) -> Json:
     try:
         policy = (data["policy"]["name"], data["policy"]["digest"])
         return description | {
-            "explanation": [explain_outcome(data)],
+            "explanation": explain_sentences(data),
             "rule_source": decision
             and describe_rule_source(*policy, decision["basis"], decision["clause"]),
             "sessions": _describe_sessions(data),

@@ -16,6 +16,8 @@ const HEIGHT = 130;
 const MARGIN = { left: 44, right: 16, top: 12, bottom: 22 };
 const PLOT_HEIGHT = HEIGHT - MARGIN.top - MARGIN.bottom;
 const MINUTE_MS = 60_000;
+const ZOOMED_MINUTES = 15;
+const MIN_LABEL_SPACING = 60;
 const COLOUR_COUNT = 8;
 const KNOWN_RULES = Object.keys(RULE_SUMMARIES);
 
@@ -52,11 +54,18 @@ function sortRules(counts) {
   return [...KNOWN_RULES.filter((rule) => rule in counts), ...unknown.sort()];
 }
 
-function drawChart({ minutes, total, since }, width) {
+/** Zoom in on the last few minutes if all the decisions fall within them. */
+function selectMinutes(minutes) {
+  const hasEarlierDecisions = minutes.slice(0, -ZOOMED_MINUTES).some(countDecisions);
+  return hasEarlierDecisions ? minutes : minutes.slice(-ZOOMED_MINUTES);
+}
+
+function drawChart({ minutes: lastHour, total, since }, width) {
+  const minutes = selectMinutes(lastHour);
   const maximum = roundUpAxis(Math.max(...minutes.map(countDecisions)));
   const toY = (count) => MARGIN.top + PLOT_HEIGHT * (1 - count / maximum);
   const barWidth = (width - MARGIN.left - MARGIN.right) / minutes.length;
-  const labelInterval = width < 500 ? 20 : 10;
+  const labelInterval = [1, 5, 10].find((count) => count * barWidth >= MIN_LABEL_SPACING) ?? 20;
   const unread = minutes.filter(
     ({ at }) => !since || Date.parse(at) + MINUTE_MS <= Date.parse(since),
   );
@@ -97,7 +106,7 @@ function drawBar({ at, by_rule: counts }, x, width, toY) {
     return drawSegment(rule, {
       x,
       y,
-      width: Math.max(1, width - 1.5),
+      width: 0.8 * width,
       height: Math.max(1, bottom - y - 1),
     });
   });

@@ -70,7 +70,7 @@ function renderPendingAction({ pending, state, paused }) {
   if (pending) {
     const rule = printable(pending.rule);
     const reason = el("span", { class: "muted", title: rule }, RULE_SUMMARIES[rule] ?? rule);
-    return [el("strong", {}, humanize(pending.action)), " ", reason];
+    return [el("strong", {}, humanize(pending.action)), " · ", reason];
   }
   if (state === "auto_action") return "Decided, not yet applied";
   return state === "idle" || paused ? NO_VALUE : "Left to the game engine";

@@ -245,7 +245,8 @@ function layOutMarkers(markers, toX, width) {
       const row = freeRow < 0 ? rowEnds.length : freeRow;
       rowEnds[row] = right;
       return { ...marker, x, row, isFlipped };
-    });
+    })
+    .sort((a, b) => b.row - a.row); // Draw lower rows first, so that their lines pass behind labels.
 }
 
 const measureRows = (markers) => ROW_HEIGHT * (1 + Math.max(0, ...markers.map(({ row }) => row)));

@@ -87,6 +87,12 @@ async def test_state_counts_and_decisions_chart(tab: Tab) -> None:
     await expect(row.nth(1)).to_be_visible()
 
 
+async def test_chart_zooms_in_on_recent_decisions(tab: Tab, server: StubServer) -> None:
+    server.data.by_minute[:50] = [{}] * 50
+    page = await tab.open("/overview")
+    await expect(page.locator("#decisions svg g")).to_have_count(15)
+
+
 async def test_rules_name_their_source(tab: Tab, server: StubServer) -> None:
     server.data.seats = [samples.seat(1), samples.seat(2)]
     server.data.seats[1]["pending"]["rule_source"] = "Policy night"

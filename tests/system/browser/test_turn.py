@@ -57,10 +57,8 @@ async def test_timeline_is_to_scale(tab: Tab) -> None:
     seconds = [20 - 0.012, 3, 25]
     scales = [width / span for width, span in zip(widths, seconds, strict=True)]
     assert max(scales) / min(scales) < 1.01
-    lines = page.locator(".timeline .event line")
-    event_time, arrival_time = [
-        float(await lines.nth(2).get_attribute(x) or 0) for x in ("x1", "x2")
-    ]
+    reconnect = page.locator(".timeline .event", has_text="player.connected").locator("line")
+    event_time, arrival_time = [float(await reconnect.get_attribute(x) or 0) for x in ("x1", "x2")]
     deadline = float(await page.locator(".timeline .decision line").first.get_attribute("x1") or 0)
     assert event_time < deadline < arrival_time
 
