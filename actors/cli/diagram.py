@@ -1,156 +1,152 @@
-"""The diagrams as files: drawn by Graphviz, kept in the package, and checked against the table.
-
-`check` needs no Graphviz: texts are made again and compared, a drawing is known by its stamp.
-"""
+"""The `seatwarden diagram` command."""
 
 from __future__ import annotations
 
-import shutil
-import subprocess
-from collections.abc import Iterable
+from enum import StrEnum
 from pathlib import Path
 from typing import Annotated
 
 import typer
 
-import statecharts.diagrams
-from actors.cli.common import EXIT_FAILURE, exit_with_error
-from statecharts.base.states import State
-from statecharts.chart import TABLE
-from statecharts.diagrams import DRAWN, WITHOUT_PICTURE, Format, html, marks, render, stamp
-from statecharts.diagrams.sections import sections
-from statecharts.model.transitions import TableEntry
+from actors import policy as policies
+from actors.cli.common import EXIT_FAILURE, PolicyDirectoryOption, exit_with_error
+from actors.policy import PolicyError
+from actors.policy.diagrams import (
+    BUNDLED_SVG,
+    GraphvizError,
+    is_rendering_of,
+    render_png,
+    render_svg,
+)
+from statecharts.diagrams.drawing import to_dot, to_mermaid
+from statecharts.diagrams.exports import to_markdown, to_scxml
+from statecharts.diagrams.graph import build_diff, build_graph
+from statecharts.policies.policy import Policy
 
-FOLDER = Path(statecharts.diagrams.__file__).parent
-FILES = {
-    "seat.mmd": Format.MERMAID,
-    "seat.dot": Format.DOT,
-    "seat.svg": Format.SVG,
-    "seat.scxml": Format.SCXML,
-    "table.md": Format.TABLE,
-    "seat.html": Format.HTML,
+BUNDLED_TABLE = BUNDLED_SVG.with_name("table.md")
+
+
+class Format(StrEnum):
+    """An output format."""
+
+    MERMAID = "mermaid"
+    SVG = "svg"
+    PNG = "png"
+    DOT = "dot"
+    SCXML = "scxml"
+    TABLE = "table"
+
+
+_FORMATS_BY_SUFFIX = {
+    ".mmd": Format.MERMAID,
+    ".svg": Format.SVG,
+    ".png": Format.PNG,
+    ".dot": Format.DOT,
+    ".scxml": Format.SCXML,
+    ".md": Format.TABLE,
 }
-XML = '<?xml version="1.0" encoding="UTF-8"?>\n'
-PNG_DPI = 160
-
-
-class DiagramError(Exception):
-    """A diagram that could not be drawn; the message says what to do."""
-
-
-def produce(
-    format_: Format, highlight: State | None = None, lines: Iterable[TableEntry] = TABLE
-) -> bytes:
-    """Return a diagram as the bytes of a file.
-
-    Raises DiagramError where it has to be drawn and Graphviz is missing or fails.
-    """
-    lines = tuple(lines)
-    if format_ not in DRAWN:
-        return render(format_, highlight, lines).encode()
-    text = render(Format.DOT, highlight, lines)
-    if format_ is Format.PNG:
-        return _draw(text, "-Tpng", f"-Gdpi={PNG_DPI}")
-    drawing = stamp.stamped(marks.marked(_draw(text, "-Tsvg").decode()), text)
-    return (XML + drawing if format_ is Format.SVG else _page(drawing, lines)).encode()
-
-
-def write(folder: Path = FOLDER) -> None:
-    """Write the committed set; raises DiagramError before anything is written."""
-    made = {name: produce(format_) for name, format_ in FILES.items()}
-    for name, content in made.items():
-        (folder / name).write_bytes(content)
-
-
-def check(folder: Path = FOLDER, lines: Iterable[TableEntry] = TABLE) -> list[str]:
-    """Return the names of committed files that are missing or differ from what the table gives."""
-    lines = tuple(lines)
-    return [
-        name
-        for name, format_ in FILES.items()
-        if not (folder / name).is_file()
-        or not _agrees(format_, (folder / name).read_bytes(), lines)
-    ]
 
 
 def diagram(
-    format_: Annotated[
-        Format, typer.Option("--format", help="what to make; svg, png and html need Graphviz")
-    ] = Format.MERMAID,
-    output: Annotated[
-        Path | None, typer.Option("--output", "-o", help="write to this file, not to the terminal")
-    ] = None,
-    highlight: Annotated[State | None, typer.Option(help="fill this state")] = None,
     *,
-    check_files: Annotated[
-        bool, typer.Option("--check", help="compare the files in the package with the table")
+    policy: Annotated[
+        str | None,
+        typer.Option(
+            metavar="NAME|FILE", help="The policy to draw.", show_default=policies.DEFAULT
+        ),
+    ] = None,
+    all_policies: Annotated[
+        bool, typer.Option("--all", help="Draw the full statechart, with every optional feature.")
     ] = False,
-    write_files: Annotated[
-        bool, typer.Option("--write", help="make the files in the package again")
+    diff: Annotated[
+        str | None,
+        typer.Option(
+            metavar="NAME|FILE",
+            help="Mark what changing from --policy to this policy adds, removes or retimes.",
+        ),
+    ] = None,
+    folder: PolicyDirectoryOption = None,
+    format_: Annotated[
+        Format | None,
+        typer.Option(
+            "--format",
+            help="The output format. svg and png need Graphviz.",
+            show_default="the suffix of --output, or mermaid",
+        ),
+    ] = None,
+    output: Annotated[
+        Path | None, typer.Option("--output", "-o", help="Write to this file instead of stdout.")
+    ] = None,
+    check: Annotated[
+        bool, typer.Option("--check", help="Check that the bundled diagram and table are current.")
+    ] = False,
+    write: Annotated[
+        bool, typer.Option("--write", help="Regenerate the bundled diagram and table.")
     ] = False,
 ) -> None:
-    """Draw the statechart of a seat, from the transition table."""
+    """Draw the statechart of a policy."""
+    if all_policies and (policy or diff):
+        exit_with_error("--all cannot be combined with --policy or --diff")
+    if (check or write) and any((policy, all_policies, diff, format_, output)):
+        exit_with_error("--check and --write apply to the bundled files and take no other options")
     try:
-        if write_files:
-            write()
-        if check_files:
-            _report(check())
-        if not (write_files or check_files):
-            _give(_made(format_, highlight), output)
-    except DiagramError as error:
+        if check or write:
+            _check_bundled_files(regenerate=write)
+            return
+        selected = policies.find(policy or policies.DEFAULT, folder).default
+        other = policies.find(diff, folder).default if diff else None
+        content = _render(
+            format_ or _infer_format(output), None if all_policies else selected, other
+        )
+    except PolicyError as error:
+        exit_with_error(str(error))
+    except GraphvizError as error:
         exit_with_error(str(error), EXIT_FAILURE)
-
-
-def _made(format_: Format, highlight: State | None) -> bytes:
-    if highlight is not None and format_ in WITHOUT_PICTURE:
-        raise typer.BadParameter(f"{format_} has no picture to highlight a state in")
-    return produce(format_, highlight)
-
-
-def _give(content: bytes, output: Path | None) -> None:
     if output is None:
         typer.echo(content, nl=False)
-        return
+    else:
+        _write_file(output, content)
+
+
+def _infer_format(output: Path | None) -> Format:
+    if output is None:
+        return Format.MERMAID
+    if output.suffix.lower() not in _FORMATS_BY_SUFFIX:
+        exit_with_error(f"{output}: use --format, or one of {', '.join(_FORMATS_BY_SUFFIX)}")
+    return _FORMATS_BY_SUFFIX[output.suffix.lower()]
+
+
+def _render(format_: Format, policy: Policy | None, other: Policy | None) -> bytes:
+    if format_ in (Format.SCXML, Format.TABLE):
+        if other is not None:
+            exit_with_error("--diff needs the format mermaid, svg, png or dot")
+        return (to_scxml(policy) if format_ is Format.SCXML else to_markdown(policy)).encode()
+    graph = build_diff(policy, other) if policy and other else build_graph(policy)
+    if format_ is Format.MERMAID:
+        return to_mermaid(graph).encode()
+    dot = to_dot(graph)
+    if format_ is Format.PNG:
+        return render_png(dot)
+    return (render_svg(dot) if format_ is Format.SVG else dot).encode()
+
+
+def _check_bundled_files(*, regenerate: bool) -> None:
+    dot = to_dot(build_graph(policies.load_bundled().default))
+    table = to_markdown(None).encode()
+    if regenerate:
+        _write_file(BUNDLED_SVG, render_svg(dot).encode())
+        _write_file(BUNDLED_TABLE, table)
+    is_current = {
+        BUNDLED_SVG.name: is_rendering_of(BUNDLED_SVG, dot),
+        BUNDLED_TABLE.name: BUNDLED_TABLE.is_file() and BUNDLED_TABLE.read_bytes() == table,
+    }
+    if stale := ", ".join(name for name, current in is_current.items() if not current):
+        exit_with_error(f"out of date: {stale}; run `seatwarden diagram --write`", EXIT_FAILURE)
+    typer.echo(f"{' and '.join(is_current)} are up to date")
+
+
+def _write_file(file: Path, content: bytes) -> None:
     try:
-        output.write_bytes(content)
+        file.write_bytes(content)
     except OSError as error:
-        exit_with_error(f"{output}: cannot be written: {error.strerror}")
-
-
-def _report(differing: list[str]) -> None:
-    if not differing:
-        typer.echo(f"all {len(FILES)} diagrams agree with the transition table")
-        return
-    for name in differing:
-        typer.echo(f"{name} differs from what the transition table gives", err=True)
-    typer.echo("run seatwarden diagram --write", err=True)
-    raise typer.Exit(1)
-
-
-def _agrees(format_: Format, content: bytes, lines: tuple[TableEntry, ...]) -> bool:
-    if format_ not in DRAWN:
-        return content == produce(format_, lines=lines)
-    page = content.decode(errors="replace")
-    drawing = stamp.find(page)
-    whole = XML + drawing if format_ is Format.SVG else _page(drawing, lines)
-    return page == whole and stamp.is_genuine(drawing, render(Format.DOT, lines=lines))
-
-
-def _page(drawing: str, lines: tuple[TableEntry, ...]) -> str:
-    return html.render(drawing, sections(lines))
-
-
-def _draw(text: str, *options: str) -> bytes:
-    program = shutil.which("dot")
-    if program is None:
-        raise DiagramError(
-            "Graphviz's `dot` is not installed: install Graphviz (apt install graphviz, "
-            "brew install graphviz), or take a format that needs none: mermaid, dot, scxml, table"
-        )
-    # -n2 keeps the places that the text gives
-    command = [program, "-Kneato", "-n2", *options]
-    done = subprocess.run(command, input=text.encode(), capture_output=True, check=False)  # noqa: S603 - our own text goes to the program found
-    if done.returncode:
-        said = done.stderr.decode(errors="replace").strip()
-        raise DiagramError(f"Graphviz's `dot` failed with status {done.returncode}: {said}")
-    return done.stdout
+        exit_with_error(f"cannot write {file}: {error.strerror}")

@@ -1,0 +1,96 @@
+"""Find the table entries that a policy can reach, and simplify their guards."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable, Sequence
+
+from statecharts.base.states import State
+from statecharts.chart import DUPLICATES, INVALID_EVENTS, OUTAGES, TABLE
+from statecharts.diagrams.labels import describe_action
+from statecharts.guards.timeouts import ConnectedBuffer
+from statecharts.model.transitions import Condition, Guard, TableEntry, Transition
+from statecharts.policies.policy import Policy
+
+_EXCEPTIONAL_IDS = frozenset(entry.id for entry in (*OUTAGES, *INVALID_EVENTS, *DUPLICATES))
+
+
+def reachable_entries(policy: Policy | None) -> list[TableEntry]:
+    """Return the entries that the policy enables and whose source state it can reach.
+
+    Conditions are considered one at a time, so the result may include an entry whose conditions
+    never hold together. It never omits an entry that can match.
+    """
+    enabled = [entry for entry in TABLE if policy is None or entry.is_enabled(policy)]
+    states = reachable_states(enabled)
+    return [entry for entry in enabled if entry.source in states]
+
+
+def reachable_states(entries: Iterable[TableEntry]) -> set[State]:
+    """Return the states that these entries can lead to from `idle`."""
+    changes = {
+        (entry.source, entry.target)
+        for entry in entries
+        if isinstance(entry, Transition) and entry.target is not None
+    }
+    states = {State.IDLE}
+    while new_states := {target for source, target in changes if source in states} - states:
+        states |= new_states
+    return states
+
+
+def is_exceptional(entry: TableEntry, policy: Policy | None) -> bool:
+    """Return whether an entry applies only to outages or to late, duplicate or invalid input."""
+    if policy is not None and ConnectedBuffer.APPLIES in entry.guard.get(ConnectedBuffer, ()):
+        return policy.buffer_for != "everyone"  # then only an outage gives a connected player one
+    return entry.id in _EXCEPTIONAL_IDS
+
+
+def simplify_guard(
+    transition: Transition,
+    entries: Sequence[TableEntry],
+    policy: Policy | None,
+    keep: Collection[type[Condition]] = (),
+) -> Guard:
+    """Drop the conditions that are not needed to determine a transition's outcome.
+
+    The table is exhaustive, so a guard only has to exclude the entries with a different outcome.
+    Exceptional entries need not be excluded, because diagrams give them priority.
+
+    Args:
+        transition: The transition whose guard is simplified.
+        entries: The entries that are reachable under the policy.
+        policy: The policy.
+        keep: Conditions that are never dropped.
+    """
+    source, trigger = transition.source, transition.trigger
+    alternatives = [
+        entry.guard
+        for entry in entries
+        if (entry.source, entry.trigger) == (source, trigger)
+        and not is_exceptional(entry, policy)
+        and _outcome(entry) != _outcome(transition)
+    ]
+    guard = {
+        condition: tuple(
+            value for value in condition.possible(source, trigger, policy) if value in accepted
+        )
+        for condition, accepted in transition.guard.items()
+    }
+    for condition in transition.guard:
+        shorter = {other: accepted for other, accepted in guard.items() if other is not condition}
+        if condition not in keep and all(_are_disjoint(shorter, other) for other in alternatives):
+            guard = shorter
+    return guard
+
+
+def _outcome(entry: TableEntry) -> object:
+    if not isinstance(entry, Transition):
+        return None
+    return entry.target, entry.effect, describe_action(entry)
+
+
+def _are_disjoint(first: Guard, second: Guard) -> bool:
+    return any(
+        condition in second and set(accepted).isdisjoint(second[condition])
+        for condition, accepted in first.items()
+    )
