@@ -29,6 +29,10 @@ FROM ${PYTHON}
 LABEL org.opencontainers.image.title="seatwarden" \
       org.opencontainers.image.description="Decides what happens to a poker player who loses his connection on his turn" \
       org.opencontainers.image.licenses="MIT"
+# The console draws diagrams with Graphviz, which needs a font with Arial's metrics to size labels.
+RUN apt-get update \
+    && apt-get install --yes --no-install-recommends graphviz fonts-liberation \
+    && rm -rf /var/lib/apt/lists/*
 RUN groupadd --gid 10001 seatwarden \
     && useradd --uid 10001 --gid 10001 --no-create-home --home-dir /nonexistent --shell /usr/sbin/nologin seatwarden
 COPY --from=installed /opt/seatwarden /opt/seatwarden

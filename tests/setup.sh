@@ -6,7 +6,7 @@
 #   rabbitmq        the version in SEATWARDEN_TEST_RABBITMQ, or else any version
 #   rabbitmq-4.2    from conda-forge with micromamba, into SEATWARDEN_TEST_CACHE; needs no root
 #   rabbitmq-3.10   Debian 12's package
-#   browser         Chromium and a font with Arial's metrics
+#   browser         Chromium, Graphviz and a font with Arial's metrics
 #   tools           Graphviz, Node.js, promtool and systemd-analyze
 #
 # Debian packages are installed only for root. A component that cannot be installed is reported and
@@ -113,6 +113,7 @@ for component; do
         ;;
     browser)
         require chromium chromium
+        require dot graphviz
         has_font || apt_install fontconfig fonts-liberation ||
             missing "A font with Arial's metrics" "install the package fonts-liberation"
         ;;

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import json
 import re
+from collections import deque
 from collections.abc import AsyncIterator
 from contextlib import suppress
 from importlib.metadata import version
@@ -13,7 +14,7 @@ from starlette.requests import Request
 from starlette.responses import JSONResponse, Response, StreamingResponse
 from starlette.routing import Route
 
-from actors.console import scenarios, turns, views
+from actors.console import diagrams, scenarios, turns, views
 from actors.console.access import Access
 from actors.console.dead_letters import DeadLetters
 from actors.console.errors import ApiError, read_body
@@ -22,6 +23,7 @@ from actors.console.projections.search import Position
 from actors.console.security import client_address, require_action_header
 from actors.console.views import Json
 from statecharts.base.states import State
+from statecharts.policies.policy import Policy
 
 MAX_ID_LENGTH = 256
 MAX_SIMULATION_BYTES = 64 * 1024
@@ -45,6 +47,8 @@ class Api:
         self._requires_token = access.requires_token
         self._dead_letters = DeadLetters(monitor.transport, monitor.clock, monitor.log)
         self._scenario_lock = asyncio.Lock()
+        self._simulated_policies: deque[Policy] = deque(maxlen=diagrams.CACHE_SIZE)
+        self._diagram_lock = asyncio.Lock()
         self._streams = 0
         self._closed = asyncio.Event()
         self._cache: tuple[float, Json] | None = None
@@ -55,6 +59,8 @@ class Api:
             Route("/api/info", self._info),
             Route("/api/overview", self._overview),
             Route("/api/chart", self._chart),
+            Route("/api/diagrams", self._list_diagrams),
+            Route("/api/diagram", self._diagram),
             Route("/api/seats", self._seats),
             Route("/api/turns", self._turns),
             Route("/api/turn", self._turn),
@@ -106,6 +112,21 @@ class Api:
         table_id, turn_id = _parse_id(request, "table"), _parse_id(request, "turn")
         return JSONResponse(await turns.get_turn(self._monitor, table_id, turn_id))
 
+    async def _list_diagrams(self, _: Request) -> Response:
+        await self._monitor.catch_up()
+        policies = diagrams.list_policies(self._monitor)
+        return JSONResponse(
+            {"policies": [{"name": policy.name, "digest": policy.digest} for policy in policies]}
+        )
+
+    async def _diagram(self, request: Request) -> Response:
+        """Return the diagram for a policy digest, or the full statechart if it is unknown."""
+        digest = request.query_params.get("policy")
+        policies = (*diagrams.list_policies(self._monitor), *self._simulated_policies)
+        selected = next((policy for policy in policies if policy.digest == digest), None)
+        async with self._diagram_lock:  # one Graphviz process at a time
+            return JSONResponse(await diagrams.get_diagram(selected))
+
     async def _policies(self, _: Request) -> Response:
         policies = self._monitor.policies
         choices = [
@@ -117,7 +138,10 @@ class Api:
     async def _simulate(self, request: Request) -> Response:
         body = await read_body(request, MAX_SIMULATION_BYTES)
         async with self._scenario_lock:
-            return JSONResponse(await scenarios.run_request(body, self._monitor.policies))
+            result = await scenarios.run_request(
+                body, self._monitor.policies, self._simulated_policies.append
+            )
+        return JSONResponse(result)
 
     async def _list_dead_letters(self, _: Request) -> Response:
         return JSONResponse(await self._dead_letters.summary())

@@ -19,7 +19,6 @@ from starlette.staticfiles import StaticFiles
 from starlette.types import ASGIApp
 from structlog.typing import FilteringBoundLogger
 
-import statecharts.diagrams
 from actors.broker.clock import Clock
 from actors.broker.transport import Transport
 from actors.console.access import Access
@@ -31,7 +30,6 @@ from actors.worker.health import serve_app
 from statecharts.policies.policy import Policies
 
 WEB = Path(__file__).parent / "web"
-DIAGRAM = Path(statecharts.diagrams.__file__).parent / "seat.svg"
 
 
 @asynccontextmanager
@@ -77,7 +75,6 @@ def create_app(api_routes: Sequence[Route], authenticator: Authenticator) -> ASG
             _file_route(SIGN_IN, WEB / "sign-in.html", {"referrer-policy": "same-origin"}),
             Route("/", _home),
             *(_file_route(page, WEB / f"{page[1:]}.html") for page in PAGES),
-            _file_route("/chart.svg", DIAGRAM),
             Mount("/static", StaticFiles(directory=WEB)),
         ],
         exception_handlers=dict.fromkeys((ApiError, HTTPException, Exception), _error_response),

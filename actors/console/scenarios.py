@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+from collections.abc import Callable
 from typing import Annotated, Any, Literal
 
 import yaml
@@ -121,8 +122,15 @@ class _Request(_Model):
     scenario: Annotated[str, Field(max_length=MAX_TEXT_LENGTH)] | None = None
 
 
-async def run_request(body: bytes, policies: Policies) -> Json:
+async def run_request(
+    body: bytes, policies: Policies, on_policy: Callable[[Policy], None] = lambda _: None
+) -> Json:
     """Run the form or scenario file in a request body.
+
+    Args:
+        body: The JSON request.
+        policies: The policies that the request may name.
+        on_policy: Called with a scenario file's policy, which the file may define inline.
 
     Returns:
         The outcome of each scenario, and a scenario file in which missing expectations are filled
@@ -138,7 +146,7 @@ async def run_request(body: bytes, policies: Policies) -> Json:
     if request.form is not None and request.scenario is None:
         return _run_form(request.form, policies)
     if request.scenario is not None and request.form is None:
-        return await _run_file(request.scenario, policies)
+        return await _run_file(request.scenario, policies, on_policy)
     raise _invalid("body: provide either form or scenario")
 
 
@@ -159,9 +167,10 @@ def _run_form(form: Form, policies: Policies) -> Json:
     return {"errors": [], "runs": [run], "scenario": _to_yaml(document)}
 
 
-async def _run_file(text: str, policies: Policies) -> Json:
+async def _run_file(text: str, policies: Policies, on_policy: Callable[[Policy], None]) -> Json:
     # Parsing YAML is slow enough to stall the other viewers' event streams.
     policies, cases, document = await asyncio.to_thread(_parse_file, text, policies)
+    on_policy(policies.default)
     runs = []
     for index, scenario in enumerate(cases):
         run, outputs = _run_scenario(scenario, policies)

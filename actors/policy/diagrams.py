@@ -37,7 +37,9 @@ def render_svg(dot: str) -> str:
     if is_rendering_of(BUNDLED_SVG, dot):
         return BUNDLED_SVG.read_text("utf-8")
     svg = _run_graphviz(dot, "-Tsvg").decode()
-    svg = re.sub(r"(<\?xml.*?>|<!DOCTYPE.*?>|<!--.*?-->|<title>.*?</title>)\s*", "", svg, flags=re.S)
+    svg = re.sub(
+        r"(<\?xml.*?>|<!DOCTYPE.*?>|<!--.*?-->|<title>.*?</title>)\s*", "", svg, flags=re.DOTALL
+    )
     svg = re.sub(
         r'<g id="(state|transitions) ([^"]*)"',
         lambda match: f'<g data-{match[1]}="{html.unescape(match[2])}"',

@@ -7,7 +7,7 @@ from collections.abc import Collection, Iterable, Sequence
 from statecharts.base.states import State
 from statecharts.chart import DUPLICATES, INVALID_EVENTS, OUTAGES, TABLE
 from statecharts.diagrams.labels import describe_action
-from statecharts.guards.timeouts import ConnectedBuffer
+from statecharts.guards.timeouts import Bet, ConnectedBuffer, FreeCheck
 from statecharts.model.transitions import Condition, Guard, TableEntry, Transition
 from statecharts.policies.policy import Policy
 
@@ -54,7 +54,7 @@ def simplify_guard(
     """Drop the conditions that are not needed to determine a transition's outcome.
 
     The table is exhaustive, so a guard only has to exclude the entries with a different outcome.
-    Exceptional entries need not be excluded, because diagrams give them priority.
+    An ordinary guard need not exclude exceptional entries, because diagrams give those priority.
 
     Args:
         transition: The transition whose guard is simplified.
@@ -63,23 +63,33 @@ def simplify_guard(
         keep: Conditions that are never dropped.
     """
     source, trigger = transition.source, transition.trigger
+    has_priority = is_exceptional(transition, policy)
     alternatives = [
-        entry.guard
+        _specialize_guard(entry, policy)
         for entry in entries
         if (entry.source, entry.trigger) == (source, trigger)
-        and not is_exceptional(entry, policy)
+        and (not is_exceptional(entry, policy) or (has_priority and isinstance(entry, Transition)))
         and _outcome(entry) != _outcome(transition)
     ]
-    guard = {
-        condition: tuple(
-            value for value in condition.possible(source, trigger, policy) if value in accepted
-        )
-        for condition, accepted in transition.guard.items()
-    }
-    for condition in transition.guard:
+    guard = _specialize_guard(transition, policy)
+    for condition in tuple(guard):
         shorter = {other: accepted for other, accepted in guard.items() if other is not condition}
         if condition not in keep and all(_are_disjoint(shorter, other) for other in alternatives):
             guard = shorter
+    return guard
+
+
+def _specialize_guard(entry: TableEntry, policy: Policy | None) -> Guard:
+    """Return an entry's guard without the results that the policy rules out."""
+    guard = {}
+    for condition, accepted in entry.guard.items():
+        possible = condition.possible(entry.source, entry.trigger, policy)
+        guard[condition] = tuple(value for value in possible if value in accepted)
+    if policy is not None and FreeCheck in guard:  # for a given policy, only the bet matters
+        guard[Bet] = tuple(
+            Bet.FACING if value is FreeCheck.UNAVAILABLE else Bet.NONE
+            for value in guard.pop(FreeCheck)
+        )
     return guard
 
 

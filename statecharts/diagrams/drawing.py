@@ -10,7 +10,7 @@ from dataclasses import replace
 from html import escape
 
 from statecharts.base.states import State
-from statecharts.chart import MAIN_PATH
+from statecharts.chart import GRACE_VARIANTS, MAIN_PATH
 from statecharts.diagrams.graph import ANY_STATE, TURN_END, Change, Edge, Graph, Node
 
 # The console's diagram.css maps these colours to its dark theme.
@@ -21,13 +21,17 @@ _FILL = "#f4f6f8"
 _CHANGE_COLORS = {Change.ADDED: "#0b6e4f", Change.REMOVED: "#b3261e", Change.RETIMED: "#a15c00"}
 
 _EDGE_COLUMNS = 20
+_COLUMNS_PER_LABEL = 7
+"""An arrow with many labels gets longer lines, to limit its height."""
 _NODE_COLUMNS = 28
-_MAIN_PATH_IDS = frozenset(entry.id for entry in MAIN_PATH)
+_MAIN_PATH_IDS = frozenset(entry.id for entry in (*MAIN_PATH, *GRACE_VARIANTS))
+_STATE_ORDER = {state.value: index for index, state in enumerate(State)}
+_SPACER = '<tr><td height="4"></td></tr>'
 _NOTATION = (
-    "Labels: event [guard] / action. A comma means \u201cand\u201d. "
+    "Labels: event [guard] / action. A comma means AND. "
     "Events that do not change the state are not shown."
 )
-_EXCEPTIONS = "Exceptions after an outage or a delayed event, which take priority:"
+_EXCEPTIONS = "Dashed arrows apply only after an outage or a delayed event, and then take priority:"
 _DIFF_KEY = ", ".join(change.value + change.name.lower() for change in _CHANGE_COLORS)
 
 
@@ -83,9 +87,10 @@ def _dot_node(node: Node) -> str:
     rows = [_html_row(node.change.value + node.name, color, size=17, bold=True, align="center")]
     for detail in node.details:
         detail_color = _CHANGE_COLORS.get(detail.change, _ACCENT if detail.is_timer else _MUTED)
+        rows.append(_SPACER)
         rows += [
             _html_row(line, detail_color, size=14, bold=detail.is_timer, align="center")
-            for line in textwrap.wrap(detail.change.value + detail.text, _NODE_COLUMNS)
+            for line in textwrap.wrap(detail.label, _NODE_COLUMNS)
         ]
     style = "rounded,dashed" if node.is_exceptional else "rounded,filled"
     return (
@@ -106,30 +111,36 @@ def _dot_edge(edges: Sequence[Edge], footnotes: Sequence[str]) -> str:
         rows = [_html_row(numbers, color, size=13)]
         attributes.append("style=dashed")
     else:
-        rows = [row for edge in edges for row in _label_rows(edge)]
+        columns = max(_EDGE_COLUMNS, _COLUMNS_PER_LABEL * len(edges))
+        rows = [row for edge in edges for row in _label_rows(edge, columns)]
         if first.source != ANY_STATE and not _MAIN_PATH_IDS.isdisjoint(ids):
             attributes.append("penwidth=2, weight=2")
     if rows:
         attributes.append(f"label={_html_table(rows)}")
-    if first.target == State.IDLE and first.source != ANY_STATE:
-        # Reversed for the layout, so that `idle` stays above the other states.
+    if _leads_back(first):  # reversed for the layout, so that time runs from top to bottom
         return f"{first.target} -> {first.source} [dir=back, {', '.join(attributes)}]"
     return f"{first.source} -> {first.target} [{', '.join(attributes)}]"
 
 
-def _label_rows(edge: Edge) -> Iterator[str]:
+def _leads_back(edge: Edge) -> bool:
+    if edge.source in _STATE_ORDER and edge.target in _STATE_ORDER:
+        return _STATE_ORDER[edge.target] < _STATE_ORDER[edge.source]
+    return edge.target == State.IDLE and edge.source != ANY_STATE
+
+
+def _label_rows(edge: Edge, columns: int) -> Iterator[str]:
     """Yield a label's rows. Long labels break before the guard and between its terms."""
     color = _CHANGE_COLORS.get(edge.change)
     if edge.source == ANY_STATE:
         yield _html_row(edge.label, color or _MUTED, size=13)
         return
     text = replace(edge, action="").label
-    parts = [text] if len(text) <= _EDGE_COLUMNS else re.split(r"(?<=,) |(?<=\w) (?=\[)", text)
+    parts = [text] if len(text) <= columns else re.split(r"(?<=,) |(?<=\w) (?=\[)", text)
     for part in parts:
-        yield from (_html_row(line, color or _TEXT) for line in textwrap.wrap(part, _EDGE_COLUMNS))
+        yield from (_html_row(line, color or _TEXT) for line in textwrap.wrap(part, columns))
     if edge.action:
         yield _html_row(f"/ {edge.action}", color or _ACCENT, bold=True)
-    yield '<tr><td height="4"></td></tr>'
+    yield _SPACER
 
 
 def _dot_legend(graph: Graph, footnotes: Sequence[str]) -> str:
@@ -158,7 +169,7 @@ def _mermaid_node(node: Node) -> Iterator[str]:
     if node.is_choice:
         yield f"state {node.name} <<choice>>"
         return
-    details = [detail.change.value + detail.text for detail in node.details]
+    details = [detail.label for detail in node.details]
     yield f"{node.name}: {_mermaid_text([node.change.value + node.name, *details])}"
 
 

@@ -63,10 +63,10 @@ def to_scxml(policy: Policy | None) -> str:
     for entry in entries:
         element = ET.SubElement(states[entry.source], "transition", event=entry.trigger)
         if tests := [
-            f"{condition.__name__} in {[value.name for value in accepted]}"
+            " or ".join(f"{condition.__name__} == {value.name!r}" for value in accepted)
             for condition, accepted in entry.guard.items()
         ]:
-            element.set("cond", " and ".join(tests))
+            element.set("cond", " and ".join(f"({test})" for test in tests))
         ET.SubElement(element, "log", label=entry.id, expr=repr(_describe_result(entry)))
         if isinstance(entry, Transition) and entry.target is not None:
             element.set("target", entry.target)

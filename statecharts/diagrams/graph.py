@@ -37,6 +37,11 @@ class Detail:
     is_timer: bool = False
     change: Change = Change.NONE
 
+    @property
+    def label(self) -> str:
+        """The text with its change in words, since a sign before a duration would mislead."""
+        return {Change.ADDED: "new: ", Change.REMOVED: "old: "}.get(self.change, "") + self.text
+
 
 @dataclass(frozen=True)
 class Node:

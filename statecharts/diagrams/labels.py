@@ -10,7 +10,6 @@ from statecharts.guards.timeouts import (
     Bet,
     ConnectedBuffer,
     Decider,
-    FreeCheck,
     Grace,
     GraceUses,
     Player,
@@ -84,11 +83,11 @@ def describe_settings(state: State, policy: Policy) -> Iterator[str]:
     if state is State.IDLE:
         yield f"covers {' and '.join(policy.covers_formats)} games"
     elif state is State.DISCARDING:
-        yield f"covers {_either(*policy.covers_discards, 'an unnamed variant')}"
+        yield f"if the variant is {_either(*policy.covers_discards, 'not specified')}"
     elif state is State.TIME_BANK:
         eligibility = ", ".join(_eligibility_terms(policy))
         availability = {
-            "if_grace_eligible": f"only if {eligibility}" if eligibility else "always",
+            "if_grace_eligible": f"only if {eligibility}" if eligibility else "in betting turns",
             "with_money_in_pot": f"only with {_money_in_pot(policy)}",
         }.get(policy.time_bank_while_disconnected, policy.time_bank_while_disconnected)
         yield f"available when disconnected: {availability}"
@@ -136,7 +135,6 @@ def _policy_terms(policy: Policy, guard: Guard) -> Mapping[Condition, list[str]]
         Grace.NOT_OFFERED: ["facing a bet"],
         ConnectedBuffer.APPLIES: [*eligible, after_outage],
         ConnectedBuffer.SKIPPED: no_buffer,
-        FreeCheck.FORBIDDEN: ["nothing to call"],
         Decider.SERVICE: ["disconnected"],
         Decider.ENGINE: ["connected"],
         GraceUses.REMAINING: [f"within limit of {grace_uses}"],

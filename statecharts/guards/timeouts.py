@@ -27,10 +27,10 @@ class Grace(Condition):
     """Whether a disconnected player gets a grace period, or why not (clauses I.i and I.ii)."""
 
     ELIGIBLE = "eligible for grace"
-    CAN_CHECK = "can check"
+    CAN_CHECK = "can check, no grace"
     NOTHING_IN_POT = "facing a bet, nothing in the pot"
     USED_UP = "grace used up"
-    CHECK_FORBIDDEN = "nothing to call, no grace"
+    CHECK_FORBIDDEN = "nothing to call, check not allowed, no grace"
     DISCONNECTED_BEFORE_TURN = "facing a bet, disconnected before the turn"
     NOT_OFFERED = "facing a bet, no grace offered"
 
@@ -387,8 +387,8 @@ class OutageOverlap(Condition):
 class OutageGrace(Condition):
     """Whether a grace period would have started if an outage had not postponed the turn end."""
 
-    OWED = "grace owed after outage"
-    NONE = "no grace owed"
+    OWED = "a grace period would have started during the outage"
+    NONE = "no grace period missed"
 
     @classmethod
     def evaluate(cls, step: Step) -> OutageGrace:

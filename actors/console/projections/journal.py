@@ -50,7 +50,7 @@ class ShardState:
         self.last_heartbeat: int | None = None
         self._metadata = ShardSnapshot({}, {})
         self._local_policies = policies
-        self._policies = dict(policies.by_digest)
+        self.policies = dict(policies.by_digest)
 
     @property
     def outages(self) -> tuple[Outage, ...]:
@@ -67,10 +67,10 @@ class ShardState:
         A malformed record raises SnapshotError, LookupError, TypeError or ValueError, and leaves
         the state unusable.
         """
-        if record["policies"].keys() - self._policies.keys():
-            self._policies |= records.load_policies(record["policies"], self._local_policies)
+        if record["policies"].keys() - self.policies.keys():
+            self.policies |= records.load_policies(record["policies"], self._local_policies)
         for row in record["seats"]:
-            seat = snapshots.load_seat(row, self._policies).value
+            seat = snapshots.load_seat(row, self.policies).value
             self._remove_seat(seat.table_id, seat.number)
             self.by_state[seat.state][seat.table_id, seat.number] = seat
         for table_id, number in record["removed_seats"]:

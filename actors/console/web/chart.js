@@ -3,7 +3,7 @@
 import { get } from "./api.js";
 import { DataTable, renderId, showStats } from "./components.js";
 import { loadDiagram } from "./diagram.js";
-import { byId, el, setAttribute, setText } from "./dom.js";
+import { byId, el, printable, setAttribute, setChildren, setText } from "./dom.js";
 import { NO_VALUE, formatMinute, formatNumber, formatState, pluralize, sum } from "./format.js";
 import { subscribe } from "./live.js";
 import { initPage, reportErrors } from "./page.js";
@@ -46,15 +46,15 @@ function showCounts(counts) {
 function showBadges({ states, transitions }) {
   for (const [state, node] of diagram.states) {
     if (!(state in states)) continue;
-    diagram.label(node, String(states[state]), "badge-state");
+    diagram.setBadge(node, String(states[state]), "badge-state");
     setAttribute(node, "aria-label", `${formatState(state)}: ${pluralize(states[state], "seat")}`);
     node.classList.toggle("has-seats", states[state] > 0 && state !== "idle");
   }
-  for (const { g: edge, lines: ids } of diagram.edges) {
+  for (const { node: edge, ids } of diagram.edges) {
     const taken = sum(ids.map((id) => transitions[id]?.taken ?? 0));
     const late = sum(ids.map((id) => transitions[id]?.late ?? 0));
-    if (late > 0) diagram.label(edge, `${taken}\n${late} late`, "badge-late");
-    else diagram.label(edge, taken > 0 ? String(taken) : "", "badge-edge");
+    if (late > 0) diagram.setBadge(edge, `${taken}\n${late} late`, "badge-late");
+    else diagram.setBadge(edge, taken > 0 ? String(taken) : "", "badge-edge");
     edge.classList.toggle("late", late > 0);
   }
 }
@@ -74,8 +74,14 @@ function showStateButtons(states) {
 function selectState(state) {
   selectedState = state;
   for (const [name, button] of stateButtons) setAttribute(button, "aria-pressed", name === state);
-  for (const [name, node] of diagram?.states ?? []) node.classList.toggle("chosen", name === state);
+  markSelectedState();
   reportErrors(loadSeats);
+}
+
+function markSelectedState() {
+  for (const [state, node] of diagram?.states ?? []) {
+    node.classList.toggle("selected", state === selectedState);
+  }
 }
 
 async function loadSeats() {
@@ -91,17 +97,32 @@ async function loadSeats() {
   }
 }
 
+async function showPolicies() {
+  const { policies } = await get("/api/diagrams");
+  const options = policies.map(({ name, digest }) => {
+    const isAmbiguous = policies.some((other) => other.name === name && other.digest !== digest);
+    return el("option", { value: digest }, printable(isAmbiguous ? `${name} (${digest})` : name));
+  });
+  setChildren(byId("policy"), options, el("option", { value: "" }, "All policies"));
+  await showDiagram();
+}
+
 async function showDiagram() {
-  diagram = await loadDiagram(byId("diagram"));
-  diagram.choose(selectState);
-  byId("zoom-out").addEventListener("click", () => diagram.enlarge(-1));
-  byId("zoom-in").addEventListener("click", () => diagram.enlarge(1));
-  byId("zoom-fit").addEventListener("click", () => diagram.fit());
+  diagram = null;
+  const loaded = await loadDiagram(byId("diagram"), byId("policy").value);
+  if (!loaded) return;
+  diagram = loaded;
+  diagram.onSelect(selectState);
+  markSelectedState();
   if (latestCounts) showBadges(latestCounts);
 }
 
 initPage();
-reportErrors(showDiagram);
+byId("policy").addEventListener("change", () => reportErrors(showDiagram));
+byId("zoom-out").addEventListener("click", () => diagram?.zoom(-1));
+byId("zoom-in").addEventListener("click", () => diagram?.zoom(1));
+byId("zoom-fit").addEventListener("click", () => diagram?.fit());
+reportErrors(showPolicies);
 subscribe("/api/live?with=chart", {
   overview(overview) {
     decisions = overview.decisions;

@@ -73,8 +73,8 @@ export function renderTurn(turn, headingTag = "h2") {
 
   async function drawDiagram() {
     const transitions = entries.filter((entry) => entry.kind === "transition");
-    const diagram = await loadDiagram(diagramContainer);
-    diagram.showPath(path, new Set(transitions.flatMap(({ from, to }) => [from, to])));
+    const diagram = await loadDiagram(diagramContainer, record.policy?.digest);
+    diagram?.showPath(path, new Set(transitions.flatMap(({ from, to }) => [from, to])));
   }
 
   return { content, drawDiagram };

@@ -17,11 +17,13 @@ from starlette.types import Receive, Scope, Send
 
 from actors.console.access import Access
 from actors.console.app import create_app
+from actors.console.diagrams import get_diagram
 from actors.console.errors import ApiError
 from actors.console.projections.search import Query
 from actors.console.security import Authenticator
 from actors.console.turns import NO_RECORD, describe_record, summarize_record
 from actors.console.views import Json
+from actors.policy import load_bundled
 from actors.worker.health import serve_app
 from tests.system.browser import samples
 
@@ -57,6 +59,8 @@ class StubServer:
             Route("/api/seats", self._seats),
             Route("/api/turns", self._turns),
             Route("/api/turn", self._turn),
+            Route("/api/diagrams", self._list_diagrams),
+            Route("/api/diagram", self._diagram),
             Route("/api/policies", self._policies),
             Route("/api/simulate", self._simulate, methods=["POST"]),
             Route("/api/dead-letters", self._list_dead_letters),
@@ -135,6 +139,17 @@ class StubServer:
             seat = {**samples.seat(1), "since": "2026-03-01T20:15:00.000000Z"}
             return JSONResponse({**NO_RECORD, "open": seat})
         return JSONResponse(describe_record(self.data.record))
+
+    async def _list_diagrams(self, _: Request) -> Response:
+        policies = [
+            {"name": name, "digest": load_bundled().by_name[name].digest}
+            for name in ("adda52", "betonline")
+        ]
+        return JSONResponse({"policies": policies})
+
+    async def _diagram(self, request: Request) -> Response:
+        policy = load_bundled().by_digest.get(request.query_params["policy"])
+        return JSONResponse(await get_diagram(policy))
 
     async def _policies(self, _: Request) -> Response:
         name = self.data.policy

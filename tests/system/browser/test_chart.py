@@ -6,6 +6,7 @@ import re
 
 from playwright.async_api import expect
 
+from tests.support.tools import run_tool
 from tests.system.browser import samples
 from tests.system.browser.server import StubServer
 from tests.system.browser.tab import PHONE, Tab
@@ -20,6 +21,17 @@ async def test_clicking_a_state_lists_its_seats(tab: Tab) -> None:
     await expect(page.get_by_role("button", name="grace period 3")).to_have_attribute(
         "aria-pressed", "true"
     )
+
+
+async def test_selecting_another_policy(tab: Tab) -> None:
+    run_tool("dot", "-V")
+    page = await tab.open("/chart")
+    await tab.expect_text("#diagram", "Policy adda52")
+    await page.locator("#policy").select_option(label="betonline")
+    await tab.expect_text('[data-state="disconnection_grace"]', "30 s")
+    await expect(page.locator(".badge-edge text", has_text="1893")).to_be_visible()
+    await page.locator("#policy").select_option(label="All policies")
+    await tab.expect_text("#diagram", "/ all in")
 
 
 async def test_state_without_seats(tab: Tab, server: StubServer) -> None:

@@ -77,7 +77,7 @@ async def test_path_is_marked_in_the_diagram(tab: Tab) -> None:
     page = await tab.open(TURN)
     await page.locator(".badge-step").first.wait_for()
     taken = await page.eval_on_selector_all(
-        ".taken", "all => all.map((item) => item.dataset.lines.split(' ')).flat()"
+        ".taken", "all => all.map((item) => item.dataset.transitions.split(' ')).flat()"
     )
     assert {"turn-started", "buffer-started:acting", "grace-started", "grace-over"} <= set(taken)
     visited = await page.eval_on_selector_all(".visited", "all => all.map((o) => o.dataset.state)")

@@ -27,7 +27,7 @@ async def sign_in(client: Client) -> str:
 
 
 @pytest.mark.parametrize(
-    "path", ["/", "/overview", "/api/info", "/chart.svg", "/static/overview.js", "/none"]
+    "path", ["/", "/overview", "/api/info", "/api/diagram", "/static/overview.js", "/none"]
 )
 async def test_every_response_has_security_headers(
     console: Client, secured: Client, path: str
@@ -61,7 +61,7 @@ async def test_every_api_route_needs_the_token(secured: Client, headers: dict[st
         assert (await secured.post(route.path, {}, **headers)).status == 401
 
 
-@pytest.mark.parametrize("path", [*PAGES, "/", "/chart.svg", "/none"])
+@pytest.mark.parametrize("path", [*PAGES, "/", "/none"])
 async def test_pages_redirect_to_sign_in(secured: Client, path: str) -> None:
     response = await secured.get(path)
     assert (response.status, urlsplit(response.headers["location"]).path) == (303, "/sign-in")
