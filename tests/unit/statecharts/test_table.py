@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import itertools
 from collections import Counter
 from dataclasses import replace
 
@@ -46,16 +45,40 @@ TRANSITION_BY_EFFECT = {entry.effect.__name__: entry for entry in TRANSITIONS}
 @pytest.mark.parametrize("state", State)
 def test_exactly_one_entry_matches(state: State, trigger: Trigger) -> None:
     entries = [entry for entry in TABLE if (entry.source, entry.trigger) == (state, trigger)]
-    conditions = {condition for entry in entries for condition in entry.guard}
-    domains = [condition.possible(state, trigger) for condition in conditions]
-    for values in itertools.product(*domains):
-        results = dict(zip(conditions, values, strict=True))
+    _check_all_results(entries, state, trigger, {})
+
+
+def _check_all_results(
+    entries: list[TableEntry],
+    state: State,
+    trigger: Trigger,
+    results: dict[type[Condition], Condition],
+) -> None:
+    """Branch on every result of every condition, and require one matching entry at each leaf."""
+    pending = [
+        condition for entry in entries for condition in entry.guard if condition not in results
+    ]
+    if not pending:
+        assert len(entries) == 1, (list(results.values()), [entry.id for entry in entries])
+        return
+    condition = pending[0]
+    values = condition.possible(state, trigger)
+    assert values
+    for value in values:
         matching = [
-            entry.id
+            entry
             for entry in entries
-            if all(results[condition] in accepted for condition, accepted in entry.guard.items())
+            if condition not in entry.guard or value in entry.guard[condition]
         ]
-        assert len(matching) == 1, values
+        _check_all_results(matching, state, trigger, {**results, condition: value})
+
+
+def test_proof_detects_gaps_and_overlaps() -> None:
+    state, trigger = State.ACTING, Trigger.DEADLINE
+    entries = [entry for entry in TABLE if (entry.source, entry.trigger) == (state, trigger)]
+    for broken in (entries[1:], [*entries, entries[0]]):
+        with pytest.raises(AssertionError):
+            _check_all_results(broken, state, trigger, {})
 
 
 def test_guards_accept_only_possible_results() -> None:

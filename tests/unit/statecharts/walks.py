@@ -16,7 +16,7 @@ from typing import Any, NamedTuple
 from actors import policy as policies
 from statecharts import machine
 from statecharts.base.digests import digest64
-from statecharts.base.states import State, Trigger
+from statecharts.base.states import PRESENCE_TRIGGERS, State, Trigger
 from statecharts.base.time import SECOND
 from statecharts.chart import TABLE
 from statecharts.guards import timeouts
@@ -170,7 +170,12 @@ PRECURSORS = {
     Trigger.TURN_STARTED: (Trigger.SEAT_VACATED, Trigger.HAND_ENDED),
     Trigger.AWAY_TIMER: (Trigger.PLAYER_AWAY,),
     Trigger.PLAYER_BACK: (Trigger.PLAYER_AWAY,),
-    Trigger.DEADLINE: (Trigger.PLAYER_CONNECTED, Trigger.PLAYER_DISCONNECTED),
+    Trigger.TURN_ACTED: (Trigger.PLAYER_AWAY,),
+    Trigger.TABLE_CLOSED: (Trigger.TABLE_PAUSED,),
+    Trigger.CARD_CHOSEN: (Trigger.HAND_ENDED,),
+    **dict.fromkeys(
+        (Trigger.DEADLINE, *PRESENCE_TRIGGERS), (*PRESENCE_TRIGGERS, Trigger.SEAT_VACATED)
+    ),
 }
 """Events that set up the rarer table entries of a trigger."""
 
@@ -187,22 +192,26 @@ def find_examples() -> dict[str, Example]:
             break
         rng = random.Random(seed)
         target = rng.choice(missing)
-        position = Position(Seat("t1", 1), ShardContext(), START, rng.choice(POLICIES))
+        policy = rng.choice([policy for policy in POLICIES if target.is_enabled(policy)])
+        position = Position(Seat("t1", 1), ShardContext(), START, policy)
         state = target.source if seed % 3 else rng.choice([State.IDLE, State.ACTING])
         if seed % 8 and state in positions:  # usually resume an earlier walk
             candidates = rng.choices([*positions[state]], k=rng.choice([1, 30]))
-            nearest = min(candidates, key=partial(_distance, target))
+            nearest = min(candidates, key=partial(_distance, target, state))
             position = rng.choice(positions[state][nearest])
-        _Walk(rng, examples, positions, position, target.trigger).run()
+        _Walk(rng, examples, positions, position, target).run()
     return examples
 
 
-def _distance(entry: TableEntry, signature: tuple[object, ...]) -> int:
+def _distance(entry: TableEntry, state: State, signature: tuple[object, ...]) -> int:
     """Count the entry's conditions that a position with this signature does not meet."""
     results = dict(zip(TIMEOUT_CONDITIONS, signature, strict=False))
+    guard = dict(entry.guard)
+    if (state, entry.source) == (State.ACTING, State.TIME_BANK):
+        guard[timeouts.TimeBank] = (timeouts.TimeBank.AVAILABLE,)
     return sum(
         results[condition] not in accepted
-        for condition, accepted in entry.guard.items()
+        for condition, accepted in guard.items()
         if condition in results
     )
 
@@ -231,32 +240,29 @@ class _Walk:
         examples: dict[str, Example],
         positions: Positions,
         position: Position,
-        target_trigger: Trigger,
+        target: TableEntry,
     ) -> None:
         self.rng = rng
+        self.target = target
         self.examples = examples
         self.positions = positions
         self.seat, self.context, self.now, self.policy, self.recent_events = position
         self.ids = count(rng.randrange(1000))
         # Each walk gets its own event weights and speed, which makes rare sequences more likely.
         self.time_scale = rng.choice([0.1, 0.5, 2])
-        self.weights = {
-            trigger: 4 ** rng.randint(0, 3)
-            for trigger in map(Trigger, EVENT_TYPES)
-            if trigger is not Trigger.TURN_STARTED
-        }
-        self.weights[Trigger.TURN_STARTED] = 4 ** rng.randint(0, 2)
+        self.weights = {Trigger(name): 4 ** rng.randint(0, 3) for name in EVENT_TYPES}
         self.timer_probability = rng.choice(
-            [0.2, 0.6] if target_trigger is Trigger.DEADLINE else [0.02, 0.2]
+            [0.2, 0.6] if target.trigger is Trigger.DEADLINE else [0.02, 0.2]
         )
         weight = rng.choice([64, 2048])
         for trigger in (
-            target_trigger,
-            rng.choice(PRECURSORS.get(target_trigger, (target_trigger,))),
+            target.trigger,
+            rng.choice(PRECURSORS.get(target.trigger, (target.trigger,))),
         ):
             if trigger in self.weights:
                 self.weights[trigger] = weight
-        self.lags = rng.sample([0, 0, 0, 0.2, 1, 5, 5, 25, 700], 3)
+        self.sources = rng.choice([["/engine"], ["/engine"], ["/engine", "/gateway"]])
+        self.lags = rng.sample([0, 0, 0, 0.2, 1, 5, 5, 25, 60, 700], 3)
 
     def run(self) -> None:
         for _ in range(RESUMED_STEPS if self.recent_events else STEPS):
@@ -280,7 +286,10 @@ class _Walk:
                 while self.seat.deadline is not None and self.seat.deadline < self.now:
                     due = self.seat.deadline
                     self.step(TimerFired(due, self.now, self.seat.timer_trigger), due)
+                seat, context = self.seat, self.context
                 self.step(self.next_event(), self.now)
+                if seat.state is self.target.source and self.seat.state is not seat.state:
+                    self.seat, self.context = seat, context  # backtrack to try another event
 
     def step(self, event: Event | TimerFired | OutageDetected, at: int) -> None:
         effective_time = min(at, event.timestamp) if isinstance(event, Event) else at
@@ -302,8 +311,7 @@ class _Walk:
             if result.table is not None:
                 self.context = self.context._replace(table=result.table)
             changed = result.seat.state is not before.state
-            # Presence snapshots without a state change indicate a postponed turn end, a rare case.
-            if changed or (result.seat.turn and result.seat.turn.end_snapshots):
+            if changed or result.outputs or result.seat.sessions != before.sessions:
                 position = Position(
                     result.seat, self.context, self.now, self.policy, self.recent_events
                 )
@@ -340,7 +348,7 @@ class _Walk:
         is_table_event = EVENT_TYPES[trigger].scope is Scope.TABLE
         return Event(
             id="e",
-            source=self.rng.choice(["/engine", "/gateway"]),
+            source=self.rng.choice(self.sources),
             name=trigger,
             timestamp=self.now - int(self.rng.choice(self.lags) * SECOND),
             table_id="t1",
@@ -368,7 +376,9 @@ class _Walk:
                 "contributed_voluntarily": choose([None, 0, contributed]),
                 "pots": [contributed + choose([0, 500]), choose([0, 500])],
                 "big_blind": 100,
-                "time_bank_seconds": choose([0, 0, 10]),
+                "time_bank_seconds": 10
+                if self.target.source is State.TIME_BANK
+                else choose([0, 0, 10]),
                 "stack": choose([None, None, None, 0]),
             }
             discard: dict[str, Any] = {
@@ -389,13 +399,16 @@ class _Walk:
             }
             return TURN_MODELS[data["kind"]].model_validate(data)
         data = {
+            **EVENT_TYPES[trigger].example,
             **ids,
             "seconds": choose([1, 30]),
             "reason": choose([None, "closed", "kicked"]),
             "session_id": choose(["s1", "s2", "s3"]),
+            "by": choose(["player", "player", "decision"]),
+            "players": None,
             "sole": choose([False, False, True]),
             "card": choose(["As", "Kd", "2h", None]),
-            "gateway": choose(["/engine", "/gateway"]),
+            "gateway": choose(self.sources),
         }
         if trigger is Trigger.CARD_CHOSEN and choose([True, True, False]):
             data["turn_id"] = None
