@@ -257,8 +257,9 @@ class PlainView:
         table, seat = data["table_id"], data["seat"]
         name, _ = self._snapshots[table].seats[seat]
         rule = Rule(data["rule"])
+        location = f"{table}/{seat}".ljust(len(table.rpartition("-")[0]) + len("-999/10"))
         self._console.out(
-            f"{_time_of_day(event['time'])}  {table}/{seat:<2}  {name:<6}{_format_action(data):<11}"
+            f"{_time_of_day(event['time'])}  {location} {name:<6}{_format_action(data):<11}"
             f"{rule:<17}{RULE_SUMMARIES[rule]} ({RATIONALES[rule].source})"
         )
 

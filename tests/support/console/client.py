@@ -105,11 +105,11 @@ class Client:
 
 @asynccontextmanager
 async def running_console(
-    house: WorkerHarness, *, token: str | None = None, origins: tuple[str, ...] = ()
+    harness: WorkerHarness, *, token: str | None = None, origins: tuple[str, ...] = ()
 ) -> AsyncIterator[Client]:
     capture = LogCapture()
     log = structlog.wrap_logger(structlog.ReturnLogger(), [capture])
-    service = Monitor(MemoryTransport(house.broker), house.policies, house.clock, log)
+    service = Monitor(MemoryTransport(harness.broker), harness.policies, harness.clock, log)
     access = Access("127.0.0.1", token, origins)
     app = create_app(api.Api(service, access).routes(), Authenticator(access, log))
     task = asyncio.create_task(service.run())

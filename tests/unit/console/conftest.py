@@ -28,21 +28,21 @@ def _short_waits(monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 @pytest.fixture
-async def house() -> AsyncIterator[WorkerHarness]:
+async def harness() -> AsyncIterator[WorkerHarness]:
     async with running_worker() as running:
         yield running
 
 
 @pytest.fixture
-async def console(house: WorkerHarness) -> AsyncIterator[Client]:
+async def console(harness: WorkerHarness) -> AsyncIterator[Client]:
     """Run a console without a token."""
-    async with running_console(house) as client:
+    async with running_console(harness) as client:
         yield client
 
 
 @pytest.fixture
-async def secured(house: WorkerHarness) -> AsyncIterator[Client]:
+async def secured(harness: WorkerHarness) -> AsyncIterator[Client]:
     """Run a console that requires a token. The client has not signed in."""
     origins = ("https://console.example.org",)
-    async with running_console(house, token=TOKEN, origins=origins) as client:
+    async with running_console(harness, token=TOKEN, origins=origins) as client:
         yield client

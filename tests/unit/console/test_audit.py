@@ -88,9 +88,9 @@ async def minutes_read(
     monkeypatch: pytest.MonkeyPatch, budget: int, traffic: Sequence[tuple[int, int, int]]
 ) -> float:
     """Return the minutes loaded, for traffic given as (minutes ago, messages, bytes each)."""
-    house = WorkerHarness()
-    now = house.clock.now()
-    broker = MemoryBroker(house.clock)
+    harness = WorkerHarness()
+    now = harness.clock.now()
+    broker = MemoryBroker(harness.clock)
     connection = await MemoryTransport(broker).connect()
     await connection.declare(Topology(queues=(Queue(AUDIT, "stream"),)))
     publish_times = []
@@ -132,8 +132,8 @@ async def test_window_is_limited_by_volume(monkeypatch: pytest.MonkeyPatch) -> N
 
 
 async def test_follower_that_falls_behind_is_loading_again() -> None:
-    house = WorkerHarness()
-    follower, now = AuditFollower(house.clock), house.clock.now()
+    harness = WorkerHarness()
+    follower, now = AuditFollower(harness.clock), harness.clock.now()
 
     class Reader:
         backlog_seconds = 0.0

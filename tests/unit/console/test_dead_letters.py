@@ -27,15 +27,15 @@ REDRIVE_HEADERS = {"authorization": f"Bearer {TOKEN}", "x_seatwarden_console": "
 async def console_with_dead_letters(
     letters: Iterable[Message], token: str | None = TOKEN
 ) -> AsyncIterator[tuple[WorkerHarness, Client]]:
-    async with running_worker() as house, running_console(house, token=token) as console:
-        connection = await MemoryTransport(house.broker).connect()
+    async with running_worker() as harness, running_console(harness, token=token) as console:
+        connection = await MemoryTransport(harness.broker).connect()
         redriven = Topology(queues=(Queue("redriven"),), bindings=(Binding("redriven", EVENTS),))
         await connection.declare(redriven)
         for item in letters:
             await connection.publish(item)
         await connection.close()
         console.headers["authorization"] = f"Bearer {TOKEN}"
-        yield house, console
+        yield harness, console
 
 
 async def redrive(console: Client, body: object, **headers: str) -> Response:
@@ -46,8 +46,8 @@ async def redrive(console: Client, body: object, **headers: str) -> Response:
     return response
 
 
-def redriven_ids(house: WorkerHarness) -> list[str]:
-    return [json.loads(item.body)["id"] for item in house.broker.messages("redriven")]
+def redriven_ids(harness: WorkerHarness) -> list[str]:
+    return [json.loads(item.body)["id"] for item in harness.broker.messages("redriven")]
 
 
 async def test_messages_are_grouped_by_code() -> None:
@@ -57,7 +57,7 @@ async def test_messages_are_grouped_by_code() -> None:
         make_dead_letter(make_event(id_="e3"), seconds=2, redriven=1),
         make_dead_letter(b"\xff no JSON" + b"x" * 9_000, RejectionCode.MALFORMED, 3),
     ]
-    async with console_with_dead_letters(letters) as (house, console):
+    async with console_with_dead_letters(letters) as (harness, console):
         data = (await console.get("/api/dead-letters")).json
         assert (data["total"], data["unread"]) == (4, 0)
         assert [(item["code"], item["count"]) for item in data["groups"]] == [
@@ -74,7 +74,7 @@ async def test_messages_are_grouped_by_code() -> None:
             "body": make_event(id_="e1").decode(),
         }  # fmt: skip
         assert len(malformed["examples"][0]["body"]) == 4_096
-        assert house.broker.depth(DEAD_LETTERS) == 4
+        assert harness.broker.depth(DEAD_LETTERS) == 4
         again = (await console.get("/api/dead-letters")).json
         assert again == data
 
@@ -106,7 +106,7 @@ async def test_long_queue_is_not_read(monkeypatch: pytest.MonkeyPatch) -> None:
     async with console_with_dead_letters(
         [make_dead_letter(make_event(id_=f"e{n}")) for n in range(3)]
     ) as (
-        house,
+        harness,
         console,
     ):
         data = (await console.get("/api/dead-letters")).json
@@ -114,7 +114,7 @@ async def test_long_queue_is_not_read(monkeypatch: pytest.MonkeyPatch) -> None:
         assert "`seatwarden dead-letters`" in data["warning"]
         response = await redrive(console, {"code": "failed"})
         assert (response.status, response.json["error"]["code"]) == (409, "queue-too-long")
-        assert redriven_ids(house) == []
+        assert redriven_ids(harness) == []
 
 
 async def test_redrive_preserves_order_and_is_logged() -> None:
@@ -123,47 +123,47 @@ async def test_redrive_preserves_order_and_is_logged() -> None:
     ]
     async with console_with_dead_letters(
         [*letters, make_dead_letter(make_event(id_="x"), RejectionCode.STALE)]
-    ) as (house, console):
+    ) as (harness, console):
         response = await redrive(console, {"code": "failed"})
         assert response.status == 200
         assert response.json == {"redriven": 5, "remaining": 1, "notes": []}
-        assert redriven_ids(house) == [f"e{number}" for number in range(5)]
-        assert house.broker.depth(DEAD_LETTERS) == 1
+        assert redriven_ids(harness) == [f"e{number}" for number in range(5)]
+        assert harness.broker.depth(DEAD_LETTERS) == 1
         entry = console.log.entries[-1]
         assert (entry["address"], entry["code"], entry["redriven"]) == ("127.0.0.1", "failed", 5)
         assert (await redrive(console, {"code": "failed"})).json["redriven"] == 0
-        assert len(redriven_ids(house)) == 5
+        assert len(redriven_ids(harness)) == 5
 
 
 async def test_concurrent_requests_redrive_once() -> None:
     letters = [
         make_dead_letter(make_event(id_=f"e{number}"), seconds=number) for number in range(5)
     ]
-    async with console_with_dead_letters(letters) as (house, console):
+    async with console_with_dead_letters(letters) as (harness, console):
         responses = await asyncio.gather(*(redrive(console, {"code": "failed"}) for _ in range(3)))
         assert sorted(item.json["redriven"] for item in responses) == [0, 0, 5]
-        assert len(redriven_ids(house)) == 5
+        assert len(redriven_ids(harness)) == 5
 
 
 async def test_redrive_by_id() -> None:
     async with console_with_dead_letters(
         [make_dead_letter(make_event(id_="a")), make_dead_letter(make_event(id_="b"))]
-    ) as (house, console):
+    ) as (harness, console):
         [group] = (await console.get("/api/dead-letters")).json["groups"]
         name = next(item["id"] for item in group["examples"] if item["event_id"] == "b")
         assert (await redrive(console, {"ids": [name]})).json["redriven"] == 1
-        assert redriven_ids(house) == ["b"]
+        assert redriven_ids(harness) == ["b"]
 
 
 async def test_previously_redriven_message_is_skipped() -> None:
     async with console_with_dead_letters([make_dead_letter(make_event(), redriven=1)]) as (
-        house,
+        harness,
         console,
     ):
         response = (await redrive(console, {"code": "failed"})).json
         assert (response["redriven"], response["remaining"]) == (0, 1)
         assert response["notes"][0].startswith("1 skipped")
-        assert redriven_ids(house) == []
+        assert redriven_ids(harness) == []
 
 
 @pytest.mark.parametrize(
@@ -181,16 +181,16 @@ async def test_previously_redriven_message_is_skipped() -> None:
     ],
 )
 async def test_redrive_needs_token_origin_and_header(headers: dict[str, str], status: int) -> None:
-    async with console_with_dead_letters([make_dead_letter(make_event())]) as (house, console):
+    async with console_with_dead_letters([make_dead_letter(make_event())]) as (harness, console):
         assert (await redrive(console, {"code": "failed"}, **headers)).status == status
         assert (await console.get("/api/dead-letters/redrive", **REDRIVE_HEADERS)).status == 405
-        assert redriven_ids(house) == []
-        assert house.broker.depth(DEAD_LETTERS) == 1
+        assert redriven_ids(harness) == []
+        assert harness.broker.depth(DEAD_LETTERS) == 1
 
 
 async def test_console_without_a_token_is_read_only() -> None:
     async with console_with_dead_letters([make_dead_letter(make_event())], token=None) as (
-        house,
+        harness,
         console,
     ):
         info = (await console.get("/api/info")).json
@@ -199,7 +199,7 @@ async def test_console_without_a_token_is_read_only() -> None:
         response = await redrive(console, {"code": "failed"})
         assert (response.status, response.json["error"]["code"]) == (403, "read-only")
         assert "SEATWARDEN_CONSOLE_TOKEN" in response.json["error"]["advice"]
-        assert redriven_ids(house) == []
+        assert redriven_ids(harness) == []
 
 
 @pytest.mark.parametrize(
@@ -208,15 +208,15 @@ async def test_console_without_a_token_is_read_only() -> None:
      {"code": "failed", "ids": ["a"]}, {"all": True}, {"code": "x" * 300}],
 )  # fmt: skip
 async def test_invalid_selection_is_rejected(body: Any) -> None:
-    async with console_with_dead_letters([make_dead_letter(make_event())]) as (house, console):
+    async with console_with_dead_letters([make_dead_letter(make_event())]) as (harness, console):
         response = await redrive(console, body)
         assert (response.status, response.json["error"]["code"]) == (422, "invalid-request")
-        assert redriven_ids(house) == []
+        assert redriven_ids(harness) == []
 
 
 async def test_queue_held_by_another_client() -> None:
-    async with console_with_dead_letters([make_dead_letter(make_event())]) as (house, console):
-        other = await MemoryTransport(house.broker).connect()
+    async with console_with_dead_letters([make_dead_letter(make_event())]) as (harness, console):
+        other = await MemoryTransport(harness.broker).connect()
         async with fetch_dead_letters(other, Filter()):
             response = await console.get("/api/dead-letters")
             assert (response.status, response.json["error"]["code"]) == (409, "queue-busy")
@@ -226,8 +226,8 @@ async def test_queue_held_by_another_client() -> None:
 
 
 async def test_broker_unavailable() -> None:
-    async with console_with_dead_letters([]) as (house, console):
-        house.broker.stop()
+    async with console_with_dead_letters([]) as (harness, console):
+        harness.broker.stop()
         assert (await console.get("/api/dead-letters")).status == 503
         assert (await redrive(console, {"code": "failed"})).status == 503
-        house.broker.start()
+        harness.broker.start()

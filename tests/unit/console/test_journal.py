@@ -17,10 +17,10 @@ from actors.worker.journal import records
 from tests.support.workers import JOURNAL, WorkerHarness, settle
 
 
-async def load(house: WorkerHarness, offset: int) -> JournalFollower:
+async def load(harness: WorkerHarness, offset: int) -> JournalFollower:
     """Read the journal from an offset. The in-memory broker cannot seek by time."""
-    connection = await MemoryTransport(house.broker).connect()
-    follower = JournalFollower(Layout(1, 1), 0, house.policies, house.clock)
+    connection = await MemoryTransport(harness.broker).connect()
+    follower = JournalFollower(Layout(1, 1), 0, harness.policies, harness.clock)
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr(journal, "to_datetime", lambda _: offset)
         async with asyncio.timeout(30), asyncio.TaskGroup() as tasks:
@@ -33,41 +33,41 @@ async def load(house: WorkerHarness, offset: int) -> JournalFollower:
     return follower
 
 
-async def play_turns(house: WorkerHarness) -> None:
+async def play_turns(harness: WorkerHarness) -> None:
     for number in range(12):
-        await house.start_turn(
+        await harness.start_turn(
             f"u{number}", f"t{number}/1", player_id=f"p{number}", connected=False
         )
-        await house.advance(3)
+        await harness.advance(3)
         if number % 3 == 0:
             acted = {"hand_id": "h1", "turn_id": f"u{number}"}
-            await house.publish("turn.acted", acted, subject=f"t{number}/1")
+            await harness.publish("turn.acted", acted, subject=f"t{number}/1")
 
 
-async def test_state_is_independent_of_the_starting_offset(house: WorkerHarness) -> None:
-    await play_turns(house)
-    expected = (await load(house, 0)).state
+async def test_state_is_independent_of_the_starting_offset(harness: WorkerHarness) -> None:
+    await play_turns(harness)
+    expected = (await load(harness, 0)).state
     assert expected is not None
     counts = {state: len(seats) for state, seats in expected.by_state.items()}
-    assert counts == dict(house.worker.supervisors[0].seats)
+    assert counts == dict(harness.worker.supervisors[0].seats)
     assert len(expected.tables) == 12
-    end = len(house.broker.messages(JOURNAL))
+    end = len(harness.broker.messages(JOURNAL))
     for offset in (1, end // 2, end - 2, end - 1, end, end + 10):
-        actual = (await load(house, offset)).state
+        actual = (await load(harness, offset)).state
         assert actual is not None
         assert (actual.by_state, actual.tables) == (expected.by_state, expected.tables)
 
 
-async def test_truncated_journal_is_reported(house: WorkerHarness) -> None:
-    await play_turns(house)
+async def test_truncated_journal_is_reported(harness: WorkerHarness) -> None:
+    await play_turns(harness)
     other = WorkerHarness()
-    small = MemoryBroker(house.clock)
+    small = MemoryBroker(harness.clock)
     connection = await MemoryTransport(small).connect()
-    newest = house.broker.messages(JOURNAL)[-4:]
+    newest = harness.broker.messages(JOURNAL)[-4:]
     max_bytes = sum(len(item.body) for item in newest)
     stream = Queue(JOURNAL, "stream", max_bytes=max_bytes)
     await connection.declare(Topology(queues=(stream,)))
-    for message in house.broker.messages(JOURNAL):
+    for message in harness.broker.messages(JOURNAL):
         await connection.publish(message)
     other.broker = small
     follower = await load(other, 0)
@@ -75,11 +75,11 @@ async def test_truncated_journal_is_reported(house: WorkerHarness) -> None:
     assert "retention" in (follower.error or "")
 
 
-async def test_removed_seats_and_tables_are_dropped(house: WorkerHarness) -> None:
-    await play_turns(house)
-    state = (await load(house, 0)).state
+async def test_removed_seats_and_tables_are_dropped(harness: WorkerHarness) -> None:
+    await play_turns(harness)
+    state = (await load(harness, 0)).state
     assert state is not None
-    record = records.parse(house.broker.messages(JOURNAL)[-1].body)
+    record = records.parse(harness.broker.messages(JOURNAL)[-1].body)
     state.apply({**record, "removed_seats": [["t1", 1], ["x", 9]], "removed_tables": ["t1", "x"]})
     assert sum(map(len, state.by_state.values())) == len(state.tables) == 11
 

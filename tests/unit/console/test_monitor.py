@@ -22,14 +22,14 @@ from tests.support.workers import JOURNAL, QUEUE, WorkerHarness, settle
 
 
 async def test_connects_only_while_viewed_and_never_writes(
-    house: WorkerHarness, console: Client, monkeypatch: pytest.MonkeyPatch
+    harness: WorkerHarness, console: Client, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    await house.start_turn()
-    await house.advance(1)
+    await harness.start_turn()
+    await harness.advance(1)
     connections = list[Connection]()
 
     async def connect_read_only() -> Connection:
-        connections.append(await MemoryTransport(house.broker).connect())
+        connections.append(await MemoryTransport(harness.broker).connect())
         for method in ("publish", "declare", "consume", "delete"):
             monkeypatch.setattr(connections[-1], method, None)
         return connections[-1]
@@ -48,44 +48,44 @@ async def test_seats_remain_visible_after_failover(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     monkeypatch.setattr("actors.worker.supervisor.REBALANCE_SECONDS", 0.02)
-    house = WorkerHarness(shards=2)
-    await house.connect_backend()
+    harness = WorkerHarness(shards=2)
+    await harness.connect_backend()
     stop = asyncio.Event()
-    workers = {name: house.create_worker(name) for name in ("a", "b")}
+    workers = {name: harness.create_worker(name) for name in ("a", "b")}
     running = {name: asyncio.create_task(worker.run(stop)) for name, worker in workers.items()}
-    async with running_console(house) as console:
+    async with running_console(harness) as console:
         await console.wait_for(
             lambda view: (
                 is_loaded(view) and {item["owner"] for item in view["shards"]} == {"a", "b"}
             )
         )
         for table in ("t1", "t2", "t3", "t4"):
-            await house.start_turn(f"u-{table}", f"{table}/1", connected=False)
-        await house.advance(21)
+            await harness.start_turn(f"u-{table}", f"{table}/1", connected=False)
+        await harness.advance(21)
         data = await console.wait_for(
             lambda view: in_state("buffer", 4)(view) and view["workers"] == 2
         )
         assert {item["shard"] for item in data["seats"]} == {0, 1}
         running["a"].cancel()
         await asyncio.gather(running["a"], return_exceptions=True)
-        await house.advance(4)
+        await harness.advance(4)
         data = await console.wait_for(in_state("disconnection_grace", 4))
         assert {item["owner"] for item in data["shards"]} == {"b"}
-        await house.advance(20)
+        await harness.advance(20)
         await console.wait_for(
             lambda view: in_state("auto_action", 4)(view) and view["workers"] == 1
         )
-        assert len(house.decisions()) == 4
+        assert len(harness.decisions()) == 4
         stop.set()
         await running["b"]
 
 
-async def test_fenced_records_are_ignored(house: WorkerHarness, console: Client) -> None:
-    await house.start_turn()
-    await house.advance(2)
+async def test_fenced_records_are_ignored(harness: WorkerHarness, console: Client) -> None:
+    await harness.start_turn()
+    await harness.advance(2)
     await console.wait_for(in_state("acting"))
-    connection = await MemoryTransport(house.broker).connect()
-    last = [item for item in house.broker.messages(JOURNAL) if item.kind == RECORD][-1]
+    connection = await MemoryTransport(harness.broker).connect()
+    last = [item for item in harness.broker.messages(JOURNAL) if item.kind == RECORD][-1]
     forged = json.loads(last.body)
     forged["seats"] = [
         [row[0], None, [*row[2][:3], "buffer", *row[2][4:]]] for row in forged["seats"]
@@ -94,29 +94,29 @@ async def test_fenced_records_are_ignored(house: WorkerHarness, console: Client)
     headers = {**last.headers, "number": number}
     body = json.dumps(forged).encode()
     await connection.publish(Message("", JOURNAL, body, kind=RECORD, headers=headers))
-    house.broker.force_failover(QUEUE)
-    await house.start_turn("u2", "t2/1")
-    await house.advance(3)
+    harness.broker.force_failover(QUEUE)
+    await harness.start_turn("u2", "t2/1")
+    await harness.advance(3)
     data = await console.wait_for(in_state("acting", 2))
     assert data["states"]["buffer"] == 0
     await connection.close()
 
 
 async def test_follows_resharding(
-    house: WorkerHarness, console: Client, monkeypatch: pytest.MonkeyPatch
+    harness: WorkerHarness, console: Client, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(resharding, "WATCH_SECONDS", 0.1)
-    await house.start_turn()
-    await house.start_turn("u2", "t2/5")
-    await house.advance(1)
+    await harness.start_turn()
+    await harness.start_turn("u2", "t2/5")
+    await harness.advance(1)
     await console.wait_for(in_state("acting", 2))
-    await house.stop()
-    transport = MemoryTransport(house.broker)
-    change = Resharder(transport, house.policies, house.clock, house.options, house.log)
+    await harness.stop()
+    transport = MemoryTransport(harness.broker)
+    change = Resharder(transport, harness.policies, harness.clock, harness.options, harness.log)
     assert await change.run(5) == Layout(2, 5)
-    house.restart()
-    await house.worker.ready.wait()
-    await house.advance(2)
+    harness.restart()
+    await harness.worker.ready.wait()
+    await harness.advance(2)
     data = await console.wait_for(
         lambda view: is_loaded(view) and len(view["shards"]) == 5 and view["states"]["acting"] == 2
     )
@@ -124,21 +124,21 @@ async def test_follows_resharding(
 
 
 async def test_unreadable_journal_affects_only_its_shard() -> None:
-    house = WorkerHarness(shards=2)
-    await house.connect_backend()
-    house.start()
-    await house.worker.ready.wait()
+    harness = WorkerHarness(shards=2)
+    await harness.connect_backend()
+    harness.start()
+    await harness.worker.ready.wait()
     stream = Layout(1, 2).journal(0)
-    async with running_console(house) as console:
-        await house.start_turn("u1", "t1/1")
-        await house.start_turn("u2", "t2/1")
-        await house.start_turn("u3", "t4/1")
-        await house.advance(1)
+    async with running_console(harness) as console:
+        await harness.start_turn("u1", "t1/1")
+        await harness.start_turn("u2", "t2/1")
+        await harness.start_turn("u3", "t4/1")
+        await harness.advance(1)
         await console.wait_for(in_state("acting", 3))
-        connection = await MemoryTransport(house.broker).connect()
+        connection = await MemoryTransport(harness.broker).connect()
         await connection.publish(Message("", stream, b"", kind="seatwarden.marker"))
         headers = {
-            "epoch": len(house.broker.messages(stream)) - 1,
+            "epoch": len(harness.broker.messages(stream)) - 1,
             "number": 1,
             "part": 0,
             "more": 0,
@@ -151,23 +151,23 @@ async def test_unreadable_journal_affects_only_its_shard() -> None:
         assert data["shards"][1]["error"] is None
         assert data["states"]["acting"] >= 1
         await connection.close()
-    await house.kill()
+    await harness.kill()
 
 
-async def test_missing_journal_is_reported(house: WorkerHarness) -> None:
-    await house.advance(1)
-    await house.stop()
-    house.broker.delete(JOURNAL)
-    async with running_console(house) as console:
+async def test_missing_journal_is_reported(harness: WorkerHarness) -> None:
+    await harness.advance(1)
+    await harness.stop()
+    harness.broker.delete(JOURNAL)
+    async with running_console(harness) as console:
         data = await console.wait_for(lambda view: view["shards"] and view["shards"][0]["error"])
         assert JOURNAL in data["errors"][0]
         assert (await console.get("/api/overview")).status == 200
-    house.mark_stopped()
+    harness.mark_stopped()
 
 
 async def test_missing_layout_is_reported() -> None:
-    house = WorkerHarness()
-    async with running_console(house) as console:
+    harness = WorkerHarness()
+    async with running_console(harness) as console:
         data = await console.wait_for(lambda view: view["errors"])
         assert "layout" in data["errors"][0]
         assert not data["broker_unreachable"]
@@ -175,27 +175,27 @@ async def test_missing_layout_is_reported() -> None:
 
 
 async def test_keeps_its_data_until_the_broker_returns(
-    house: WorkerHarness, console: Client
+    harness: WorkerHarness, console: Client
 ) -> None:
-    await house.start_turn()
-    await house.advance(1)
+    await harness.start_turn()
+    await harness.advance(1)
     await console.wait_for(in_state("acting"))
-    house.broker.stop()
+    harness.broker.stop()
     data = await console.wait_for(lambda view: view["broker_unreachable"])
     assert "2026-03-01T12:00:01" in data["errors"][0]
     assert data["states"]["acting"] == 1
-    house.broker.start()
-    await house.worker.ready.wait()
-    await house.advance(1)
+    harness.broker.start()
+    await harness.worker.ready.wait()
+    await harness.advance(1)
     await console.wait_for(in_state("acting"))
 
 
-async def test_shows_the_last_state_without_workers(house: WorkerHarness) -> None:
-    await house.start_turn()
-    await house.advance(3)
-    await house.stop()
-    house.clock.advance(3_600_000_000)
-    async with running_console(house) as console:
+async def test_shows_the_last_state_without_workers(harness: WorkerHarness) -> None:
+    await harness.start_turn()
+    await harness.advance(3)
+    await harness.stop()
+    harness.clock.advance(3_600_000_000)
+    async with running_console(harness) as console:
         data = await console.wait_for(
             lambda view: view["states"]["acting"] == 1 and view["workers"] == 0
             and not view["loading"]
@@ -203,15 +203,15 @@ async def test_shows_the_last_state_without_workers(house: WorkerHarness) -> Non
         [shard] = data["shards"]
         assert (shard["owner"], data["workers"]) == ("worker", 0)
         assert shard["lag_seconds"] > 3_500
-    house.restart()
-    await house.worker.ready.wait()
+    harness.restart()
+    await harness.worker.ready.wait()
 
 
 async def test_read_lag_is_not_attributed_to_the_worker(
-    house: WorkerHarness, console: Client, monkeypatch: pytest.MonkeyPatch
+    harness: WorkerHarness, console: Client, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     await console.wait_for(is_loaded)
     monkeypatch.setattr(StreamReader, "backlog_seconds", 7.0)
-    console.monitor.shard_states[0].last_heartbeat = house.clock.now() - 9 * SECOND
+    console.monitor.shard_states[0].last_heartbeat = harness.clock.now() - 9 * SECOND
     overview = views.overview(console.monitor)
     assert (overview["read_lag_seconds"], overview["shards"][0]["lag_seconds"]) == (7, 2)

@@ -158,9 +158,9 @@ async def test_malformed_sign_in_form_is_rejected(secured: Client, body: bytes) 
 
 @pytest.mark.parametrize("host", ["evil.example", "127.0.0.1.evil.example", "10.0.0.1", ""])
 @pytest.mark.parametrize("path", ["/api/overview", "/overview", "/sign-in", "/static/console.css"])
-async def test_forged_host_is_rejected(house: WorkerHarness, host: str, path: str) -> None:
+async def test_forged_host_is_rejected(harness: WorkerHarness, host: str, path: str) -> None:
     for token in (None, TOKEN):
-        async with running_console(house, token=token) as console:
+        async with running_console(harness, token=token) as console:
             response = await console.get(path, host=host, authorization=f"Bearer {TOKEN}")
             assert response.status == 421
             assert response.json["error"]["code"] == "host-not-allowed"

@@ -23,17 +23,17 @@ from tests.support.console.records import record_turn, stub_record
 from tests.support.workers import WorkerHarness
 
 
-async def play_decided_turn(house: WorkerHarness, turn_id: str = "u1", **changes: Any) -> None:
-    await house.start_turn(turn_id, connected=False, turn_seconds=1, to_call=0, **changes)
-    await house.advance(5)
+async def play_decided_turn(harness: WorkerHarness, turn_id: str = "u1", **changes: Any) -> None:
+    await harness.start_turn(turn_id, connected=False, turn_seconds=1, to_call=0, **changes)
+    await harness.advance(5)
     hand = changes.get("hand_id", "h1")
     applied = {"hand_id": hand, "turn_id": turn_id, "by": "decision", "action": "check"}
-    await house.publish("turn.acted", applied)
-    await house.advance(1)
+    await harness.publish("turn.acted", applied)
+    await harness.advance(1)
 
 
-async def write_audit(house: WorkerHarness, *batches: list[dict[str, Any]]) -> None:
-    connection = await MemoryTransport(house.broker).connect()
+async def write_audit(harness: WorkerHarness, *batches: list[dict[str, Any]]) -> None:
+    connection = await MemoryTransport(harness.broker).connect()
     for batch in batches:
         await connection.publish(Message("", AUDIT, json.dumps(batch).encode(), kind=KIND))
     await connection.close()
@@ -53,8 +53,8 @@ async def all_pages(console: Client, id_: str, limit: int) -> list[list[str]]:
 
 
 @pytest.mark.parametrize("id_", ["u1", "h1", "t1", "p1"])
-async def test_finds_a_turn_by_any_id(house: WorkerHarness, console: Client, id_: str) -> None:
-    await play_decided_turn(house)
+async def test_finds_a_turn_by_any_id(harness: WorkerHarness, console: Client, id_: str) -> None:
+    await play_decided_turn(harness)
     result = (await console.get(f"/api/turns?q={id_}")).json
     [turn] = result["turns"]
     assert turn == {
@@ -68,28 +68,28 @@ async def test_finds_a_turn_by_any_id(house: WorkerHarness, console: Client, id_
 
 @pytest.mark.parametrize("query", ["t1 h1", "h1  t1", "t1 u1 p1", "h1 t1 s 1"])
 async def test_finds_a_turn_by_several_ids(
-    house: WorkerHarness, console: Client, query: str
+    harness: WorkerHarness, console: Client, query: str
 ) -> None:
-    await play_decided_turn(house)
-    await play_decided_turn(house, "u2", hand_id="h2")
-    await house.start_turn("u3", hand_id="h1")
-    await house.advance(1)
+    await play_decided_turn(harness)
+    await play_decided_turn(harness, "u2", hand_id="h2")
+    await harness.start_turn("u3", hand_id="h1")
+    await harness.advance(1)
     result = (await console.get(f"/api/turns?{urlencode({'q': query})}")).json["turns"]
     expected = {"t1 h1": ["u3", "u1"], "h1  t1": ["u3", "u1"], "t1 u1 p1": ["u1"]}
     assert [item["turn_id"] for item in result] == expected.get(query, [])
 
 
 @pytest.mark.parametrize("id_", ["u", "u11", "U1", "1", "adda52", "/engine", '"'])
-async def test_ids_must_match_exactly(house: WorkerHarness, console: Client, id_: str) -> None:
-    await play_decided_turn(house)
+async def test_ids_must_match_exactly(harness: WorkerHarness, console: Client, id_: str) -> None:
+    await play_decided_turn(harness)
     assert (await console.get(f"/api/turns?q={id_}")).json["turns"] == []
 
 
 @pytest.mark.parametrize("id_", ["u2", "h2", "t1", "p1", "%20%09u2%20"])
-async def test_open_turns_come_first(house: WorkerHarness, console: Client, id_: str) -> None:
-    await play_decided_turn(house)
-    await house.start_turn("u2", hand_id="h2")
-    await house.advance(1)
+async def test_open_turns_come_first(harness: WorkerHarness, console: Client, id_: str) -> None:
+    await play_decided_turn(harness)
+    await harness.start_turn("u2", hand_id="h2")
+    await harness.advance(1)
     result = (await console.get(f"/api/turns?q={id_}")).json
     first = result["turns"][0]
     assert (first["turn_id"], first["open"], first["rule"]) == ("u2", True, None)
@@ -98,8 +98,8 @@ async def test_open_turns_come_first(house: WorkerHarness, console: Client, id_:
     assert result["q"] == id_.replace("%20", "").replace("%09", "")
 
 
-async def test_closed_turn_has_an_explanation(house: WorkerHarness, console: Client) -> None:
-    await play_decided_turn(house)
+async def test_closed_turn_has_an_explanation(harness: WorkerHarness, console: Client) -> None:
+    await play_decided_turn(harness)
     data = (await console.get("/api/turn?table=t1&turn=u1")).json
     assert data["record"]["turn_id"] == "u1"
     assert data["explanation"] == explain_sentences(data["record"])
@@ -108,18 +108,18 @@ async def test_closed_turn_has_an_explanation(house: WorkerHarness, console: Cli
     assert set(data["path"]) <= {entry.id for entry in TABLE}
 
 
-async def test_open_turn_is_returned_as_its_seat(house: WorkerHarness, console: Client) -> None:
-    await house.start_turn()
-    await house.advance(1)
+async def test_open_turn_is_returned_as_its_seat(harness: WorkerHarness, console: Client) -> None:
+    await harness.start_turn()
+    await harness.advance(1)
     data = (await console.get("/api/turn?table=t1&turn=u1")).json
     assert data["record"] is None
     assert (data["open"]["state"], data["open"]["turn_id"]) == ("acting", "u1")
 
 
 async def test_unknown_turn_reports_the_period_searched(
-    house: WorkerHarness, console: Client
+    harness: WorkerHarness, console: Client
 ) -> None:
-    await play_decided_turn(house)
+    await play_decided_turn(harness)
     for ids in ("table=t1&turn=u9", "table=t9&turn=u1", "table=u1&turn=t1"):
         response = await console.get(f"/api/turn?{ids}")
         assert response.status == 404
@@ -128,13 +128,13 @@ async def test_unknown_turn_reports_the_period_searched(
 
 
 async def test_broker_unavailable(
-    house: WorkerHarness, console: Client, monkeypatch: pytest.MonkeyPatch
+    harness: WorkerHarness, console: Client, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(monitor, "WAIT_SECONDS", 0.05)
-    house.broker.stop()
+    harness.broker.stop()
     response = await console.get("/api/turns?q=u1")
     assert (response.status, response.json["error"]["code"]) == (503, "broker-unavailable")
-    house.broker.start()
+    harness.broker.start()
 
 
 def test_record_description() -> None:
@@ -151,15 +151,15 @@ def test_unsupported_record_is_returned_without_an_explanation() -> None:
     assert (description["record"], description["explanation"]) == (data, [UNSUPPORTED_RECORD])
 
 
-async def test_most_complete_record_wins(house: WorkerHarness) -> None:
+async def test_most_complete_record_wins(harness: WorkerHarness) -> None:
     await write_audit(
-        house,
+        harness,
         [stub_record("u1", 3)],
         [stub_record("u1", 1), stub_record("u2")],
         [stub_record("u1", 2)],
     )
-    connection = await MemoryTransport(house.broker).connect()
-    result = await search.search(connection, Query.for_text("p1"), house.clock.now(), 9)
+    connection = await MemoryTransport(harness.broker).connect()
+    result = await search.search(connection, Query.for_text("p1"), harness.clock.now(), 9)
     entry_counts = {
         key[2]: len(item.record["data"]["entries"]) for key, item in result.matches.items()
     }
@@ -168,33 +168,33 @@ async def test_most_complete_record_wins(house: WorkerHarness) -> None:
 
 
 async def test_search_stops_at_the_byte_limit(
-    house: WorkerHarness,
+    harness: WorkerHarness,
     console: Client,
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     monkeypatch.setattr(search, "MAX_BYTES", 1_000)
-    await write_audit(house, *([stub_record(f"u{number}")] for number in range(20)))
+    await write_audit(harness, *([stub_record(f"u{number}")] for number in range(20)))
     result = (await console.get("/api/turns?q=p1")).json
     assert result["searched_since"] is None
     assert 0 < len(result["turns"]) < 20
 
 
 async def test_search_stops_at_the_time_limit(
-    house: WorkerHarness, console: Client, monkeypatch: pytest.MonkeyPatch
+    harness: WorkerHarness, console: Client, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(search, "MAX_SECONDS", 0.0)
-    await write_audit(house, [stub_record("u1")])
+    await write_audit(harness, [stub_record("u1")])
     assert (await console.get("/api/turns?q=p1")).json["searched_since"] is None
 
 
 async def test_stalled_scan_is_incomplete(
-    house: WorkerHarness, monkeypatch: pytest.MonkeyPatch
+    harness: WorkerHarness, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(search, "STALL_SECONDS", 0.05)
-    await write_audit(house, [stub_record("u1")], [stub_record("u2")])
-    connection = await MemoryTransport(house.broker).connect()
-    query, now = Query.for_text("p1"), house.clock.now()
-    end = house.broker.depth(AUDIT)
+    await write_audit(harness, [stub_record("u1")], [stub_record("u2")])
+    connection = await MemoryTransport(harness.broker).connect()
+    query, now = Query.for_text("p1"), harness.clock.now()
+    end = harness.broker.depth(AUDIT)
     complete = await search.search(connection, query, now, 9, end)
     assert complete.searched_since is not None
     stalled = await search.search(connection, query, now, 9, end + 1)
@@ -203,19 +203,19 @@ async def test_stalled_scan_is_incomplete(
     await connection.close()
 
 
-async def test_search_stops_with_enough_matches(house: WorkerHarness, console: Client) -> None:
-    await write_audit(house, [stub_record("u1")])
+async def test_search_stops_with_enough_matches(harness: WorkerHarness, console: Client) -> None:
+    await write_audit(harness, [stub_record("u1")])
     result = (await console.get("/api/turns?q=p1&limit=1")).json
     assert result["searched_since"] == "2026-03-01T11:50:00.000000Z"
 
 
-async def test_unrecognized_messages_are_skipped(house: WorkerHarness, console: Client) -> None:
-    connection = await MemoryTransport(house.broker).connect()
+async def test_unrecognized_messages_are_skipped(harness: WorkerHarness, console: Client) -> None:
+    connection = await MemoryTransport(harness.broker).connect()
     for kind in (KIND, "seatwarden.outputs", None):
         for body in (b"p1", b"[]", b'{"p1": 1}', b'["p1", {"type": "p1"}]'):
             await connection.publish(Message("", AUDIT, body, kind=kind))
     await connection.close()
-    await play_decided_turn(house)
+    await play_decided_turn(harness)
     result = (await console.get("/api/turns?q=p1")).json
     assert [item["turn_id"] for item in result["turns"]] == ["u1"]
     data = (await console.get("/api/overview")).json
@@ -225,14 +225,14 @@ async def test_unrecognized_messages_are_skipped(house: WorkerHarness, console: 
 
 @pytest.mark.parametrize("limit", [1, 2, 3, 7, 50])
 async def test_pages_contain_each_turn_once(
-    house: WorkerHarness, console: Client, limit: int
+    harness: WorkerHarness, console: Client, limit: int
 ) -> None:
     await write_audit(
-        house, [stub_record("u1"), stub_record("u2"), stub_record("u3")], [stub_record("u4")],
+        harness, [stub_record("u1"), stub_record("u2"), stub_record("u3")], [stub_record("u4")],
         [stub_record("u5"), stub_record("u6")],
     )  # fmt: skip
-    await house.start_turn("u7", hand_id="h1")
-    await house.advance(1)
+    await harness.start_turn("u7", hand_id="h1")
+    await harness.advance(1)
     pages = await all_pages(console, "h1", limit)
     assert [turn for page in pages for turn in page] == [f"u{n}" for n in range(7, 0, -1)]
     assert all(len(item) <= limit for item in pages)
@@ -240,15 +240,15 @@ async def test_pages_contain_each_turn_once(
 
 
 async def test_pagination_resumes_after_the_byte_limit(
-    house: WorkerHarness,
+    harness: WorkerHarness,
     console: Client,
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     others = [{**stub_record(f"x{n}")} for n in range(30)]
     for item in others:
         item["data"] = {**item["data"], "hand_id": "h9", "player_id": "p9"}
-    await write_audit(house, *([item] for item in others[:15]), [stub_record("u1")])
-    await write_audit(house, *([item] for item in others[15:]), [stub_record("u2")])
+    await write_audit(harness, *([item] for item in others[:15]), [stub_record("u1")])
+    await write_audit(harness, *([item] for item in others[15:]), [stub_record("u2")])
     monkeypatch.setattr(search, "SEGMENT_OFFSETS", (2, 4))
     monkeypatch.setattr(search, "MAX_BYTES", 4_000)
     pages = await all_pages(console, "h1", 1)
@@ -256,10 +256,10 @@ async def test_pagination_resumes_after_the_byte_limit(
 
 
 async def test_newest_matches_are_retained(
-    house: WorkerHarness, console: Client, monkeypatch: pytest.MonkeyPatch
+    harness: WorkerHarness, console: Client, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(search, "MAX_MATCHES", 4)
-    await write_audit(house, *([stub_record(f"u{n}")] for n in range(30)))
+    await write_audit(harness, *([stub_record(f"u{n}")] for n in range(30)))
     result = (await console.get("/api/turns?q=p1&limit=3")).json
     assert [item["turn_id"] for item in result["turns"]] == ["u29", "u28", "u27"]
     pages = await all_pages(console, "p1", 3)
@@ -268,9 +268,9 @@ async def test_newest_matches_are_retained(
 
 @pytest.mark.parametrize(("before", "turns"), [("0.0", 0), ("0.9", 1), ("999999999.0", 1)])
 async def test_cursor_outside_the_stream(
-    house: WorkerHarness, console: Client, before: str, turns: int
+    harness: WorkerHarness, console: Client, before: str, turns: int
 ) -> None:
-    await write_audit(house, [stub_record("u1")])
+    await write_audit(harness, [stub_record("u1")])
     response = await console.get(f"/api/turns?q=p1&before={before}")
     assert response.status == 200
     assert len(response.json["turns"]) == turns

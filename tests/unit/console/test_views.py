@@ -12,10 +12,10 @@ from tests.support.console.client import Client, in_state, is_loaded
 from tests.support.workers import WorkerHarness, settle
 
 
-async def test_forecast_matches_the_later_decision(house: WorkerHarness, console: Client) -> None:
-    await house.start_turn()
-    await house.disconnect_player()
-    await house.advance(21)
+async def test_forecast_matches_the_later_decision(harness: WorkerHarness, console: Client) -> None:
+    await harness.start_turn()
+    await harness.disconnect_player()
+    await harness.advance(21)
     await console.wait_for(
         lambda view: is_loaded(view) and view["shards"][0]["backlog"] is not None
     )
@@ -42,20 +42,20 @@ async def test_forecast_matches_the_later_decision(house: WorkerHarness, console
         }
     ]  # fmt: skip
     assert data["shards"][0]["lag_seconds"] <= 2
-    await house.advance(18)
+    await harness.advance(18)
     data = await console.wait_for(in_state("auto_action"))
     assert data["seats"] == []
-    [decision] = house.payloads("decision.made")
+    [decision] = harness.payloads("decision.made")
     forecast = seat["pending"]
     assert (decision["deadline"], decision["rule"]) == (forecast["at"], forecast["rule"])
 
 
 async def test_decisions_are_counted_by_rule_and_minute(
-    house: WorkerHarness, console: Client
+    harness: WorkerHarness, console: Client
 ) -> None:
-    await house.start_turn()
-    await house.disconnect_player()
-    await house.advance(40)
+    await harness.start_turn()
+    await harness.disconnect_player()
+    await harness.advance(40)
     data = await console.wait_for(lambda view: is_loaded(view) and view["decisions"]["total"])
     decisions = data["decisions"]
     assert decisions["by_rule"] == {"grace-expired": 1}
@@ -69,39 +69,39 @@ async def test_decisions_are_counted_by_rule_and_minute(
 
 
 async def test_transitions_are_counted_once_despite_duplicate_records(
-    house: WorkerHarness, console: Client
+    harness: WorkerHarness, console: Client
 ) -> None:
-    await house.start_turn()
-    await house.disconnect_player()
-    await house.advance(40)
+    await harness.start_turn()
+    await harness.disconnect_player()
+    await harness.advance(40)
     await console.wait_for(lambda view: is_loaded(view) and view["decisions"]["total"])
     transitions = ("turn-begins", "presence-recorded:acting:player.disconnected",
              "buffer-begins:acting", "grace-begins", "grace-over")  # fmt: skip
     once = {transition: {"taken": 1, "late": 0} for transition in transitions}
     assert views.chart(console.monitor)["transitions"] == once
     applied = {"hand_id": "h1", "turn_id": "u1", "by": "decision", "action": "fold"}
-    await house.publish("turn.acted", applied)
-    await house.advance(1)
+    await harness.publish("turn.acted", applied)
+    await harness.advance(1)
     await console.wait_for(in_state("idle"))
     both = {**once, "decision-applied": {"taken": 1, "late": 0}}
     for _ in range(2):
         await settle()
         assert views.chart(console.monitor)["transitions"] == both
-        connection = await MemoryTransport(house.broker).connect()
-        for message in house.broker.messages(AUDIT):
+        connection = await MemoryTransport(harness.broker).connect()
+        for message in harness.broker.messages(AUDIT):
             await connection.publish(message)
         await connection.close()
 
 
-async def test_storm_is_listed(house: WorkerHarness, console: Client) -> None:
+async def test_storm_is_listed(harness: WorkerHarness, console: Client) -> None:
     for number in range(1, 41):
         subject, player = f"t{number}/1", f"p{number}"
-        await house.start_turn(f"u{number}", subject, player_id=player)
+        await harness.start_turn(f"u{number}", subject, player_id=player)
     for number in range(1, 31):
         session = {"player_id": f"p{number}", "session_id": "s"}
-        await house.publish("player.disconnected", session, subject=f"t{number}/1")
-    await house.advance(2)
-    storms = house.payloads("connection.storm")
+        await harness.publish("player.disconnected", session, subject=f"t{number}/1")
+    await harness.advance(2)
+    storms = harness.payloads("connection.storm")
     data = await console.wait_for(lambda view: is_loaded(view) and view["storms"])
     assert {(item["lost"], item["open_turns"], item["gateway"]) for item in data["storms"]} == {
         (item["lost"], item["open_turns"], item["gateway"]) for item in storms
@@ -111,12 +111,14 @@ async def test_storm_is_listed(house: WorkerHarness, console: Client) -> None:
 
 
 async def test_seats_are_limited_to_the_earliest_deadlines(
-    house: WorkerHarness, console: Client
+    harness: WorkerHarness, console: Client
 ) -> None:
     for number in range(1, 206):
         subject = f"t{number}/1"
-        await house.start_turn(f"u{number}", subject, turn_seconds=1 + number % 7, connected=False)
-    await house.advance(8.5)
+        await harness.start_turn(
+            f"u{number}", subject, turn_seconds=1 + number % 7, connected=False
+        )
+    await harness.advance(8.5)
     data = await console.wait_for(lambda view: is_loaded(view) and len(view["seats"]) == 200)
     assert data["omitted_seats"] == 5
     until = [item["until"] for item in data["seats"]]
@@ -126,10 +128,10 @@ async def test_seats_are_limited_to_the_earliest_deadlines(
     assert seats["total"] == data["states"]["disconnection_grace"]
 
 
-async def test_idle_seat_has_no_turn_fields(house: WorkerHarness, console: Client) -> None:
-    await house.start_turn()
-    await house.publish("turn.acted", {"hand_id": "h1", "turn_id": "u1"})
-    await house.advance(1)
+async def test_idle_seat_has_no_turn_fields(harness: WorkerHarness, console: Client) -> None:
+    await harness.start_turn()
+    await harness.publish("turn.acted", {"hand_id": "h1", "turn_id": "u1"})
+    await harness.advance(1)
     await console.wait_for(in_state("idle"))
     [seat] = (await console.get("/api/seats?state=idle")).json["seats"]
     assert (seat["table_id"], seat["seat"], seat["state"]) == ("t1", 1, "idle")
@@ -137,52 +139,54 @@ async def test_idle_seat_has_no_turn_fields(house: WorkerHarness, console: Clien
     assert [seat[name] for name in names] == [None] * len(names)
 
 
-async def test_paused_seat_has_no_forecast(house: WorkerHarness, console: Client) -> None:
-    await house.start_turn()
-    await house.advance(1)
-    await house.publish("table.paused", {}, subject="t1")
-    await house.advance(1)
+async def test_paused_seat_has_no_forecast(harness: WorkerHarness, console: Client) -> None:
+    await harness.start_turn()
+    await harness.advance(1)
+    await harness.publish("table.paused", {}, subject="t1")
+    await harness.advance(1)
     await console.wait_for(in_state("acting"))
     [seat] = (await console.get("/api/seats?state=acting")).json["seats"]
     assert seat["paused"]
     assert (seat["until"], seat["pending"]) == (None, None)
 
 
-async def test_seats_past_their_turn_time_come_first(house: WorkerHarness, console: Client) -> None:
-    await house.start_turn("u1", "t1/1", player_id="q1", turn_seconds=60, connected=False)
-    await house.start_turn("u2", "t2/1", player_id="q2", turn_seconds=30, connected=False)
-    await house.start_turn("u3", "t3/1", player_id="q3", turn_seconds=1, connected=False)
-    await house.start_turn("u4", "t4/1", player_id="q4", turn_seconds=60)
-    await house.start_turn("u5", "t5/1", player_id="q5", turn_seconds=1, connected=False)
-    await house.advance(2)
-    await house.publish("table.paused", {}, subject="t5")
-    await house.advance(1)
+async def test_seats_past_their_turn_time_come_first(
+    harness: WorkerHarness, console: Client
+) -> None:
+    await harness.start_turn("u1", "t1/1", player_id="q1", turn_seconds=60, connected=False)
+    await harness.start_turn("u2", "t2/1", player_id="q2", turn_seconds=30, connected=False)
+    await harness.start_turn("u3", "t3/1", player_id="q3", turn_seconds=1, connected=False)
+    await harness.start_turn("u4", "t4/1", player_id="q4", turn_seconds=60)
+    await harness.start_turn("u5", "t5/1", player_id="q5", turn_seconds=1, connected=False)
+    await harness.advance(2)
+    await harness.publish("table.paused", {}, subject="t5")
+    await harness.advance(1)
     data = await console.wait_for(lambda view: is_loaded(view) and len(view["seats"]) == 4)
     assert [item["turn_id"] for item in data["seats"]] == ["u3", "u2", "u1", "u5"]
     assert [item["connected"] for item in data["seats"]] == [False] * 4
     session = {"player_id": "q1", "session_id": "s"}
-    await house.publish("player.connected", session, subject="t1/1")
-    await house.advance(1)
+    await harness.publish("player.connected", session, subject="t1/1")
+    await harness.advance(1)
     data = await console.wait_for(lambda view: len(view["seats"]) == 3)
     assert "u1" not in [item["turn_id"] for item in data["seats"]]
 
 
-async def test_outage_is_listed_for_an_hour(house: WorkerHarness, console: Client) -> None:
+async def test_outage_is_listed_for_an_hour(harness: WorkerHarness, console: Client) -> None:
     data = await console.wait_for(lambda view: is_loaded(view) and view["workers"])
     assert data["outages"] == []
-    await house.start_turn()
-    await house.advance(3)
-    await house.stop()
-    house.clock.advance(38_000_000)
-    house.restart()
-    await house.worker.ready.wait()
-    await house.advance(2)
+    await harness.start_turn()
+    await harness.advance(3)
+    await harness.stop()
+    harness.clock.advance(38_000_000)
+    harness.restart()
+    await harness.worker.ready.wait()
+    await harness.advance(2)
     data = await console.wait_for(lambda view: is_loaded(view) and view["outages"])
     [item] = data["outages"]
     assert item["seconds"] >= 38
     assert item["start"].startswith("2026-03-01T12:00:0")
     assert (item["shards"], item["postponed_turns"], item["tables"]) == ([0], 1, ["t1"])
-    house.clock.advance(3_700_000_000)
+    harness.clock.advance(3_700_000_000)
     await console.wait_for(lambda view: view["outages"] == [])
 
 

@@ -114,7 +114,7 @@ def test_plain_view_prints_one_line_per_decision() -> None:
     text = io.StringIO()
     play(PlainView(Console(file=text, width=40)))
     first = text.getvalue().splitlines()[0]
-    assert first.startswith("20:00:12.6  demo-7-1/3   Edna  fold       nothing-in-pot")
+    assert first.split()[:5] == ["20:00:12.6", "demo-7-1/3", "Edna", "fold", "nothing-in-pot"]
     assert first.endswith("no money in the pot (I.ii.A)")
 
 
