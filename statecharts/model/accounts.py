@@ -77,7 +77,7 @@ def find(accounts: Accounts, player: int) -> Account:
 
 def store(accounts: Accounts, account: Account) -> Accounts:
     """Add or replace an account, evicting the least recently updated if there are too many."""
-    others = tuple(account for account in accounts if account.player != account.player)
+    others = tuple(other for other in accounts if other.player != account.player)
     if account == Account(account.player):
         return others
     return (*others, account)[-MAX_ACCOUNTS:]
