@@ -135,12 +135,12 @@ def _health_app(worker: Worker) -> Starlette:
             "reason": readiness.reason,
             "shards": [
                 {
-                    "shard": problem.shard,
-                    "state": problem.state.value,
-                    "since": to_rfc3339(problem.since),
-                    "error": problem.error,
+                    "shard": unready.shard,
+                    "state": unready.state.value,
+                    "since": to_rfc3339(unready.since),
+                    "error": unready.error,
                 }
-                for problem in readiness.unready_shards
+                for unready in readiness.unready_shards
             ],
         }
         return JSONResponse(body, 200 if readiness.is_ready else 503, headers=_NO_CACHE)

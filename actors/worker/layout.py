@@ -1,6 +1,8 @@
-"""Finding and writing the layout that is in force on a broker.
+"""Reading and creating the shard layout.
 
-It stands in a stream of its own, whose last word counts, so that all workers agree on it.
+Layouts are published to a dedicated stream, so that all workers agree on the number of shards. A
+layout is published as prepared before its queues are created, and as active afterwards. The last
+active layout applies.
 """
 
 from __future__ import annotations
@@ -18,70 +20,87 @@ KIND = "seatwarden.layout"
 ACTIVE = "active"
 PREPARED = "prepared"
 ORPHANED_QUEUE = (
-    f"there is a queue {{queue}}, but no layout in the stream {LAYOUT}: that was deleted, or the"
-    " queue is of an earlier version; `seatwarden topology apply --recreate-journals` makes new queues and"
-    " forgets the turns that were open"
+    f"queue {{queue}} exists, but there is no layout in the stream {LAYOUT}, which may have been"
+    " deleted; run `seatwarden topology apply --recreate-journals` to create new queues and"
+    " abandon any open turns"
 )
-NO_LAYOUT = "there is no layout on this broker: `seatwarden topology apply` first"
+NO_LAYOUT = "there is no layout on this broker: run `seatwarden topology apply` first"
 MAX_GENERATION_GAP = 8
-"""So many generations may be missing before it is taken that none follows."""
+"""Stop searching for queues after this many consecutive missing generations."""
 
 
 class LayoutError(Exception):
-    """The broker's layout cannot be known or written; the message says what to do."""
+    """The layout is missing or cannot be written."""
 
 
 async def find(connection: Connection) -> Layout | None:
-    """Return the layout in force; None if there has been none on this broker."""
-    told = await read_history(connection)
-    return next((layout for layout, state in reversed(told) if state == ACTIVE), None)
+    """Return the active layout, or None if there is none."""
+    history = await read_history(connection)
+    return next((layout for layout, state in reversed(history) if state == ACTIVE), None)
 
 
 async def require(connection: Connection) -> Layout:
-    """Return the layout in force; raises LayoutError, with what to do, where there is none."""
+    """Return the active layout.
+
+    Raises:
+        LayoutError: If there is none.
+    """
     layout = await find(connection)
     if layout is None:
-        left = await find_existing_queues(connection)
-        raise LayoutError(ORPHANED_QUEUE.format(queue=left[-1]) if left else NO_LAYOUT)
+        existing = await find_existing_queues(connection)
+        raise LayoutError(ORPHANED_QUEUE.format(queue=existing[-1]) if existing else NO_LAYOUT)
     return layout
 
 
 async def read_history(connection: Connection) -> list[tuple[Layout, str]]:
-    """Return all layouts that there have been, in order, each with what was said of it."""
+    """Return every published layout with its state, oldest first."""
     if await connection.queue_stats(LAYOUT) is None:
         return []
     until = await streams.find_end_offset(connection, LAYOUT)
-    told = []
-    async with streams.read_range(connection, LAYOUT, "first", until) as read:
-        async for delivery in read:
+    history = []
+    async with streams.read_range(connection, LAYOUT, "first", until) as deliveries:
+        async for delivery in deliveries:
             if delivery.kind == KIND:
                 body = json.loads(delivery.body)
-                told.append((Layout(body["generation"], body["shards"]), body["state"]))
-    return told
+                history.append((Layout(body["generation"], body["shards"]), body["state"]))
+    return history
 
 
 async def publish(connection: Connection, layout: Layout, state: str) -> None:
-    """Write down what is in force, or prepared; raises LayoutError."""
+    """Append a layout to the stream with the state `PREPARED` or `ACTIVE`.
+
+    Raises:
+        LayoutError: If the broker rejects the write.
+    """
     body = json.dumps({**layout._asdict(), "state": state}).encode()
     message = Message("", LAYOUT, body, "application/json", KIND)
     if await connection.publish(message) is not PublishResult.CONFIRMED:
-        raise LayoutError(f"the broker does not take what goes to the stream {LAYOUT}")
+        raise LayoutError(f"the broker rejected a write to the stream {LAYOUT}")
 
 
-async def declare_missing(connection: Connection, wanted: Topology) -> list[str]:
-    """Make what is missing of a topology, and bind it; returns the names of the queues made.
+async def declare_missing(connection: Connection, topology: Topology) -> list[str]:
+    """Declare a topology, skipping existing queues. Return the names of the new queues.
 
-    What exists is left as it is, whatever its properties: `topology check` tells of those.
+    The properties of existing queues are not verified; `seatwarden topology check` does that.
     """
-    missing = [queue for queue in wanted.queues if await connection.queue_stats(queue.name) is None]
-    await connection.declare(replace(wanted, queues=tuple(missing)))
+    missing = [
+        queue for queue in topology.queues if await connection.queue_stats(queue.name) is None
+    ]
+    await connection.declare(replace(topology, queues=tuple(missing)))
     return [queue.name for queue in missing]
 
 
 async def find_or_create(connection: Connection, shards: int, audit: Retention, now: int) -> Layout:
-    """Return the layout in force; on a broker that has never seen the service, begin one.
+    """Return the active layout, creating one on a new broker, and declare any missing queues.
 
-    Raises LayoutError where shard queues exist without a layout: something was deleted.
+    Args:
+        connection: The broker connection.
+        shards: The number of shards in a new layout.
+        audit: The retention of a new audit stream.
+        now: The current time in microseconds since the epoch.
+
+    Raises:
+        LayoutError: If shard queues exist without a layout, or the broker rejects a write.
     """
     layout = await find(connection)
     if layout is None:
@@ -93,44 +112,46 @@ async def find_or_create(connection: Connection, shards: int, audit: Retention, 
     return layout
 
 
-async def prepare(connection: Connection, wanted: Layout) -> Layout:
-    """Announce a first layout; returns the one that counts, if several workers begin at once.
+async def prepare(connection: Connection, proposal: Layout) -> Layout:
+    """Propose an initial layout and return the earliest proposal.
 
-    What is announced already may have been begun by somebody who died since.  Raises LayoutError.
+    Workers that start together, or after a crash during setup, therefore create the same layout.
+
+    Raises:
+        LayoutError: If shard queues exist without a layout, or the broker rejects the write.
     """
-    # In this order: a queue is made when its layout has been announced.
-    left = await find_existing_queues(connection)
-    told = await read_history(connection)
-    if not told and left:
-        raise LayoutError(ORPHANED_QUEUE.format(queue=left[-1]))
-    if not told:
+    # Look for queues first: a concurrent worker publishes its layout before it creates them.
+    existing = await find_existing_queues(connection)
+    history = await read_history(connection)
+    if not history and existing:
+        raise LayoutError(ORPHANED_QUEUE.format(queue=existing[-1]))
+    if not history:
         await declare_missing(connection, shared_topology().only(LAYOUT))
-        await publish(connection, wanted, PREPARED)
-        told = await read_history(connection)
-    return told[0][0]
+        await publish(connection, proposal, PREPARED)
+        history = await read_history(connection)
+    return history[0][0]
 
 
 async def find_existing_queues(connection: Connection) -> list[str]:
-    """Return the first queue or journal of each generation that is there, oldest first.
+    """Return the name of one queue or journal from each existing generation, oldest first.
 
-    Without a layout they tell that there has been one.  Journals stay when there is a new
-    generation, and an operator may delete the old ones.
+    Each reshard creates a generation. There may be gaps, because operators can delete old journals.
     """
-    found: list[str] = []
+    names: list[str] = []
     generation = last = 0
     while generation < last + MAX_GENERATION_GAP:
         generation += 1
-        one = Layout(generation, 1)
-        for queue in (one.queue(0), one.journal(0)):
+        layout = Layout(generation, 1)
+        for queue in (layout.queue(0), layout.journal(0)):
             if await connection.queue_stats(queue) is not None:
-                found.append(queue)
+                names.append(queue)
                 last = generation
                 break
-    return found
+    return names
 
 
 async def create(connection: Connection, layout: Layout, audit: Retention, now: int) -> None:
-    """Make a layout's queues and journals, with an empty first record each, and put it in force."""
+    """Declare a layout's queues, initialize its journals and activate it."""
     await declare_missing(connection, shared_topology(audit))
     await declare_missing(connection, layout.journals())
     for shard in range(layout.shards):

@@ -92,7 +92,7 @@ class LeaseWatchdog:
         self._last = asyncio.get_running_loop().time()
 
     def check(self) -> None:
-        """Raise LeaseLost if the timer has expired."""
+        """Raise LeaseLostError if the timer has expired."""
         now = asyncio.get_running_loop().time()
         if self._connection.is_blocked:
             self._last = now
@@ -112,13 +112,13 @@ class Lease:
 
     def __init__(
         self,
-        work: WorkerContext,
+        context: WorkerContext,
         queue: str,
         journal: Journal,
         consumer: Consumer,
         mailbox: Mailbox,
     ) -> None:
-        self._context = work
+        self._context = context
         self._queue = queue
         self._journal = journal
         self._consumer = consumer
@@ -128,7 +128,7 @@ class Lease:
         self._events_since_tick = 0
         """Events processed since the last tick was sent."""
         self._batcher = AdaptiveBatcher(
-            work.options.commit_batch_size, from_seconds(work.options.commit_interval_seconds)
+            context.options.commit_batch_size, from_seconds(context.options.commit_interval_seconds)
         )
 
     async def hold(
@@ -138,22 +138,22 @@ class Lease:
 
         Args:
             release: Set to request a handover.
-            is_live: Called after each batch once a tick has completed its round trip.
-            test: Passed to `Journal.open`.
+            on_live: Called after each batch once a tick has completed its round trip.
+            check_writable: Passed to `Journal.open`.
 
         Raises:
-            LeaseLost: If another worker may have taken over.
+            LeaseLostError: If another worker may have taken over.
             JournalError: If the journal is missing or unreadable.
-            ConnectionLost: If the connection closes.
+            ConnectionLostError: If the connection closes.
         """
         loop = asyncio.get_running_loop()
-        began = loop.time()
+        started = loop.time()
         restored = await self._journal.open(
             self._context.active.policies, check_writable=check_writable
         )
         with garbage_collector.paused():
             self._restore(restored)
-        self._context.metrics.restores.observe(loop.time() - began)
+        self._context.metrics.restores.observe(loop.time() - started)
         try:
             async with asyncio.TaskGroup() as tasks:
                 background = [
@@ -183,103 +183,109 @@ class Lease:
         return len(self._outbox) if self._is_restored else 0
 
     def _restore(self, restored: Record) -> None:
-        work = self._context
-        options, clock = work.options, work.clock
+        context = self._context
+        options, clock = context.options, context.clock
         lag = from_seconds(options.max_clock_lag)
-        spans = None if work.exporter is None else SpanCollector()
-        shard = Shard(work.active.policies, max_clock_lag=lag, record_histories=True, spans=spans)
-        self._processor = DeliveryProcessor(
-            shard, options, work.log, work.metrics, restored, clock.now()
+        spans = None if context.exporter is None else SpanCollector()
+        shard = Shard(
+            context.active.policies, max_clock_lag=lag, record_histories=True, spans=spans
         )
-        self._outbox = Outbox(work.log, work.metrics, clock)
+        self._processor = DeliveryProcessor(
+            shard, options, context.log, context.metrics, restored, clock.now()
+        )
+        self._outbox = Outbox(context.log, context.metrics, clock)
         self._outbox.restore(restored.outbox, restored.sent_through)
-        self._watchdog = LeaseWatchdog(work.connection, options.lease_seconds)
-        self._ticker = Ticker(f"{work.name}-{self._journal.epoch}")
-        self._owner = Owner(work.name, clock.now())
+        self._watchdog = LeaseWatchdog(context.connection, options.lease_seconds)
+        self._ticker = Ticker(f"{context.name}-{self._journal.epoch}")
+        self._owner = Owner(context.name, clock.now())
         self._is_restored = True
 
     async def _loop(
-        self, tasks: asyncio.TaskGroup, release: asyncio.Event, is_live: Callable[[], None]
+        self, tasks: asyncio.TaskGroup, release: asyncio.Event, on_live: Callable[[], None]
     ) -> None:
         clock, ticker, deadlines = (
             self._context.clock,
             self._ticker,
             self._processor.shard.deadlines,
         )
-        pace, mailbox = self._batcher, self._mailbox
+        batcher, mailbox = self._batcher, self._mailbox
         await self._commit([])  # Proves that this epoch is the newest.
-        quarter = max(1, self._context.options.prefetch // 4)
+        # Extra ticks under load keep the watermark and the deadlines moving.
+        events_per_tick = max(1, self._context.options.prefetch // 4)
         while not release.is_set():
             now = clock.now()
             soonest = deadlines.next()
             due = ticker.due(soonest[0] if soonest else None)
-            if self._events_since_tick >= quarter and not ticker.has_in_flight:
+            if self._events_since_tick >= events_per_tick and not ticker.has_in_flight:
                 due = now
             if now >= due and self._send_tick(tasks, now):
                 continue
             await clock.wait(mailbox.woken, due if now < due else None)
             mailbox.woken.clear()
-            if mailbox and (now := clock.now()) < pace.next_start:
+            if mailbox and (now := clock.now()) < batcher.next_start:
                 await clock.wait(
-                    mailbox.has_tick, min(pace.next_start, due) if now < due else pace.next_start
+                    mailbox.has_tick,
+                    min(batcher.next_start, due) if now < due else batcher.next_start,
                 )
-            if mailbox and ((now := clock.now()) >= pace.next_start or mailbox.has_tick.is_set()):
+            if mailbox and (
+                (now := clock.now()) >= batcher.next_start or mailbox.has_tick.is_set()
+            ):
                 mailbox.has_tick.clear()
-                pace.start_batch(now)
+                batcher.start_batch(now)
                 await self._process_next_batch()
                 if ticker.has_returned:
-                    is_live()
+                    on_live()
             if mailbox:
                 mailbox.woken.set()
 
     async def _process_next_batch(self) -> None:
         """Process the next batch, first journaling any attempt at a suspected poison message."""
         await self._outbox.wait_for_capacity()
-        group, suspects = self._next_batch()
+        batch, suspects = self._next_batch()
         if not suspects:
-            await self._process_batch(group)
+            await self._process_batch(batch)
             return
         await self._delay_retry(suspects)
         # One shard at a time, so that a crash is not blamed on another shard's message.
         async with self._context.poison_lock:
             self._processor.record_attempts(suspects)
             await self._commit([])
-            await self._process_batch(group)
+            await self._process_batch(batch)
 
     async def _delay_retry(self, suspects: list[Delivery]) -> None:
         """Delay a retry, so that an unrelated crash at start-up is not blamed on the message."""
-        if tries := max(map(self._processor.attempt_count, suspects)):
+        if attempts := max(map(self._processor.attempt_count, suspects)):
             options, clock = self._context.options, self._context.clock
-            age = min(POISON_RETRY_SECONDS * 2**tries, options.lease_seconds / 2)
+            age = min(POISON_RETRY_SECONDS * 2**attempts, options.lease_seconds / 2)
             await clock.wait(asyncio.Event(), self._owner.since + from_seconds(age))
 
-    async def _process_batch(self, group: list[Received]) -> None:
+    async def _process_batch(self, batch: list[Received]) -> None:
         """Apply and commit a batch, then acknowledge all but its last delivery.
 
         If this worker dies, the broker redelivers that last message, which activates a standby.
         """
-        loop, intake = asyncio.get_running_loop(), self._processor
-        intake.shard.policies = self._context.active.policies
-        began = loop.time()
+        loop, processor = asyncio.get_running_loop(), self._processor
+        processor.shard.policies = self._context.active.policies
+        started = loop.time()
         now, messages = self._context.clock.now(), list[Message]()
-        for index, received in enumerate(group):
+        for index, received in enumerate(batch):
             delivery = received.delivery
-            if intake.events >= self._batcher.size:  # One delivery can hold many events.
-                self._mailbox.put_back(group[index:])
-                del group[index:]
+            if processor.events >= self._batcher.size:  # One delivery can hold many events.
+                self._mailbox.put_back(batch[index:])
+                del batch[index:]
                 break
-            tries = intake.attempt_count(delivery)
-            if tries <= MAX_ATTEMPTS:
-                messages.extend(intake.process(received, now, self._ticker))
-            elif tries == MAX_ATTEMPTS + 1 and is_batch(delivery.body):
-                messages.extend(intake.split_poison_batch(delivery, now))
+            attempts = processor.attempt_count(delivery)
+            if attempts <= MAX_ATTEMPTS:
+                messages.extend(processor.process(received, now, self._ticker))
+            elif attempts == MAX_ATTEMPTS + 1 and is_batch(delivery.body):
+                messages.extend(processor.split_poison_batch(delivery, now))
             else:
-                messages.extend(intake.dead_letter_poison(delivery, now))
-        deliveries = [one.delivery for one in group]
-        events, ticks = intake.events, sum(map(is_tick, deliveries))
+                messages.extend(processor.dead_letter_poison(delivery, now))
+        deliveries = [received.delivery for received in batch]
+        events, ticks = processor.events, sum(map(is_tick, deliveries))
         # One tick can fire the deadlines of many seats.
         self._batcher.record_duration(
-            loop.time() - began, max(events, intake.shard.changed_seat_count)
+            loop.time() - started, max(events, processor.shard.changed_seat_count)
         )
         if messages or not all(map(is_probe, deliveries)):
             await self._commit(messages)
@@ -294,51 +300,51 @@ class Lease:
 
         Suspects share a batch on their first attempt and are isolated on later attempts.
         """
-        group: list[Received] = []
+        batch: list[Received] = []
         suspects: list[Delivery] = []
         size = 0
-        while self._mailbox and len(group) < self._batcher.size and size < MAX_BATCH_BYTES:
+        while self._mailbox and len(batch) < self._batcher.size and size < MAX_BATCH_BYTES:
             delivery = self._mailbox.first
             is_suspect = self._processor.is_suspect(delivery)
-            is_alone = is_suspect and self._processor.attempt_count(delivery) > 0
-            if is_alone and group:
+            is_isolated = is_suspect and self._processor.attempt_count(delivery) > 0
+            if is_isolated and batch:
                 break
-            group.append(self._mailbox.pop())
+            batch.append(self._mailbox.pop())
             size += len(delivery.body)
             if is_suspect:
                 suspects.append(delivery)
-            if is_alone:
+            if is_isolated:
                 break
-        return group, suspects
+        return batch, suspects
 
     async def _commit(self, messages: list[Message]) -> None:
         """Commit one record, then release its messages for publishing."""
-        intake = self._processor
-        messages.extend(audit_messages(intake.shard.drain_timelines()))
+        processor = self._processor
+        messages.extend(audit_messages(processor.shard.drain_timelines()))
         record = Record(
-            intake.drain_changes(),
+            processor.drain_changes(),
             self._outbox.add(messages),
             self._outbox.sent_through,
-            intake.drain_dedup_keys(),
-            intake.dedup_window,
-            intake.last_heartbeat,
-            dict(intake.attempts),
+            processor.drain_dedup_keys(),
+            processor.dedup_window,
+            processor.last_heartbeat,
+            dict(processor.attempts),
             self._owner,
         )
-        loop, figures = asyncio.get_running_loop(), self._context.metrics
-        exporter, spans = self._context.exporter, intake.shard.spans
-        began, start = loop.time(), self._context.clock.now()
+        loop, metrics = asyncio.get_running_loop(), self._context.metrics
+        exporter, spans = self._context.exporter, processor.shard.spans
+        started, start = loop.time(), self._context.clock.now()
         size = await self._journal.commit(
-            self._journal.with_checkpoint(record, intake.shard.partial_snapshot)
+            self._journal.with_checkpoint(record, processor.shard.partial_snapshot)
         )
         self._watchdog.reset()
-        figures.commits.observe(loop.time() - began)
-        figures.journal_bytes.inc(size)
-        intake.report_committed()
+        metrics.commits.observe(loop.time() - started)
+        metrics.journal_bytes.inc(size)
+        processor.report_committed()
         self._outbox.mark_committed()
         if exporter is not None and spans is not None and (finished := spans.drain()):
-            covered, end = len(record.dedup_keys), self._context.clock.now()
-            exporter.committed(finished, Commit(self._queue, start, end, covered, size))
+            deliveries, end = len(record.dedup_keys), self._context.clock.now()
+            exporter.committed(finished, Commit(self._queue, start, end, deliveries, size))
 
     async def _drain(self) -> None:
         """Wait for publisher confirms and journal them, so the next owner need not republish."""

@@ -34,15 +34,15 @@ class StallDetector:
         self._threshold = threshold
         self._loop = asyncio.get_running_loop()
         self._last = self._loop.time()
-        self._awake_since = 0
+        self._stall_ended = 0
 
     def beat(self) -> int:
         """Record that the process is running. Return when the last stall ended, or 0."""
         now = self._loop.time()
         if now - self._last > self._threshold:
-            self._awake_since = self._clock.now()
+            self._stall_ended = self._clock.now()
         self._last = now
-        return self._awake_since
+        return self._stall_ended
 
     async def run(self) -> None:
         """Beat until cancelled. Return immediately if the threshold is infinite."""

@@ -1,4 +1,4 @@
-"""The messages that the service sends: outputs, dead letters, and events moved to their slot."""
+"""Builders for outgoing messages: outputs, dead letters and republished events."""
 
 from __future__ import annotations
 
@@ -12,28 +12,28 @@ from statecharts.messages.errors import EventRejectedError
 from statecharts.messages.outputs import Output, SeatChanged
 
 REROUTED = "seatwarden-rerouted"
-"""Header of an event that was moved: it is moved once."""
+"""Header that marks a rerouted event, so that it is never rerouted twice."""
 REDRIVEN = "seatwarden-redriven"
-"""Header of an event that comes from the dead letters: how often it has been there."""
+"""Header with the number of times an event was redriven from the dead-letter queue."""
 FIRST_REJECTED = "seatwarden-first-refused"
-"""Header beside that: when it was refused for the first time, RFC 3339."""
+"""Header with the RFC 3339 time at which a redriven event was first rejected."""
 
 MAX_TIMESTAMP_LENGTH = 64
-"""Characters: publishers may put anything into a header, and it goes on from there."""
+"""A longer `FIRST_REJECTED` header is dropped, because any publisher can set it."""
 PUBLISHER = "publisher"
-"""Header of a dead letter: who has published its event, if the broker vouches for him."""
+"""Dead-letter header with the authenticated broker user that published the event."""
 
-_OF_MOST_TURNS = ({State.IDLE, State.ACTING}, {State.IDLE, State.DISCARDING})
+_ROUTINE_CHANGES = ({State.IDLE, State.ACTING}, {State.IDLE, State.DISCARDING})
 
 
 def should_publish(output: Output, *, all_changes: bool) -> bool:
-    """Say whether an output is published: not, unless asked for, what most turns are."""
+    """Return whether to publish an output. Routine turn starts and ends require `all_changes`."""
     return (
         all_changes
         or not isinstance(output, SeatChanged)
-        or {output.from_, output.to} not in _OF_MOST_TURNS
-        or output.trigger is Trigger.DEADLINE  # the turn is left to the engine, which must hear it
-        or output.starts_late  # who waits no longer than the start has said would close it too early
+        or {output.from_, output.to} not in _ROUTINE_CHANGES
+        or output.trigger is Trigger.DEADLINE  # The engine must now handle the timeout.
+        or output.starts_late  # Otherwise the engine would time the turn out too early.
     )
 
 
@@ -43,57 +43,61 @@ def output_message(output: Output) -> Message:
 
 
 def dead_letter(
-    delivery: Delivery, refusal: EventRejectedError, received: int, principal: str | None = None
+    delivery: Delivery, rejection: EventRejectedError, received: int, principal: str | None = None
 ) -> Message:
-    """Return the dead letter of a refused delivery: the original bytes, and why.
+    """Return a dead letter with the original body and the reason for its rejection.
 
-    `speaker` is who has said it first, by the broker's word.
+    Args:
+        delivery: The rejected delivery.
+        rejection: The error code and details.
+        received: When the worker processed the delivery, in microseconds since the epoch.
+        principal: The broker user that originally published the event, if known.
     """
     headers = {
-        "code": refusal.code.value,
-        "detail": refusal.detail,
+        "code": rejection.code.value,
+        "detail": rejection.detail,
         "received": to_rfc3339(received),
         **({} if principal is None else {PUBLISHER: principal}),
         **_redrive_headers(delivery),
     }
     body = delivery.body
     content_type = batches.CONTENT_TYPE if batches.is_batch(body) else events.CONTENT_TYPE
-    return Message(DEAD_LETTER_EXCHANGE, refusal.code.value, body, content_type, headers=headers)
+    return Message(DEAD_LETTER_EXCHANGE, rejection.code.value, body, content_type, headers=headers)
 
 
-def unbatch(delivery: Delivery, element: bytes, speaker: str | None = None) -> Message:
-    """Return an event of a batch on its way to come again, to the same slot, alone."""
-    headers = {**relay_headers(speaker), **_redrive_headers(delivery)}
+def unbatch(delivery: Delivery, element: bytes, principal: str | None = None) -> Message:
+    """Return a message that republishes one element of a batch to the batch's slot."""
+    headers = {**relay_headers(principal), **_redrive_headers(delivery)}
     # Keep only the slot: replacing invalid UTF-8 may have made the rest of the key too long.
     slot, dot, _ = delivery.routing_key.partition(".")
-    return Message(EVENTS, f"{slot}{dot}{'apart' if dot else ''}", element, headers=headers)
+    return Message(EVENTS, f"{slot}{dot}{'split' if dot else ''}", element, headers=headers)
 
 
-def reroute(delivery: Delivery, table_id: str, speaker: str | None = None) -> Message:
-    """Return an event on its way to its right slot; `table_id` "" for what goes to all shards."""
+def reroute(delivery: Delivery, table_id: str, principal: str | None = None) -> Message:
+    """Return a message that republishes an event to its table's slot.
+
+    An empty `table_id` addresses all shards.
+    """
     key = routing_key(table_id) if table_id else BROADCAST_KEY
-    headers = {REROUTED: 1, **relay_headers(speaker), **_redrive_headers(delivery)}
+    headers = {REROUTED: 1, **relay_headers(principal), **_redrive_headers(delivery)}
     return Message(EVENTS, key, delivery.body, headers=headers)
 
 
-def relay_headers(speaker: str | None) -> Headers:
-    """Return the header that says for whom a message is published again; nobody: none."""
-    return {} if speaker is None else {ORIGINAL_PUBLISHER_HEADER: speaker}
+def relay_headers(principal: str | None) -> Headers:
+    """Return the headers that identify the original publisher of a republished event."""
+    return {} if principal is None else {ORIGINAL_PUBLISHER_HEADER: principal}
 
 
 def was_rerouted(delivery: Delivery) -> bool:
-    """Say whether an event has been moved already."""
+    """Return whether the event has already been rerouted."""
     return REROUTED in delivery.headers
 
 
 def _redrive_headers(delivery: Delivery) -> Headers:
-    """Return the headers that say how often it was redriven, and when it was refused first.
-
-    So nobody redrives it for ever, and the time of the first refusal is not lost.
-    """
-    times, first = delivery.headers.get(REDRIVEN), delivery.headers.get(FIRST_REJECTED)
-    if not isinstance(times, int):
+    """Copy the redrive count and first rejection time, so repeated redrives can be detected."""
+    count, first = delivery.headers.get(REDRIVEN), delivery.headers.get(FIRST_REJECTED)
+    if not isinstance(count, int):
         return {}
     if not isinstance(first, str) or len(first) > MAX_TIMESTAMP_LENGTH:
-        return {REDRIVEN: times}
-    return {REDRIVEN: times, FIRST_REJECTED: first}
+        return {REDRIVEN: count}
+    return {REDRIVEN: count, FIRST_REJECTED: first}

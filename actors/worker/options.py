@@ -1,4 +1,4 @@
-"""What a worker is told about how to work: durations in seconds, as an operator sets them."""
+"""Worker options."""
 
 from __future__ import annotations
 
@@ -9,14 +9,14 @@ from actors.broker.topology import DEFAULT_RETENTION, Retention
 from actors.worker.permissions import Publishers
 
 COMMIT_INTERVAL_SECONDS = 0.02
-"""What a service has unless told otherwise; a worker without settings gathers nothing."""
+"""The default of `seatwarden run`. A bare `Options()` commits without delay."""
 STALL_THRESHOLD_SECONDS = 0.2
-"""What a service has; a worker without settings takes no time for a standstill."""
+"""The value used by `seatwarden run`. A bare `Options()` disables stall detection."""
 
 
 @dataclass(frozen=True, slots=True)
 class Options:
-    """See `settings` for what each means and for the limits of each."""
+    """A worker's configuration, described in deploy/settings.md. Durations are in seconds."""
 
     prefetch: int = 1000
     commit_batch_size: int = 256
@@ -31,4 +31,4 @@ class Options:
     reconnect_timeout_seconds: float = 300.0
     publishers: Publishers | None = None
     stall_threshold_seconds: float = math.inf
-    """Who has not run for so long has stood still: what he finds then may have come long before."""
+    """A longer pause of the process is a stall, after which deliveries are treated as a backlog."""

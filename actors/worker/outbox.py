@@ -1,8 +1,7 @@
-"""What is to be published: kept until it is confirmed, and sent again by whoever comes after.
+"""The transactional outbox: outgoing messages, retained until the broker confirms them.
 
-Messages go out when the record that holds them is committed, behind the journal: nothing waits for
-them.  A message keeps its number, its id and its bytes however often it is sent, so that a consumer
-who drops ids that he has seen sees it once.
+Messages are published in the background once their journal record is committed. A shard's next
+owner republishes unconfirmed messages with the same id and body, so consumers can deduplicate them.
 """
 
 from __future__ import annotations
@@ -25,11 +24,11 @@ from statecharts.messages.outputs import DecisionMade
 MIN_RETRY_SECONDS = 0.2
 MAX_RETRY_SECONDS = 5.0
 MAX_ATTEMPTS = 20
-"""What is not taken, as by a full queue, is given up after so many tries, in some 90 seconds."""
+"""Failed publishes before a message is dropped (about 90 seconds)."""
 MAX_UNCONFIRMED = 10_000
-"""So many unsent messages at the most; then the shard waits for room before it goes on."""
+"""The shard pauses at this many unconfirmed messages, not counting those awaiting a retry."""
 MAX_RETRYING = 10_000
-"""So many may wait to be sent again; what else is refused then is given up at once."""
+"""While this many messages await a retry, further failed messages are dropped immediately."""
 PUBLISH_BATCH_SIZE = 500
 BATCH_CONTENT_TYPE = "application/cloudevents-batch+json"
 
@@ -37,189 +36,194 @@ BATCH_CONTENT_TYPE = "application/cloudevents-batch+json"
 class Outbox:
     """The unconfirmed messages of one shard, in order of their numbers."""
 
-    def __init__(self, log: FilteringBoundLogger, figures: Metrics, clock: Clock) -> None:
-        """Begin empty."""
+    def __init__(self, log: FilteringBoundLogger, metrics: Metrics, clock: Clock) -> None:
         self._log = log
-        self._figures = figures
+        self._metrics = metrics
         self._clock = clock
         self._last = 0
         self._committed = 0
-        self._unsent: dict[int, Message] = {}
-        self._taken: set[int] = set()
-        """Numbers of outputs that were taken, but not yet by the audit."""
-        self._refused: dict[int, int] = {}
-        """Numbers that were not taken, with how often."""
-        self._is_refused = asyncio.Event()
+        self._unconfirmed: dict[int, Message] = {}
+        self._awaiting_audit: set[int] = set()
+        """Numbers of published outputs whose copy in the audit stream is not yet confirmed."""
+        self._failures: dict[int, int] = {}
+        """Failed attempts by message number."""
+        self._has_failures = asyncio.Event()
         self._to_send = asyncio.Event()
-        self._answered = asyncio.Condition()
+        self._progress = asyncio.Condition()
 
     def __len__(self) -> int:
-        """The number of messages that are not confirmed yet."""
-        return len(self._unsent)
+        """Return the number of unconfirmed messages."""
+        return len(self._unconfirmed)
 
     def restore(self, entries: Iterable[OutboxEntry], sent_through: int) -> None:
-        """Take over what an earlier owner of the shard had not got confirmed."""
-        self._unsent = dict(entries)
-        self._last = max((sent_through, *self._unsent))
+        """Load the previous owner's unconfirmed messages and schedule them for publishing."""
+        self._unconfirmed = dict(entries)
+        self._last = max((sent_through, *self._unconfirmed))
         self.mark_committed()
 
     @property
     def sent_through(self) -> int:
-        """All up to this number is confirmed, or given up."""
-        return next(iter(self._unsent)) - 1 if self._unsent else self._last
+        """The number up to which all messages are confirmed or dropped."""
+        return next(iter(self._unconfirmed)) - 1 if self._unconfirmed else self._last
 
     def add(self, messages: Iterable[Message]) -> tuple[OutboxEntry, ...]:
-        """Take messages to be sent once committed; returns them with their numbers."""
+        """Assign numbers to messages and hold them until `mark_committed` is called."""
         entries = tuple(
             OutboxEntry(number, message) for number, message in enumerate(messages, self._last + 1)
         )
-        self._unsent.update(entries)
+        self._unconfirmed.update(entries)
         self._last += len(entries)
         return entries
 
     def mark_committed(self) -> None:
-        """All that was added is in the journal: it may be sent."""
+        """Release all added messages for publishing."""
         self._committed = self._last
         self._to_send.set()
 
     async def wait_for_capacity(self) -> None:
-        """Wait until there is room for more."""
-        async with self._answered:
-            await self._answered.wait_for(
-                lambda: len(self._unsent) - len(self._refused) < MAX_UNCONFIRMED
+        """Wait until the outbox is below `MAX_UNCONFIRMED`."""
+        async with self._progress:
+            await self._progress.wait_for(
+                lambda: len(self._unconfirmed) - len(self._failures) < MAX_UNCONFIRMED
             )
 
     async def flush(self) -> None:
-        """Wait until all that was committed has been answered for."""
-        async with self._answered:
-            await self._answered.wait_for(lambda: not any(self._sendable()))
+        """Wait until every committed message is confirmed or has failed at least once."""
+        async with self._progress:
+            await self._progress.wait_for(lambda: not any(self._sendable()))
 
-    async def run(self, connection: Connection, check: Callable[[], None]) -> None:
-        """Send what is committed, in order, until cancelled.
+    async def run(self, connection: Connection, check_lease: Callable[[], None]) -> None:
+        """Publish committed messages in order and retry failures, until cancelled.
 
-        `check` is asked before anything is sent, and raises if nothing may be.  Raises that, and
-        ConnectionLost.
+        Args:
+            connection: The broker connection.
+            check_lease: Called before each round of publishing. It raises if the lease has expired.
+
+        Raises:
+            ExceptionGroup: Containing ConnectionLostError or the error from `check_lease`.
         """
         async with asyncio.TaskGroup() as tasks:
-            tasks.create_task(self._send(connection, check))
-            tasks.create_task(self._resend(connection, check))
+            tasks.create_task(self._send(connection, check_lease))
+            tasks.create_task(self._resend(connection, check_lease))
 
-    async def _send(self, connection: Connection, check: Callable[[], None]) -> None:
+    async def _send(self, connection: Connection, check_lease: Callable[[], None]) -> None:
         while True:
             await self._to_send.wait()
             self._to_send.clear()
             while numbers := [*islice(self._sendable(), PUBLISH_BATCH_SIZE)]:
-                check()
+                check_lease()
                 await self._publish(connection, numbers)
 
-    async def _resend(self, connection: Connection, check: Callable[[], None]) -> None:
-        """Send again what was not taken, with back-off."""
+    async def _resend(self, connection: Connection, check_lease: Callable[[], None]) -> None:
+        """Retry failed messages with exponential backoff."""
         delay = MIN_RETRY_SECONDS
         while True:
-            await self._is_refused.wait()
+            await self._has_failures.wait()
             await asyncio.sleep(delay)
-            refused = list(self._refused)
-            for start in range(0, len(refused), PUBLISH_BATCH_SIZE):
-                check()
-                await self._publish(connection, refused[start : start + PUBLISH_BATCH_SIZE])
-            delay = min(2 * delay, MAX_RETRY_SECONDS) if self._refused else MIN_RETRY_SECONDS
+            failed = list(self._failures)
+            for start in range(0, len(failed), PUBLISH_BATCH_SIZE):
+                check_lease()
+                await self._publish(connection, failed[start : start + PUBLISH_BATCH_SIZE])
+            delay = min(2 * delay, MAX_RETRY_SECONDS) if self._failures else MIN_RETRY_SECONDS
 
     async def _publish(self, connection: Connection, numbers: list[int]) -> None:
-        """Publish messages, and the outputs among them for the audit; returns when all is answered.
-
-        What is not taken stays, to be sent again.
-        """
-        direct = [number for number in numbers if number not in self._taken]
-        outputs = [number for number in numbers if self._unsent[number].exchange == DECISIONS]
-        messages = [self._unsent[number] for number in direct]
-        copies = _copies(self._unsent[number] for number in outputs)
-        told = await asyncio.gather(
-            *(self._published(connection, message) for message in (*messages, *copies)),
+        """Publish messages and their audit copy, await the confirms and schedule any retries."""
+        direct = [number for number in numbers if number not in self._awaiting_audit]
+        outputs = [number for number in numbers if self._unconfirmed[number].exchange == DECISIONS]
+        messages = [self._unconfirmed[number] for number in direct]
+        copies = _audit_copies(self._unconfirmed[number] for number in outputs)
+        outcomes = await asyncio.gather(
+            *(self._publish_one(connection, message) for message in (*messages, *copies)),
             return_exceptions=True,
         )
-        answers = [_answer(one) for one in told]
-        self._taken.update(
+        results = [_unwrap(outcome) for outcome in outcomes]
+        self._awaiting_audit.update(
             number
-            for number, message, answer in zip(direct, messages, answers, strict=False)
-            if self._is_taken(message, answer)
+            for number, message, result in zip(direct, messages, results, strict=False)
+            if self._is_final(message, result)
         )
-        is_copied = answers[len(direct) :] == [PublishResult.CONFIRMED] * len(copies)
+        is_copied = results[len(direct) :] == [PublishResult.CONFIRMED] * len(copies)
         for number in numbers:
-            if number in self._taken and (is_copied or number not in outputs):
-                self._forget(number)
+            if number in self._awaiting_audit and (is_copied or number not in outputs):
+                self._remove(number)
             else:
-                self._try_again(number)
-        if not self._refused:
-            self._is_refused.clear()
-        async with self._answered:
-            self._answered.notify_all()
+                self._record_failure(number)
+        if not self._failures:
+            self._has_failures.clear()
+        async with self._progress:
+            self._progress.notify_all()
 
-    async def _published(self, connection: Connection, message: Message) -> PublishResult:
-        """Publish one message, and see how long that takes."""
+    async def _publish_one(self, connection: Connection, message: Message) -> PublishResult:
+        """Publish one message and record its latency."""
         loop = asyncio.get_running_loop()
-        began = loop.time()
-        answer = await connection.publish(message)
-        if answer is PublishResult.CONFIRMED:
-            self._figures.confirms.observe(loop.time() - began)
-            if message.exchange == DECISIONS and message.routing_key.startswith(_A_DECISION):
-                # The message itself says when it was due, whoever has made it.
+        started = loop.time()
+        result = await connection.publish(message)
+        if result is PublishResult.CONFIRMED:
+            self._metrics.confirms.observe(loop.time() - started)
+            if message.exchange == DECISIONS and message.routing_key.startswith(
+                _DECISION_KEY_PREFIX
+            ):
+                # Read the deadline from the body, since a previous owner may have decided it.
                 due = from_rfc3339(json.loads(message.body)["time"])
-                self._figures.lateness_until_confirmed.observe((self._clock.now() - due) / SECOND)
-        return answer
+                self._metrics.lateness_until_confirmed.observe((self._clock.now() - due) / SECOND)
+        return result
 
     def _sendable(self) -> Iterator[int]:
-        committed = takewhile(lambda number: number <= self._committed, self._unsent)
-        return (number for number in committed if number not in self._refused)
+        committed = takewhile(lambda number: number <= self._committed, self._unconfirmed)
+        return (number for number in committed if number not in self._failures)
 
-    def _is_taken(self, message: Message, answer: PublishResult) -> bool:
-        """Say whether that is the end of it.
+    def _is_final(self, message: Message, result: PublishResult) -> bool:
+        """Return whether a message needs no retry.
 
-        An output that no queue wants is the backend's affair; a stream that does not answer, as
-        while a broker starts, is asked again.
+        A message that matches no binding is not retried, because the backend manages its own
+        queues. A message addressed directly to a stream is retried, because streams are briefly
+        unavailable while the broker starts.
         """
-        if answer is PublishResult.RETURNED and message.exchange:
-            if message.routing_key.startswith(_A_DECISION):
-                self._figures.unrouted.inc()
+        if result is PublishResult.RETURNED and message.exchange:
+            if message.routing_key.startswith(_DECISION_KEY_PREFIX):
+                self._metrics.unrouted.inc()
                 self._log.error(
                     "decision_unroutable",
                     exchange=DECISIONS,
                     key=message.routing_key,
+                    hint="bind a queue to the exchange",
                 )
             return True
-        return answer is PublishResult.CONFIRMED
+        return result is PublishResult.CONFIRMED
 
-    def _try_again(self, number: int) -> None:
-        key = self._unsent[number].routing_key
-        where = AUDIT if number in self._taken else key
-        tries = self._refused[number] = self._refused.get(number, 0) + 1
-        self._is_refused.set()
-        if tries == 1:
-            self._log.warning("publish_failed", key=key, by=where)
-        if tries >= MAX_ATTEMPTS or len(self._refused) > MAX_RETRYING:
-            self._log.error("message_dropped", key=key, by=where)
-            self._figures.dropped.inc()
-            self._forget(number)
+    def _record_failure(self, number: int) -> None:
+        key = self._unconfirmed[number].routing_key
+        destination = AUDIT if number in self._awaiting_audit else key
+        attempts = self._failures[number] = self._failures.get(number, 0) + 1
+        self._has_failures.set()
+        if attempts == 1:
+            self._log.warning("publish_failed", key=key, destination=destination)
+        if attempts >= MAX_ATTEMPTS or len(self._failures) > MAX_RETRYING:
+            self._log.error("message_dropped", key=key, destination=destination)
+            self._metrics.dropped.inc()
+            self._remove(number)
 
-    def _forget(self, number: int) -> None:
-        del self._unsent[number]
-        self._refused.pop(number, None)
-        self._taken.discard(number)
-
-
-_A_DECISION = f"{DecisionMade.name}."
+    def _remove(self, number: int) -> None:
+        del self._unconfirmed[number]
+        self._failures.pop(number, None)
+        self._awaiting_audit.discard(number)
 
 
-def _copies(messages: Iterable[Message]) -> list[Message]:
-    """Return a batch with all outputs among the messages, for the audit; none if there are none.
+_DECISION_KEY_PREFIX = f"{DecisionMade.name}."
 
-    A binding would copy them too, but hide that no backend listens.
+
+def _audit_copies(messages: Iterable[Message]) -> list[Message]:
+    """Return one audit message containing all outputs, or an empty list if there are none.
+
+    Binding the audit stream to the exchange instead would make every decision routable, and so hide
+    a missing backend queue.
     """
     outputs = [message.body for message in messages if message.exchange == DECISIONS]
     body = b"[" + b",".join(outputs) + b"]"
     return [Message("", AUDIT, body, BATCH_CONTENT_TYPE, OUTPUTS_TYPE)] if outputs else []
 
 
-def _answer(told: PublishResult | BaseException) -> PublishResult:
-    if isinstance(told, BaseException):
-        raise told
-    return told
+def _unwrap(result: PublishResult | BaseException) -> PublishResult:
+    if isinstance(result, BaseException):
+        raise result
+    return result

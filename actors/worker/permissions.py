@@ -1,11 +1,9 @@
-"""Who may say what, by the name under which the broker let a publisher in.
+"""Authorization of events by the broker user that published them.
 
-What publishers and operators are told of it: (deploy/clients/README.md, "Who may say what").
-
-The broker takes the property `user_id` only if it is the name of the connection's own user, so it
-can be believed.  What we publish again for somebody (an event of another slot, or of a batch that
-is taken apart, a dead letter that is redriven) comes with our own name, and with his in a header:
-that is believed of those alone who may pass on, so nothing gains or loses authority on the way.
+RabbitMQ rejects a message whose `user_id` is not the connection's user, so that property can be
+trusted. A republished event (rerouted, split from a batch or redriven) names its original publisher
+in a header. The header is trusted only from the service's own user and from users with the `relays`
+permission, so republishing neither adds nor removes permissions.
 """
 
 from __future__ import annotations
@@ -19,18 +17,18 @@ from statecharts.messages.errors import EventRejectedError, RejectionCode
 from statecharts.messages.events import Event
 from statecharts.messages.payloads import Producer
 
-LIKE = "like engine:turns,gateway:sessions,operator:relays"
+EXAMPLE = "engine:turns,gateway:sessions,operator:relays"
 
 
 class Permission(StrEnum):
-    """What a user may be allowed."""
+    """A category of events that a broker user may publish."""
 
     TURNS = "turns"
-    """Everything about turns, hands, seats and tables."""
+    """Turn, hand, seat and table events."""
     SESSIONS = "sessions"
-    """Which connections live and which are dead."""
+    """Connects, disconnects and gateway resets."""
     RELAYS = "relays"
-    """To pass on what others have said, as `dead-letters redrive` and `reshard` do."""
+    """Other users' events, as republished by `dead-letters redrive` and `reshard`."""
 
 
 _PERMISSIONS = {Producer.ENGINE: Permission.TURNS, Producer.GATEWAY: Permission.SESSIONS}
@@ -39,74 +37,89 @@ _PERMISSIONS = {Producer.ENGINE: Permission.TURNS, Producer.GATEWAY: Permission.
 
 @dataclass(frozen=True)
 class Publishers:
-    """The list: each user with what he may say."""
+    """The permissions of each broker user."""
 
     allowed: Mapping[str, frozenset[Permission]]
     service_user: str
-    """The user of this worker's own connection, which passes on too."""
+    """The worker's own broker user, which may always relay."""
 
     def principal(self, delivery: Delivery) -> str | None:
-        """Return who has said it first, by the broker's word; None if nobody vouches for it."""
+        """Return the original publisher, or None if the message has no `user_id`."""
         user = delivery.user
         if user is None or not (
             user == self.service_user or Permission.RELAYS in self.allowed.get(user, ())
         ):
             return user
-        said = delivery.headers.get(ORIGINAL_PUBLISHER_HEADER)
-        return user if said is None else str(said)
+        original = delivery.headers.get(ORIGINAL_PUBLISHER_HEADER)
+        return user if original is None else str(original)
 
     def check(self, event: Event, delivery: Delivery) -> None:
-        """Raise Refusal for an event that its publisher may not say."""
-        speaker = self.principal(delivery)
+        """Check that the event's original publisher may publish it.
+
+        Raises:
+            EventRejectedError: With the code `forbidden-publisher`, if it may not.
+        """
+        principal = self.principal(delivery)
         needed = {_PERMISSIONS[producer] for producer in event.type.producers}
-        if speaker is not None and needed & self.allowed.get(speaker, frozenset()):
+        if principal is not None and needed & self.allowed.get(principal, frozenset()):
             return
-        what = f"{event.name} may be said by users for {' or '.join(sorted(needed))}"
-        if speaker is None:
-            told = "the message has no user_id: publish it with the name of your broker user there"
-        elif speaker in self.allowed:
-            told = f"user {speaker!r} is for {' and '.join(sorted(self.allowed[speaker]))} alone"
+        requirement = f"{event.name} requires the permission {' or '.join(sorted(needed))}"
+        if principal is None:
+            problem = "the message has no user_id: set it to your broker user name"
+        elif principal in self.allowed:
+            problem = f"user {principal!r} only has {' and '.join(sorted(self.allowed[principal]))}"
         else:
-            told = f"user {speaker!r} is not among them"
+            problem = f"user {principal!r} is not listed in SEATWARDEN_PUBLISHERS"
         raise EventRejectedError(
-            RejectionCode.FORBIDDEN_PUBLISHER, f"{told}; {what}", event.identity
+            RejectionCode.FORBIDDEN_PUBLISHER, f"{problem}; {requirement}", event.identity
         )
 
     def __str__(self) -> str:
-        """Return the list as it is written in the setting."""
-        return ",".join(f"{user}:{'+'.join(sorted(may))}" for user, may in self.allowed.items())
+        """Return the permissions in the format of `SEATWARDEN_PUBLISHERS`."""
+        return ",".join(
+            f"{user}:{'+'.join(sorted(granted))}" for user, granted in self.allowed.items()
+        )
 
 
 def parse_publishers(text: str, service_user: str) -> Publishers:
-    """Read the setting; `own` is the user of the broker's address.  Raises ValueError.
+    """Parse the `SEATWARDEN_PUBLISHERS` setting.
 
-    >>> str(publishers_in("engine:turns, gateway:sessions, backend:turns+sessions", "seatwarden"))
-    'engine:turns,gateway:sessions,backend:sessions+turns'
+    >>> str(parse_publishers("engine:turns, backend:turns+sessions", "seatwarden"))
+    'engine:turns,backend:sessions+turns'
+
+    Args:
+        text: Comma-separated `user:permission` entries. Join several permissions with `+`.
+        service_user: The user in the worker's broker URL.
+
+    Raises:
+        ValueError: If an entry is malformed or repeated, the service user has a permission other
+            than `relays`, or no user has `turns` or no user has `sessions`.
     """
     allowed: dict[str, frozenset[Permission]] = {}
     for entry in text.split(","):
-        user, colon, words = entry.strip().rpartition(":")
+        user, colon, names = entry.strip().rpartition(":")
         user = user.rstrip()
         if not colon or not user:
-            raise ValueError(f"{entry.strip()!r} is no user with what he may say, {LIKE}")
+            raise ValueError(f"{entry.strip()!r} must be user:permission, for example {EXAMPLE}")
         if user in allowed:
-            raise ValueError(f"user {user!r} stands there twice: write {user}:turns+sessions")
-        allowed[user] = frozenset(_say(user, word) for word in words.split("+"))
-    if said := allowed.get(service_user, frozenset()) - {Permission.RELAYS}:
+            raise ValueError(f"user {user!r} is listed twice: join its permissions with +")
+        allowed[user] = frozenset(_parse_permission(user, name) for name in names.split("+"))
+    if forbidden := allowed.get(service_user, frozenset()) - {Permission.RELAYS}:
         raise ValueError(
-            f"user {service_user!r} is the service's own (it stands in SEATWARDEN_AMQP_URL), and passes on"
-            f" what others have said: it cannot be for {' and '.join(sorted(said))} too. Give"
-            " engines and gateways users of their own"
+            f"user {service_user!r} is the service's own user (in SEATWARDEN_AMQP_URL) and cannot"
+            f" have {' or '.join(sorted(forbidden))}: use separate users for engines and gateways"
         )
-    for say in (Permission.TURNS, Permission.SESSIONS):
-        if not any(say in may for may in allowed.values()):
-            raise ValueError(f"nobody may say anything of {say}: all of that would be refused")
+    for required in (Permission.TURNS, Permission.SESSIONS):
+        if not any(required in granted for granted in allowed.values()):
+            raise ValueError(f"no user has the permission {required}: grant it to at least one")
     return Publishers(allowed, service_user)
 
 
-def _say(user: str, word: str) -> Permission:
+def _parse_permission(user: str, name: str) -> Permission:
     try:
-        return Permission(word.strip())
+        return Permission(name.strip())
     except ValueError:
-        known = ", ".join(Permission)
-        raise ValueError(f"user {user!r} is for {word.strip()!r}; there are: {known}") from None
+        choices = ", ".join(Permission)
+        raise ValueError(
+            f"unknown permission {name.strip()!r} for user {user!r}; choose from {choices}"
+        ) from None

@@ -1,6 +1,7 @@
-"""What one shard makes of its queue: for each delivery one verdict, and messages that follow.
+"""Deduplicates, decodes, authorizes and applies the deliveries of one shard.
 
-No I/O: the deliveries in their order, and the instants at which they are taken, decide everything.
+This module does no broker I/O. Its results depend only on the deliveries, their order and the times
+passed in, which are in microseconds since the epoch.
 """
 
 from __future__ import annotations
@@ -32,54 +33,64 @@ from statecharts.messages.outputs import ConnectionStorm, DecisionMade, Output, 
 from statecharts.model.context import Outage
 
 POISON_DELIVERY_COUNT = 3
-"""A message that came back so often may be what ends its owners: it is tried with care."""
+"""A message redelivered this often is suspected of crashing workers (a poison message)."""
 MAX_SUSPECTS = 4096
 MAX_SKEW_WARNINGS = 64
-"""Of so many senders the log tells that their clocks are ahead."""
+"""The maximum number of publishers per lease whose clock skew is logged."""
 
 
 class DeliveryProcessor:
-    """The way of deliveries into a shard, for the time of one lease."""
+    """Turns deliveries into state changes and outgoing messages for the duration of one lease.
+
+    Args:
+        shard: An empty shard, into which `restored` is loaded.
+        options: The worker's options.
+        log: The logger.
+        metrics: Updated by `report_committed`.
+        restored: The state read from the journal.
+        now: The current time.
+    """
 
     def __init__(
         self,
         shard: Shard,
         options: Options,
         log: FilteringBoundLogger,
-        figures: Metrics,
+        metrics: Metrics,
         restored: Record,
         now: int,
     ) -> None:
-        """Go on with what earlier owners have written; what is committed is in the `figures`."""
         shard.restore(restored.changes)
         self.shard = shard
         self.arrivals = ArrivalTracker(
             restored.changes.watermark, now, trust_broker_timestamps=options.trust_broker_timestamps
         )
         self.last_heartbeat = restored.last_heartbeat
-        """The arrival of the last tick, whoever sent it, in microseconds since 1970."""
+        """The arrival time of the last tick from any owner."""
         self.attempts = dict(restored.attempts)
-        """Deliveries under suspicion: how often they were tried without a verdict."""
+        """Unfinished attempts at suspected poison messages, by deduplication key."""
         self.dedup_window = max(options.prefetch, restored.dedup_window)
-        """How many keys are remembered: as many as can be delivered again."""
-        self._figures = figures
-        self._disbelieved = 0
+        """The number of keys to retain, which is the number of possible redeliveries."""
+        self._metrics = metrics
+        self._reported_timestamp_rejections = 0
         self._options = options
         self._publishers = options.publishers
         self._log = log
-        self._settle = from_seconds(options.outage_threshold_seconds)
-        self._known = dict.fromkeys(restored.dedup_keys)
-        """The latest keys, oldest first."""
-        self._ahead: set[str] = set()
-        """Senders of whose clocks the log has told."""
-        self._received, self._awake_since = now, 0
-        """When the delivery that is being taken came to us, and since when we were awake."""
-        self._group: list[str] = []
+        self._outage_threshold = from_seconds(options.outage_threshold_seconds)
+        self._recent_keys = dict.fromkeys(restored.dedup_keys)
+        """Recent deduplication keys, oldest first."""
+        self._skewed_sources: set[str] = set()
+        """Event sources whose clock skew has been logged."""
+        self._received_at, self._stall_ended = now, 0
+        """The times from the `Received` tuple that is being processed."""
+        self._uncommitted_keys: list[str] = []
         self.events = 0
-        """How many were taken since the last record, those of batches one by one."""
-        self._decided: list[DecisionMade] = []
-        self._counted: list[tuple[Counter, tuple[str, ...]]] = []
-        """What is to be counted when it is committed: else it might count twice."""
+        """Events processed since the last record, counting each element of a batch."""
+        self._pending_decisions: list[DecisionMade] = []
+        self._pending_counts: list[tuple[Counter, tuple[str, ...]]] = []
+        """Increments deferred until the commit, so that a retried batch is not counted twice."""
+        self._is_new_shard = restored.owner is None and not restored.changes.seats
+        """True until the first owner of an empty shard applies an event or a tick."""
 
     def detect_outage(self, arrival: int, now: int) -> list[Message]:
         """Detect an outage and postpone its deadlines before applying what arrived after it.
@@ -90,41 +101,43 @@ class DeliveryProcessor:
         if self.last_heartbeat is None:
             self.last_heartbeat = arrival
         since = self.last_heartbeat
-        noticed = max((one.end for one in self.shard.outages), default=0)
+        last_outage_end = max((outage.end for outage in self.shard.outages), default=0)
         if self.arrivals.has_stepped_back:
             self.arrivals.has_stepped_back = False
-            self._log.error("clock_stepped_back")
+            self._log.error("clock_stepped_back", hint="check NTP on all workers and the broker")
             self.last_heartbeat = min(since, arrival)
-            since = min(since, arrival - self._settle)
-        elif arrival - since <= self._settle or arrival <= noticed:
+            since = min(since, arrival - self._outage_threshold)
+        elif arrival - since <= self._outage_threshold or arrival <= last_outage_end:
             return []
-        interruption = Outage(since, max(arrival, now) + self._settle)
-        self._count(self._figures.outages)
-        outputs = self.shard.apply_outage(interruption, now)
-        self._log.warning(
-            "outage_detected",
-            start=to_rfc3339(interruption.start),
-            end=to_rfc3339(interruption.end),
-            moved=len(outputs),
-        )
+        outage = Outage(since, max(arrival, now) + self._outage_threshold)
+        outputs = self.shard.apply_outage(outage, now)
+        # The wait for a new shard's first worker needs no alert unless events were waiting too.
+        if not self._is_new_shard:
+            self._count(self._metrics.outages)
+            self._log.warning(
+                "outage_detected",
+                start=to_rfc3339(outage.start),
+                end=to_rfc3339(outage.end),
+                postponed=len(outputs),
+            )
         return self._emit(outputs)
 
-    def process(self, received: Received, now: int, awaited: ticks.Ticker) -> list[Message]:
-        """Take one delivery; returns the messages that follow from it."""
-        self._received, self._awake_since, delivery = received
+    def process(self, received: Received, now: int, ticker: ticks.Ticker) -> list[Message]:
+        """Process one delivery and return the messages to publish after the commit."""
+        self._received_at, self._stall_ended, delivery = received
         if ticks.is_probe(delivery):
             return []
         if ticks.is_tick(delivery):
-            return self._process_tick(delivery, now, awaited)
+            return self._process_tick(delivery, now, ticker)
         if delivery.redelivered:
-            self._count(self._figures.redeliveries)
+            self._count(self._metrics.redeliveries)
         key = self._key(delivery)
-        is_known = delivery.redelivered and key in self._known
-        self._cover(key)
-        if is_known:
+        is_duplicate = delivery.redelivered and key in self._recent_keys
+        self._mark_processed(key)
+        if is_duplicate:
             self.events += 1
-            self._count(self._figures.events, UNDECODED, SkipReason.DUPLICATE)
-            self._pass_over(delivery, now)
+            self._count(self._metrics.events, UNDECODED, SkipReason.DUPLICATE)
+            self._skip(delivery, now)
             return []
         if is_batch(delivery.body):
             return self._process_batch(delivery, now)
@@ -132,240 +145,268 @@ class DeliveryProcessor:
         return self._process_event(partial(decode, delivery.body), delivery, lambda: delivery, now)
 
     def is_suspect(self, delivery: Delivery) -> bool:
-        """Say whether a delivery came back so often that it may have ended its owners."""
-        returned = delivery.headers.get("x-delivery-count")
-        if not isinstance(returned, int) or returned < POISON_DELIVERY_COUNT:
+        """Return whether a delivery is unprocessed and may have crashed previous owners."""
+        count = delivery.headers.get("x-delivery-count")
+        if not isinstance(count, int) or count < POISON_DELIVERY_COUNT:
             return False
-        return not ticks.is_tick(delivery) and self._key(delivery) not in self._known
+        return not ticks.is_tick(delivery) and self._key(delivery) not in self._recent_keys
 
     def attempt_count(self, delivery: Delivery) -> int:
-        """Return how often a delivery under suspicion was tried without a verdict."""
+        """Return the number of unfinished attempts at a suspected poison message."""
         return self.attempts.get(self._key(delivery), 0) if self.attempts else 0
 
     def record_attempts(self, deliveries: Iterable[Delivery]) -> None:
-        """Write down that these are tried now; one that stands there twice is tried once."""
+        """Count one attempt for each distinct delivery."""
         for key in dict.fromkeys(map(self._key, deliveries)):
             self.attempts[key] = self.attempts.pop(key, 0) + 1
         while len(self.attempts) > MAX_SUSPECTS:
             del self.attempts[next(iter(self.attempts))]
 
     def dead_letter_poison(self, delivery: Delivery, now: int) -> list[Message]:
-        """Refuse a delivery that has ended its owners again and again, unread."""
-        self._cover(self._key(delivery))
+        """Reject a message that repeatedly crashed workers, without decoding it."""
+        self._mark_processed(self._key(delivery))
         self.events += 1
         self._log.error("poison_message_dead_lettered")
-        return self._failed(delivery, now)
+        return self._reject_as_failed(delivery, now)
 
     def split_poison_batch(self, delivery: Delivery, now: int) -> list[Message]:
-        """Have the events of such a batch, unread, come again one by one: each is tried alone.
+        """Republish the events of a poison batch individually, without decoding them.
 
-        That is at the price of their order, and better than to park them all.
+        The events lose their place in the queue, but only the poison event is dead-lettered.
         """
-        self._cover(self._key(delivery))
+        self._mark_processed(self._key(delivery))
         self.events += 1
         self._log.error("poison_batch_split")
         try:
             elements = split(delivery.body)
-        except EventRejectedError as refusal:
-            return self._reject(delivery, refusal, now)
-        self._count(self._figures.events, UNDECODED, SkipReason.SPLIT)
-        self._pass_over(delivery, now)
+        except EventRejectedError as rejection:
+            return self._reject(delivery, rejection, now)
+        self._count(self._metrics.events, UNDECODED, SkipReason.SPLIT)
+        self._skip(delivery, now)
         return [
-            messages.unbatch(delivery, element, self._vouched(delivery)) for element in elements
+            messages.unbatch(delivery, element, self._principal(delivery)) for element in elements
         ]
 
     def drain_changes(self) -> ShardSnapshot:
-        """Return what has changed since this was last asked, and how far time has come."""
+        """Return the state changes since the last call, with the current watermark."""
         return replace(self.shard.drain_changes(), watermark=self.arrivals.watermark)
 
     def drain_dedup_keys(self) -> tuple[str, ...]:
-        """Return the keys of the deliveries taken since this was last asked."""
-        covered, self._group = tuple(self._group), []
+        """Return the keys of the deliveries processed since the last call, and reset `events`."""
+        keys, self._uncommitted_keys = tuple(self._uncommitted_keys), []
         self.events = 0
-        return covered
+        return keys
 
     def report_committed(self) -> None:
-        """What was taken is in the journal: count it, and log what was decided."""
-        for counter, labels in self._counted:
+        """Update the metrics and log the decisions of the record that was just committed."""
+        for counter, labels in self._pending_counts:
             (counter.labels(*labels) if labels else counter).inc()
-        self._counted.clear()
-        self._figures.rejected_timestamps.inc(self.arrivals.rejected_timestamps - self._disbelieved)
-        self._disbelieved = self.arrivals.rejected_timestamps
-        for decision in self._decided:
+        self._pending_counts.clear()
+        self._metrics.rejected_timestamps.inc(
+            self.arrivals.rejected_timestamps - self._reported_timestamp_rejections
+        )
+        self._reported_timestamp_rejections = self.arrivals.rejected_timestamps
+        for decision in self._pending_decisions:
             labels = decision.rule, decision.action, decision.policy.name
-            self._figures.decisions.labels(*labels).inc()
-            self._figures.lateness_until_made.observe(decision.late_ms / 1000)
-            self._log.info("decision", **_line(decision))
-        self._decided.clear()
+            self._metrics.decisions.labels(*labels).inc()
+            self._metrics.lateness_until_made.observe(decision.late_ms / 1000)
+            self._log.info("decision", **_log_fields(decision))
+        self._pending_decisions.clear()
 
     def _count(self, counter: Counter, *labels: str) -> None:
-        self._counted.append((counter, labels))
+        self._pending_counts.append((counter, labels))
 
-    def _cover(self, key: str) -> None:
-        self._known.pop(key, None)
-        self._known[key] = None
-        if len(self._known) > self.dedup_window:
-            del self._known[next(iter(self._known))]
-        self._group.append(key)
+    def _mark_processed(self, key: str) -> None:
+        self._recent_keys.pop(key, None)
+        self._recent_keys[key] = None
+        if len(self._recent_keys) > self.dedup_window:
+            del self._recent_keys[next(iter(self._recent_keys))]
+        self._uncommitted_keys.append(key)
         self.attempts.pop(key, None)
 
     # -- Time
 
-    def _process_tick(self, delivery: Delivery, now: int, awaited: ticks.Ticker) -> list[Message]:
+    def _process_tick(self, delivery: Delivery, now: int, ticker: ticks.Ticker) -> list[Message]:
         tick = ticks.decode_tick(delivery)
         if tick is None:
-            self._count(self._figures.unreadable_ticks)
+            self._count(self._metrics.unreadable_ticks)
             return []
-        ours = awaited.mark_received(tick)
-        stamp = delivery.headers.get("timestamp_in_ms")
+        own = ticker.mark_received(tick)
+        timestamp_header = delivery.headers.get("timestamp_in_ms")
         arrival = self.arrivals.tick_arrival(
-            tick.sent, stamp, self._received, own=ours, oldest_in_flight=awaited.oldest
+            tick.sent, timestamp_header, self._received_at, own=own, oldest_in_flight=ticker.oldest
         )
-        told = self.detect_outage(arrival, now)
+        outgoing = self.detect_outage(arrival, now)
+        self._is_new_shard = False
         self.last_heartbeat = max(arrival, self.last_heartbeat or 0)
-        if ours:
-            awaited.record_arrival(tick, arrival)
-        return [*told, *self._emit(self.shard.fire(arrival, now))]
+        if own:
+            ticker.record_arrival(tick, arrival)
+        return [*outgoing, *self._emit(self.shard.fire(arrival, now))]
 
-    def _pass_over(self, delivery: Delivery, now: int) -> None:
+    def _skip(self, delivery: Delivery, now: int) -> None:
         self.arrivals.skip(delivery.headers.get("timestamp_in_ms"), now)
 
     # -- Events
 
     def _process_batch(self, delivery: Delivery, now: int) -> list[Message]:
-        """Take all events of a batch in their order: each has its own verdict, all one arrival."""
+        """Process a batch's events in order, accepting or rejecting each separately."""
         try:
             batch = Batch(delivery.body)
-        except EventRejectedError as refusal:
+        except EventRejectedError as rejection:
             self.events += 1
-            self._pass_over(delivery, now)
-            return self._reject(delivery, refusal, now)
-        except Exception as fault:  # noqa: BLE001 - no message may stop the shard
+            self._skip(delivery, now)
+            return self._reject(delivery, rejection, now)
+        except Exception as error:  # noqa: BLE001 - no message may stop the shard
             self.events += 1
-            self.shard.internal_errors.append(fault)
-            return self._failed(delivery, now)
+            self.shard.internal_errors.append(error)
+            return self._reject_as_failed(delivery, now)
         self.events += len(batch)
-        self._count(self._figures.batches)
-        told: list[Message] = []
-        for place in range(len(batch)):
-            alone = partial(_element, delivery, batch, place)
-            told += self._process_event(partial(batch.event, place), delivery, alone, now)
-        return told
+        self._count(self._metrics.batches)
+        outgoing: list[Message] = []
+        for index in range(len(batch)):
+            extract = partial(_element, delivery, batch, index)
+            outgoing += self._process_event(partial(batch.event, index), delivery, extract, now)
+        return outgoing
 
     def _process_event(
-        self, read: Callable[[], Event], delivery: Delivery, alone: Callable[[], Delivery], now: int
+        self,
+        read: Callable[[], Event],
+        delivery: Delivery,
+        extract: Callable[[], Delivery],
+        now: int,
     ) -> list[Message]:
-        """Take one event; `alone` is how it would have come by itself, if it stands in a batch."""
-        try:
-            return self._judge(read, delivery, alone, now)
-        except Exception as fault:  # noqa: BLE001 - no message may stop the shard
-            self.shard.internal_errors.append(fault)
-            return self._failed(alone(), now)
+        """Process one event, rejecting it if an internal error occurs.
 
-    def _judge(
-        self, read: Callable[[], Event], delivery: Delivery, alone: Callable[[], Delivery], now: int
+        Args:
+            read: Decodes the event.
+            delivery: The delivery that contains the event, possibly a batch.
+            extract: Returns a delivery with only this event, for dead-lettering or rerouting.
+            now: The current time.
+        """
+        try:
+            return self._validate_and_apply(read, delivery, extract, now)
+        except Exception as error:  # noqa: BLE001 - no message may stop the shard
+            self.shard.internal_errors.append(error)
+            return self._reject_as_failed(extract(), now)
+
+    def _validate_and_apply(
+        self,
+        read: Callable[[], Event],
+        delivery: Delivery,
+        extract: Callable[[], Delivery],
+        now: int,
     ) -> list[Message]:
         try:
             event = read()
-        except EventRejectedError as refusal:
-            self._pass_over(delivery, now)
-            return self._reject(alone(), refusal, now)
+        except EventRejectedError as rejection:
+            self._skip(delivery, now)
+            return self._reject(extract(), rejection, now)
         if self._publishers is not None:
             try:
                 self._publishers.check(event, delivery)
-            except EventRejectedError as refusal:
-                self._pass_over(delivery, now)
-                return self._reject(alone(), refusal, now, event.name)
+            except EventRejectedError as rejection:
+                self._skip(delivery, now)
+                return self._reject(extract(), rejection, now, event.name)
         if not is_routed_correctly(delivery.routing_key, event.table_id):
             if not messages.was_rerouted(delivery):
-                self._count(self._figures.events, event.name, SkipReason.REROUTED)
-                self._pass_over(delivery, now)
-                return [messages.reroute(alone(), event.table_id, self._vouched(delivery))]
-            self._count(self._figures.misrouted)
-        return self._apply(event, delivery, alone, now)
+                self._count(self._metrics.events, event.name, SkipReason.REROUTED)
+                self._skip(delivery, now)
+                return [messages.reroute(extract(), event.table_id, self._principal(delivery))]
+            self._count(self._metrics.misrouted)
+        return self._apply(event, delivery, extract, now)
 
     def _apply(
-        self, event: Event, delivery: Delivery, alone: Callable[[], Delivery], now: int
+        self, event: Event, delivery: Delivery, extract: Callable[[], Delivery], now: int
     ) -> list[Message]:
-        stamp = delivery.headers.get("timestamp_in_ms")
+        timestamp_header = delivery.headers.get("timestamp_in_ms")
         last = self.shard.last_arrival(event)
+        self._is_new_shard = False
         arrival = self.arrivals.event_arrival(
-            event.timestamp, stamp, self._received, last=last, stall_ended=self._awake_since
+            event.timestamp,
+            timestamp_header,
+            self._received_at,
+            last=last,
+            stall_ended=self._stall_ended,
         )
         if event.timestamp > arrival + MAX_CLOCK_SKEW:
-            self._tell_of_sender(event, arrival)
-        told = self.detect_outage(arrival, now)
-        applied = self.shard.apply(event, arrival, now)
-        told += self._emit(applied.outputs)
-        if applied.rejection is not None:
-            return [*told, *self._dead(alone(), applied.rejection, now, event.name)]
-        self._count(self._figures.events, event.name, applied.verdict)
-        if applied.verdict is Verdict.IGNORED:
-            self._log.debug("ignored", type=event.name, id=event.id, reason=applied.reason)
-        return told
+            self._report_clock_skew(event, arrival)
+        outgoing = self.detect_outage(arrival, now)
+        result = self.shard.apply(event, arrival, now)
+        outgoing += self._emit(result.outputs)
+        if result.rejection is not None:
+            return [*outgoing, *self._dead_letter(extract(), result.rejection, now, event.name)]
+        self._count(self._metrics.events, event.name, result.verdict)
+        if result.verdict is Verdict.IGNORED:
+            self._log.debug("event_ignored", type=event.name, id=event.id, reason=result.reason)
+        return outgoing
 
-    def _tell_of_sender(self, event: Event, arrival: int) -> None:
-        """A sender's clock is ahead: what he says puts off what he will say until it has passed."""
-        self._count(self._figures.future_dated)
-        if event.source not in self._ahead and len(self._ahead) < MAX_SKEW_WARNINGS:
-            self._ahead.add(event.source)
+    def _report_clock_skew(self, event: Event, arrival: int) -> None:
+        """Report a future-dated event, which can make its publisher's later events look stale."""
+        self._count(self._metrics.future_dated)
+        if (
+            event.source not in self._skewed_sources
+            and len(self._skewed_sources) < MAX_SKEW_WARNINGS
+        ):
+            self._skewed_sources.add(event.source)
             seconds = round((event.timestamp - arrival) / SECOND, 1)
             self._log.warning("publisher_clock_ahead", source=event.source, seconds=seconds)
 
-    def _failed(self, delivery: Delivery, now: int) -> list[Message]:
-        refusal = EventRejectedError(RejectionCode.FAILED, "a fault of ours kept us from taking it")
-        return self._reject(delivery, refusal, now)
+    def _reject_as_failed(self, delivery: Delivery, now: int) -> list[Message]:
+        rejection = EventRejectedError(
+            RejectionCode.FAILED, "the event could not be processed because of an internal error"
+        )
+        return self._reject(delivery, rejection, now)
 
     def _reject(
-        self, delivery: Delivery, refusal: EventRejectedError, now: int, name: str = UNDECODED
+        self, delivery: Delivery, rejection: EventRejectedError, now: int, name: str = UNDECODED
     ) -> list[Message]:
-        """Refuse a message that the shard has not seen."""
-        self.shard.record_rejection(refusal, now)
-        notice = build_rejection_notice(refusal, now, digest128(delivery.body.hex()))
+        """Reject a message that was not applied to the shard."""
+        self.shard.record_rejection(rejection, now)
+        notice = build_rejection_notice(rejection, now, digest128(delivery.body.hex()))
         if self.shard.spans is not None:
-            self.shard.spans.record_rejection(notice, refusal, now, now)
-        return [*self._emit([notice]), *self._dead(delivery, refusal, now, name)]
+            self.shard.spans.record_rejection(notice, rejection, now, now)
+        return [*self._emit([notice]), *self._dead_letter(delivery, rejection, now, name)]
 
-    def _dead(
-        self, delivery: Delivery, refusal: EventRejectedError, now: int, name: str = UNDECODED
+    def _dead_letter(
+        self, delivery: Delivery, rejection: EventRejectedError, now: int, name: str = UNDECODED
     ) -> list[Message]:
-        self._count(self._figures.events, name, Verdict.REJECTED)
-        self._count(self._figures.rejections, refusal.code)
+        self._count(self._metrics.events, name, Verdict.REJECTED)
+        self._count(self._metrics.rejections, rejection.code)
         self._log.warning(
-            "refused",
-            code=refusal.code,
-            detail=refusal.detail,
-            source=refusal.identity.source,
-            id=refusal.identity.id,
+            "event_rejected",
+            code=rejection.code,
+            detail=rejection.detail,
+            source=rejection.identity.source,
+            id=rejection.identity.id,
         )
-        # Who reads the letter need not know who may pass on what: it names him who said it.
-        speaker = delivery.user if self._publishers is None else self._vouched(delivery)
-        return [messages.dead_letter(delivery, refusal, now, speaker)]
+        # Name the original publisher, so that a redrive need not resolve relays itself.
+        principal = delivery.user if self._publishers is None else self._principal(delivery)
+        return [messages.dead_letter(delivery, rejection, now, principal)]
 
-    # -- Who says it
+    # -- Publisher identity
 
-    def _vouched(self, delivery: Delivery) -> str | None:
-        """Return who has said it first, where that counts."""
+    def _principal(self, delivery: Delivery) -> str | None:
+        """Return the original publisher, or None if it is unknown or permissions are disabled."""
         return None if self._publishers is None else self._publishers.principal(delivery)
 
     def _key(self, delivery: Delivery) -> str:
-        return dedup_key(delivery, self._vouched(delivery))
+        return dedup_key(delivery, self._principal(delivery))
 
     # -- Outputs
 
     def _emit(self, outputs: list[Output]) -> list[Message]:
-        """Return the messages that publish what is told."""
-        for fault in self.shard.internal_errors:
-            self._count(self._figures.internal_errors)
-            self._log.error("internal_error", exc_info=fault)
+        """Report internal errors, count the outputs and return the messages to publish."""
+        for error in self.shard.internal_errors:
+            self._count(self._metrics.internal_errors)
+            self._log.error("internal_error", exc_info=error)
         self.shard.internal_errors.clear()
         for output in outputs:
             if isinstance(output, DecisionMade):
-                self._decided.append(output)
+                self._pending_decisions.append(output)
             elif isinstance(output, ConnectionStorm):
-                self._count(self._figures.storms)
+                self._count(self._metrics.storms)
             elif isinstance(output, TurnUncovered):
-                self._count(self._figures.uncovered, output.reason)
+                self._count(self._metrics.uncovered, output.reason)
         return [
             messages.output_message(output)
             for output in outputs
@@ -373,26 +414,26 @@ class DeliveryProcessor:
         ]
 
 
-def dedup_key(delivery: Delivery, speaker: str | None = None) -> str:
-    """Return what a delivery is known by when it comes again: a digest of all that it says.
+def dedup_key(delivery: Delivery, principal: str | None = None) -> str:
+    """Return the digest by which a redelivery is recognized.
 
-    `speaker` is who says it, where that counts: else what somebody was forbidden would be known
-    when he comes with it who may say it.
+    It includes the publisher, if given. Otherwise an authorized event could be skipped as a
+    duplicate of a rejected copy from another user.
     """
-    said = blake2b(delivery.routing_key.encode(), digest_size=8)
-    if speaker is not None:
-        said.update(b"\0\0" + speaker.encode())
-    said.update(b"\0" + delivery.body)
-    return said.hexdigest()
+    digest = blake2b(delivery.routing_key.encode(), digest_size=8)
+    if principal is not None:
+        digest.update(b"\0\0" + principal.encode())
+    digest.update(b"\0" + delivery.body)
+    return digest.hexdigest()
 
 
-def _element(delivery: Delivery, batch: Batch, place: int) -> Delivery:
-    """Return the delivery that one event of a batch would have been by itself."""
-    return replace(delivery, body=batch.element(place))
+def _element(delivery: Delivery, batch: Batch, index: int) -> Delivery:
+    """Return a delivery containing only one element of a batch."""
+    return replace(delivery, body=batch.element(index))
 
 
-def _line(decision: DecisionMade) -> dict[str, object]:
-    """What one line of the log says of a decision: no card but the one that goes."""
+def _log_fields(decision: DecisionMade) -> dict[str, object]:
+    """Return a decision's log fields. The only card included is the discarded one."""
     return {
         "action": decision.action.value,
         **({"card": decision.card} if decision.card else {}),

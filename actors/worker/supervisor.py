@@ -23,11 +23,16 @@ from actors.broker.transport import (
     TransportError,
     close_consumer,
 )
-from actors.worker.journal import Journal, JournalError, LeaseLostError, is_readable
+from actors.worker.journal import (
+    Journal,
+    JournalError,
+    LeaseLossReason,
+    LeaseLostError,
+    is_readable,
+)
 from actors.worker.lease import Lease, WorkerContext
 from actors.worker.mailbox import Mailbox
 from actors.worker.tasks import sleep_unless_stopped
-from actors.worker.telemetry.metrics import Reason
 from actors.worker.ticks import probe_message
 from statecharts.base.states import State
 
@@ -72,31 +77,36 @@ class ShardSupervisor:
     """Supervises one shard for the lifetime of a connection.
 
     Args:
-        work: The dependencies shared by the worker's shards.
+        context: The dependencies shared by the worker's shards.
         shard: The shard number.
         queue: The name of the shard's queue.
         journal: The name of the shard's journal stream.
-        changed: Called after `state` is updated.
+        on_change: Called after `state` is updated.
     """
 
     def __init__(
-        self, work: WorkerContext, shard: int, queue: str, journal: str, changed: Callable[[], None]
+        self,
+        context: WorkerContext,
+        shard: int,
+        queue: str,
+        journal: str,
+        on_change: Callable[[], None],
     ) -> None:
         self.shard = shard
         self.state = OwnershipState.INACTIVE
-        self.since = work.clock.now()
+        self.since = context.clock.now()
         """When `state` last changed, in microseconds since the epoch."""
         self.error = ""
         """The last error, cleared when the shard becomes live."""
-        self._log = work.log.bind(shard=shard)
-        self._context = replace(work, log=self._log)
+        self._log = context.log.bind(shard=shard)
+        self._context = replace(context, log=self._log)
         self._queue = queue
         self._journal = journal
-        self._changed = changed
+        self._on_change = on_change
         self._release = asyncio.Event()
         self._lost_last_lease = False
         self._journal_unreadable = False
-        self._mailbox = Mailbox(work.clock, work.stall_detector)
+        self._mailbox = Mailbox(context.clock, context.stall_detector)
         self._lease: Lease | None = None
 
     @property
@@ -109,8 +119,8 @@ class ShardSupervisor:
         """Why this shard prevents readiness, if it does."""
         if self.state in READY_STATES:
             return None
-        fault = self.error if self.state is OwnershipState.FAILING else ""
-        return UnreadyShard(self.shard, self.state, self.since, fault)
+        error = self.error if self.state is OwnershipState.FAILING else ""
+        return UnreadyShard(self.shard, self.state, self.since, error)
 
     @property
     def seats(self) -> Mapping[State, int]:
@@ -128,8 +138,8 @@ class ShardSupervisor:
         Raises:
             TransportError: If the broker cannot be queried.
         """
-        survey = await self._context.connection.queue_stats(self._queue)
-        return (survey.messages if survey else 0) + len(self._mailbox)
+        stats = await self._context.connection.queue_stats(self._queue)
+        return (stats.messages if stats else 0) + len(self._mailbox)
 
     def release(self) -> None:
         """Hand the shard over and resubscribe as a standby."""
@@ -139,7 +149,7 @@ class ShardSupervisor:
         """Compete for the shard until `stop` is set, then hand it over.
 
         Raises:
-            ConnectionLost: If the connection closes.
+            ConnectionLostError: If the connection closes.
         """
         while not stop.is_set():
             self._release = asyncio.Event()
@@ -184,36 +194,38 @@ class ShardSupervisor:
 
     async def _hold_lease(self, consumer: Consumer, mailbox: Mailbox) -> float:
         self._set_state(OwnershipState.ACQUIRING)
-        work = self._context
-        journal = Journal(work.connection, self._journal, uuid4().hex, work.options.lease_seconds)
-        losses = work.metrics.leases_lost
-        self._lease = Lease(work, self._queue, journal, consumer, mailbox)
+        context = self._context
+        journal = Journal(
+            context.connection, self._journal, uuid4().hex, context.options.lease_seconds
+        )
+        leases_lost = context.metrics.leases_lost
+        self._lease = Lease(context, self._queue, journal, consumer, mailbox)
         try:
             await self._lease.hold(
                 self._release, self._on_live, check_writable=self._lost_last_lease
             )
         except LeaseLostError as lost:
             self._lost_last_lease = True
-            losses.labels(lost.reason).inc()
-            self._log.warning("lease_lost", reason=str(lost))
+            leases_lost.labels(lost.reason).inc()
+            self._log.warning("lease_lost", reason=lost.reason.value, detail=str(lost))
             return LOSS_RETRY_SECONDS * random.uniform(0.5, 1)  # noqa: S311 - jitter
         except JournalError as error:
             self._journal_unreadable = True
-            losses.labels(Reason.JOURNAL).inc()
+            leases_lost.labels(LeaseLossReason.JOURNAL).inc()
             return self._fail(str(error))
         except (
             ConnectionLostError,
             asyncio.CancelledError,
         ):  # A disconnect also cancels this task.
-            losses.labels(Reason.CONNECTION).inc()
+            leases_lost.labels(LeaseLossReason.CONNECTION).inc()
             raise
         except TransportError as error:
-            losses.labels(Reason.BROKER).inc()
+            leases_lost.labels(LeaseLossReason.BROKER).inc()
             return self._fail(str(error))
         except Exception as error:  # noqa: BLE001 - a bug must not stop the other shards
             self._log.error("lease_internal_error", exc_info=error)
-            losses.labels(Reason.FAULT).inc()
-            return self._fail("a fault of ours; the log has it")
+            leases_lost.labels(LeaseLossReason.INTERNAL_ERROR).inc()
+            return self._fail("internal error; see the worker's log")
         finally:
             self._lease = None
             await journal.close()
@@ -227,22 +239,22 @@ class ShardSupervisor:
             self._log.info("shard_acquired")
             self._set_state(OwnershipState.LIVE)
 
-    def _fail(self, fault: str) -> float:
-        self.error = fault
-        self._log.error("shard_failed", reason=fault)
+    def _fail(self, error: str) -> float:
+        self.error = error
+        self._log.error("shard_failed", reason=error)
         self._set_state(OwnershipState.FAILING)
         return ERROR_RETRY_SECONDS
 
-    def _set_state(self, standing: OwnershipState) -> None:
+    def _set_state(self, state: OwnershipState) -> None:
         """Update the state. An unreadable journal keeps the shard failing, even on standby."""
-        if not self._journal_unreadable or standing in {
+        if not self._journal_unreadable or state in {
             OwnershipState.LIVE,
             OwnershipState.FAILING,
         }:
-            if standing is not self.state:
+            if state is not self.state:
                 self.since = self._context.clock.now()
-            self.state = standing
-            self._changed()
+            self.state = state
+            self._on_change()
 
 
 async def rebalance(connection: Connection, supervisors: Sequence[ShardSupervisor]) -> None:
@@ -252,7 +264,7 @@ async def rebalance(connection: Connection, supervisors: Sequence[ShardSuperviso
     therefore the number of workers.
 
     Raises:
-        ConnectionLost: If the connection closes.
+        ConnectionLostError: If the connection closes.
     """
     await connection.consume(WORKERS, lambda _: None, prefetch=1)
     exceeded = 0
@@ -280,8 +292,8 @@ async def _set_after(first: asyncio.Event, second: asyncio.Event) -> None:
     second.set()
 
 
-async def _wait_for_either(one: asyncio.Event, other: asyncio.Event, seconds: float) -> None:
-    waits = [asyncio.ensure_future(event.wait()) for event in (one, other)]
+async def _wait_for_either(first: asyncio.Event, second: asyncio.Event, seconds: float) -> None:
+    waits = [asyncio.ensure_future(event.wait()) for event in (first, second)]
     try:
         await asyncio.wait(waits, timeout=seconds, return_when=asyncio.FIRST_COMPLETED)
     finally:

@@ -1,4 +1,4 @@
-"""Small things that asyncio leaves to its users."""
+"""Helpers for asyncio tasks."""
 
 from __future__ import annotations
 
@@ -10,18 +10,18 @@ T = TypeVar("T")
 
 
 def unwrap_group(
-    several: BaseExceptionGroup[BaseException], expected: tuple[type[Exception], ...]
+    group: BaseExceptionGroup[BaseException], expected: tuple[type[Exception], ...]
 ) -> BaseException:
-    """Return the one that ended it all; the whole group if that is anything unexpected."""
-    one: BaseException = several
-    while isinstance(one, BaseExceptionGroup):
-        one = one.exceptions[0]
-    _, others = several.split(expected)
-    return several if others else one
+    """Return the group's first exception, or the whole group if any exception is unexpected."""
+    first: BaseException = group
+    while isinstance(first, BaseExceptionGroup):
+        first = first.exceptions[0]
+    _, unexpected = group.split(expected)
+    return group if unexpected else first
 
 
 async def sleep_unless_stopped(seconds: float, stop: asyncio.Event) -> None:
-    """Wait, unless told to stop meanwhile."""
+    """Sleep for `seconds` or until `stop` is set."""
     try:
         async with asyncio.timeout(seconds):
             await stop.wait()
@@ -29,12 +29,9 @@ async def sleep_unless_stopped(seconds: float, stop: asyncio.Event) -> None:
         return
 
 
-async def run_unless_stopped(work: Coroutine[Any, Any, T], stop: asyncio.Event) -> T | None:
-    """Return what comes of some work; None if told to stop first, and then it has been cancelled.
-
-    Raises what it raises.
-    """
-    task, stopped = asyncio.ensure_future(work), asyncio.ensure_future(stop.wait())
+async def run_unless_stopped(coroutine: Coroutine[Any, Any, T], stop: asyncio.Event) -> T | None:
+    """Return the coroutine's result, or cancel it and return None if `stop` is set first."""
+    task, stopped = asyncio.ensure_future(coroutine), asyncio.ensure_future(stop.wait())
     try:
         await asyncio.wait((task, stopped), return_when=asyncio.FIRST_COMPLETED)
         return await task if task.done() else None

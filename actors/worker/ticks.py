@@ -150,26 +150,26 @@ class ArrivalTracker:
     See "Time" in deploy/clients/README.md.
 
     Args:
-        mark: The previous owner's watermark.
+        watermark: The previous owner's watermark.
         now: The current time.
-        trust_broker_timestamps: Whether the broker overwrites `timestamp_in_ms`, so that it can be trusted.
+        trust_broker_timestamps: Whether the broker overwrites the `timestamp_in_ms` header.
     """
 
-    def __init__(self, mark: int, now: int, *, trust_broker_timestamps: bool) -> None:
-        self._broker_stamps = trust_broker_timestamps
-        self.watermark = mark
+    def __init__(self, watermark: int, now: int, *, trust_broker_timestamps: bool) -> None:
+        self._trust_broker_timestamps = trust_broker_timestamps
+        self.watermark = watermark
         """The watermark: the lower bound for subsequent arrival times."""
-        self.has_stepped_back = mark > now + MAX_CLOCK_SKEW
+        self.has_stepped_back = watermark > now + MAX_CLOCK_SKEW
         """Set when a clock error resets the watermark. The caller clears it."""
         if self.has_stepped_back:
             self.watermark = now
-        self._behind = 0
+        self._ticks_behind = 0
         self.rejected_timestamps = 0
         """The number of broker timestamps rejected as too far in the future."""
         self._tick_sent: int | None = None
-        self._reads_backlog = True
+        self._in_backlog = True
         """True until a tick returns promptly."""
-        self._prompt = 0
+        self._last_prompt_tick = 0
         """The send time of the last tick that returned promptly."""
 
     def tick_sent(self, sent: int) -> None:
@@ -180,7 +180,7 @@ class ArrivalTracker:
     def tick_arrival(
         self,
         sent: int,
-        stamp_in_ms: object,
+        header: object,
         now: int,
         *,
         own: bool,
@@ -190,58 +190,60 @@ class ArrivalTracker:
 
         Args:
             sent: When the tick was sent.
-            stamp_in_ms: Its `timestamp_in_ms` header, if any.
+            header: Its `timestamp_in_ms` header, if any.
             now: When it was received.
-            ours: Whether this lease sent it.
-            awaited: The send time of the oldest tick still in flight.
+            own: Whether this lease sent it.
+            oldest_in_flight: The send time of the oldest tick still in flight.
         """
         if own:
             self._tick_sent = oldest_in_flight
-            self._reads_backlog = now - sent > LATE_TICK
-            if not self._reads_backlog:
-                self._prompt = sent
-        timestamp = self._trusted_timestamp(stamp_in_ms, now)
+            self._in_backlog = now - sent > LATE_TICK
+            if not self._in_backlog:
+                self._last_prompt_tick = sent
+        timestamp = self._trusted_timestamp(header, now)
         time = now if timestamp is None else timestamp
         if own:
-            self._behind = self._behind + 1 if time < self.watermark - MAX_CLOCK_SKEW else 0
-        if self._behind >= STEP_BACK_TICKS:
-            self.watermark, self._behind, self.has_stepped_back = time, 0, True
+            self._ticks_behind = (
+                self._ticks_behind + 1 if time < self.watermark - MAX_CLOCK_SKEW else 0
+            )
+        if self._ticks_behind >= STEP_BACK_TICKS:
+            self.watermark, self._ticks_behind, self.has_stepped_back = time, 0, True
         return self._advance(min(sent, now) if timestamp is None else timestamp)
 
     def event_arrival(
-        self, stamp: int, stamp_in_ms: object, now: int, *, last: int = 0, stall_ended: int = 0
+        self, event_time: int, header: object, now: int, *, last: int = 0, stall_ended: int = 0
     ) -> int:
         """Return the arrival time of an event.
 
         Args:
-            stamp: The event's own time.
-            stamp_in_ms: Its `timestamp_in_ms` header, if any.
+            event_time: The event's own time.
+            header: Its `timestamp_in_ms` header, if any.
             now: When it was received.
             last: The arrival time of the table's previous event.
-            awake_since: When the worker's last stall ended.
+            stall_ended: When the worker's last stall ended.
         """
-        timestamp = self._trusted_timestamp(stamp_in_ms, now)
+        timestamp = self._trusted_timestamp(header, now)
         if timestamp is not None:
             return self._advance(timestamp)
         late = self._tick_sent is not None and now > self._tick_sent + LATE_TICK
-        if self._reads_backlog or late or stall_ended > self._prompt:
-            return max(self.watermark, min(max(stamp, last), now))
+        if self._in_backlog or late or stall_ended > self._last_prompt_tick:
+            return max(self.watermark, min(max(event_time, last), now))
         return self._advance(now)
 
-    def skip(self, stamp_in_ms: object, now: int) -> None:
+    def skip(self, header: object, now: int) -> None:
         """Advance the watermark for a message that is not applied.
 
         Later arrival times must not depend on whether an owner skipped a duplicate or applied it.
         """
-        self._advance(self._trusted_timestamp(stamp_in_ms, now) or 0)
+        self._advance(self._trusted_timestamp(header, now) or 0)
 
-    def _trusted_timestamp(self, stamp_in_ms: object, now: int) -> int | None:
-        if not self._broker_stamps or not isinstance(stamp_in_ms, int):
+    def _trusted_timestamp(self, header: object, now: int) -> int | None:
+        if not self._trust_broker_timestamps or not isinstance(header, int):
             return None
-        if stamp_in_ms * MILLISECOND > now + MAX_CLOCK_SKEW:
+        if header * MILLISECOND > now + MAX_CLOCK_SKEW:
             self.rejected_timestamps += 1
             return now
-        return stamp_in_ms * MILLISECOND
+        return header * MILLISECOND
 
     def _advance(self, arrival: int) -> int:
         self.watermark = max(self.watermark, arrival)

@@ -35,14 +35,14 @@ from actors.worker.tasks import run_unless_stopped, sleep_unless_stopped, unwrap
 from actors.worker.telemetry.metrics import Metrics
 from statecharts.policies.policy import Policies
 
-FIRST_DELAY = 0.1
-MAX_DELAY = 10.0
+MIN_RECONNECT_SECONDS = 0.1
+MAX_RECONNECT_SECONDS = 10.0
 STOP_SECONDS = 10.0
 """The timeout for a graceful shutdown. A blocked broker may never respond."""
 
 
 class WorkerAbortedError(Exception):
-    """The worker was not ready for `reconnect_timeout_seconds`, or could not shut down gracefully."""
+    """The worker was not ready for too long, or could not shut down gracefully."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -102,7 +102,7 @@ class Worker:
         """The event loop time at which the worker stopped being ready."""
         self._connection: Connection | None = None
         self._is_blocked = False
-        self._unready_reason = "it has not begun to work yet"
+        self._unready_reason = "the worker is starting"
         """The last known reason for not being ready."""
         self._delay = 0.0
         """The current reconnect backoff in seconds."""
@@ -111,9 +111,9 @@ class Worker:
         """Run until `stop` is set, reconnecting as needed.
 
         Raises:
-            GivenUp: If the worker is not ready for too long, or cannot shut down gracefully.
+            WorkerAbortedError: If the worker is not ready for too long, or shutdown fails.
             LayoutError: If the shard layout cannot be read or created.
-            TopologyConflict: If a queue or exchange exists with different properties.
+            TopologyConflictError: If a queue or exchange exists with different properties.
         """
         self._unready_since = asyncio.get_running_loop().time()
         try:
@@ -143,11 +143,13 @@ class Worker:
             except (TransportError, StreamMissingError) as error:
                 self._unready_reason = str(error)
                 if stop.is_set() and connection is not None:
-                    raise WorkerAbortedError(f"told to stop, but not done: {error}") from None
+                    raise WorkerAbortedError(f"graceful shutdown failed: {error}") from None
                 pause = self._delay * random.uniform(0.5, 1.0)  # noqa: S311 - jitter
-                self._delay = min(max(FIRST_DELAY, 2 * self._delay), MAX_DELAY)
+                self._delay = min(
+                    max(MIN_RECONNECT_SECONDS, 2 * self._delay), MAX_RECONNECT_SECONDS
+                )
                 event = "connect_failed" if connection is None else "connection_lost"
-                self._log.warning(event, reason=str(error), again_in=round(pause, 2))
+                self._log.warning(event, reason=str(error), retry_seconds=round(pause, 2))
             finally:
                 self.supervisors, self._connection = [], None
                 self._update_readiness()
@@ -158,35 +160,48 @@ class Worker:
 
     async def _supervise_shards(self, connection: Connection, stop: asyncio.Event) -> None:
         options = self._options
-        begin = layout.find_or_create(connection, options.shards, options.audit, self._clock.now())
-        found = await run_unless_stopped(begin, stop)
-        if found is None:
+        setup = layout.find_or_create(connection, options.shards, options.audit, self._clock.now())
+        active_layout = await run_unless_stopped(setup, stop)
+        if active_layout is None:
             return  # No shard is owned yet, and the next worker completes the layout.
-        if found.shards != options.shards:
+        if active_layout.shards != options.shards:
             self._log.warning(
-                "the broker's layout counts, not the setting; `seatwarden reshard` changes it",
-                shards=found.shards, setting=options.shards,
-            )  # fmt: skip
-        pulse = StallDetector(self._clock, options.stall_threshold_seconds)
-        work = WorkerContext(
-            connection, self._active, self._clock, options, self._log, self.metrics, self._name,
-            pulse, exporter=self._exporter,
-        )  # fmt: skip
+                "shards_setting_ignored",
+                shards=active_layout.shards,
+                setting=options.shards,
+                hint="run `seatwarden reshard` to change the number of shards",
+            )
+        stall_detector = StallDetector(self._clock, options.stall_threshold_seconds)
+        context = WorkerContext(
+            connection,
+            self._active,
+            self._clock,
+            options,
+            self._log,
+            self.metrics,
+            self._name,
+            stall_detector,
+            exporter=self._exporter,
+        )
         self.supervisors = [
             ShardSupervisor(
-                work, shard, found.queue(shard), found.journal(shard), self._update_readiness
+                context,
+                shard,
+                active_layout.queue(shard),
+                active_layout.journal(shard),
+                self._update_readiness,
             )
-            for shard in range(found.shards)
+            for shard in range(active_layout.shards)
         ]
         try:
             async with asyncio.TaskGroup() as tasks:
                 background = [
                     tasks.create_task(self._fail_when_lost(connection)),
                     tasks.create_task(rebalance(connection, self.supervisors)),
-                    tasks.create_task(pulse.run()),
+                    tasks.create_task(stall_detector.run()),
                 ]
                 await asyncio.gather(
-                    *(tasks.create_task(one.run(stop)) for one in self.supervisors)
+                    *(tasks.create_task(supervisor.run(stop)) for supervisor in self.supervisors)
                 )
                 for task in background:
                     task.cancel()
@@ -204,7 +219,10 @@ class Worker:
 
     def owns(self, shards: int) -> bool:
         """Return whether exactly this many shards are live on this worker."""
-        return sum(one.state is OwnershipState.LIVE for one in self.supervisors) == shards
+        return (
+            sum(supervisor.state is OwnershipState.LIVE for supervisor in self.supervisors)
+            == shards
+        )
 
     @property
     def counts(self) -> Counter[str]:
@@ -216,10 +234,10 @@ class Worker:
         """Whether the worker is ready, and why not."""
         if self.ready.is_set():
             return Readiness(self._since, "")
-        found = (station.problem for station in self.supervisors)
-        troubles = tuple(trouble for trouble in found if trouble is not None)
-        reason = self._unready_reason if self._is_blocked or not troubles else _describe(troubles)
-        return Readiness(self._since, reason, troubles)
+        problems = (supervisor.problem for supervisor in self.supervisors)
+        unready = tuple(problem for problem in problems if problem is not None)
+        reason = self._unready_reason if self._is_blocked or not unready else _describe(unready)
+        return Readiness(self._since, reason, unready)
 
     @property
     def is_connected(self) -> bool:
@@ -237,12 +255,16 @@ class Worker:
         Raises:
             TransportError: If the broker cannot be queried.
         """
-        return {one.shard: await one.backlog() for one in self.supervisors if one.is_owner}
+        return {
+            supervisor.shard: await supervisor.backlog()
+            for supervisor in self.supervisors
+            if supervisor.is_owner
+        }
 
     def _update_readiness(self) -> None:
-        standings = {station.state for station in self.supervisors}
-        is_well = standings <= READY_STATES and not self._is_blocked
-        if standings and is_well:
+        states = {supervisor.state for supervisor in self.supervisors}
+        is_healthy = states <= READY_STATES and not self._is_blocked
+        if states and is_healthy:
             if not self.ready.is_set():
                 self._log.info("ready")
                 self._since = self._clock.now()
@@ -261,8 +283,8 @@ class Worker:
             self._update_blocked()
             since = loop.time() if self._unready_since is None else self._unready_since
             if loop.time() - since > timeout:
-                faults = [station.error for station in self.supervisors if station.error]
-                raise WorkerAbortedError("; ".join(faults) or self._unready_reason)
+                errors = [supervisor.error for supervisor in self.supervisors if supervisor.error]
+                raise WorkerAbortedError("; ".join(errors) or self._unready_reason)
 
     def _update_blocked(self) -> None:
         is_blocked = self._connection is not None and self._connection.is_blocked
@@ -270,8 +292,8 @@ class Worker:
             return
         self._is_blocked = is_blocked
         if is_blocked:
-            self._unready_reason = "the broker takes no messages: it is short of memory or disk"
-            self._log.warning(self._unready_reason)
+            self._unready_reason = "the broker is blocking publishers: memory or disk alarm"
+            self._log.warning("connection_blocked", reason=self._unready_reason)
         else:
             self._log.info("connection_unblocked")
         self._update_readiness()
@@ -280,9 +302,8 @@ class Worker:
         """Abort a shutdown that takes too long. The next owner recovers from the journals."""
         await stop.wait()
         await asyncio.sleep(STOP_SECONDS)
-        raise WorkerAbortedError(
-            f"told to stop, but not done within {STOP_SECONDS:g} s: {self._unready_reason}"
-        )
+        reason = self.readiness.reason or "the shards were not handed over"
+        raise WorkerAbortedError(f"graceful shutdown timed out after {STOP_SECONDS:g} s: {reason}")
 
     async def _fail_when_lost(self, connection: Connection) -> None:
         raise ConnectionLostError(await asyncio.shield(connection.lost))
@@ -291,11 +312,12 @@ class Worker:
 def _describe(problems: tuple[UnreadyShard, ...]) -> str:
     """Summarize the shards that are not ready.
 
-    >>> _describe((Trouble(3, Standing.AWAY, 0, ""), Trouble(5, Standing.FAILING, 0, "timeout")))
-    'not at work: shard 3 (away), 5 (failing: timeout)'
+    >>> inactive = UnreadyShard(3, OwnershipState.INACTIVE, 0, "")
+    >>> _describe((inactive, UnreadyShard(5, OwnershipState.FAILING, 0, "timeout")))
+    'shards not ready: 3 (inactive), 5 (failing: timeout)'
     """
     shards = (
         f"{problem.shard} ({problem.state}{f': {problem.error}' if problem.error else ''})"
         for problem in problems
     )
-    return f"not at work: shard {', '.join(shards)}"
+    return f"shards not ready: {', '.join(shards)}"

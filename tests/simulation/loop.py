@@ -1,8 +1,8 @@
-"""An event loop without real time: one seed chooses the order in which what is ready runs.
+"""A deterministic event loop with virtual time and seeded scheduling.
 
-Time stands still while anything can run, and then jumps to the next timer.  Every callback belongs
-to a process (`PROCESS`, in its context): a process can be frozen, as by SIGSTOP, or killed, as by
-SIGKILL; then none of its callbacks runs any more, not even those that would clean up.
+Time jumps to the next timer when no callback is ready. Every callback belongs to a simulated
+process, named by the `PROCESS` context variable. A frozen process runs no callbacks, not even for
+cleanup. That simulates SIGSTOP, or SIGKILL if the process is never resumed.
 """
 
 from __future__ import annotations
@@ -20,24 +20,24 @@ from typing import Any
 from actors.broker.clock import Clock
 
 PROCESS: ContextVar[str] = ContextVar("process", default="")
-"""The process that a callback belongs to; "" is the world, which never stops."""
-MICRO = 1_000_000
+"""A callback's process. The broker and the backend use "", which never freezes."""
+MICROS_PER_SECOND = 1_000_000
 _numbers = itertools.count()
 
 
-def context_of(process: str) -> Context:
+def process_context(process: str) -> Context:
     """Return a context in which callbacks belong to a process."""
     context = copy_context()
     context.run(PROCESS.set, process)
     return context
 
 
-class Stuck(Exception):
-    """Nothing can happen any more, or too much happens without an end."""
+class StuckError(Exception):
+    """The simulation deadlocked or exceeded its step limit."""
 
 
 class SimTask(asyncio.Task[Any]):
-    """A task whose place in a set does not depend on its address."""
+    """A task with a deterministic hash, so that the iteration order of sets is reproducible."""
 
     def __init__(self, *arguments: Any, **keywords: Any) -> None:
         self._number = next(_numbers)
@@ -51,7 +51,7 @@ class SimTask(asyncio.Task[Any]):
 
 
 class SimFuture(asyncio.Future[Any]):
-    """The same for futures."""
+    """A future with a deterministic hash."""
 
     def __init__(self, *arguments: Any, **keywords: Any) -> None:
         self._number = next(_numbers)
@@ -65,53 +65,54 @@ class SimFuture(asyncio.Future[Any]):
 
 
 class SimLoop(asyncio.BaseEventLoop):
-    """A loop whose only input is chance."""
+    """An event loop whose only input is a random number generator.
 
-    def __init__(self, chance: random.Random, *, in_order: bool, max_steps: int) -> None:
-        """`in_order`: run what is ready first come, first served, as asyncio's own loops do."""
+    Args:
+        rng: Picks the next callback.
+        fifo: Run callbacks in order instead, as the standard event loop does.
+        max_steps: Raise StuckError after this many callbacks.
+    """
+
+    def __init__(self, rng: random.Random, *, fifo: bool, max_steps: int) -> None:
         super().__init__()
         self.steps: Counter[str] = Counter()
         """Callbacks run, by process."""
         self.total = 0
         self.at_step: dict[str, tuple[int, Callable[[], None]]] = {}
-        """For a process: after how many steps to do what."""
+        """By process: a step count, and a function to call when it is reached."""
         self.tasks: list[SimTask] = []
         self.problems: list[str] = []
-        self._chance = chance
-        self._in_order = in_order
+        self._rng = rng
+        self._fifo = fifo
         self._max_steps = max_steps
         self._micros = 0
-        self._able: list[Handle] = []
+        self._runnable: list[Handle] = []
         self._next = 0
-        self._still: dict[str, list[Handle]] = {}
-        """What frozen and killed processes would do."""
-        self.set_exception_handler(self._note_problem)
+        self._frozen: dict[str, list[Handle]] = {}
+        """The deferred callbacks of frozen and killed processes."""
+        self.set_exception_handler(self._record_problem)
 
     def time(self) -> float:
-        return self._micros / MICRO
+        return self._micros / MICROS_PER_SECOND
 
     # -- Processes
 
     def freeze(self, process: str) -> None:
-        """Let nothing of a process run until `thaw`."""
-        self._still.setdefault(process, [])
+        """Suspend a process until `thaw` is called."""
+        self._frozen.setdefault(process, [])
 
     def thaw(self, process: str) -> None:
-        """Let a process go on, with all that has become due."""
-        self._able.extend(self._still.pop(process, ()))
+        """Resume a process and schedule its deferred callbacks."""
+        self._runnable.extend(self._frozen.pop(process, ()))
 
-    def is_still(self, process: str) -> bool:
-        """Whether a process is frozen or dead."""
-        return process in self._still
-
-    def bury(self) -> None:
-        """Cancel everything that there is, the dead included, and let it end."""
+    def cancel_all(self) -> None:
+        """Cancel and await all tasks, including those of killed processes."""
         self._max_steps = self.total + 500_000
         self.at_step.clear()
         self.set_exception_handler(lambda *_: None)
-        for process in list(self._still):
+        for process in list(self._frozen):
             self.thaw(process)
-        # Again and again: a group of tasks that fails just then forgets that it was cancelled.
+        # Repeat, because a TaskGroup that is already failing swallows the cancellation.
         while open_tasks := [task for task in self.tasks if not task.done()]:
             for task in open_tasks:
                 task.cancel()
@@ -120,7 +121,7 @@ class SimLoop(asyncio.BaseEventLoop):
             if task.done() and not task.cancelled():
                 task.exception()
 
-    # -- What asyncio asks of a loop
+    # -- BaseEventLoop overrides
 
     def create_task(  # type: ignore[override]
         self, coro: Coroutine[Any, Any, Any], *, name: str | None = None, context: Any = None
@@ -133,34 +134,34 @@ class SimLoop(asyncio.BaseEventLoop):
         return SimFuture(loop=self)
 
     def _process_events(self, event_list: object) -> None:
-        """Nothing comes from outside."""
+        """Do nothing: there is no I/O."""
 
     def _write_to_self(self) -> None:
-        """Nobody sleeps."""
+        """Do nothing: there is no selector to wake."""
 
     def _timer_handle_cancelled(self, handle: TimerHandle) -> None:
-        """It is dropped when it is due."""
+        """Do nothing: `_advance_time` discards cancelled timers."""
 
     def _run_once(self) -> None:
-        """Run one callback, if need be after letting time pass."""
+        """Run one callback, first advancing time if none is ready."""
         ready: Any = self._ready  # type: ignore[attr-defined]
-        able = self._able
+        runnable = self._runnable
         while True:
             if ready:
-                able.extend(ready)
+                runnable.extend(ready)
                 ready.clear()
-            if self._next >= len(able):
-                able.clear()
+            if self._next >= len(runnable):
+                runnable.clear()
                 self._next = 0
-                self._pass_time()
-                if not able:
+                self._advance_time()
+                if not runnable:
                     return
-            handle = self._take(able)
+            handle = self._pick(runnable)
             if handle._cancelled:
                 continue
             process: str = handle._context.get(PROCESS, "")  # type: ignore[attr-defined]
-            if process in self._still:
-                self._still[process].append(handle)
+            if process in self._frozen:
+                self._frozen[process].append(handle)
                 continue
             break
         self.total += 1
@@ -170,44 +171,45 @@ class SimLoop(asyncio.BaseEventLoop):
             self.at_step.pop(process)[1]()
         if self.total > self._max_steps:
             self._max_steps += 1_000_000
-            raise Stuck(f"{self.total} steps and no end, at {self.time():.6f} s")
+            raise StuckError(
+                f"step limit exceeded after {self.total} steps, at {self.time():.6f} s"
+            )
 
-    def _take(self, able: list[Handle]) -> Handle:
-        if self._in_order:
+    def _pick(self, runnable: list[Handle]) -> Handle:
+        if self._fifo:
             self._next += 1
-            return able[self._next - 1]
-        chosen = int(self._chance.random() * len(able))
-        handle = able[chosen]
-        able[chosen] = able[-1]
-        able.pop()
+            return runnable[self._next - 1]
+        chosen = int(self._rng.random() * len(runnable))
+        handle = runnable[chosen]
+        runnable[chosen] = runnable[-1]
+        runnable.pop()
         return handle
 
-    def _pass_time(self) -> None:
+    def _advance_time(self) -> None:
         scheduled: list[TimerHandle] = self._scheduled  # type: ignore[attr-defined]
         while scheduled and scheduled[0]._cancelled:
             heapq.heappop(scheduled)._scheduled = False  # type: ignore[attr-defined]
         if not scheduled:
             if self._stopping:  # type: ignore[attr-defined]
                 return
-            raise Stuck(f"nothing can happen any more, at {self.time():.6f} s")
-        self._micros = max(self._micros, round(scheduled[0].when() * MICRO))
-        while scheduled and round(scheduled[0].when() * MICRO) <= self._micros:
+            raise StuckError(f"deadlock at {self.time():.6f} s")
+        self._micros = max(self._micros, round(scheduled[0].when() * MICROS_PER_SECOND))
+        while scheduled and round(scheduled[0].when() * MICROS_PER_SECOND) <= self._micros:
             handle = heapq.heappop(scheduled)
             handle._scheduled = False  # type: ignore[attr-defined]
             if not handle._cancelled:
-                self._able.append(handle)
+                self._runnable.append(handle)
 
-    def _note_problem(self, _: object, context: dict[str, Any]) -> None:
+    def _record_problem(self, _: object, context: dict[str, Any]) -> None:
         self.problems.append(f"{context['message']}: {context.get('exception')!r}")
 
 
 class LoopClock(Clock):
-    """A process's clock on the loop's time: it may go wrong by a constant."""
+    """A wall clock that starts at `base + offset` microseconds and follows the loop's time."""
 
-    def __init__(self, loop: SimLoop, base: int, ahead: int = 0) -> None:
-        """`base` is the loop's beginning in microseconds since 1970."""
+    def __init__(self, loop: SimLoop, base: int, offset: int = 0) -> None:
         self._loop = loop
-        self._base = base + ahead
+        self._base = base + offset
 
     def now(self) -> int:
         return self._base + self._loop._micros
@@ -217,7 +219,7 @@ class LoopClock(Clock):
             await woken.wait()
             return
         try:
-            async with asyncio.timeout(max(0.0, (until - self.now()) / MICRO)):
+            async with asyncio.timeout(max(0.0, (until - self.now()) / MICROS_PER_SECOND)):
                 await woken.wait()
         except TimeoutError:
             return

@@ -31,41 +31,43 @@ def _publish_before_commit() -> Iterator[None]:
     """Publish outputs before they are journaled."""
     commit = Lease._commit
 
-    async def commits(lease: Lease, messages: list[Message]) -> None:
+    async def publish_then_commit(lease: Lease, messages: list[Message]) -> None:
         for message in messages:
             await lease._context.connection.publish(message)
         await commit(lease, messages)
 
-    with mock.patch.object(Lease, "_commit", commits):
+    with mock.patch.object(Lease, "_commit", publish_then_commit):
         yield
 
 
 @contextmanager
 def _ack_before_commit() -> Iterator[None]:
     """Acknowledge deliveries before they are journaled."""
-    next_group = Lease._next_batch
+    next_batch = Lease._next_batch
 
-    def takes(lease: Lease) -> tuple[list[Received], list[Delivery]]:
-        group, suspects = next_group(lease)
+    def next_batch_and_ack(lease: Lease) -> tuple[list[Received], list[Delivery]]:
+        batch, suspects = next_batch(lease)
         consumer: Any = lease._consumer
-        if (last := group[-1].delivery.tag) > 1:
+        if (last := batch[-1].delivery.tag) > 1:
             consumer._connection.send(
                 partial(consumer._broker.acknowledge, multiple=True),
                 consumer._connection,
                 consumer._registered,
                 last - 1,
             )
-        return group, suspects
+        return batch, suspects
 
     acknowledge = MemoryConsumer.acknowledge
 
-    async def acknowledges(consumer: MemoryConsumer, tag: int, *, multiple: bool = False) -> None:
-        if isinstance(consumer._registered, Reader):  # of a shard's queue it has been done
+    async def acknowledge_streams_only(
+        consumer: MemoryConsumer, tag: int, *, multiple: bool = False
+    ) -> None:
+        if isinstance(consumer._registered, Reader):  # Shard deliveries were acknowledged above.
             await acknowledge(consumer, tag, multiple=multiple)
 
     with (
-        mock.patch.object(Lease, "_next_batch", takes),
-        mock.patch.object(MemoryConsumer, "acknowledge", acknowledges),
+        mock.patch.object(Lease, "_next_batch", next_batch_and_ack),
+        mock.patch.object(MemoryConsumer, "acknowledge", acknowledge_streams_only),
     ):
         yield
 
@@ -74,15 +76,15 @@ def _ack_before_commit() -> Iterator[None]:
 def _confirm_as_commit() -> Iterator[None]:
     """Treat a confirmed record as committed without reading it back."""
 
-    async def confirmed(journal: Journal, message: Message) -> None:
+    async def commit_on_confirm(journal: Journal, message: Message) -> None:
         await journal._publish(message)
-        awaited = journal._pending
-        is_first = journal._checkpoint.needs_all_keys and not journal._keys
-        if message.kind == RECORD and awaited and not awaited.read_back.done() and not is_first:
-            awaited.read_back.set_result(0)
+        pending = journal._pending
+        is_first = journal._checkpoint.needs_all_keys and not journal._dedup_keys
+        if message.kind == RECORD and pending and not pending.read_back.done() and not is_first:
+            pending.read_back.set_result(0)
 
     def send(journal: Journal, message: Message) -> asyncio.Task[None]:
-        return journal._spawn(confirmed(journal, message))
+        return journal._spawn(commit_on_confirm(journal, message))
 
     with mock.patch.object(Journal, "_send", send):
         yield
@@ -91,26 +93,28 @@ def _confirm_as_commit() -> Iterator[None]:
 @contextmanager
 def _no_deduplication() -> Iterator[None]:
     """Apply redeliveries again."""
-    take = DeliveryProcessor.process
+    process = DeliveryProcessor.process
 
-    def takes(intake: DeliveryProcessor, received: Received, *arguments: Any) -> list[Message]:
+    def mutated_process(
+        processor: DeliveryProcessor, received: Received, *arguments: Any
+    ) -> list[Message]:
         new = replace(received.delivery, redelivered=False)
-        return take(intake, received._replace(delivery=new), *arguments)
+        return process(processor, received._replace(delivery=new), *arguments)
 
-    with mock.patch.object(DeliveryProcessor, "process", takes):
+    with mock.patch.object(DeliveryProcessor, "process", mutated_process):
         yield
 
 
 @contextmanager
 def _wall_clock_deadlines() -> Iterator[None]:
     """Fire deadlines by the wall clock, ahead of the backlog."""
-    notice = DeliveryProcessor.detect_outage
+    detect = DeliveryProcessor.detect_outage
 
-    def notices(intake: DeliveryProcessor, arrival: int, now: int) -> list[Message]:
-        messages = notice(intake, arrival, now)
-        return [*messages, *intake._emit(intake.shard.fire(now, now))]
+    def mutated_detect(processor: DeliveryProcessor, arrival: int, now: int) -> list[Message]:
+        messages = detect(processor, arrival, now)
+        return [*messages, *processor._emit(processor.shard.fire(now, now))]
 
-    with mock.patch.object(DeliveryProcessor, "detect_outage", notices):
+    with mock.patch.object(DeliveryProcessor, "detect_outage", mutated_detect):
         yield
 
 
@@ -118,23 +122,23 @@ def _wall_clock_deadlines() -> Iterator[None]:
 def _no_outage_detection() -> Iterator[None]:
     """Leave deadlines unchanged after an outage."""
 
-    def notices(intake: DeliveryProcessor, arrival: int, _: int) -> list[Message]:
-        intake.last_heartbeat = intake.last_heartbeat or arrival
+    def mutated_detect(processor: DeliveryProcessor, arrival: int, _: int) -> list[Message]:
+        processor.last_heartbeat = processor.last_heartbeat or arrival
         return []
 
-    with mock.patch.object(DeliveryProcessor, "detect_outage", notices):
+    with mock.patch.object(DeliveryProcessor, "detect_outage", mutated_detect):
         yield
 
 
 @contextmanager
 def _trace_not_restored() -> Iterator[None]:
     """Drop a turn's trace context when restoring it."""
-    load = seat._turn
+    load = seat._load_turn
 
-    def loads(*arguments: Any) -> Turn:
+    def load_without_trace(*arguments: Any) -> Turn:
         return load(*arguments)._replace(trace=None)
 
-    with mock.patch.object(seat, "_turn", loads):
+    with mock.patch.object(seat, "_load_turn", load_without_trace):
         yield
 
 
@@ -143,44 +147,44 @@ def _reject_rest_of_batch() -> Iterator[None]:
     """Reject every event that follows an invalid one in a batch."""
     read = Batch.event
 
-    def reads(batch: Batch, place: int) -> Event:
-        for one in range(place + 1):
-            event = read(Batch(batch._body), one)
+    def read_from_start(batch: Batch, index: int) -> Event:
+        for earlier in range(index + 1):
+            event = read(Batch(batch._body), earlier)
         return event
 
-    with mock.patch.object(Batch, "event", reads):
+    with mock.patch.object(Batch, "event", read_from_start):
         yield
 
 
 @contextmanager
 def _partial_batch_commit() -> Iterator[None]:
     """Commit a batch after its first event and defer the rest to the next delivery."""
-    take = DeliveryProcessor.process
+    process = DeliveryProcessor.process
     waiting: WeakKeyDictionary[DeliveryProcessor, list[Any]] = WeakKeyDictionary()
 
-    def takes(intake: DeliveryProcessor, *arguments: Any) -> list[Message]:
-        rest = waiting.pop(intake, ())
-        messages = [message for one in rest for message in intake._process_event(*one)]
-        return [*messages, *take(intake, *arguments)]
+    def mutated_process(processor: DeliveryProcessor, *arguments: Any) -> list[Message]:
+        rest = waiting.pop(processor, ())
+        messages = [message for deferred in rest for message in processor._process_event(*deferred)]
+        return [*messages, *process(processor, *arguments)]
 
-    def batch(intake: DeliveryProcessor, delivery: Delivery, now: int) -> list[Message]:
+    def batch(processor: DeliveryProcessor, delivery: Delivery, now: int) -> list[Message]:
         try:
             opened = Batch(delivery.body)
-        except EventRejectedError as refusal:
-            return intake._reject(delivery, refusal, now)
-        first, *waiting[intake] = [
+        except EventRejectedError as rejection:
+            return processor._reject(delivery, rejection, now)
+        first, *waiting[processor] = [
             (
-                partial(opened.event, place),
+                partial(opened.event, index),
                 delivery,
-                partial(_element, delivery, opened, place),
+                partial(_element, delivery, opened, index),
                 now,
             )
-            for place in range(len(opened))
+            for index in range(len(opened))
         ]
-        return intake._process_event(*first)
+        return processor._process_event(*first)
 
     with (
-        mock.patch.object(DeliveryProcessor, "process", takes),
+        mock.patch.object(DeliveryProcessor, "process", mutated_process),
         mock.patch.object(DeliveryProcessor, "_process_batch", batch),
     ):
         yield
@@ -200,36 +204,34 @@ class Mutation:
     """Where the search starts. A seed known to expose the bug saves time."""
 
 
-UNCOMMITTED_OUTPUT = "published, but in no record that counts"
+UNCOMMITTED_OUTPUT = "published but not committed"
 LOST_EVENT = "was never applied"
 
 MUTATIONS = {
     "publish-before-commit": Mutation(
-        _publish_before_commit, UNCOMMITTED_OUTPUT, ("crash at a step", "cut")
+        _publish_before_commit, UNCOMMITTED_OUTPUT, ("crash-at-step", "drop-connection")
     ),
     "ack-before-commit": Mutation(
         _ack_before_commit,
-        r"\d+ acknowledged, \d+ covered",
-        ("crash at a step", "cut"),
+        r"\d+ acknowledged, \d+ committed",
+        ("crash-at-step", "drop-connection"),
         # The last delivery of a batch is never acknowledged, so only larger batches lose events.
-        {"prefetch": 50, "group": 50, "commit_interval_seconds": 0.5},
+        {"prefetch": 50, "commit_batch_size": 50, "commit_interval_seconds": 0.5},
         first_seed=24,
     ),
-    "confirm-as-commit": Mutation(_confirm_as_commit, UNCOMMITTED_OUTPUT, ("overtake",)),
-    "no-deduplication": Mutation(
-        _no_deduplication, r"applied \d+ times", ("return unnoticed", "usurp")
-    ),
+    "confirm-as-commit": Mutation(_confirm_as_commit, UNCOMMITTED_OUTPUT, ("freeze-and-failover",)),
+    "no-deduplication": Mutation(_no_deduplication, r"applied \d+ times", ("requeue", "failover")),
     "wall-clock-deadlines": Mutation(_wall_clock_deadlines, "was not read", ("crash", "freeze")),
     "no-outage-detection": Mutation(
-        _no_outage_detection, "a silence that nobody noticed", ("crash", "stop the broker")
+        _no_outage_detection, "undetected outage", ("crash", "broker-restart")
     ),
-    "reject-rest-of-batch": Mutation(_reject_rest_of_batch, LOST_EVENT, ("cut",)),
+    "reject-rest-of-batch": Mutation(_reject_rest_of_batch, LOST_EVENT, ("drop-connection",)),
     "partial-batch-commit": Mutation(
-        _partial_batch_commit, LOST_EVENT, ("crash at a step", "cut"), first_seed=39
+        _partial_batch_commit, LOST_EVENT, ("crash-at-step", "drop-connection"), first_seed=39
     ),
     "trace-not-restored": Mutation(
         _trace_not_restored,
-        r"expected .*traceparent.*, came \['(?!.*traceparent)",
-        ("crash", "hand over"),
+        r"expected .*traceparent.*, got \['(?!.*traceparent)",
+        ("crash", "graceful-restart"),
     ),
 }

@@ -1,7 +1,7 @@
-"""The broker in memory as the simulation needs it: what it has seen, and a network that can stall.
+"""An in-memory broker that records its traffic, and a network that can stall.
 
-A client learns of the end of its connection as over a network: behind all that is on its way to it,
-and not while the way is interrupted or its process is frozen.
+As with TCP, a client sees its connection close only after all data in transit has arrived, and not
+while the network is partitioned or its process is frozen.
 """
 
 from __future__ import annotations
@@ -21,7 +21,7 @@ from actors.broker.memory.client import Pipe
 from actors.broker.memory.directory import Store
 from actors.broker.memory.queues import Stream
 from actors.broker.transport import ConnectError, Delivery, Message, PublishResult, StreamPosition
-from tests.simulation.loop import context_of
+from tests.simulation.loop import process_context
 
 
 class SimPipe(Pipe):
@@ -31,67 +31,72 @@ class SimPipe(Pipe):
         super().__init__(latency)
         self._context = context
         self._stalled = False
-        self._behind = 0
+        self._held = 0
 
     def put(self, action: Callable[..., object], *arguments: object) -> None:
         self._context.copy().run(super().put, action, *arguments)
 
     def stall(self) -> None:
-        """Let nothing through until `go_on`."""
+        """Hold all traffic until `resume` is called."""
         self._stalled = True
 
-    def go_on(self) -> None:
-        """Let through what has been waiting, and what comes."""
+    def resume(self) -> None:
+        """Deliver the held traffic and stop holding."""
         self._stalled = False
-        while self._behind:
-            self._behind -= 1
+        while self._held:
+            self._held -= 1
             self._loop.call_soon(self._run_next, context=self._context.copy())
 
     def _run_next(self) -> None:
         if self._stalled:
-            self._behind += 1
+            self._held += 1
         else:
             super()._run_next()
 
 
 @dataclass(frozen=True, slots=True)
-class Taken:
-    """A message that a shard's queue has taken, with the broker's time in milliseconds."""
+class Enqueued:
+    """A message accepted by a queue, with the broker's time in milliseconds."""
 
     message: Message
     at: int
 
 
 class SimBroker(MemoryBroker):
-    """A broker that remembers what every queue has taken, and what was acknowledged of it."""
+    """A broker that records every enqueued and acknowledged message.
+
+    Args:
+        clock: The broker's clock.
+        timestamps: Whether to set the `timestamp_in_ms` header.
+        lag: Returns the seconds by which a delivery trails other responses, such as confirms.
+    """
 
     def __init__(self, clock: Clock, *, timestamps: bool, lag: Callable[[], float] | None) -> None:
-        """`lag`: by how many seconds a delivery may come later than other answers of the broker."""
         super().__init__(clock, timestamps=timestamps)
         self._lag = lag
-        self.node: Callable[[], int] = int
-        """By how many milliseconds the clock is wrong by which the next message is stamped."""
+        self.timestamp_offset: Callable[[], int] = int
+        """Returns the clock error, in milliseconds, of the node that receives the next message."""
         self.readers: dict[Peer, list[SimPipe]] = defaultdict(list)
-        """By connection, the ways of what it reads from streams."""
-        self.history: dict[str, list[Taken]] = defaultdict(list)
+        """The pipes of each connection's stream consumers."""
+        self.history: dict[str, list[Enqueued]] = defaultdict(list)
         self.acknowledged: dict[str, list[Message]] = defaultdict(list)
 
     @property
     def is_blocking(self) -> bool:
-        """Whether it takes nothing in."""
+        """Whether the broker is blocking publishers."""
         return self._blocked
 
     def _put(self, message: Message, targets: Iterable[Store]) -> PublishResult:
-        at = self._clock.now() // 1_000 + self.node()
+        at = self._clock.now() // 1_000 + self.timestamp_offset()
         if self._timestamps:
             message = replace(message, headers={**message.headers, "timestamp_in_ms": at})
-        answer = PublishResult.RETURNED
+        result = PublishResult.RETURNED
         for store in targets:
             if not isinstance(store, Stream):
-                self.history[store.properties.name].append(Taken(message, at))
+                self.history[store.properties.name].append(Enqueued(message, at))
             store.put(message)
-            answer = PublishResult.CONFIRMED
-        return answer
+            result = PublishResult.CONFIRMED
+        return result
 
     def subscribe(
         self,
@@ -102,7 +107,7 @@ class SimBroker(MemoryBroker):
         since: StreamPosition | None,
     ) -> Consumer | None:
         # Order holds within a channel only: a confirm may overtake what a reader is yet to see.
-        channel = SimPipe(self._lag, context_of(""))
+        channel = SimPipe(self._lag, process_context(""))
         if since is not None:
             self.readers[connection].append(channel)
         return super().subscribe(connection, name, prefetch, partial(channel.put, deliver), since)
@@ -116,9 +121,10 @@ class SimBroker(MemoryBroker):
             return
         name = subscriber.queue.properties.name
         self.acknowledged[name] += [
-            held.message
-            for one, held in before.items()
-            if (one <= tag if multiple else one == tag) and one not in subscriber.outstanding
+            entry.message
+            for other_tag, entry in before.items()
+            if (other_tag <= tag if multiple else other_tag == tag)
+            and other_tag not in subscriber.outstanding
         ]
 
 
@@ -129,8 +135,8 @@ class SimConnection(MemoryConnection):
         self, broker: SimBroker, latency: Callable[[], float] | None, process: str
     ) -> None:
         super().__init__(broker)
-        self.sent = self._sent = SimPipe(latency, context_of(""))
-        self.received = self._received = SimPipe(latency, context_of(process))
+        self.sent = self._sent = SimPipe(latency, process_context(""))
+        self.received = self._received = SimPipe(latency, process_context(process))
         if broker.is_blocking:
             self.block()
 
@@ -139,23 +145,23 @@ class SimConnection(MemoryConnection):
         self._received.put(self._end, reason)
 
     def stall(self) -> None:
-        """Let nothing through, either way."""
+        """Hold traffic in both directions."""
         self.sent.stall()
         self.received.stall()
 
-    def go_on(self) -> None:
-        """Let everything through again."""
-        self.sent.go_on()
-        self.received.go_on()
+    def resume(self) -> None:
+        """Resume traffic in both directions."""
+        self.sent.resume()
+        self.received.resume()
 
-    def give_up(self, reason: str) -> None:
-        """Take the broker to be gone, as when its heartbeats are missed; it learns nothing."""
+    def time_out(self, reason: str) -> None:
+        """Close the client side without notifying the broker, as after missed heartbeats."""
         self._sent.close()
         self._end(reason)
 
 
 class SimTransport(MemoryTransport):
-    """One process's way to the broker."""
+    """Opens the connections of one process."""
 
     def __init__(
         self, broker: SimBroker, latency: Callable[[], float] | None, process: str
@@ -164,11 +170,11 @@ class SimTransport(MemoryTransport):
         self._broker: SimBroker = broker
         self._process = process
         self.connection: SimConnection | None = None
-        self.is_split = False
+        self.is_partitioned = False
 
     async def connect(self) -> SimConnection:
         await asyncio.sleep(self._latency() if self._latency else 0)
-        if self.is_split or not self._broker.is_running:
+        if self.is_partitioned or not self._broker.is_running:
             raise ConnectError("the broker cannot be reached")
         self.connection = SimConnection(self._broker, self._latency, self._process)
         return self.connection

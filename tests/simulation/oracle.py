@@ -1,7 +1,7 @@
-"""What must hold after a run, read from the journals, the queues, and what was published.
+"""Checks a finished run's invariants against its journals, queues and published messages.
 
-The truth is a shard of its own, without a broker, fed with each queue's messages in their order and
-with the broker's stamps.
+Expected outputs come from `Replay`, which applies each queue's messages in order, using the broker
+timestamps as arrival times.
 """
 
 from __future__ import annotations
@@ -28,115 +28,121 @@ from statecharts.messages.events import decode
 from statecharts.messages.outputs import ConnectionStorm, Output, SeatChanged
 from statecharts.model.context import Outage
 from tests.simulation.plan import START
-from tests.simulation.recorder import Act, Fired, Noticed, Took
-from tests.simulation.replay import Arrived, Replay
+from tests.simulation.recorder import DeadlinesFired, EventApplied, Operation, OutageApplied
+from tests.simulation.replay import Arrival, Replay
 from tests.simulation.world import BACKEND, World
 
-TRACE = ("traceparent", "tracestate")
+TRACE_ATTRIBUTES = ("traceparent", "tracestate")
 _JSON = json.JSONDecoder()
 Decisions = dict[tuple[str, str], dict[str, Any]]
-"""By table and turn."""
+"""Decision payloads by table id and turn id."""
 
 
 @dataclass(slots=True)
-class Book:
-    """One shard's journal: what counts, in its order."""
+class JournalHistory:
+    """A shard's committed records and the operations behind them, in order."""
 
     records: list[dict[str, Any]] = field(default_factory=list)
-    acts: list[Act] = field(default_factory=list)
-    at_record: list[int] = field(default_factory=list)
-    """How many acts there were up to each record."""
-    covers: list[int] = field(default_factory=list)
-    """How many of its keys are each record's own."""
+    operations: list[Operation] = field(default_factory=list)
+    operation_counts: list[int] = field(default_factory=list)
+    """The cumulative number of operations at each record."""
+    new_key_counts: list[int] = field(default_factory=list)
+    """The number of deduplication keys that each record adds."""
 
     @property
     def outbox(self) -> Iterator[Message]:
-        """All that was to be sent."""
+        """All committed outgoing messages."""
         for record in self.records:
             for entry in record["outbox"]:
                 yield records.load_outbox_entry(entry).message
 
     @property
-    def interruptions(self) -> list[Outage]:
-        """All that were noticed."""
-        return [act.interruption for act in self.acts if isinstance(act, Noticed)]
+    def outages(self) -> list[Outage]:
+        """All committed outages."""
+        return [
+            operation.outage
+            for operation in self.operations
+            if isinstance(operation, OutageApplied)
+        ]
 
 
 class Oracle:
-    """Judges one run."""
+    """Checks one run."""
 
     def __init__(self, world: World) -> None:
-        self.faults: list[str] = []
+        self.violations: list[str] = []
         self._world = world
-        self._exact = world.plan.options.trust_broker_timestamps
-        self._published = [taken.message for taken in world.broker.history[BACKEND]]
+        self._has_broker_timestamps = world.plan.options.trust_broker_timestamps
+        self._published = [entry.message for entry in world.broker.history[BACKEND]]
 
-    def judge(self) -> list[str]:
-        """Return what does not hold."""
+    def check(self) -> list[str]:
+        """Return the invariant violations."""
         self._check_published()
         outbox: list[Message] = []
         for shard in range(self._world.layout.shards):
             queue, journal = self._world.layout.queue(shard), self._world.layout.journal(shard)
             if queue not in self._world.broker.history:
                 continue
-            book = self._book(journal)
-            outbox += book.outbox
-            arrived = [*self._arrived(queue)]
-            self._check_covered(queue, book, arrived)
-            self._check_order(queue, book, arrived)
-            if self._exact:
-                self._check_times(queue, book, arrived)
-                self._check_interruptions(queue, book)
-                self._check_outcome(queue, book, arrived)
+            history = self._read_journal(journal)
+            outbox += history.outbox
+            arrivals = [*self._arrivals(queue)]
+            self._check_processed(queue, history, arrivals)
+            self._check_order(queue, history, arrivals)
+            if self._has_broker_timestamps:
+                self._check_times(queue, history, arrivals)
+                self._check_outages(queue, history)
+                self._check_outcome(queue, history, arrivals)
         self._check_outbox(outbox)
-        return self.faults
+        return self.violations
 
-    def _fault(self, what: str) -> None:
-        self.faults.append(what)
+    def _report(self, violation: str) -> None:
+        self.violations.append(violation)
 
-    # -- What was published
+    # -- Outputs
 
     def _check_published(self) -> None:
-        """At most one decision a turn, by id and by content; one number, one message."""
+        """Check that a turn has at most one decision, and an id or `seq` at most one body."""
         by_id: dict[str | None, Message] = {}
         decided: dict[tuple[str, str], bytes] = {}
         numbers: dict[tuple[str, int, int], bytes] = {}
         for message in self._published:
             event = json.loads(message.body)
             first = by_id.setdefault(message.id, message)
-            # A message that comes twice is refused twice, at two instants.
-            refusals = event["type"] == "seatwarden.event.refused.v1"
-            if first.body != message.body and not refusals:
-                self._fault(f"two messages of one id: {first.body!r} and {message.body!r}")
+            # A duplicate of an invalid message is rejected again, with a different time.
+            is_rejection = event["type"] == "seatwarden.event.refused.v1"
+            if first.body != message.body and not is_rejection:
+                self._report(f"two messages with the same id: {first.body!r} and {message.body!r}")
             data = event["data"]
             if event["type"] == "seatwarden.decision.made.v1":
                 turn = (data["table_id"], data["turn_id"])
                 if decided.setdefault(turn, message.body) != message.body:
-                    self._fault(f"two decisions for one turn: {decided[turn]!r} {message.body!r}")
+                    self._report(f"two decisions for one turn: {decided[turn]!r} {message.body!r}")
             if "seq" in data:
                 number = (data["table_id"], data["seat"], data["seq"])
                 if numbers.setdefault(number, message.body) != message.body:
-                    self._fault(f"one seq twice: {numbers[number]!r} {message.body!r}")
+                    self._report(
+                        f"two messages with the same seq: {numbers[number]!r} {message.body!r}"
+                    )
 
     def _check_outbox(self, outbox: list[Message]) -> None:
-        """What is published stands in records that count, and all of that is published."""
-        to_tell = {one.body for one in outbox if one.exchange == DECISIONS}
-        told = {one.body for one in self._published}
-        for body in told - to_tell:
-            self._fault(f"published, but in no record that counts: {body!r}")
-        for body in to_tell - told:
-            self._fault(f"in a record that counts, but never published: {body!r}")
-        dead = {one.body for one in outbox if one.exchange == DEAD_LETTER_EXCHANGE}
-        buried = {taken.message.body for taken in self._world.broker.history[DEAD_LETTERS]}
-        if dead != buried:
-            self._fault(f"dead letters {buried}, the journals have {dead}")
+        """Check that exactly the committed messages were published."""
+        committed = {message.body for message in outbox if message.exchange == DECISIONS}
+        published = {message.body for message in self._published}
+        for body in published - committed:
+            self._report(f"published but not committed: {body!r}")
+        for body in committed - published:
+            self._report(f"committed but never published: {body!r}")
+        dead = {message.body for message in outbox if message.exchange == DEAD_LETTER_EXCHANGE}
+        dead_lettered = {entry.message.body for entry in self._world.broker.history[DEAD_LETTERS]}
+        if dead != dead_lettered:
+            self._report(f"dead letters {dead_lettered}, the journals have {dead}")
 
-    # -- What was taken
+    # -- Inputs
 
-    def _book(self, journal: str) -> Book:
+    def _read_journal(self, journal: str) -> JournalHistory:
         stream = self._world.broker._directory[journal]
         assert isinstance(stream, Stream)
-        counting, book = FencingFilter(proven=True), Book()
+        fence, history = FencingFilter(proven=True), JournalHistory()
         part = self._world.plan.sizes.get(
             "actors.worker.journal.records.MAX_PART_BYTES", records.MAX_PART_BYTES
         )
@@ -145,222 +151,246 @@ class Oracle:
                 0, message.exchange, message.routing_key, message.body,
                 kind=message.kind, headers=message.headers, offset=offset,
             )  # fmt: skip
-            for found in counting.feed(delivery):
-                book.records.append(records.parse(found.body))
-                first = found.number - (len(found.body) - 1) // part
-                key = journal, found.epoch, first
-                book.acts += self._world.traces.acts.get(key, ())
-                book.at_record.append(len(book.acts))
-                book.covers.append(self._world.traces.covers.get(key, 0))
-        return book
+            for record in fence.feed(delivery):
+                history.records.append(records.parse(record.body))
+                first = record.number - (len(record.body) - 1) // part
+                key = journal, record.epoch, first
+                history.operations += self._world.recording.operations.get(key, ())
+                history.operation_counts.append(len(history.operations))
+                history.new_key_counts.append(self._world.recording.new_key_counts.get(key, 0))
+        return history
 
-    def _arrived(self, queue: str) -> Iterator[Arrived]:
-        mark = 0
-        for taken in self._world.broker.history[queue]:
-            message = taken.message
+    def _arrivals(self, queue: str) -> Iterator[Arrival]:
+        watermark = 0
+        for entry in self._world.broker.history[queue]:
+            message = entry.message
             if message.kind == PROBE_TYPE:
                 continue
-            mark = max(mark, taken.at)
+            watermark = max(watermark, entry.at)
             if message.kind == TICK_TYPE:
                 continue
             for body in _elements(message.body):
-                yield _understood(replace(message, body=body), mark)
+                yield _decode_arrival(replace(message, body=body), watermark)
 
-    def _check_covered(self, queue: str, book: Book, arrived: list[Arrived]) -> None:
-        """What is acknowledged is covered, and each message has got its verdict, once."""
-        covered = Counter(self._new_keys(book))
+    def _check_processed(
+        self, queue: str, history: JournalHistory, arrivals: list[Arrival]
+    ) -> None:
+        """Check that every message was committed and every event applied at most once per copy."""
+        committed = Counter(self._new_keys(history))
         acknowledged = Counter(
             _key(message)
             for message in self._world.broker.acknowledged[queue]
             if message.kind not in {TICK_TYPE, PROBE_TYPE}
         )
         for key, count in acknowledged.items():
-            if covered[key] < count:
-                self._fault(f"{queue}: {count} acknowledged, {covered[key]} covered")
+            if committed[key] < count:
+                self._report(f"{queue}: {count} acknowledged, {committed[key]} committed")
         copies = Counter(
-            _key(taken.message)
-            for taken in self._world.broker.history[queue]
-            if taken.message.kind not in {TICK_TYPE, PROBE_TYPE}
+            _key(entry.message)
+            for entry in self._world.broker.history[queue]
+            if entry.message.kind not in {TICK_TYPE, PROBE_TYPE}
         )
         for key, count in copies.items():
-            if covered[key] < count:
-                self._fault(f"{queue}: {count} arrived, {covered[key]} covered")
-        taken = Counter(act.event for act in book.acts if isinstance(act, Took))
-        applicable = Counter(one.event.id for one in arrived if one.event)
-        for event, count in taken.items():
+            if committed[key] < count:
+                self._report(f"{queue}: {count} arrived, {committed[key]} committed")
+        applied = Counter(
+            operation.event
+            for operation in history.operations
+            if isinstance(operation, EventApplied)
+        )
+        applicable = Counter(arrival.event.id for arrival in arrivals if arrival.event)
+        for event, count in applied.items():
             if count > applicable[event]:
-                self._fault(f"{queue}: {event} applied {count} times, came {applicable[event]}")
-        for event in applicable.keys() - taken.keys():
-            self._fault(f"{queue}: {event} was never applied")
+                self._report(f"{queue}: {event} applied {count} times, sent {applicable[event]}")
+        for event in applicable.keys() - applied.keys():
+            self._report(f"{queue}: {event} was never applied")
 
-    def _new_keys(self, book: Book) -> Iterator[str]:
-        """Yield the keys that each record covers; some carry older ones, too, before their own."""
-        for record, new in zip(book.records, book.covers, strict=True):
+    def _new_keys(self, history: JournalHistory) -> Iterator[str]:
+        """Yield the keys that each record adds, skipping the older keys that it repeats."""
+        for record, new in zip(history.records, history.new_key_counts, strict=True):
             yield from record["dedup_keys"][len(record["dedup_keys"]) - new :]
 
-    def _check_order(self, queue: str, book: Book, arrived: list[Arrived]) -> None:
-        """Messages take effect in the order of the queue."""
-        took = dict.fromkeys(act.event for act in book.acts if isinstance(act, Took))
-        came = dict.fromkeys(one.event.id for one in arrived if one.event)
-        if [*took] != [one for one in came if one in took]:
-            self._fault(f"{queue}: order {[*took]}, in the queue {[*came]}")
+    def _check_order(self, queue: str, history: JournalHistory, arrivals: list[Arrival]) -> None:
+        """Check that events were applied in queue order."""
+        applied = dict.fromkeys(
+            operation.event
+            for operation in history.operations
+            if isinstance(operation, EventApplied)
+        )
+        queued = dict.fromkeys(arrival.event.id for arrival in arrivals if arrival.event)
+        if [*applied] != [event_id for event_id in queued if event_id in applied]:
+            self._report(f"{queue}: order {[*applied]}, in the queue {[*queued]}")
 
-    def _check_times(self, queue: str, book: Book, arrived: list[Arrived]) -> None:
-        """Arrivals are the stamps, and no deadline fires before what came before it is read."""
-        stamps: dict[str, set[int]] = defaultdict(set)
-        for one in arrived:
-            if one.event:
-                stamps[one.event.id].add(one.at * MILLISECOND)
-        waiting = [(min(at), event) for event, at in stamps.items()]
+    def _check_times(self, queue: str, history: JournalHistory, arrivals: list[Arrival]) -> None:
+        """Check arrival times, and that no deadline fired ahead of an earlier event."""
+        timestamps: dict[str, set[int]] = defaultdict(set)
+        for arrival in arrivals:
+            if arrival.event:
+                timestamps[arrival.event.id].add(arrival.at * MILLISECOND)
+        waiting = [(min(at), event) for event, at in timestamps.items()]
         waiting.sort(reverse=True)
-        took: set[str] = set()
-        for act in book.acts:
-            if isinstance(act, Took):
-                took.add(act.event)
-                if act.arrival not in stamps[act.event]:
-                    self._fault(f"{queue}: {act} is stamped {stamps[act.event]}")
-            elif isinstance(act, Fired):
-                while waiting and waiting[-1][0] < act.before:
+        applied: set[str] = set()
+        for operation in history.operations:
+            if isinstance(operation, EventApplied):
+                applied.add(operation.event)
+                if operation.arrival not in timestamps[operation.event]:
+                    self._report(
+                        f"{queue}: {operation} has broker timestamps {timestamps[operation.event]}"
+                    )
+            elif isinstance(operation, DeadlinesFired):
+                while waiting and waiting[-1][0] < operation.before:
                     _, event = waiting.pop()
-                    if event not in took:
-                        self._fault(f"{queue}: {act}, but {event} was not read")
+                    if event not in applied:
+                        self._report(f"{queue}: {operation}, but {event} was not read")
 
-    def _check_interruptions(self, queue: str, book: Book) -> None:
-        """Each silence is an interruption, and within it nothing is decided."""
+    def _check_outages(self, queue: str, history: JournalHistory) -> None:
+        """Check that every long gap between ticks is an outage, during which nothing is decided."""
         options = self._world.plan.options
-        skew = max(map(abs, self._world.plan.ahead), default=0)
-        longest = from_seconds(options.outage_threshold_seconds) + 2 * skew
-        before: int | None = book.records[0]["last_heartbeat"] if book.records else None
-        noticed: list[Outage] = []
-        acts = iter(book.acts)
+        skew = max(map(abs, self._world.plan.clock_offsets), default=0)
+        max_gap = from_seconds(options.outage_threshold_seconds) + 2 * skew
+        last_tick: int | None = history.records[0]["last_heartbeat"] if history.records else None
+        outages: list[Outage] = []
+        operations = iter(history.operations)
         done = 0
-        for record, upto in zip(book.records, book.at_record, strict=True):
-            earlier = list(noticed)  # what this record has decided, it may have before it noticed
+        for record, upto in zip(history.records, history.operation_counts, strict=True):
+            earlier = list(outages)  # A record's decisions may precede its own outages.
             for _ in range(upto - done):
-                act = next(acts)
-                if isinstance(act, Noticed):
-                    noticed.append(act.interruption)
-                if not isinstance(act, Fired):
+                operation = next(operations)
+                if isinstance(operation, OutageApplied):
+                    outages.append(operation.outage)
+                if not isinstance(operation, DeadlinesFired):
                     continue
-                if before is not None and act.before - before > longest:
-                    kept = [one for one in noticed if one.start <= before < one.end]
-                    if not kept:
-                        told = f"{_since(before)} to {_since(act.before)}"
-                        self._fault(f"{queue}: a silence that nobody noticed, {told}")
-                before = max(act.before, before or 0)
+                if last_tick is not None and operation.before - last_tick > max_gap:
+                    covering = [
+                        outage for outage in outages if outage.start <= last_tick < outage.end
+                    ]
+                    if not covering:
+                        gap = f"{_elapsed(last_tick)} to {_elapsed(operation.before)}"
+                        self._report(f"{queue}: undetected outage, {gap}")
+                last_tick = max(operation.before, last_tick or 0)
             done = upto
             for decision in _decisions(
-                records.load_outbox_entry(one).message for one in record["outbox"]
+                records.load_outbox_entry(entry).message for entry in record["outbox"]
             ):
                 at = from_rfc3339(decision["deadline"])
-                if any(one.start <= at < one.end for one in earlier):
-                    self._fault(f"{queue}: decided within an interruption: {decision}")
+                if any(outage.start <= at < outage.end for outage in earlier):
+                    self._report(f"{queue}: decided during an outage: {decision}")
 
-    # -- What should have come of it
+    # -- Comparison with the reference model
 
-    def _check_outcome(self, queue: str, book: Book, arrived: list[Arrived]) -> None:
-        """Compare with the same arrivals without a broker."""
-        told = [one for one in book.outbox if one.exchange == DECISIONS]
-        dead = Counter(one.body for one in book.outbox if one.exchange == DEAD_LETTER_EXCHANGE)
-        replay = Replay(self._world.plan, book.acts)
-        expected = self._in_short(one.cloudevent() for one in replay.feed(arrived))
-        self.faults += [
-            f"a fault of the shard: {fault!r}" for fault in replay.shard.internal_errors
+    def _check_outcome(self, queue: str, history: JournalHistory, arrivals: list[Arrival]) -> None:
+        """Compare the committed outputs with replays with and without the run's outages."""
+        outgoing = [message for message in history.outbox if message.exchange == DECISIONS]
+        dead = Counter(
+            message.body for message in history.outbox if message.exchange == DEAD_LETTER_EXCHANGE
+        )
+        replay = Replay(self._world.plan, history.operations)
+        expected = self._normalize(output.cloudevent() for output in replay.feed(arrivals))
+        self.violations += [
+            f"internal error in the replay: {error!r}" for error in replay.shard.internal_errors
         ]
-        came = self._in_short(json.loads(one.body) for one in told)
-        for seat in sorted(expected.keys() | came.keys()):
-            if expected[seat] != came[seat]:
-                self._fault(f"{queue}: {seat}: {_difference(expected[seat], came[seat])}")
-        copies = Counter(one.message.body for one in arrived)
-        if dead.keys() != replay.refused:
-            self._fault(f"{queue}: dead letters {dead}, expected {replay.refused}")
+        actual = self._normalize(json.loads(message.body) for message in outgoing)
+        for seat in sorted(expected.keys() | actual.keys()):
+            if expected[seat] != actual[seat]:
+                self._report(f"{queue}: {seat}: {_difference(expected[seat], actual[seat])}")
+        copies = Counter(arrival.message.body for arrival in arrivals)
+        if dead.keys() != replay.rejected:
+            self._report(f"{queue}: dead letters {dead}, expected {replay.rejected}")
         for body, count in dead.items():
             if count > copies[body]:
-                self._fault(f"{queue}: {count} dead letters of {copies[body]} {body!r}")
-        outputs = Replay(self._world.plan).feed(arrived)
-        self._compare(queue, outputs, {_turn(one): one for one in _decisions(told)}, book)
+                self._report(f"{queue}: {count} dead letters of {copies[body]} {body!r}")
+        outputs = Replay(self._world.plan).feed(arrivals)
+        self._compare(
+            queue,
+            outputs,
+            {_turn(decision): decision for decision in _decisions(outgoing)},
+            history,
+        )
 
-    def _compare(self, queue: str, outputs: list[Output], came: Decisions, book: Book) -> None:
-        undisturbed, unheld = self._decided(outputs), _unheld(outputs)
-        for turn, decision in came.items():
-            other = undisturbed.get(turn)
-            if not book.interruptions:
-                if other is None or {**other, "late_ms": 0} != {**decision, "late_ms": 0}:
-                    self._fault(f"{queue}: {decision}, undisturbed {other}")
+    def _compare(
+        self, queue: str, outputs: list[Output], actual: Decisions, history: JournalHistory
+    ) -> None:
+        baseline, without_hold = self._decided(outputs), _deadlines_without_hold(outputs)
+        for turn, decision in actual.items():
+            expected = baseline.get(turn)
+            if not history.outages:
+                if expected is None or {**expected, "late_ms": 0} != {**decision, "late_ms": 0}:
+                    self._report(f"{queue}: {decision}, baseline {expected}")
                 continue
-            least = other and other["deadline"]
-            if decision["connected"]:  # a storm's hold is for who is away
-                least = unheld.get(turn, least)
-            if least is None or decision["deadline"] < least:
-                self._fault(f"{queue}: earlier by an interruption: {decision}, else {other}")
-        if not book.interruptions:
-            for turn in undisturbed.keys() - came.keys():
-                self._fault(f"{queue}: undecided, undisturbed {undisturbed[turn]}")
+            earliest = expected and expected["deadline"]
+            if decision["connected"]:  # A disconnect storm holds only disconnected players.
+                earliest = without_hold.get(turn, earliest)
+            if earliest is None or decision["deadline"] < earliest:
+                self._report(
+                    f"{queue}: an outage shortened a turn: {decision}, baseline {expected}"
+                )
+        if not history.outages:
+            for turn in baseline.keys() - actual.keys():
+                self._report(f"{queue}: undecided, baseline {baseline[turn]}")
 
-    def _in_short(self, events: Iterable[dict[str, Any]]) -> dict[str, list[str]]:
-        found: dict[str, list[str]] = defaultdict(list)
+    def _normalize(self, events: Iterable[dict[str, Any]]) -> dict[str, list[str]]:
+        by_subject: dict[str, list[str]] = defaultdict(list)
         for event in events:
             if event["type"] != "seatwarden.event.refused.v1":
                 data = {**event["data"], "late_ms": 0, "type": event["type"], "at": event["time"]}
-                data |= {name: event[name] for name in TRACE if name in event}
-                found[event.get("subject", "storms")].append(json.dumps(data))
-        return found
+                data |= {name: event[name] for name in TRACE_ATTRIBUTES if name in event}
+                by_subject[event.get("subject", "storms")].append(json.dumps(data))
+        return by_subject
 
     def _decided(self, outputs: Iterable[Output]) -> Decisions:
-        told = (messages.output_message(one) for one in outputs)
-        return {_turn(one): one for one in _decisions(told)}
+        outgoing = (messages.output_message(output) for output in outputs)
+        return {_turn(decision): decision for decision in _decisions(outgoing)}
 
 
 def _elements(body: bytes) -> list[bytes]:
-    """Return the events of a batch, or the one that a message is, by another way than the product.
+    """Split a batch into its elements, independently of the code under test.
 
-    What stands in a batch is JSON to Python's own reader, which takes NaN, once what is no UTF-8 is
-    out of the way.
+    Any other body is returned as a single element.
     """
     if not body.startswith(b"[") or body == b"[]":
         return [body]
-    # Each byte a character, and a letter where JSON has none: places stay the same.
+    # Latin-1 and a same-length substitute for the invalid element preserve byte offsets.
     text = body.decode("latin-1").replace("{\xff}", "[1]")
-    found, place = [], 1
+    elements, position = [], 1
     while True:
-        place += len(text[place:]) - len(text[place:].lstrip())
-        end = _JSON.raw_decode(text, place)[1]
-        found.append(body[place:end])
-        place = end + len(text[end:]) - len(text[end:].lstrip())
-        if text[place] == "]":
-            return found
-        place += 1
+        position += len(text[position:]) - len(text[position:].lstrip())
+        end = _JSON.raw_decode(text, position)[1]
+        elements.append(body[position:end])
+        position = end + len(text[end:]) - len(text[end:].lstrip())
+        if text[position] == "]":
+            return elements
+        position += 1
 
 
-def _understood(message: Message, at: int) -> Arrived:
+def _decode_arrival(message: Message, at: int) -> Arrival:
     try:
         event = decode(message.body)
     except EventRejectedError:
-        return Arrived(message, at, None)
-    right = is_routed_correctly(message.routing_key, event.table_id)
-    is_moved = not right and messages.REROUTED not in message.headers
-    return Arrived(message, at, None if is_moved else event, is_moved)
+        return Arrival(message, at, None)
+    is_correct = is_routed_correctly(message.routing_key, event.table_id)
+    is_rerouted = not is_correct and messages.REROUTED not in message.headers
+    return Arrival(message, at, None if is_rerouted else event, is_rerouted)
 
 
-def _decisions(told: Iterable[Message]) -> Iterator[dict[str, Any]]:
-    for message in told:
+def _decisions(outgoing: Iterable[Message]) -> Iterator[dict[str, Any]]:
+    for message in outgoing:
         if message.routing_key.startswith("decision.made."):
             yield json.loads(message.body)["data"]
 
 
-def _unheld(outputs: Iterable[Output]) -> dict[tuple[str, str], str]:
-    """Return, of turns that a storm has held, when they would have been decided without it."""
-    ends, found = set[int](), dict[tuple[str, str], str]()
-    for one in outputs:
-        if isinstance(one, ConnectionStorm) and one.held_until is not None:
-            ends.add(one.held_until)
+def _deadlines_without_hold(outputs: Iterable[Output]) -> dict[tuple[str, str], str]:
+    """Return when each turn held by a disconnect storm would otherwise have been decided."""
+    ends, deadlines = set[int](), dict[tuple[str, str], str]()
+    for output in outputs:
+        if isinstance(output, ConnectionStorm) and output.held_until is not None:
+            ends.add(output.held_until)
         if (
-            isinstance(one, SeatChanged)
-            and one.to is State.DISCONNECTION_GRACE
-            and one.until in ends
+            isinstance(output, SeatChanged)
+            and output.to is State.DISCONNECTION_GRACE
+            and output.until in ends
         ):
-            found.setdefault((one.table_id or "", one.turn_id), to_rfc3339(one.at))
-    return found
+            deadlines.setdefault((output.table_id or "", output.turn_id), to_rfc3339(output.at))
+    return deadlines
 
 
 def _turn(decision: dict[str, Any]) -> tuple[str, str]:
@@ -371,11 +401,11 @@ def _key(message: Message) -> str:
     return dedup_key(Delivery(0, message.exchange, message.routing_key, message.body))
 
 
-def _since(instant: int) -> str:
-    return f"{(instant - START) / 1_000_000:.6f}"
+def _elapsed(time: int) -> str:
+    return f"{(time - START) / 1_000_000:.6f}"
 
 
-def _difference(expected: list[str], came: list[str]) -> str:
-    pairs = zip(expected, came, strict=False)
-    same = next((n for n, (a, b) in enumerate(pairs) if a != b), min(len(expected), len(came)))
-    return f"expected {expected[same : same + 1]}, came {came[same : same + 1]} (at {same})"
+def _difference(expected: list[str], actual: list[str]) -> str:
+    pairs = zip(expected, actual, strict=False)
+    same = next((n for n, (a, b) in enumerate(pairs) if a != b), min(len(expected), len(actual)))
+    return f"expected {expected[same : same + 1]}, got {actual[same : same + 1]} (at {same})"

@@ -1,4 +1,4 @@
-"""What one seed stands for: the service's setting, what is published when, and what goes wrong."""
+"""Generates a simulation plan from a seed: the configuration, the messages and the faults."""
 
 from __future__ import annotations
 
@@ -18,10 +18,22 @@ from statecharts.policies.policy import Policies, Policy
 START = from_rfc3339("2026-03-01T12:00:00Z")
 HORIZON = 16.0
 """Seconds within which turns begin and faults happen."""
-KINDS = (
-    "crash", "crash at a step", "freeze", "split", "cut", "hand over", "usurp", "overtake",
-    "return unnoticed", "lag", "hold confirms", "lose confirms", "block", "stop the broker",
-)  # fmt: skip
+FAULT_KINDS = (
+    "crash",
+    "crash-at-step",
+    "freeze",  # Like SIGSTOP followed by SIGCONT.
+    "partition",
+    "drop-connection",
+    "graceful-restart",
+    "failover",  # The broker activates another consumer without notifying the owner.
+    "freeze-and-failover",
+    "requeue",  # The broker redelivers unacknowledged messages without closing the channel.
+    "stream-lag",
+    "hold-confirms",
+    "lose-confirms",
+    "block",  # A memory or disk alarm.
+    "broker-restart",
+)
 SIZES = {
     "actors.worker.journal.records.MAX_PART_BYTES": 1500,
     "actors.worker.journal.reader.FIRST_WINDOW": 3,
@@ -33,16 +45,16 @@ SIZES = {
     "actors.worker.outbox.MAX_UNCONFIRMED": 3,
     "actors.worker.outbox.PUBLISH_BATCH_SIZE": 2,
 }
-NEED_ORDER = {"actors.worker.journal.records.MAX_PART_BYTES"}
-"""The parts of a record go out in order as tasks begin in the order in which they are made."""
-OF_A_SHARD = frozenset({"usurp", "overtake", "return unnoticed"})
+REQUIRES_FIFO = {"actors.worker.journal.records.MAX_PART_BYTES"}
+"""Overrides that require FIFO scheduling, because a separate task publishes each record part."""
+SHARD_FAULTS = frozenset({"failover", "freeze-and-failover", "requeue"})
 GARBAGE = (b"", b"\xff{", b"[]", b'{"specversion": "1.0"}')
-ELEMENTS = (b"null", b"[]", b'"]"', b'{"specversion": "1.0"}', b'{"a": NaN}', b"{\xff}")
-"""What may stand among the events of a batch, and is refused alone."""
+INVALID_ELEMENTS = (b"null", b"[]", b'"]"', b'{"specversion": "1.0"}', b'{"a": NaN}', b"{\xff}")
+"""Invalid elements to insert into batches."""
 
 
 @dataclass(frozen=True, slots=True)
-class Word:
+class ScheduledMessage:
     """A message to publish, and when (seconds from the start)."""
 
     at: float
@@ -52,334 +64,336 @@ class Word:
 
 @dataclass(frozen=True, slots=True)
 class Fault:
-    """Something that goes wrong, when, for how long, and with which worker or shard."""
+    """A fault, its start and duration in seconds, and the worker or shard that it affects."""
 
     kind: str
     at: float
     seconds: float
     target: int
     steps: int
-    """For a crash at a step: after how many of them."""
+    """Selects the event loop step, for faults that strike at a specific step."""
 
 
 @dataclass(frozen=True, slots=True)
 class Plan:
-    """All that chance decides beforehand; the order of things it decides on the way."""
+    """The random choices made before a run. Scheduling choices are made during the run."""
 
     seed: int
     options: Options
     workers: int
     policies: Policies
-    words: tuple[Word, ...]
+    messages: tuple[ScheduledMessage, ...]
     faults: tuple[Fault, ...]
     latency: tuple[float, float]
-    """The least and the most seconds that a message takes to the broker or back."""
+    """The minimum and maximum one-way network latency in seconds."""
     lag: tuple[float, float]
-    """How much later than its other answers the broker sends what it delivers."""
-    in_order: bool
-    """Callbacks run in the order of a plain event loop."""
-    ahead: tuple[int, ...]
-    """By how many microseconds each worker's clock is ahead."""
-    ends_in_order: bool
+    """The minimum and maximum extra delay of deliveries in seconds."""
+    fifo: bool
+    """Whether callbacks run in order rather than randomly."""
+    clock_offsets: tuple[int, ...]
+    """Each worker's clock error in microseconds."""
+    stops_gracefully: bool
     sizes: dict[str, int]
-    """Constants of the product that are small here, so that a short run comes to their bounds."""
-    apart: int
-    """By how many milliseconds the broker's nodes stamp differently, at most."""
+    """Reduced values for constants, so that a short run reaches those limits."""
+    node_skew_ms: int
+    """The maximum clock difference between broker nodes."""
 
 
-def make(seed: int, kinds: tuple[str, ...] = KINDS) -> Plan:
-    """Make the plan of a seed, with faults of some kinds."""
-    chance = random.Random(seed)
-    shards = chance.choice((1, 1, 2, 3))
-    workers = chance.choice((1, 2, 2, 3))
+def generate(seed: int, kinds: tuple[str, ...] = FAULT_KINDS) -> Plan:
+    """Generate the plan for a seed, using only the given kinds of fault."""
+    rng = random.Random(seed)
+    shards = rng.choice((1, 1, 2, 3))
+    workers = rng.choice((1, 2, 2, 3))
     options = Options(
-        prefetch=chance.choice((2, 3, 5, 10, 50)),
-        commit_batch_size=chance.choice((1, 2, 5, 50)),
+        prefetch=rng.choice((2, 3, 5, 10, 50)),
+        commit_batch_size=rng.choice((1, 2, 5, 50)),
         commit_interval_seconds=random.Random(f"gather {seed}").choice((0.0, 0.0, 0.02, 0.5)),
-        trust_broker_timestamps=chance.random() < 0.85,
+        trust_broker_timestamps=rng.random() < 0.85,
         lease_seconds=5.0,
         shards=shards,
         outage_threshold_seconds=3.0,
-        all_changes=chance.random() < 0.3,
+        all_changes=rng.random() < 0.3,
     )
-    latency = chance.choice(((0.0, 0.0), (0.0002, 0.002), (0.001, 0.02), (0.0, 0.3)))
-    is_small = chance.random() < 0.5
-    in_order = chance.random() < 0.4
-    skew = chance.choice((0, 0, 0, 20 * MILLISECOND)) if latency[1] else 0
+    latency = rng.choice(((0.0, 0.0), (0.0002, 0.002), (0.001, 0.02), (0.0, 0.3)))
+    is_small = rng.random() < 0.5
+    fifo = rng.random() < 0.4
+    skew = rng.choice((0, 0, 0, 20 * MILLISECOND)) if latency[1] else 0
     return Plan(
         seed,
         options,
         workers,
-        _policies(chance),
-        _batched(sorted(_words(chance), key=lambda word: word.at), seed),
-        tuple(_faults(chance, workers, shards, kinds)),
+        _policies(rng),
+        _batched(sorted(_messages(rng), key=lambda message: message.at), seed),
+        tuple(_faults(rng, workers, shards, kinds)),
         latency,
-        chance.choice(((0.0, 0.0), (0.0, 0.005), (0.0, 0.1))),
-        in_order,
-        tuple(chance.randint(-skew, skew) for _ in range(workers)),
-        chance.random() < 0.3,
+        rng.choice(((0.0, 0.0), (0.0, 0.005), (0.0, 0.1))),
+        fifo,
+        tuple(rng.randint(-skew, skew) for _ in range(workers)),
+        rng.random() < 0.3,
         {
             name: size
             for name, size in SIZES.items()
-            if is_small and chance.random() < 0.6 and (in_order or name not in NEED_ORDER)
+            if is_small and rng.random() < 0.6 and (fifo or name not in REQUIRES_FIFO)
         },
-        chance.choice((0, 0, 0, 800)),
+        rng.choice((0, 0, 0, 800)),
     )
 
 
-def _policies(chance: random.Random) -> Policies:
+def _policies(rng: random.Random) -> Policies:
     grace = (GraceTier(seconds=2, pot_below_big_blinds=5), GraceTier(seconds=3.5))
-    some = (
+    bases = (
         Policy(name="a", grace=grace, buffer_seconds=1),
         Policy(
             name="b", grace=grace, buffer_seconds=0.5, buffer_for="disconnected",
-            time_bank_while_disconnected="always", min_seconds_after_return=2, disconnected_before_turn="no_grace",
+            time_bank_while_disconnected="always", min_seconds_after_return=2,
+            disconnected_before_turn="no_grace",
         ),
         Policy(name="c", grace=grace, buffer_seconds=2, time_bank_while_disconnected="never"),
     )  # fmt: skip
-    made = [Policy.model_validate({**one.model_dump(), **_limits(chance)}) for one in some]
-    return Policies({one.name: one for one in made}, chance.choice("abc"))
+    policies = [
+        Policy.model_validate({**policy.model_dump(), **_optional_features(rng)})
+        for policy in bases
+    ]
+    return Policies({policy.name: policy for policy in policies}, rng.choice("abc"))
 
 
-def _limits(chance: random.Random) -> dict[str, Any]:
-    """What a policy counts over turns, and of the players of a shard; small, so as to be met."""
-    limits = {
-        "budget": {"seconds": 3, "per": chance.choice(("hand", "session", "table"))},
+def _optional_features(rng: random.Random) -> dict[str, Any]:
+    """Pick optional policy features, with limits low enough to be reached."""
+    features = {
+        "budget": {"seconds": 3, "per": rng.choice(("hand", "session", "table"))},
         "grace_starts_at": "disconnect",
         "grace_uses_per_turn": 1,
         "all_in_protection": {"uses": 1, "not_for_reasons": ["kicked"]},
-        "away_status": chance.choice(("check_else_fold", "fold")),
-        "advice": [{"advise": "sit_out", "after_decisions": chance.choice((1, 2))}],
-        "storm": {"at_least_players": 2, "hold_seconds": chance.choice((0, 4)), "share": 0.4},
+        "away_status": rng.choice(("check_else_fold", "fold")),
+        "advice": [{"advise": "sit_out", "after_decisions": rng.choice((1, 2))}],
+        "storm": {"at_least_players": 2, "hold_seconds": rng.choice((0, 4)), "share": 0.4},
         "covers_draws": True,
     }
-    drawn = {key: value for key, value in limits.items() if chance.random() < 0.3}
-    if "grace_starts_at" in drawn:  # it runs before a buffer could begin
-        drawn |= {"buffer_seconds": 0, "buffer_for": "everyone"}
-    if "budget" in drawn:
-        drawn["min_seconds_after_return"] = 0
-    return drawn
+    chosen = {key: value for key, value in features.items() if rng.random() < 0.3}
+    if "grace_starts_at" in chosen:  # The grace period starts before a buffer could.
+        chosen |= {"buffer_seconds": 0, "buffer_for": "everyone"}
+    if "budget" in chosen:
+        chosen["min_seconds_after_return"] = 0
+    return chosen
 
 
-def _faults(
-    chance: random.Random, workers: int, shards: int, known: tuple[str, ...]
-) -> list[Fault]:
-    if chance.random() < 0.1:
+def _faults(rng: random.Random, workers: int, shards: int, allowed: tuple[str, ...]) -> list[Fault]:
+    if rng.random() < 0.1:
         return []
-    kinds = chance.sample(known, min(len(known), chance.randint(1, 4)))
+    kinds = rng.sample(allowed, min(len(allowed), rng.randint(1, 4)))
     faults = []
-    for _ in range(chance.randint(1, 6)):
-        kind = chance.choice(kinds)
-        target = chance.randrange(shards if kind in OF_A_SHARD else workers)
-        seconds = chance.choice((0.05, 1.0, 4.0, 8.0, 14.0)) * chance.uniform(0.2, 1.2)
-        steps = round(math.exp(chance.uniform(0, math.log(4000))))
-        faults.append(Fault(kind, chance.uniform(0, HORIZON), seconds, target, steps))
+    for _ in range(rng.randint(1, 6)):
+        kind = rng.choice(kinds)
+        target = rng.randrange(shards if kind in SHARD_FAULTS else workers)
+        seconds = rng.choice((0.05, 1.0, 4.0, 8.0, 14.0)) * rng.uniform(0.2, 1.2)
+        steps = round(math.exp(rng.uniform(0, math.log(4000))))
+        faults.append(Fault(kind, rng.uniform(0, HORIZON), seconds, target, steps))
     return faults
 
 
-# -- What is published
+# -- Messages
 
 
-class _Writer:
-    """Words of one table's life, at random instants and at those where something is decided."""
+class _TableGenerator:
+    """Generates one table's events, at random times and at times close to deadlines."""
 
-    def __init__(self, chance: random.Random, table: str) -> None:
-        self.words: list[Word] = []
-        self._chance = chance
+    def __init__(self, rng: random.Random, table: str) -> None:
+        self.messages: list[ScheduledMessage] = []
+        self._rng = rng
         self._table = table
         self._turns = 0
         self._hands = 0
 
-    def write(self) -> None:
-        for seat in range(1, self._chance.choice((2, 2, 3))):
-            self._write_seat(seat)
+    def generate(self) -> None:
+        for seat in range(1, self._rng.choice((2, 2, 3))):
+            self._generate_seat(seat)
 
-    def _write_seat(self, seat: int) -> None:
-        chance, player = self._chance, f"{self._table}-p{seat}"
-        at = _round(chance.uniform(0.1, 4))
-        if chance.random() < 0.6:
+    def _generate_seat(self, seat: int) -> None:
+        rng, player = self._rng, f"{self._table}-p{seat}"
+        at = _round(rng.uniform(0.1, 4))
+        if rng.random() < 0.6:
             self._presence(at - 0.1, seat, player, "player.connected")
         while at < HORIZON:
             seconds = self._turn(at, seat, player)
-            at = _round(at + seconds + chance.uniform(0.2, 7))
+            at = _round(at + seconds + rng.uniform(0.2, 7))
 
     def _turn(self, at: float, seat: int, player: str) -> float:
-        chance = self._chance
+        rng = self._rng
         self._turns += 1
-        if chance.random() < 0.6:
+        if rng.random() < 0.6:
             self._hands += 1
-        seconds = chance.choice((1, 1.5, 2, 3, 5))
-        bank = chance.choice((0, 0, 1, 2))
+        seconds = rng.choice((1, 1.5, 2, 3, 5))
+        bank = rng.choice((0, 0, 1, 2))
         turn, hand = f"{self._table}-u{self._turns}", f"h{self._hands}"
         data: dict[str, Any] = {
             "hand_id": hand, "turn_id": turn, "player_id": player, "turn_seconds": seconds,
-            "format": "tournament" if chance.random() < 0.03 else "cash",
+            "format": "tournament" if rng.random() < 0.03 else "cash",
         }  # fmt: skip
-        if chance.random() < 0.2:
-            data["connected"] = chance.random() < 0.6
-        if chance.random() < 0.1:
-            data["policy"] = chance.choice("abcd")
-        data |= self._what_for(bank)
-        self._tell(at, "turn.started", f"{self._table}/{seat}", data)
+        if rng.random() < 0.2:
+            data["connected"] = rng.random() < 0.6
+        if rng.random() < 0.1:
+            data["policy"] = rng.choice("abcd")
+        data |= self._turn_details(bank)
+        self._emit(at, "turn.started", f"{self._table}/{seat}", data)
         ends = (seconds, seconds + bank, seconds + 1, seconds + 3, seconds + bank + 4.5)
 
-        def instant() -> float:
-            if chance.random() < 0.3:
-                return _round(at + chance.choice(ends) + chance.choice((-0.001, 0, 0.001)))
-            return _round(at + chance.uniform(-0.2, seconds + 6))
+        def random_time() -> float:
+            if rng.random() < 0.3:
+                return _round(at + rng.choice(ends) + rng.choice((-0.001, 0, 0.001)))
+            return _round(at + rng.uniform(-0.2, seconds + 6))
 
-        for _ in range(chance.choice((0, 0, 1, 1, 2, 3))):
-            name = chance.choice(("player.disconnected", "player.disconnected", "player.connected"))
-            self._presence(instant(), seat, player, name)
-        if "cards" in data and chance.random() < 0.6:
-            card = chance.choice(("As", "Kd", None, "2h"))
+        for _ in range(rng.choice((0, 0, 1, 1, 2, 3))):
+            name = rng.choice(("player.disconnected", "player.disconnected", "player.connected"))
+            self._presence(random_time(), seat, player, name)
+        if "cards" in data and rng.random() < 0.6:
+            card = rng.choice(("As", "Kd", None, "2h"))
             subject = f"{self._table}/{seat}"
-            self._tell(instant(), "card.chosen", subject, {"hand_id": hand, "card": card})
-        if chance.random() < 0.55:
-            by = chance.choice(("player", "player", "engine", "decision"))
+            self._emit(random_time(), "card.chosen", subject, {"hand_id": hand, "card": card})
+        if rng.random() < 0.55:
+            by = rng.choice(("player", "player", "engine", "decision"))
             acted = {"hand_id": hand, "turn_id": turn, "by": by}
-            self._tell(instant(), "turn.acted", f"{self._table}/{seat}", acted)
-        self._tell_seldom(instant, hand, seat, player)
-        self._tell_of_the_clock(instant, turn, seat, player)
+            self._emit(random_time(), "turn.acted", f"{self._table}/{seat}", acted)
+        self._emit_lifecycle_events(random_time, hand, seat, player)
+        self._emit_timing_events(random_time, turn, seat, player)
         return seconds
 
-    def _what_for(self, bank: int) -> dict[str, Any]:
-        chance, kind = self._chance, self._chance.random()
+    def _turn_details(self, bank: int) -> dict[str, Any]:
+        rng, kind = self._rng, self._rng.random()
         if kind < 0.15:
             return {"kind": "discard", "cards": ["As", "Kd", "7c"]}
         if kind < 0.2:
             return {"kind": "draw", "time_bank_seconds": bank}
-        contributed = chance.choice((0, 50, 50))
+        contributed = rng.choice((0, 50, 50))
         return {
-            "to_call": chance.choice((0, 100, 100, 100)), "contributed": contributed,
-            "pots": [contributed + chance.choice((100, 900))], "big_blind": 100,
+            "to_call": rng.choice((0, 100, 100, 100)), "contributed": contributed,
+            "pots": [contributed + rng.choice((100, 900))], "big_blind": 100,
             "time_bank_seconds": bank,
         }  # fmt: skip
 
-    def _tell_of_the_clock(self, instant: Any, turn: str, seat: int, player: str) -> None:
-        chance, subject = self._chance, f"{self._table}/{seat}"
-        if chance.random() < 0.06:
-            self._tell(instant(), "turn.cancelled", subject, {"turn_id": turn})
-        if chance.random() < 0.1:
-            longer = {"turn_id": turn, "seconds": chance.choice((0.5, 2))}
-            self._tell(instant(), "turn.extended", subject, longer)
-        if chance.random() < 0.06:
-            paused = instant()
-            self._tell(paused, "table.paused", self._table, {})
-            self._tell(_round(paused + chance.uniform(0, 4)), "table.resumed", self._table, {})
-        if chance.random() < 0.12:
-            said = chance.choice(("player.away", "player.away", "player.back"))
-            self._tell(instant(), said, subject, {"player_id": player})
-        if chance.random() < 0.05:
-            self._tell(instant(), "protection.reset", self._table, {"player_id": player})
+    def _emit_timing_events(self, random_time: Any, turn: str, seat: int, player: str) -> None:
+        rng, subject = self._rng, f"{self._table}/{seat}"
+        if rng.random() < 0.06:
+            self._emit(random_time(), "turn.cancelled", subject, {"turn_id": turn})
+        if rng.random() < 0.1:
+            extension = {"turn_id": turn, "seconds": rng.choice((0.5, 2))}
+            self._emit(random_time(), "turn.extended", subject, extension)
+        if rng.random() < 0.06:
+            paused = random_time()
+            self._emit(paused, "table.paused", self._table, {})
+            self._emit(_round(paused + rng.uniform(0, 4)), "table.resumed", self._table, {})
+        if rng.random() < 0.12:
+            name = rng.choice(("player.away", "player.away", "player.back"))
+            self._emit(random_time(), name, subject, {"player_id": player})
+        if rng.random() < 0.05:
+            self._emit(random_time(), "protection.reset", self._table, {"player_id": player})
 
-    def _tell_seldom(self, instant: Any, hand: str, seat: int, player: str) -> None:
-        chance = self._chance
-        if chance.random() < 0.12:
-            self._tell(instant(), "hand.ended", self._table, {"hand_id": hand})
-        if chance.random() < 0.06:
+    def _emit_lifecycle_events(self, random_time: Any, hand: str, seat: int, player: str) -> None:
+        rng = self._rng
+        if rng.random() < 0.12:
+            self._emit(random_time(), "hand.ended", self._table, {"hand_id": hand})
+        if rng.random() < 0.06:
             subject = f"{self._table}/{seat}"
-            self._tell(instant(), "seat.vacated", subject, {"player_id": player})
-        if chance.random() < 0.02:
-            self._tell(instant(), "table.closed", self._table, {})
-        if chance.random() < 0.06:
-            gateway = chance.choice(("/g1", "/g2"))
-            self._tell(instant(), "gateway.reset", "-", {"gateway": gateway}, key=BROADCAST_KEY)
+            self._emit(random_time(), "seat.vacated", subject, {"player_id": player})
+        if rng.random() < 0.02:
+            self._emit(random_time(), "table.closed", self._table, {})
+        if rng.random() < 0.06:
+            gateway = rng.choice(("/g1", "/g2"))
+            self._emit(random_time(), "gateway.reset", "-", {"gateway": gateway}, key=BROADCAST_KEY)
 
     def _presence(self, at: float, seat: int, player: str, name: str) -> None:
-        session = self._chance.choice(("s1", "s1", "s2"))
+        session = self._rng.choice(("s1", "s1", "s2"))
         data: dict[str, Any] = {"player_id": player, "session_id": session}
-        if name == "player.disconnected" and self._chance.random() < 0.3:
-            data["reason"] = self._chance.choice(("closed", "kicked"))
-        if name == "player.connected" and self._chance.random() < 0.2:
+        if name == "player.disconnected" and self._rng.random() < 0.3:
+            data["reason"] = self._rng.choice(("closed", "kicked"))
+        if name == "player.connected" and self._rng.random() < 0.2:
             data["sole"] = True
         source = {"s1": "/g1", "s2": "/g2"}[session]
-        self._tell(at, name, f"{self._table}/{seat}", data, source=source)
+        self._emit(at, name, f"{self._table}/{seat}", data, source=source)
 
-    def _tell(
+    def _emit(
         self, at: float, name: str, subject: str, data: dict[str, Any],
         *, source: str = "/engine", key: str | None = None,
     ) -> None:  # fmt: skip
-        chance = self._chance
+        rng = self._rng
         at = max(0.0, at)
-        late = _round(chance.uniform(0, 1.5)) if chance.random() < 0.1 else 0.0
+        late = _round(rng.uniform(0, 1.5)) if rng.random() < 0.1 else 0.0
         event = {
-            "specversion": "1.0", "id": f"{self._table}-e{len(self.words)}", "source": source,
+            "specversion": "1.0", "id": f"{self._table}-e{len(self.messages)}", "source": source,
             "type": f"seatwarden.{name}.v1", "time": to_rfc3339(START + round(at * SECOND)),
             "subject": subject, "data": data,
         }  # fmt: skip
         event |= _trace(event["id"])
-        fault = chance.random()
-        if fault < 0.01:
-            event["type"] = "seatwarden.unheard.of.v1"
-        elif fault < 0.02:
+        roll = rng.random()
+        if roll < 0.01:
+            event["type"] = "seatwarden.unknown.type.v1"
+        elif roll < 0.02:
             event["time"] = to_rfc3339(START - 700 * SECOND)
         body = json.dumps(event).encode()
         if key is None:
-            table = self._table if chance.random() > 0.02 else f"t{chance.randrange(99)}"
+            table = self._table if rng.random() > 0.02 else f"t{rng.randrange(99)}"
             key = routing_key(table)
-        self.words.append(Word(at + late, key, body))
-        while chance.random() < 0.08:
-            again = json.dumps(event | _trace(f"{event['id']} {len(self.words)}")).encode()
-            self.words.append(Word(at + late + chance.uniform(0, 4), key, again))
-        if chance.random() < 0.01:
-            garbage = chance.choice(GARBAGE) or f"{len(self.words)}".encode()
-            self.words.append(Word(at, key, garbage))
+        self.messages.append(ScheduledMessage(at + late, key, body))
+        while rng.random() < 0.08:
+            duplicate = json.dumps(event | _trace(f"{event['id']} {len(self.messages)}")).encode()
+            self.messages.append(ScheduledMessage(at + late + rng.uniform(0, 4), key, duplicate))
+        if rng.random() < 0.01:
+            garbage = rng.choice(GARBAGE) or f"{len(self.messages)}".encode()
+            self.messages.append(ScheduledMessage(at, key, garbage))
 
 
-def _words(chance: random.Random) -> list[Word]:
-    words: list[Word] = []
-    for table in chance.sample(range(100), chance.randint(1, 4)):
-        writer = _Writer(chance, f"t{table}")
-        writer.write()
-        words += writer.words
-    return words
+def _messages(rng: random.Random) -> list[ScheduledMessage]:
+    messages: list[ScheduledMessage] = []
+    for table in rng.sample(range(100), rng.randint(1, 4)):
+        generator = _TableGenerator(rng, f"t{table}")
+        generator.generate()
+        messages += generator.messages
+    return messages
 
 
-def _batched(words: list[Word], seed: int) -> tuple[Word, ...]:
-    """Put some of the words of a slot together, in a share of the seeds, when the last is said."""
-    chance = random.Random(f"batches {seed}")
-    share = chance.choice((0, 0, 0.5, 0.9))
-    most = chance.choice((1, 3, 8, 20))
-    within = chance.choice((1.0, 4.0, 8.0))
-    said: list[Word] = []
-    waiting: dict[str, list[Word]] = {}
+def _batched(messages: list[ScheduledMessage], seed: int) -> tuple[ScheduledMessage, ...]:
+    """Combine some messages into batches per slot, each sent at its last message's time."""
+    rng = random.Random(f"batches {seed}")
+    share = rng.choice((0, 0, 0.5, 0.9))
+    max_size = rng.choice((1, 3, 8, 20))
+    max_wait = rng.choice((1.0, 4.0, 8.0))
+    scheduled: list[ScheduledMessage] = []
+    waiting: dict[str, list[ScheduledMessage]] = {}
 
-    def say(slot: str) -> None:
-        several = waiting.pop(slot)
-        elements = [one.body for one in several]
-        if chance.random() < 0.1:
-            elements.insert(chance.randint(0, len(elements)), chance.choice(ELEMENTS))
-        space = chance.choice((b"", b" ", b"\n"))
+    def flush(slot: str) -> None:
+        batch = waiting.pop(slot)
+        elements = [item.body for item in batch]
+        if rng.random() < 0.1:
+            elements.insert(rng.randint(0, len(elements)), rng.choice(INVALID_ELEMENTS))
+        space = rng.choice((b"", b" ", b"\n"))
         body = b"[" + (b"," + space).join(elements) + space + b"]"
-        said.append(Word(several[-1].at, several[0].key, body))
+        scheduled.append(ScheduledMessage(batch[-1].at, batch[0].key, body))
 
-    for word in words:
-        slot = word.key.partition(".")[0]
-        if chance.random() < 0.03 and waiting:  # in the wrong one
-            slot = chance.choice([*waiting])
-        if waiting.get(slot) and word.at - waiting[slot][0].at > within:
-            say(slot)
-        if word.body in GARBAGE or chance.random() >= share:
-            said.append(word)
+    for message in messages:
+        slot = message.key.partition(".")[0]
+        if rng.random() < 0.03 and waiting:  # Misroute the message.
+            slot = rng.choice([*waiting])
+        if waiting.get(slot) and message.at - waiting[slot][0].at > max_wait:
+            flush(slot)
+        if message.body in GARBAGE or rng.random() >= share:
+            scheduled.append(message)
             continue
-        waiting.setdefault(slot, []).append(word)
-        if len(waiting[slot]) == most:
-            say(slot)
+        waiting.setdefault(slot, []).append(message)
+        if len(waiting[slot]) == max_size:
+            flush(slot)
     for slot in [*waiting]:
-        say(slot)
-    return tuple(sorted(said, key=lambda word: word.at))
+        flush(slot)
+    return tuple(sorted(scheduled, key=lambda message: message.at))
 
 
 def _trace(name: object) -> dict[str, str]:
-    """What some messages bring of a trace, by what they are called: chance draws the rest."""
+    """Derive optional trace attributes from a name, without consuming random numbers."""
     digest = digest128(name)
-    traced = {
+    variants = {
         "0": {"traceparent": f"00-{digest}-{digest[:16]}-01"},
         "1": {"traceparent": f"00-{digest}-{digest[:16]}-00", "tracestate": f"k={digest}"},
-        "2": {"traceparent": "nonsense"},
+        "2": {"traceparent": "invalid"},
     }
-    return traced.get(str(int(digest[0], 16) // 4), {})
+    return variants.get(str(int(digest[0], 16) // 4), {})
 
 
 def _round(seconds: float) -> float:

@@ -1,6 +1,6 @@
-"""What the shards did, step by step, and which record of the journal says so.
+"""Records every shard operation and the journal record that contains its result.
 
-The oracle believes what a record that counts stands for: the steps taken since the one before.
+The oracle considers only operations whose record was committed.
 """
 
 from __future__ import annotations
@@ -21,7 +21,7 @@ from tests.simulation.loop import PROCESS
 
 
 @dataclass(frozen=True, slots=True)
-class Took:
+class EventApplied:
     """An event was applied."""
 
     event: str
@@ -29,90 +29,93 @@ class Took:
 
 
 @dataclass(frozen=True, slots=True)
-class Fired:
-    """Every deadline before an instant was fired."""
+class DeadlinesFired:
+    """All deadlines before a given time were fired."""
 
     before: int
 
 
 @dataclass(frozen=True, slots=True)
-class Noticed:
-    """An interruption was noticed."""
+class OutageApplied:
+    """An outage was detected and applied."""
 
-    interruption: Outage
+    outage: Outage
     at: int
 
 
-Act = Took | Fired | Noticed
+Operation = EventApplied | DeadlinesFired | OutageApplied
 RecordKey = tuple[str, int, int]
-"""A journal, an epoch, a number."""
+"""The journal, the epoch and the sequence number of a record's first part."""
 
 
 @dataclass(slots=True)
-class Traces:
-    """All that was noted in one run."""
+class Recording:
+    """The operations and leases of one run, and hooks for fault injection."""
 
-    acts: dict[RecordKey, list[Act]] = field(default_factory=dict)
-    covers: dict[RecordKey, int] = field(default_factory=dict)
-    """How many keys a record covers that no record before it did."""
+    operations: dict[RecordKey, list[Operation]] = field(default_factory=dict)
+    new_key_counts: dict[RecordKey, int] = field(default_factory=dict)
+    """The number of deduplication keys that each record adds."""
     leases: dict[str, list[tuple[Lease, str]]] = field(default_factory=dict)
-    """By journal, in order: the leases, each with its process."""
+    """Each journal's leases and their processes, oldest first."""
     on_write: dict[str, Callable[[], None]] = field(default_factory=dict)
-    """For a process: what to do, once, when it begins to write what events have led to."""
+    """By process: a hook called once, just before its next commit of events."""
     on_decide: dict[str, Callable[[], None]] = field(default_factory=dict)
-    """The same, when it begins to write a decision."""
+    """By process: a hook called once, just before its next commit of a decision."""
 
 
-class TracedShard(Shard):
-    """A shard that notes what it does."""
+class RecordingShard(Shard):
+    """A shard that records its operations."""
 
     def __init__(self, *arguments: Any, **keywords: Any) -> None:
         super().__init__(*arguments, **keywords)
-        self.acts: list[Act] = []
+        self.operations: list[Operation] = []
 
     def apply(self, event: Event, arrival: int, processed_at: int | None = None) -> EventResult:
-        self.acts.append(Took(event.id, arrival))
+        self.operations.append(EventApplied(event.id, arrival))
         return super().apply(event, arrival, processed_at)
 
     def fire(self, before: int, processed_at: int | None = None) -> list[Output]:
-        self.acts.append(Fired(before))
+        self.operations.append(DeadlinesFired(before))
         return super().fire(before, processed_at)
 
     def apply_outage(self, outage: Outage, at: int) -> list[Output]:
-        self.acts.append(Noticed(outage, at))
+        self.operations.append(OutageApplied(outage, at))
         return super().apply_outage(outage, at)
 
 
 @contextmanager
-def traced() -> Iterator[Traces]:
-    """Note what all leases do from now on."""
-    traces = Traces()
-    begin, commit = Lease._restore, Lease._commit
+def record_leases() -> Iterator[Recording]:
+    """Record the operations of all leases for the duration of the context."""
+    recording = Recording()
+    restore, commit = Lease._restore, Lease._commit
 
-    def begins(lease: Lease, *arguments: Any) -> None:
-        begin(lease, *arguments)
-        traces.leases.setdefault(lease._journal._stream, []).append((lease, PROCESS.get()))
+    def recording_restore(lease: Lease, *arguments: Any) -> None:
+        restore(lease, *arguments)
+        recording.leases.setdefault(lease._journal._stream, []).append((lease, PROCESS.get()))
 
-    async def commits(lease: Lease, messages: list[Message]) -> None:
+    async def recording_commit(lease: Lease, messages: list[Message]) -> None:
         shard, journal = lease._processor.shard, lease._journal
-        assert isinstance(shard, TracedShard)
+        assert isinstance(shard, RecordingShard)
         assert journal.epoch is not None
         key = journal._stream, journal.epoch, journal._number + 1
-        traces.acts[key], traces.covers[key] = shard.acts, len(lease._processor._group)
-        if any(isinstance(act, Took) for act in shard.acts):
-            traces.on_write.pop(PROCESS.get(), _nothing)()
+        recording.operations[key], recording.new_key_counts[key] = (
+            shard.operations,
+            len(lease._processor._uncommitted_keys),
+        )
+        if any(isinstance(operation, EventApplied) for operation in shard.operations):
+            recording.on_write.pop(PROCESS.get(), _no_op)()
         if any(message.routing_key.startswith("decision.made") for message in messages):
-            traces.on_decide.pop(PROCESS.get(), _nothing)()
-        shard.acts = []
+            recording.on_decide.pop(PROCESS.get(), _no_op)()
+        shard.operations = []
         await commit(lease, messages)
 
     with (
-        mock.patch("actors.worker.lease.Shard", TracedShard),
-        mock.patch.object(Lease, "_restore", begins),
-        mock.patch.object(Lease, "_commit", commits),
+        mock.patch("actors.worker.lease.Shard", RecordingShard),
+        mock.patch.object(Lease, "_restore", recording_restore),
+        mock.patch.object(Lease, "_commit", recording_commit),
     ):
-        yield traces
+        yield recording
 
 
-def _nothing() -> None:
-    """Nothing is to be done."""
+def _no_op() -> None:
+    """Do nothing."""

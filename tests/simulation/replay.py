@@ -1,4 +1,4 @@
-"""The truth that a run is compared with: a shard without a broker, fed with a queue's messages."""
+"""The reference model: a shard that processes a queue's messages without a broker or faults."""
 
 from __future__ import annotations
 
@@ -13,83 +13,87 @@ from statecharts.base.time import MILLISECOND, from_seconds
 from statecharts.messages.events import Event
 from statecharts.messages.outputs import EventRefused, Output
 from tests.simulation.plan import Plan
-from tests.simulation.recorder import Act, Fired, Noticed, Took
+from tests.simulation.recorder import DeadlinesFired, EventApplied, Operation, OutageApplied
 
-FOR_EVER = 1 << 62
+END_OF_TIME = 1 << 62
 
 
 @dataclass(slots=True)
-class Arrived:
-    """A message that stands in a shard's queue, as the shard must understand it."""
+class Arrival:
+    """One event in a shard's queue, and its expected decoding."""
 
     message: Message
     at: int
-    """Its arrival in milliseconds."""
+    """The arrival time in milliseconds."""
     event: Event | None
-    """None if it is refused unread, or moved."""
-    is_moved: bool = False
+    """None if the event is undecodable or must be rerouted."""
+    is_rerouted: bool = False
 
 
 class Replay:
-    """Feeds a new shard with arrivals; interruptions stand where they do among the acts of a run.
+    """Applies arrivals to a new shard, inserting outages where the recorded run applied them.
 
-    Where an interruption is still to come, deadlines fire no further than the run's ticks had them.
+    Until the last outage, deadlines fire only as far as they did in the recorded run.
     """
 
-    def __init__(self, plan: Plan, acts: Iterable[Act] = ()) -> None:
+    def __init__(self, plan: Plan, operations: Iterable[Operation] = ()) -> None:
         self.shard = Shard(plan.policies, max_clock_lag=from_seconds(plan.options.max_clock_lag))
         self.outputs: list[Output] = []
-        self.refused: set[bytes] = set()
+        self.rejected: set[bytes] = set()
         self._all_changes = plan.options.all_changes
-        self._acts = list(acts)
-        self._to_come = sum(isinstance(act, Noticed) for act in self._acts)
+        self._operations = list(operations)
+        self._remaining_outages = sum(
+            isinstance(operation, OutageApplied) for operation in self._operations
+        )
         self._position = 0
         # A batch may hold an event twice, and both copies arrive at the same instant.
-        self._took: Counter[Act] = Counter()
-        self._followed: Counter[Act] = Counter()
-        self._taken = Counter(act for act in self._acts if isinstance(act, Took))
+        self._applied: Counter[Operation] = Counter()
+        self._replayed: Counter[Operation] = Counter()
+        self._recorded = Counter(
+            operation for operation in self._operations if isinstance(operation, EventApplied)
+        )
 
-    def feed(self, arrived: Iterable[Arrived]) -> list[Output]:
-        """Feed all; returns what is to be published, notices of refusals aside."""
-        for one in arrived:
-            self._follow()
-            if one.event is not None:
-                self._apply(one, one.event)
-            elif not one.is_moved:
-                self.refused.add(one.message.body)
-        self._follow()
-        self.outputs += self.shard.fire(FOR_EVER)
+    def feed(self, arrivals: Iterable[Arrival]) -> list[Output]:
+        """Apply the arrivals and return the outputs to publish, except rejection notices."""
+        for arrival in arrivals:
+            self._catch_up()
+            if arrival.event is not None:
+                self._apply(arrival, arrival.event)
+            elif not arrival.is_rerouted:
+                self.rejected.add(arrival.message.body)
+        self._catch_up()
+        self.outputs += self.shard.fire(END_OF_TIME)
         return [
-            one
-            for one in self.outputs
-            if not isinstance(one, EventRefused)
-            and messages.should_publish(one, all_changes=self._all_changes)
+            output
+            for output in self.outputs
+            if not isinstance(output, EventRefused)
+            and messages.should_publish(output, all_changes=self._all_changes)
         ]
 
-    def _apply(self, one: Arrived, event: Event) -> None:
-        at = one.at * MILLISECOND
-        took = Took(event.id, at)
-        if self._to_come and self._took[took] >= self._taken[took]:
-            return  # a copy of what was known: passed over, it fires nothing
-        if not self._to_come:
+    def _apply(self, arrival: Arrival, event: Event) -> None:
+        at = arrival.at * MILLISECOND
+        operation = EventApplied(event.id, at)
+        if self._remaining_outages and self._applied[operation] >= self._recorded[operation]:
+            return  # The run skipped this copy as a redelivery, so it fires no deadlines.
+        if not self._remaining_outages:
             self.outputs += self.shard.fire(at)
-        self._took[took] += 1
-        applied = self.shard.apply(event, at)
-        self.outputs += applied.outputs
-        if applied.verdict is Verdict.REJECTED:
-            self.refused.add(one.message.body)
+        self._applied[operation] += 1
+        result = self.shard.apply(event, at)
+        self.outputs += result.outputs
+        if result.verdict is Verdict.REJECTED:
+            self.rejected.add(arrival.message.body)
 
-    def _follow(self) -> None:
-        """Go on among the acts up to the last interruption, or what was not applied yet."""
-        while self._to_come:
-            act = self._acts[self._position]
-            if isinstance(act, Took):
-                if self._followed[act] >= self._took[act]:
+    def _catch_up(self) -> None:
+        """Replay recorded ticks and outages, up to the next unapplied event or the last outage."""
+        while self._remaining_outages:
+            operation = self._operations[self._position]
+            if isinstance(operation, EventApplied):
+                if self._replayed[operation] >= self._applied[operation]:
                     return
-                self._followed[act] += 1
-            elif isinstance(act, Fired):
-                self.outputs += self.shard.fire(act.before)
-            elif isinstance(act, Noticed):
-                self.outputs += self.shard.apply_outage(act.interruption, act.at)
-                self._to_come -= 1
+                self._replayed[operation] += 1
+            elif isinstance(operation, DeadlinesFired):
+                self.outputs += self.shard.fire(operation.before)
+            elif isinstance(operation, OutageApplied):
+                self.outputs += self.shard.apply_outage(operation.outage, operation.at)
+                self._remaining_outages -= 1
             self._position += 1

@@ -13,11 +13,11 @@ from unittest import mock
 
 from actors.broker.topology import DECISIONS, EVENTS, shared_topology
 from actors.broker.transport import Binding, Message, Queue, Topology
-from tests.simulation.faults import go_wrong
-from tests.simulation.loop import SimLoop, Stuck
+from tests.simulation.faults import inject_fault
+from tests.simulation.loop import SimLoop, StuckError
 from tests.simulation.oracle import Oracle
-from tests.simulation.plan import Plan, make
-from tests.simulation.recorder import traced
+from tests.simulation.plan import Plan, generate
+from tests.simulation.recorder import record_leases
 from tests.simulation.world import BACKEND, World
 
 MAX_STEPS = 600_000
@@ -39,7 +39,7 @@ class Result:
 def run(plan: Plan, *, verbose: bool = False) -> Result:
     """Run a plan and check the outcome. The same plan always runs the same callbacks."""
     ids = random.Random(f"ids {plan.seed}")
-    loop = SimLoop(random.Random(f"loop {plan.seed}"), in_order=plan.in_order, max_steps=MAX_STEPS)
+    loop = SimLoop(random.Random(f"loop {plan.seed}"), fifo=plan.fifo, max_steps=MAX_STEPS)
     with ExitStack() as stack:
         stack.callback(loop.close)
         stack.callback(random.setstate, random.getstate())
@@ -52,15 +52,15 @@ def run(plan: Plan, *, verbose: bool = False) -> Result:
             )
         for name, size in plan.sizes.items():
             stack.enter_context(mock.patch(name, size))
-        world = World(plan, loop, stack.enter_context(traced()), verbose=verbose)
+        world = World(plan, loop, stack.enter_context(record_leases()), verbose=verbose)
         try:
             loop.run_until_complete(_simulate(world))
-        except Stuck as error:
-            world.problems.append(f"{error}: {world.unrest()}")
+        except StuckError as error:
+            world.problems.append(f"{error}: {world.pending_work()}")
         problems, digest, steps = world.problems + loop.problems, _digest(world), loop.total
         world.is_over = True
-        loop.bury()
-    failures = problems + Oracle(world).judge()
+        loop.cancel_all()
+    failures = problems + Oracle(world).check()
     decisions = sum(
         entry.message.routing_key.startswith("decision.made.")
         for entry in world.broker.history[BACKEND]
@@ -70,7 +70,7 @@ def run(plan: Plan, *, verbose: bool = False) -> Result:
 
 def run_seed(seed: int) -> Result:
     """Run the plan generated from a seed."""
-    return run(make(seed))
+    return run(generate(seed))
 
 
 async def _simulate(world: World) -> None:
@@ -79,25 +79,25 @@ async def _simulate(world: World) -> None:
     queue = Queue(BACKEND)
     await connection.declare(shared_topology())
     await connection.declare(Topology(queues=(queue,), bindings=(Binding(BACKEND, DECISIONS),)))
-    for slot in range(world.plan.workers):
-        world.later(world.start(slot, world.chance.uniform(0, 0.5)))
-    for word in world.plan.words:
-        world.later(world.publish(word.at, Message(EVENTS, word.key, word.body)))
+    for index in range(world.plan.workers):
+        world.spawn(world.start(index, world.rng.uniform(0, 0.5)))
+    for message in world.plan.messages:
+        world.spawn(world.publish(message.at, Message(EVENTS, message.key, message.body)))
     for fault in world.plan.faults:
-        world.later(go_wrong(world, fault))
-    while world.busy:
-        await asyncio.wait(world.busy)
-    world.say("the faults are over")
+        world.spawn(inject_fault(world, fault))
+    while world.tasks:
+        await asyncio.wait(world.tasks)
+    world.log("fault injection finished")
     world.loop.at_step.clear()
-    world.traces.on_write.clear()
-    world.traces.on_decide.clear()
-    for slot in range(world.plan.workers):
-        process = world.processes.get(slot)
+    world.recording.on_write.clear()
+    world.recording.on_decide.clear()
+    for index in range(world.plan.workers):
+        process = world.processes.get(index)
         if process is None or process.is_dead or process.stop.is_set():
-            await world.start(slot, 0)
-    await world.rest()
-    if world.plan.ends_in_order:
-        await world.end_in_order()
+            await world.start(index, 0)
+    await world.wait_until_idle()
+    if world.plan.stops_gracefully:
+        await world.stop_workers()
     world.is_over = True
 
 
@@ -105,8 +105,8 @@ def _digest(world: World) -> str:
     """Hash the step count, the end time and the history of every queue."""
     digest = hashlib.blake2b(digest_size=8)
     digest.update(f"{world.loop.total} {world.loop.time():.6f}".encode())
-    for name, taken in sorted(world.broker.history.items()):
-        for one in taken:
-            digest.update(f"{name} {one.at} {one.message.routing_key}".encode())
-            digest.update(one.message.body)
+    for name, entries in sorted(world.broker.history.items()):
+        for entry in entries:
+            digest.update(f"{name} {entry.at} {entry.message.routing_key}".encode())
+            digest.update(entry.message.body)
     return digest.hexdigest()

@@ -29,7 +29,9 @@ def test_invariants_hold(seed: int) -> None:
 
 
 def test_seeds_cover_every_kind_of_fault() -> None:
-    assert {fault.kind for seed in SEEDS for fault in plan.make(seed).faults} == set(plan.KINDS)
+    assert {fault.kind for seed in SEEDS for fault in plan.generate(seed).faults} == set(
+        plan.FAULT_KINDS
+    )
 
 
 def test_run_is_reproducible_in_another_process() -> None:
@@ -50,7 +52,7 @@ def test_run_is_reproducible_in_another_process() -> None:
 def test_mutation_causes_the_expected_violation(name: str) -> None:
     mutation = MUTATIONS[name]
     for seed in range(mutation.first_seed, MAX_MUTATION_SEED):
-        scenario = plan.make(seed, mutation.faults)
+        scenario = plan.generate(seed, mutation.faults)
         scenario = replace(scenario, options=replace(scenario.options, **mutation.options))
         with mutation.patch():
             failures = run(scenario).failures

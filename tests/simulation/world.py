@@ -1,4 +1,4 @@
-"""Everything there is in one run: a broker, workers in processes of their own, and a backend."""
+"""The simulated system: a broker, worker processes and a game backend."""
 
 from __future__ import annotations
 
@@ -15,26 +15,25 @@ from structlog.typing import FilteringBoundLogger
 from actors.broker.memory import MemoryConnection
 from actors.broker.topology import Layout
 from actors.broker.transport import ConnectionLostError, Message
-from actors.shard.spans import Commit
-from actors.shard.spans import SpanFactory as Making
+from actors.shard.spans import Commit, SpanFactory
 from actors.worker.lease import Lease
 from actors.worker.ticks import PROBE_TYPE, TICK_TYPE
 from actors.worker.worker import Worker, WorkerAbortedError
-from tests.simulation.loop import LoopClock, SimLoop, SimTask, context_of
+from tests.simulation.loop import LoopClock, SimLoop, SimTask, process_context
 from tests.simulation.network import SimBroker, SimConnection, SimTransport
 from tests.simulation.plan import START, Plan
-from tests.simulation.recorder import Traces
+from tests.simulation.recorder import Recording
 
 BACKEND = "backend"
 """The queue that receives all outputs."""
-PATIENCE = 150.0
-"""Seconds after the last fault within which everything must have come to rest."""
-REPEAT_AFTER = 3.0
+IDLE_TIMEOUT = 150.0
+"""Seconds after the last fault within which all work must be finished."""
+CONFIRM_TIMEOUT = 3.0
 """Seconds for which the backend waits for a confirm."""
 
 
 class Log:
-    """Keeps what is an error, and prints everything if asked to."""
+    """A logger that fails the run on any error, and prints every entry in verbose mode."""
 
     def __init__(self, world: World, process: str, *, verbose: bool) -> None:
         self._world = world
@@ -55,29 +54,29 @@ class Log:
 
     def error(self, event: str, **values: Any) -> None:
         self._write("ERROR", event, values)
-        told = f"{self._process}: {event} {values}"
+        problem = f"{self._process}: {event} {values}"
         if not self._world.is_over:
-            self._world.problems.append(told)
+            self._world.problems.append(problem)
 
     def _write(self, level: str, event: str, values: dict[str, Any]) -> None:
         if self._verbose:
-            self._world.say(f"{self._process} {level}: {event} {values or ''}")
+            self._world.log(f"{self._process} {level}: {event} {values or ''}")
 
 
-class Exporting:
-    """Makes all spans that a worker tells, and notes what cannot be."""
+class CheckingExporter:
+    """A trace exporter that builds every span and reports invalid ones."""
 
     def __init__(self, world: World) -> None:
         self._world = world
 
-    def committed(self, spans: Sequence[Making], commit: Commit) -> None:
+    def committed(self, spans: Sequence[SpanFactory], commit: Commit) -> None:
         problems = self._world.problems
         try:
-            for span in [making() for making in spans]:
+            for span in [build() for build in spans]:
                 if not (span.start <= span.end and commit.start <= commit.end and span.parent):
-                    problems.append(f"a span that cannot be: {span}")
-        except Exception as error:  # noqa: BLE001 - whatever it is, it is of interest
-            problems.append(f"a span is not made: {error!r}")
+                    problems.append(f"invalid span: {span}")
+        except Exception as error:  # noqa: BLE001 - reported as a failure
+            problems.append(f"building a span failed: {error!r}")
 
 
 @dataclass(slots=True)
@@ -93,56 +92,56 @@ class Process:
 
     @property
     def connection(self) -> SimConnection | None:
-        """The connection that it has, or had last."""
+        """The current or most recent connection."""
         return self.transport.connection
 
 
 class World:
-    """Everything there is in one run."""
+    """The state of one simulation run."""
 
-    def __init__(self, plan: Plan, loop: SimLoop, traces: Traces, *, verbose: bool) -> None:
+    def __init__(self, plan: Plan, loop: SimLoop, recording: Recording, *, verbose: bool) -> None:
         self.plan = plan
         self.problems: list[str] = []
         self.faults: Counter[str] = Counter()
         self.is_over = False
         self.loop = loop
-        self.traces = traces
+        self.recording = recording
         self._verbose = verbose
-        self.chance = random.Random(f"world {plan.seed}")
+        self.rng = random.Random(f"world {plan.seed}")
         self.layout = Layout(1, plan.options.shards)
         self._clock = LoopClock(loop, START)
         self.broker = SimBroker(
             self._clock, timestamps=plan.options.trust_broker_timestamps, lag=self._random(plan.lag)
         )
-        if plan.apart:
-            self.broker.node = lambda: self.chance.choice((0, 0, -plan.apart))
+        if plan.node_skew_ms:
+            self.broker.timestamp_offset = lambda: self.rng.choice((0, 0, -plan.node_skew_ms))
         self.processes: dict[int, Process] = {}
         self._count = 0
         self._connecting: asyncio.Task[MemoryConnection] | None = None
-        self._unconfirmed = len(plan.words)
-        self.busy: set[asyncio.Task[None]] = set()
+        self._unconfirmed = len(plan.messages)
+        self.tasks: set[asyncio.Task[None]] = set()
 
-    def say(self, what: str) -> None:
-        """Print a line with the time."""
+    def log(self, line: str) -> None:
+        """Print a timestamped line in verbose mode."""
         if self._verbose:
-            print(f"{self.loop.time():10.6f} {what}")  # noqa: T201
+            print(f"{self.loop.time():10.6f} {line}")  # noqa: T201
 
-    # -- Coming to rest
+    # -- Finishing a run
 
-    async def rest(self) -> None:
-        until = self.loop.time() + PATIENCE
-        while left := self.unrest():
+    async def wait_until_idle(self) -> None:
+        until = self.loop.time() + IDLE_TIMEOUT
+        while pending := self.pending_work():
             if self.loop.time() > until:
-                self.problems.append(f"never comes to rest: {left}")
+                self.problems.append(f"work was not finished: {pending}")
                 return
             await asyncio.sleep(0.25)
 
-    def unrest(self) -> list[str]:
-        left = [f"{self._unconfirmed} words unconfirmed"] if self._unconfirmed else []
+    def pending_work(self) -> list[str]:
+        pending = [f"{self._unconfirmed} backend messages unconfirmed"] if self._unconfirmed else []
         for shard in range(self.layout.shards):
             lease = self.owner(shard)
             if lease is None:
-                left.append(f"shard {shard} without an owner")
+                pending.append(f"shard {shard} without an owner")
                 continue
             waiting = [
                 message
@@ -151,93 +150,95 @@ class World:
             ]
             outbox = lease._outbox
             if waiting:
-                left.append(f"shard {shard}: {len(waiting)} messages in the queue")
+                pending.append(f"shard {shard}: {len(waiting)} messages in the queue")
             if lease._processor.shard.deadlines.next():
-                left.append(f"shard {shard}: open deadlines")
+                pending.append(f"shard {shard}: open deadlines")
             if outbox.sent_through != outbox._last:
-                left.append(f"shard {shard}: unsent messages")
+                pending.append(f"shard {shard}: unsent messages")
             if not lease._ticker.has_returned:
-                left.append(f"shard {shard}: no tick has returned")
-        return left
+                pending.append(f"shard {shard}: no tick has returned")
+        return pending
 
     def owner(self, shard: int) -> Lease | None:
-        leases = self.traces.leases.get(self.layout.journal(shard), [])
-        alive = {one.name: one for one in self.processes.values() if not one.is_dead}
-        found = [
+        leases = self.recording.leases.get(self.layout.journal(shard), [])
+        alive = {
+            process.name: process for process in self.processes.values() if not process.is_dead
+        }
+        candidates = [
             (lease._journal.epoch or 0, lease)
             for lease, process in leases
             if process in alive and not lease._journal.lost.done()
             and lease._context.connection is alive[process].connection
             and not lease._context.connection.lost.done()
         ]  # fmt: skip
-        return max(found, key=lambda one: one[0])[1] if found else None
+        return max(candidates, key=lambda candidate: candidate[0])[1] if candidates else None
 
-    async def end_in_order(self) -> None:
+    async def stop_workers(self) -> None:
         for process in self.processes.values():
             process.stop.set()
-        tasks = [one.task for one in self.processes.values() if one.task]
+        tasks = [process.task for process in self.processes.values() if process.task]
         _, pending = await asyncio.wait(tasks, timeout=30)
         if pending:
-            self.problems.append("a worker does not stop when told to")
+            self.problems.append("a worker did not shut down")
 
     # -- Workers
 
-    async def start(self, slot: int, after: float) -> None:
+    async def start(self, index: int, after: float) -> None:
         await asyncio.sleep(after)
-        before = self.processes.get(slot)
-        if before is not None and not before.is_dead and not before.stop.is_set():
-            return  # another fault has had it started already
+        previous = self.processes.get(index)
+        if previous is not None and not previous.is_dead and not previous.stop.is_set():
+            return  # Another fault has already restarted it.
         self._count += 1
-        name = f"w{slot}.{self._count}"
+        name = f"w{index}.{self._count}"
         transport = SimTransport(self.broker, self._latency(), name)
-        clock = LoopClock(self.loop, START, self.plan.ahead[slot])
+        clock = LoopClock(self.loop, START, self.plan.clock_offsets[index])
         log = cast("FilteringBoundLogger", Log(self, name, verbose=self._verbose))
-        context = context_of(name)
+        context = process_context(name)
         worker = context.run(
-            partial(Worker, exporter=Exporting(self)), transport, self.plan.policies, clock,
+            partial(Worker, exporter=CheckingExporter(self)), transport, self.plan.policies, clock,
             self.plan.options, log, name,
         )  # fmt: skip
         process = Process(name, worker, transport, asyncio.Event())
-        self.processes[slot] = process
-        self.say(f"{name} starts")
-        process.task = self.loop.create_task(self._work(process), context=context)
+        self.processes[index] = process
+        self.log(f"{name} starts")
+        process.task = self.loop.create_task(self._run_worker(process), context=context)
 
-    async def _work(self, process: Process) -> None:
+    async def _run_worker(self, process: Process) -> None:
         try:
             await process.worker.run(process.stop)
-        except Exception as error:  # noqa: BLE001 - whatever ends a worker is of interest
-            # Who is told to stop while his broker goes away says that he has not handed over.
-            is_left = process.stop.is_set() and isinstance(error, WorkerAbortedError)
-            if not self.is_over and not is_left:
-                self.problems.append(f"{process.name} has ended: {error!r}")
+        except Exception as error:  # noqa: BLE001 - reported as a failure
+            # A graceful shutdown is expected to fail if the broker is unavailable.
+            is_expected = process.stop.is_set() and isinstance(error, WorkerAbortedError)
+            if not self.is_over and not is_expected:
+                self.problems.append(f"{process.name} crashed: {error!r}")
 
     def _latency(self) -> Callable[[], float] | None:
         return self._random(self.plan.latency)
 
     def _random(self, bounds: tuple[float, float]) -> Callable[[], float] | None:
-        return (lambda: self.chance.uniform(*bounds)) if bounds[1] else None
+        return (lambda: self.rng.uniform(*bounds)) if bounds[1] else None
 
     def kill(self, process: Process) -> None:
         if process.is_dead:
             return
-        self.say(f"{process.name} is killed")
+        self.log(f"{process.name} is killed")
         process.is_dead = True
         self.loop.freeze(process.name)
         self.loop.at_step.pop(process.name, None)
         if process.connection is not None:
-            process.connection.sever(deliver_sent=self.chance.random() < 0.5)
+            process.connection.sever(deliver_sent=self.rng.random() < 0.5)
 
-    async def bury(self, slot: int, process: Process) -> None:
-        """Have the broker notice that a process is gone, and start another."""
-        noticed, replaced = (self.chance.choice((0.0, 0.2, 2.0, 9.0)) for _ in range(2))
-        await asyncio.sleep(min(noticed, replaced))
-        if noticed <= replaced:
-            self.cut(process, "the broker noticed that it is gone")
-            await self.start(slot, replaced - noticed)
+    async def replace_process(self, index: int, process: Process) -> None:
+        """Close a killed process's connection and start a replacement, in random order."""
+        close_delay, restart_delay = (self.rng.choice((0.0, 0.2, 2.0, 9.0)) for _ in range(2))
+        await asyncio.sleep(min(close_delay, restart_delay))
+        if close_delay <= restart_delay:
+            self.cut(process, "the peer is dead")
+            await self.start(index, restart_delay - close_delay)
         else:
-            await self.start(slot, 0)
-            await asyncio.sleep(noticed - replaced)
-            self.cut(process, "the broker noticed that it is gone")
+            await self.start(index, 0)
+            await asyncio.sleep(close_delay - restart_delay)
+            self.cut(process, "the peer is dead")
 
     def cut(self, process: Process, reason: str, connection: SimConnection | None = None) -> None:
         connection = connection or process.connection
@@ -246,15 +247,15 @@ class World:
 
     # -- The backend
 
-    def later(self, coroutine: Any) -> None:
+    def spawn(self, coroutine: Any) -> None:
         task: asyncio.Task[None] = self.loop.create_task(coroutine)
-        self.busy.add(task)
-        task.add_done_callback(self.busy.discard)
-        task.add_done_callback(self._raise)
+        self.tasks.add(task)
+        task.add_done_callback(self.tasks.discard)
+        task.add_done_callback(self._report_error)
 
-    def _raise(self, task: asyncio.Task[None]) -> None:
+    def _report_error(self, task: asyncio.Task[None]) -> None:
         if not task.cancelled() and (error := task.exception()):
-            self.problems.append(f"the simulation itself: {error!r}")
+            self.problems.append(f"error in the simulation: {error!r}")
 
     async def backend(self) -> MemoryConnection:
         """Return the backend's connection, a new one if it is lost."""
@@ -273,11 +274,11 @@ class World:
         while True:
             try:
                 connection = await self.backend()
-                async with asyncio.timeout(REPEAT_AFTER):
+                async with asyncio.timeout(CONFIRM_TIMEOUT):
                     await connection.publish(message)
             except (ConnectionLostError, TimeoutError):
-                await asyncio.sleep(self.chance.uniform(0.05, 0.5))
-            except Exception:  # noqa: BLE001 - it cannot connect
+                await asyncio.sleep(self.rng.uniform(0.05, 0.5))
+            except Exception:  # noqa: BLE001 - retry after any connection failure
                 await asyncio.sleep(0.5)
             else:
                 self._unconfirmed -= 1

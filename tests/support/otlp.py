@@ -1,4 +1,4 @@
-"""A collector of OTLP over HTTP, on loopback, which the library's own variables name."""
+"""A fake OTLP/HTTP collector on loopback."""
 
 from __future__ import annotations
 
@@ -14,36 +14,36 @@ from opentelemetry.proto.trace.v1.trace_pb2 import Span
 
 from tests.support.rabbitmq.ports import LOCALHOST
 
-SECRET = "hunter2"
-"""A secret, which is to be found nowhere but where it belongs."""
+SECRET = "hunter2"  # noqa: S105 - test value
+"""A credential that must not leak into logs or spans."""
 Received = tuple[str, str | None, ExportTraceServiceRequest]
-"""Path, header `authorization`, and what came."""
+"""A request's path, `authorization` header and body."""
 
 
 class CollectorHandler(BaseHTTPRequestHandler):
-    """A collector of OTLP over HTTP, on loopback."""
+    """Records export requests and responds with `status`."""
 
     received: ClassVar[list[Received]] = []
     status: ClassVar[int] = 200
 
     def do_POST(self) -> None:
         body = self.rfile.read(int(self.headers["Content-Length"]))
-        found = ExportTraceServiceRequest.FromString(body)
-        self.received.append((self.path, self.headers["authorization"], found))
+        request = ExportTraceServiceRequest.FromString(body)
+        self.received.append((self.path, self.headers["authorization"], request))
         self.send_response(self.status)
         self.end_headers()
 
-    def log_message(self, *_told: object) -> None:
-        """Nothing on standard error."""
+    def log_message(self, *_args: object) -> None:
+        """Suppress the access log."""
 
 
 @contextmanager
 def otlp_collector(status: int = 200) -> Iterator[list[Received]]:
-    """A collector that answers so, as the environment names it; gives what it receives."""
+    """Run a collector, point the `OTEL_*` variables at it and yield the requests it receives."""
     CollectorHandler.received, CollectorHandler.status = [], status
     with ThreadingHTTPServer((LOCALHOST, 0), CollectorHandler) as server:
-        serving = threading.Thread(target=server.serve_forever, args=(0.01,))
-        serving.start()
+        thread = threading.Thread(target=server.serve_forever, args=(0.01,))
+        thread.start()
         with pytest.MonkeyPatch.context() as environment:
             environment.setenv(
                 "OTEL_EXPORTER_OTLP_ENDPOINT", f"http://{LOCALHOST}:{server.server_port}"
@@ -53,7 +53,7 @@ def otlp_collector(status: int = 200) -> Iterator[list[Received]]:
                 yield CollectorHandler.received
             finally:
                 server.shutdown()
-                serving.join()
+                thread.join()
 
 
 def spans_of(received: Iterable[Received]) -> list[Span]:

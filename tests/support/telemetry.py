@@ -30,9 +30,9 @@ class HttpResponse:
 
     @property
     def json(self) -> dict[str, Any]:
-        found = json.loads(self.body)
-        assert isinstance(found, dict)
-        return found
+        data = json.loads(self.body)
+        assert isinstance(data, dict)
+        return data
 
     def value(self, name: str, **labels: str) -> float:
         """Return the value of one sample in a `/metrics` response."""

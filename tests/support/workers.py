@@ -78,7 +78,7 @@ def turn_started(turn_id: str = "u1", subject: str = "t1/1", **changes: Any) -> 
 
 
 class WorkerHarness:
-    """Everything stands still between calls; time passes in `pass_time` alone."""
+    """A worker, a broker and a backend that share a virtual clock, which only `advance` moves."""
 
     def __init__(
         self,
@@ -94,7 +94,7 @@ class WorkerHarness:
         self.broker = MemoryBroker(self.clock, timestamps=timestamps)
         self.options = replace(options or Options(), shards=shards)
         self.policies = policy_set or policies.load_bundled()
-        """For workers that start."""
+        """The policies for workers created from now on."""
         self.log = structlog.wrap_logger(structlog.ReturnLogger())
         self.outputs: list[dict[str, Any]] = []
         self.worker = self._worker()
@@ -117,35 +117,35 @@ class WorkerHarness:
         self.running = asyncio.create_task(self.worker.run(self._stop))
 
     async def stop(self) -> None:
-        """Tell the worker to stop, and wait until it has."""
+        """Shut the worker down gracefully."""
         self._stop.set()
         if self.running is not None:
             await self.running
 
     async def kill(self) -> None:
-        """End the worker as a crash would: wherever it is; a new one has the journal alone."""
+        """Simulate a crash, and create a replacement worker without starting it."""
         if self.running is not None:
             self.running.cancel()
             await asyncio.gather(self.running, return_exceptions=True)
         self.worker = self._worker()
 
     def start_standby(self) -> Callable[[], Awaitable[None]]:
-        """Start a second worker, which stands by; returns how to stop it."""
+        """Start a standby worker and return a function that stops it."""
         stop = asyncio.Event()
         running = asyncio.create_task(self._worker().run(stop))
 
-        async def end() -> None:
+        async def stop_standby() -> None:
             stop.set()
             await running
 
-        return end
+        return stop_standby
 
     def mark_stopped(self) -> None:
-        """The worker has ended by itself."""
+        """Record that the worker has already exited, so that `stop` does not await it."""
         self.running = None
 
     def create_worker(self, name: str) -> Worker:
-        """Return one more worker."""
+        """Create a worker without starting it."""
         transport = MemoryTransport(self.broker)
         return Worker(
             transport, self.policies, self.clock, self.options, self.log, name,
@@ -156,7 +156,7 @@ class WorkerHarness:
         return self.create_worker("worker")
 
     def drop_worker_connection(self, reason: str) -> None:
-        """Drop the worker's connection, without a notice."""
+        """Drop every connection except the backend's."""
         for peer in self.broker.connections:
             if peer is not self._peer:
                 self.broker.cut(peer, reason)
@@ -173,22 +173,30 @@ class WorkerHarness:
         key: str | None = None,
         attributes: Mapping[str, str] | None = None,
     ) -> None:
-        """Publish an event stamped `seconds` after the start, now if left out.
+        """Publish an event.
 
-        `attributes` are extension attributes of CloudEvents.
+        Args:
+            name: The event type, such as `turn.acted`.
+            data: The payload.
+            subject: The table and seat.
+            seconds: The event time in seconds after `START`. Defaults to the current time.
+            key: The routing key. Defaults to the table's key.
+            attributes: CloudEvents extension attributes.
         """
-        stamp = self.clock.now() if seconds is None else START + from_seconds(seconds)
-        body = encode_event(name, f"e{next(self._ids)}", data, subject, stamp, **(attributes or {}))
+        timestamp = self.clock.now() if seconds is None else START + from_seconds(seconds)
+        body = encode_event(
+            name, f"e{next(self._ids)}", data, subject, timestamp, **(attributes or {})
+        )
         await self.publish_raw(body, key or routing_key(subject.partition("/")[0]))
 
     async def publish_raw(self, body: bytes, key: str) -> None:
-        """Publish bytes as they are."""
+        """Publish a message body and let the worker process it."""
         assert self._backend is not None
         assert await self._backend.publish(Message(EVENTS, key, body)) is PublishResult.CONFIRMED
         await settle()
 
     async def forge_tick(self, body: bytes) -> None:
-        """Publish to the shard's queue itself what claims to be a tick."""
+        """Publish a fake tick directly to the shard's queue."""
         assert self._backend is not None
         await self._backend.publish(Message("", QUEUE, body, kind=TICK_TYPE))
         await settle()
@@ -198,15 +206,17 @@ class WorkerHarness:
     ) -> None:
         """Start a turn of 20 s for a player with money in the pot who faces a bet."""
         data = {**TURN, "turn_id": turn_id, **changes}
-        await self.publish("turn.started", data, subject=subject, attributes=_within(trace))
+        await self.publish(
+            "turn.started", data, subject=subject, attributes=_trace_attributes(trace)
+        )
 
     async def disconnect_player(self, session_id: str = "s1", trace: str | None = None) -> None:
-        """Lose the player's session."""
+        """Report that a session of player p1 has disconnected."""
         data = {"player_id": "p1", "session_id": session_id}
-        await self.publish("player.disconnected", data, attributes=_within(trace))
+        await self.publish("player.disconnected", data, attributes=_trace_attributes(trace))
 
     async def connect_backend(self) -> None:
-        """Connect, and bind a queue for all that the service publishes."""
+        """Connect the backend and collect everything the service publishes in `outputs`."""
         self._backend = await MemoryTransport(self.broker).connect()
         [self._peer] = self.broker.connections
         queue = Queue("backend")
@@ -215,24 +225,24 @@ class WorkerHarness:
         await self._backend.consume(queue.name, self._on_output, prefetch=10_000)
 
     async def declare(self, topology: Topology) -> None:
-        """Have something exist on the broker."""
+        """Declare exchanges, queues and bindings."""
         assert self._backend is not None
         await self._backend.declare(topology)
 
     def _on_output(self, delivery: Delivery) -> None:
         self.outputs.append(json.loads(delivery.body))
 
-    # -- What has come of it
+    # -- Time and results
 
     async def advance(self, seconds: float) -> None:
-        """Let time pass in small steps, with all work done between them."""
+        """Advance the clock in small steps, letting the worker catch up after each."""
         until = self.clock.now() + from_seconds(seconds)
         while self.clock.now() < until:
             self.clock.advance(min(STEP, until - self.clock.now()))
             await settle()
 
     def decisions(self) -> list[tuple[str, str, str, float]]:
-        """Return turn, action, rule and the deadline in seconds since the start."""
+        """Return each decision's turn id, action, rule and deadline in seconds after `START`."""
         return [
             (
                 event["data"]["turn_id"],
@@ -245,15 +255,15 @@ class WorkerHarness:
         ]
 
     def payloads(self, name: str) -> list[dict[str, Any]]:
-        """Return the payloads of one type."""
+        """Return the payloads of all outputs of one type."""
         return [event["data"] for event in self.outputs if event["type"] == f"seatwarden.{name}.v1"]
 
     def dead_letters(self) -> list[Message]:
-        """Return what lies in the dead letters."""
+        """Return the messages in the dead-letter queue."""
         return self.broker.messages(DEAD_LETTERS)
 
 
-def _within(trace: str | None) -> dict[str, str]:
+def _trace_attributes(trace: str | None) -> dict[str, str]:
     return {} if trace is None else {"traceparent": trace}
 
 
@@ -265,14 +275,16 @@ async def running_worker(
     policy_set: Policies | None = None,
     exporter: Exporter | None = None,
 ) -> AsyncIterator[WorkerHarness]:
-    """A house with its worker at work; it is stopped in good order."""
-    house = WorkerHarness(options, timestamps=timestamps, policy_set=policy_set, exporter=exporter)
-    await house.connect_backend()
-    house.start()
-    await house.worker.ready.wait()
+    """Yield a harness whose worker is ready, and shut the worker down on exit."""
+    harness = WorkerHarness(
+        options, timestamps=timestamps, policy_set=policy_set, exporter=exporter
+    )
+    await harness.connect_backend()
+    harness.start()
+    await harness.worker.ready.wait()
     await settle()
-    yield house
-    await house.stop()
+    yield harness
+    await harness.stop()
 
 
 async def settle() -> None:

@@ -25,7 +25,10 @@ from statecharts.policies.policy import Policies
 FIRST_WINDOW = 64
 YIELD_EVERY = 200
 """The number of seats to restore before yielding to the event loop."""
-RECOVERY_HINT = "; use the version that wrote it, or discard it with `seatwarden topology apply --recreate-journals`"
+RECOVERY_HINT = (
+    "; use the version that wrote it,"
+    " or discard it with `seatwarden topology apply --recreate-journals`"
+)
 
 
 class JournalError(Exception):
@@ -61,7 +64,7 @@ class FencingFilter:
         self._next = 0
         self._proven = proven
         self._parts: list[Delivery] = []
-        self._waiting: list[CommittedRecord] = []
+        self._unproven: list[CommittedRecord] = []
         """Complete records that are not yet known to be committed."""
 
     def feed(self, delivery: Delivery) -> list[CommittedRecord]:
@@ -71,37 +74,37 @@ class FencingFilter:
             self._start_epoch(delivery.offset or 0, 1)
             self._proven = True
             return []
-        place = records.read_header(delivery)
+        header = records.read_header(delivery)
         if self._since is None:
             self._since = delivery.offset or 0
-        if place is None or place.epoch < self._epoch:
+        if header is None or header.epoch < self._epoch:
             return []
-        if place.epoch > self._epoch:
-            if place.epoch >= self._since:
+        if header.epoch > self._epoch:
+            if header.epoch >= self._since:
                 return []  # There is no marker at that offset, so no owner wrote this.
-            self._start_epoch(place.epoch, place.number)
-        elif place.number == self._next and place.part == 0:
+            self._start_epoch(header.epoch, header.number)
+        elif header.number == self._next and header.part == 0:
             self._proven = True
-        if place.number != self._next:
+        if header.number != self._next:
             return []
         self._next += 1
-        return self._add_part(place, delivery)
+        return self._add_part(header, delivery)
 
     def _start_epoch(self, epoch: int, number: int) -> None:
         self._epoch, self._next = epoch, number
-        self._parts, self._waiting = [], []
+        self._parts, self._unproven = [], []
 
-    def _add_part(self, place: PartHeader, delivery: Delivery) -> list[CommittedRecord]:
-        if place.part == len(self._parts):  # Otherwise reading began within this record.
+    def _add_part(self, header: PartHeader, delivery: Delivery) -> list[CommittedRecord]:
+        if header.part == len(self._parts):  # Otherwise reading began within this record.
             self._parts.append(delivery)
-        if not place.more:
-            if self._parts and place.part == len(self._parts) - 1:
-                self._waiting.append(_assemble(place, self._parts))
+        if not header.more:
+            if self._parts and header.part == len(self._parts) - 1:
+                self._unproven.append(_assemble(header, self._parts))
             self._parts = []
-        counted: list[CommittedRecord] = []
+        committed: list[CommittedRecord] = []
         if self._proven:
-            counted, self._waiting = self._waiting, []
-        return counted
+            committed, self._unproven = self._unproven, []
+        return committed
 
 
 def _assemble(last: PartHeader, parts: list[Delivery]) -> CommittedRecord:
@@ -117,11 +120,11 @@ async def find_last_record(
     window = FIRST_WINDOW
     while True:
         since = max(0, until - window)
-        counting, last = FencingFilter(), None
-        async with streams.read_range(connection, stream, since, until) as read:
-            async for delivery in read:
-                for found in counting.feed(delivery):
-                    last = found
+        fence, last = FencingFilter(), None
+        async with streams.read_range(connection, stream, since, until) as deliveries:
+            async for delivery in deliveries:
+                for record in fence.feed(delivery):
+                    last = record
         if last is not None or since == 0:
             return last
         window *= 2
@@ -167,7 +170,7 @@ class RestoredState(NamedTuple):
 
 
 async def restore(
-    connection: Connection, stream: str, last: CommittedRecord, known: Policies
+    connection: Connection, stream: str, last: CommittedRecord, loaded: Policies
 ) -> RestoredState:
     """Rebuild a shard's state as of the record `last`.
 
@@ -176,40 +179,40 @@ async def restore(
     """
     try:
         with garbage_collector.paused():
-            return await _restore(connection, stream, last, known)
+            return await _restore(connection, stream, last, loaded)
     except SnapshotError as error:
         raise JournalError(
             f"the journal {stream} cannot be read: {error}{RECOVERY_HINT}"
         ) from error
     except (LookupError, ValueError, TypeError) as error:
-        detail = f"a record that is none of ours ({type(error).__name__}: {error})"
+        detail = f"a record is malformed ({type(error).__name__}: {error})"
         raise JournalError(
             f"the journal {stream} cannot be read: {detail}{RECOVERY_HINT}"
         ) from error
 
 
 async def _restore(
-    connection: Connection, stream: str, last: CommittedRecord, known: Policies
+    connection: Connection, stream: str, last: CommittedRecord, loaded: Policies
 ) -> RestoredState:
     builder = _StateBuilder()
     newest = records.parse(last.body)
     since = newest["restore_offset"]
     if since is not None and since < last.first:
-        counting = FencingFilter(proven=True)
-        async with streams.read_range(connection, stream, since, last.first) as read:
+        fence = FencingFilter(proven=True)
+        async with streams.read_range(connection, stream, since, last.first) as deliveries:
             oldest = None
-            async for delivery in read:
+            async for delivery in deliveries:
                 oldest = delivery.offset if oldest is None else oldest
-                for found in counting.feed(delivery):
-                    builder.merge(found.first, records.parse(found.body))
+                for record in fence.feed(delivery):
+                    builder.merge(record.first, records.parse(record.body))
         if oldest != since:
             raise JournalError(
-                f"the journal {stream} has lost records that are still needed (from offset"
-                f" {since}, its oldest is {oldest}): its retention is too small. Its open turns"
-                " cannot be known; begin anew with `seatwarden topology apply --recreate-journals`"
+                f"the journal {stream} needs records from offset {since}, but starts at {oldest}:"
+                " its retention is too small. Its open turns cannot be recovered; discard them"
+                " with `seatwarden topology apply --recreate-journals`"
             )
     builder.merge(last.first, newest)
-    return RestoredState(await builder.build(known), builder.checkpoint, last.number, last.epoch)
+    return RestoredState(await builder.build(loaded), builder.checkpoint, last.number, last.epoch)
 
 
 class _StateBuilder:
@@ -221,42 +224,42 @@ class _StateBuilder:
         self._tables: dict[str, list[Any]] = {}
         self._policies: dict[str, Any] = {}
         self._outbox: deque[OutboxEntry] = deque()
-        self._covered: list[str] = []
+        self._dedup_keys: list[str] = []
         self._last: dict[str, Any] = {}
 
-    def merge(self, at: int, plain: dict[str, Any]) -> None:
-        """Merge the record at offset `at`."""
-        seats = {snapshots.dumped_seat_key(seat): seat for seat in plain["seats"]}
-        tables = {table[0]: table for table in plain["tables"]}
-        gone = [(table_id, number) for table_id, number in plain["removed_seats"]]
+    def merge(self, offset: int, data: dict[str, Any]) -> None:
+        """Merge the record at `offset`."""
+        seats = {snapshots.dumped_seat_key(seat): seat for seat in data["seats"]}
+        tables = {table[0]: table for table in data["tables"]}
+        removed = [(table_id, number) for table_id, number in data["removed_seats"]]
         self._seats.update(seats)
         self._tables.update(tables)
-        for seat in gone:
+        for seat in removed:
             self._seats.pop(seat, None)
-        for table in plain["removed_tables"]:
+        for table in data["removed_tables"]:
             self._tables.pop(table, None)
-        self._policies.update(plain["policies"])
-        outbox = [records.load_outbox_entry(entry) for entry in plain["outbox"]]
+        self._policies.update(data["policies"])
+        outbox = [records.load_outbox_entry(entry) for entry in data["outbox"]]
         self._outbox.extend(outbox)
-        while self._outbox and self._outbox[0].number <= plain["sent_through"]:
+        while self._outbox and self._outbox[0].number <= data["sent_through"]:
             self._outbox.popleft()
-        if plain["all_keys"]:
-            self._covered = []
-        self._covered = [*self._covered, *plain["dedup_keys"]][-plain["dedup_window"] :]
+        if data["all_keys"]:
+            self._dedup_keys = []
+        self._dedup_keys = [*self._dedup_keys, *data["dedup_keys"]][-data["dedup_window"] :]
         self.checkpoint.register(
-            at,
+            offset,
             [*seats, *tables],
-            [*gone, *plain["removed_tables"]],
+            [*removed, *data["removed_tables"]],
             outbox[-1].number if outbox else 0,
-            plain["sent_through"],
-            all_keys=plain["all_keys"],
+            data["sent_through"],
+            all_keys=data["all_keys"],
         )
-        self._last = plain
+        self._last = data
 
-    async def build(self, known: Policies) -> Record:
+    async def build(self, loaded: Policies) -> Record:
         """Decode the merged state, periodically yielding to the event loop."""
         last = self._last
-        policies = records.load_policies(self._policies, known)
+        policies = records.load_policies(self._policies, loaded)
         seats = {}
         for count, (key, seat) in enumerate(self._seats.items(), 1):
             seats[key] = snapshots.load_seat(seat, policies)
@@ -267,7 +270,7 @@ class _StateBuilder:
             snapshots.load_metadata(last["metadata"], seats, tables),
             tuple(self._outbox),
             last["sent_through"],
-            tuple(self._covered),
+            tuple(self._dedup_keys),
             last["dedup_window"],
             last["last_heartbeat"],
             last["attempts"],

@@ -1,8 +1,8 @@
 """Journal records: their contents, their encoding and the rolling checkpoint.
 
 A record holds the result of one commit batch: state changes, outgoing messages and deduplication
-keys. It is encoded as JSON and split into messages of at most `PART` bytes. The epoch and sequence
-number are headers, so a reader can apply the fencing rule without decoding the body.
+keys. It is encoded as JSON and split into messages of at most `MAX_PART_BYTES`. The epoch and
+sequence number are headers, so a reader can apply the fencing rule without decoding the body.
 """
 
 from __future__ import annotations
@@ -54,7 +54,7 @@ class Owner(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class Record:
-    """The result of one commit batch. Times are in microseconds since the epoch."""
+    """The result of one commit batch. Times are Unix microseconds."""
 
     changes: ShardSnapshot
     outbox: tuple[OutboxEntry, ...] = ()
@@ -92,96 +92,98 @@ class Checkpoint:
     def __init__(self) -> None:
         self._entries: dict[Entry, int] = {}
         """The offset at which each entry was last written, oldest first."""
-        self._unsent: deque[tuple[int, int]] = deque()
+        self._unconfirmed: deque[tuple[int, int]] = deque()
         """The last outbox number and the offset of each record with unconfirmed messages."""
-        self._keys_from: int | None = None
-        self._since_keys = 0
+        self._all_keys_offset: int | None = None
+        self._records_since_all_keys = 0
 
     @property
     def needs_all_keys(self) -> bool:
         """Whether the next record must include all deduplication keys."""
-        return self._keys_from is None or self._since_keys >= ALL_KEYS_INTERVAL
+        return self._all_keys_offset is None or self._records_since_all_keys >= ALL_KEYS_INTERVAL
 
     def entries_to_rewrite(self, changed: Collection[Entry]) -> list[Entry]:
         """Return the unchanged entries to rewrite along with `changed`."""
-        many = max(MIN_REWRITTEN_ENTRIES, len(changed))
-        first = islice(self._entries, many + len(changed))
-        return [entry for entry in first if entry not in changed][:many]
+        count = max(MIN_REWRITTEN_ENTRIES, len(changed))
+        first = islice(self._entries, count + len(changed))
+        return [entry for entry in first if entry not in changed][:count]
 
     def restore_offset(
         self, writing: Collection[Entry], sent_through: int, *, all_keys: bool
     ) -> int | None:
         """Return the oldest offset needed after the next record, or None if none is needed."""
         offsets = (
-            next((at for entry, at in self._entries.items() if entry not in writing), None),
-            next((at for last, at in self._unsent if last > sent_through), None),
-            None if all_keys else self._keys_from,
+            next((offset for entry, offset in self._entries.items() if entry not in writing), None),
+            next((offset for last, offset in self._unconfirmed if last > sent_through), None),
+            None if all_keys else self._all_keys_offset,
         )
-        return min((at for at in offsets if at is not None), default=None)
+        return min((offset for offset in offsets if offset is not None), default=None)
 
     def register(
         self,
-        at: int,
+        offset: int,
         entries: Iterable[Entry],
-        gone: Iterable[Entry],
+        removed: Iterable[Entry],
         outbox: int,
         sent_through: int,
         *,
         all_keys: bool,
     ) -> None:
-        """Register the record at offset `at`. `outbox` is its last outbox number, or 0."""
+        """Register the record at `offset`. `outbox` is its last outbox number, or 0."""
         for entry in entries:
             self._entries.pop(entry, None)
-            self._entries[entry] = at
-        for entry in gone:
+            self._entries[entry] = offset
+        for entry in removed:
             self._entries.pop(entry, None)
         if outbox:
-            self._unsent.append((outbox, at))
-        while self._unsent and self._unsent[0][0] <= sent_through:
-            self._unsent.popleft()
-        self._since_keys += 1
+            self._unconfirmed.append((outbox, offset))
+        while self._unconfirmed and self._unconfirmed[0][0] <= sent_through:
+            self._unconfirmed.popleft()
+        self._records_since_all_keys += 1
         if all_keys:
-            self._keys_from, self._since_keys = at, 0
+            self._all_keys_offset, self._records_since_all_keys = offset, 0
 
 
-def encode(record: Record, complete_from: int | None, *, all_keys: bool) -> bytes:
+def encode(record: Record, restore_offset: int | None, *, all_keys: bool) -> bytes:
     """Encode a record as JSON.
 
     Args:
         record: The record.
-        complete_from: The offset at which a restore must start, or None if this record suffices.
-        all_keys: Whether `record.covered` holds all retained keys rather than only the new ones.
+        restore_offset: The offset at which a restore must start, or None if this record suffices.
+        all_keys: Whether `record.dedup_keys` holds all retained keys rather than only the new ones.
     """
     snapshot = record.changes
-    seats = [known for known in snapshot.seats.values() if known is not None]
-    turns = (known.value.turn for known in seats if known.value.turn)
+    seats = [entry for entry in snapshot.seats.values() if entry is not None]
+    turns = (entry.value.turn for entry in seats if entry.value.turn)
     in_use = {turn.policy.digest: turn.policy for turn in turns}
-    plain = {
+    data = {
         "version": VERSION,
-        "restore_offset": complete_from,
+        "restore_offset": restore_offset,
         "owner": record.owner,
         "last_heartbeat": record.last_heartbeat,
         "metadata": snapshots.dump_metadata(snapshot),
-        "seats": [snapshots.dump_seat(known) for known in seats],
-        "removed_seats": [key for key, known in snapshot.seats.items() if known is None],
+        "seats": [snapshots.dump_seat(entry) for entry in seats],
+        "removed_seats": [key for key, entry in snapshot.seats.items() if entry is None],
         "tables": [
-            snapshots.dump_table(table_id, known)
-            for table_id, known in snapshot.tables.items()
-            if known is not None
+            snapshots.dump_table(table_id, entry)
+            for table_id, entry in snapshot.tables.items()
+            if entry is not None
         ],
-        "removed_tables": [table_id for table_id, known in snapshot.tables.items() if known is None],
+        "removed_tables": [
+            table_id for table_id, entry in snapshot.tables.items() if entry is None
+        ],
         "policies": {
             digest: policy.model_dump(mode="json", exclude_defaults=True)
             for digest, policy in in_use.items()
         },
-        "outbox": [_dump_outbox_entry(outgoing) for outgoing in record.outbox],
+        "outbox": [_dump_outbox_entry(entry) for entry in record.outbox],
         "sent_through": record.sent_through,
         "dedup_keys": record.dedup_keys,
         "all_keys": all_keys,
         "dedup_window": record.dedup_window,
         "attempts": record.attempts,
     }
-    return pydantic_core.to_json(plain)
+    return pydantic_core.to_json(data)
 
 
 def to_messages(stream: str, body: bytes, epoch: int, number: int) -> Iterator[Message]:
@@ -198,8 +200,8 @@ def read_header(delivery: Delivery) -> PartHeader | None:
     """Return a record part's position, or None for any other message."""
     if delivery.kind != RECORD:
         return None
-    found = [delivery.headers.get(name) for name in (EPOCH, NUMBER, PART_INDEX, MORE)]
-    epoch, number, part, more = (one if isinstance(one, int) else -1 for one in found)
+    values = [delivery.headers.get(name) for name in (EPOCH, NUMBER, PART_INDEX, MORE)]
+    epoch, number, part, more = (value if isinstance(value, int) else -1 for value in values)
     return (
         None if -1 in (epoch, number, part, more) else PartHeader(epoch, number, part, bool(more))
     )
@@ -214,11 +216,13 @@ def parse(body: bytes) -> dict[str, Any]:
     try:
         record = pydantic_core.from_json(body)
     except ValueError as error:
-        raise SnapshotError(f"a record that cannot be read: {error}") from None
+        raise SnapshotError(f"a record is not valid JSON: {error}") from None
     if not isinstance(record, dict):
-        raise SnapshotError("a record that is not a JSON object")
+        raise SnapshotError("a record is not a JSON object")
     if (version := record.get("version")) != VERSION:
-        raise SnapshotError(f"a record of version {version!r}; this program reads {VERSION}")
+        raise SnapshotError(
+            f"a record of version {version!r} is not supported (expected {VERSION})"
+        )
     return record
 
 
@@ -229,17 +233,17 @@ def load_outbox_entry(entry: list[Any]) -> OutboxEntry:
     return OutboxEntry(number, Message(exchange, key, data, content_type, kind, headers, id_))
 
 
-def load_policies(found: Mapping[str, Any], known: Policies) -> dict[str, Policy]:
+def load_policies(dumped: Mapping[str, Any], loaded: Policies) -> dict[str, Policy]:
     """Return the journaled and the loaded policies, by digest."""
     try:
-        journaled = {digest: Policy.from_journal(keys) for digest, keys in found.items()}
+        journaled = {digest: Policy.from_journal(keys) for digest, keys in dumped.items()}
     except ValidationError as error:
         raise SnapshotError(f"a policy in the journal cannot be read: {error}") from None
-    return {**journaled, **known.by_digest}
+    return {**journaled, **loaded.by_digest}
 
 
-def _dump_outbox_entry(outgoing: OutboxEntry) -> list[Any]:
-    number, message = outgoing
+def _dump_outbox_entry(entry: OutboxEntry) -> list[Any]:
+    number, message = entry
     body: str | list[str]
     try:
         body = message.body.decode()

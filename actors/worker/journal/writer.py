@@ -29,8 +29,7 @@ from actors.broker.transport import (
     close_consumer,
 )
 from actors.shard.snapshots import ShardSnapshot
-from actors.worker.journal import reader as reading
-from actors.worker.journal import records
+from actors.worker.journal import reader, records
 from actors.worker.journal.reader import JournalError
 from actors.worker.journal.records import MARKER, Checkpoint, Entry, Record
 from statecharts.model.seat import SnapshotError
@@ -38,38 +37,46 @@ from statecharts.policies.policy import Policies
 
 TIMEOUT_SECONDS = 5.0
 READ_AHEAD = 1000
-"""How many messages the reader of the journal may hold."""
+"""The prefetch count of the consumer that reads records back."""
 INITIALIZE_RETRY_SECONDS = 0.5
-"""Seconds, about, until we try again to begin a journal that somebody else takes from us, doubled
-with each: else several far from the broker, who begin at once, take it from each other for ever."""
+"""The initial backoff. Without one, concurrent initializers could fence each other forever."""
 MAX_BACKOFF_DOUBLINGS = 5
 ACK_INTERVAL = 25
-"""So many it holds at the most, if it is quick: there is one a second at the least, and a broker
-whose `consumer_timeout` is a minute closes the connection over one that is held for longer."""
+"""Acknowledge after this many messages, to stay within the broker's `consumer_timeout`.
+
+An owner writes at least one record per second.
+"""
 
 T = TypeVar("T")
 
 
 class LeaseLossReason(StrEnum):
-    """Why a shard is not ours any more."""
+    """Why a lease ended without a handover. The values are metric labels."""
 
     FENCED = "fenced"
+    """Another worker started a newer epoch."""
     BROKER_TIMEOUT = "broker-timeout"
     WRITE_REJECTED = "write-rejected"
     EXPIRED = "expired"
+    """Nothing was committed for `lease_seconds`."""
+    CONNECTION = "connection"
+    JOURNAL = "journal"
+    """The journal is missing or unreadable."""
+    BROKER = "broker"
+    """Any other broker error."""
+    INTERNAL_ERROR = "internal-error"
 
 
 class LeaseLostError(Exception):
-    """The shard is somebody else's, or may be: nothing more may be done in its name."""
+    """Another worker may own the shard, so this worker must stop processing it."""
 
-    def __init__(self, loss: LeaseLossReason, told: str) -> None:
-        """`told` says it in words."""
-        super().__init__(told)
-        self.reason = loss
+    def __init__(self, reason: LeaseLossReason, detail: str) -> None:
+        super().__init__(detail)
+        self.reason = reason
 
 
 class _PendingCommit(NamedTuple):
-    """A record that has been written and not been read back: numbers of its first and last part."""
+    """A record that has not been read back yet, with the sequence numbers of its parts."""
 
     first: int
     last: int
@@ -77,55 +84,67 @@ class _PendingCommit(NamedTuple):
 
 
 class Journal:
-    """One epoch of one journal."""
+    """Writes one epoch of a journal.
+
+    Args:
+        connection: The broker connection.
+        stream: The name of the journal stream.
+        nonce: A unique value that identifies this epoch's marker.
+        timeout: Seconds to wait for each response. It does not apply while the broker blocks the
+            connection.
+    """
 
     def __init__(
         self, connection: Connection, stream: str, nonce: str, timeout: float = TIMEOUT_SECONDS
     ) -> None:
-        """`nonce` is unique to this epoch; `patience` (seconds) is for each answer of the broker.
-
-        While the broker takes no messages from anybody, that does not count.
-        """
         self.lost: asyncio.Future[tuple[LeaseLossReason, str]] = (
             asyncio.get_running_loop().create_future()
         )
-        """Done, with the reason, when a successor's marker has been read, or nothing is taken."""
+        """Resolves with a reason and details when this epoch is fenced or a write is rejected."""
         self.epoch: int | None = None
         self._connection = connection
         self._stream = stream
         self._nonce = nonce
-        self._patience = timeout
-        self._reader: Consumer | None = None
-        self._heard = 0
-        self._released = 0
+        self._timeout = timeout
+        self._consumer: Consumer | None = None
+        self._last_tag = 0
+        self._acknowledged_tag = 0
         self._opened: asyncio.Future[int] = asyncio.get_running_loop().create_future()
         self._number = 0
-        self._expected = 1
-        self._first_at = 0
+        self._expected_number = 1
+        self._record_offset = 0
         self._pending: _PendingCommit | None = None
         self._checkpoint = Checkpoint()
-        self._keys: deque[str] = deque()
+        self._dedup_keys: deque[str] = deque()
         self._tasks: set[asyncio.Task[None]] = set()
-        """Whatever waits for the broker."""
+        """Broker requests in progress."""
 
     # -- Opening
 
-    async def open(self, known: Policies, *, check_writable: bool = False) -> Record:
-        """Become the owner, and return all that the journal says, as one record.
+    async def open(self, policies: Policies, *, check_writable: bool = False) -> Record:
+        """Fence the previous owner and return the shard's complete state as one record.
 
-        `test`: have the broker confirm a message without meaning first.  Raises JournalError for a
-        journal that is missing or cannot be read, LeaseLost, ConnectionLost.
+        Args:
+            policies: The loaded policies. An open turn's policy is read from the journal if it is
+                not among them.
+            check_writable: Wait for a test message to be confirmed first, so that a worker with an
+                unreliable connection does not fence a healthy owner.
+
+        Raises:
+            JournalError: If the journal is missing or unreadable.
+            LeaseLostError: If this epoch is fenced, or a request is rejected or times out.
+            ConnectionLostError: If the connection closes.
         """
         if check_writable:
             message = Message("", self._stream, b"test", kind="seatwarden.test")
             await self._wait_for(self._send(message))
         until = await self.start_epoch()
         try:
-            restored = await self._restore(until, known)
-        except streams.StreamTimeoutError as silent:
-            raise LeaseLostError(LeaseLossReason.BROKER_TIMEOUT, str(silent)) from None
+            restored = await self._restore(until, policies)
+        except streams.StreamTimeoutError as error:
+            raise LeaseLostError(LeaseLossReason.BROKER_TIMEOUT, str(error)) from None
         self._checkpoint = restored.checkpoint
-        self._keys.extend(restored.record.dedup_keys)
+        self._dedup_keys.extend(restored.record.dedup_keys)
         return restored.record
 
     async def start_epoch(self) -> int:
@@ -141,40 +160,44 @@ class Journal:
     async def _subscribe(self) -> None:
         if await self._connection.queue_stats(self._stream) is None:
             raise JournalError(
-                f"the journal {self._stream} is missing; `seatwarden topology check` says more"
+                f"the journal {self._stream} is missing; run `seatwarden topology check`"
             )
-        self._reader = await self._connection.read(
+        self._consumer = await self._connection.read(
             self._stream, self._on_delivery, since="next", prefetch=READ_AHEAD
         )
 
-    async def _restore(self, until: int, known: Policies) -> reading.RestoredState:
-        last = await reading.find_last_record(self._connection, self._stream, until)
+    async def _restore(self, until: int, policies: Policies) -> reader.RestoredState:
+        last = await reader.find_last_record(self._connection, self._stream, until)
         if last is None:
             raise JournalError(
-                f"the journal {self._stream} has no first record: it was deleted, or never begun;"
-                " `seatwarden topology check` says more"
+                f"the journal {self._stream} has no first record: it was deleted or never"
+                " initialized; run `seatwarden topology check`"
             )
-        return await reading.restore(self._connection, self._stream, last, known)
+        return await reader.restore(self._connection, self._stream, last, policies)
 
     # -- Writing
 
     async def commit(self, record: Record) -> int:
-        """Write a record; returns its bytes when it has been read back as counting.
+        """Write a record, wait until it is read back, and return its size in bytes.
 
-        Raises LeaseLost, ConnectionLost; then it is not known whether it counts.
+        After an exception, the record may or may not be committed.
+
+        Raises:
+            LeaseLostError: If this epoch is fenced, or the write is rejected or times out.
+            ConnectionLostError: If the connection closes.
         """
         checkpoint = self._checkpoint
         all_keys = checkpoint.needs_all_keys
-        self._keys.extend(record.dedup_keys)
-        while len(self._keys) > record.dedup_window:
-            self._keys.popleft()
+        self._dedup_keys.extend(record.dedup_keys)
+        while len(self._dedup_keys) > record.dedup_window:
+            self._dedup_keys.popleft()
         entries = _entries(record.changes)
         body = records.encode(
-            replace(record, dedup_keys=tuple(self._keys)) if all_keys else record,
+            replace(record, dedup_keys=tuple(self._dedup_keys)) if all_keys else record,
             checkpoint.restore_offset(entries, record.sent_through, all_keys=all_keys),
             all_keys=all_keys,
         )
-        assert self.epoch is not None  # noqa: S101 - it has been opened
+        assert self.epoch is not None  # noqa: S101 - set by start_epoch
         parts = [*records.to_messages(self._stream, body, self.epoch, self._number + 1)]
         self._number += len(parts)
         read_back: asyncio.Future[int] = asyncio.get_running_loop().create_future()
@@ -182,9 +205,9 @@ class Journal:
         for part in parts:
             self._send(part)
         await self._wait_for(read_back)
-        gone = _gone(record.changes)
+        removed = _removed_entries(record.changes)
         checkpoint.register(
-            self._first_at, entries, gone,
+            self._record_offset, entries, removed,
             record.outbox[-1].number if record.outbox else 0, record.sent_through,
             all_keys=all_keys,
         )  # fmt: skip
@@ -194,31 +217,31 @@ class Journal:
     def with_checkpoint(
         self, record: Record, look_up: Callable[[list[Entry]], ShardSnapshot]
     ) -> Record:
-        """Return a record that carries some of what was written longest ago, too."""
+        """Return the record plus the least recently written entries, fetched with `look_up`."""
         oldest = self._checkpoint.entries_to_rewrite(_entries(record.changes))
         if not oldest:
             return record
-        more, changes = look_up(oldest), record.changes
+        unchanged, changes = look_up(oldest), record.changes
         return replace(
             record,
             changes=replace(
                 changes,
-                seats={**more.seats, **changes.seats},
-                tables={**more.tables, **changes.tables},
+                seats={**unchanged.seats, **changes.seats},
+                tables={**unchanged.tables, **changes.tables},
             ),
         )
 
     async def close(self) -> None:
-        """Stop reading.  What is being written may still arrive; it counts if nobody came after."""
+        """Stop reading. A write in flight still commits if it precedes the next marker."""
         for task in self._tasks:
             task.cancel()
-        if self._reader is not None:
-            await close_consumer(self._reader)
+        if self._consumer is not None:
+            await close_consumer(self._consumer)
 
-    # -- Within
+    # -- Broker I/O
 
     def _on_delivery(self, delivery: Delivery) -> None:
-        self._heard = delivery.tag
+        self._last_tag = delivery.tag
         offset = delivery.offset or 0
         if delivery.kind == MARKER:
             if delivery.headers.get("nonce") == self._nonce:
@@ -226,25 +249,25 @@ class Journal:
                 if not self._opened.done():
                     self._opened.set_result(offset)
             elif self.epoch is not None and not self.lost.done():
-                told = "another worker has taken the shard over"
-                self.lost.set_result((LeaseLossReason.FENCED, told))
+                detail = "another worker has taken the shard over"
+                self.lost.set_result((LeaseLossReason.FENCED, detail))
             return
-        place = records.read_header(delivery)
-        if place is None or (place.epoch, place.number) != (self.epoch, self._expected):
+        header = records.read_header(delivery)
+        if header is None or (header.epoch, header.number) != (self.epoch, self._expected_number):
             return
-        self._expected += 1
+        self._expected_number += 1
         if self.lost.done() or self._pending is None:
-            return  # behind a successor's marker it is void
-        if place.number == self._pending.first:
-            self._first_at = offset
-        if place.number == self._pending.last and not self._pending.read_back.done():
+            return  # Records after a successor's marker are invalid.
+        if header.number == self._pending.first:
+            self._record_offset = offset
+        if header.number == self._pending.last and not self._pending.read_back.done():
             self._pending.read_back.set_result(offset)
 
     def _send(self, message: Message) -> asyncio.Task[None]:
         return self._spawn(self._publish(message))
 
-    def _spawn(self, work: Coroutine[Any, Any, None]) -> asyncio.Task[None]:
-        task = asyncio.create_task(work)
+    def _spawn(self, coroutine: Coroutine[Any, Any, None]) -> asyncio.Task[None]:
+        task = asyncio.create_task(coroutine)
         self._tasks.add(task)
         task.add_done_callback(self._on_task_done)
         return task
@@ -252,66 +275,74 @@ class Journal:
     def _on_task_done(self, task: asyncio.Task[None]) -> None:
         self._tasks.discard(task)
         if not task.cancelled():
-            task.exception()  # told to whoever waits for it, and a lost connection to all
+            task.exception()  # Mark it as retrieved. `_wait_for` reports failures.
 
     async def _publish(self, message: Message) -> None:
-        answer = await self._connection.publish(message)
-        if answer is not PublishResult.CONFIRMED and not self.lost.done():
-            told = f"the broker does not take what goes to the journal {self._stream}"
-            self.lost.set_result((LeaseLossReason.WRITE_REJECTED, told))
+        result = await self._connection.publish(message)
+        if result is not PublishResult.CONFIRMED and not self.lost.done():
+            detail = f"the broker rejected a write to the journal {self._stream}"
+            self.lost.set_result((LeaseLossReason.WRITE_REJECTED, detail))
 
-    async def _wait_for(self, wanted: asyncio.Future[T]) -> T:
-        """Wait for something; raises LeaseLost or ConnectionLost if that is over before."""
-        ends: set[asyncio.Future[Any]] = {wanted, self.lost, self._connection.lost}
+    async def _wait_for(self, future: asyncio.Future[T]) -> T:
+        """Return the future's result, unless the lease or the connection is lost first."""
+        futures: set[asyncio.Future[Any]] = {future, self.lost, self._connection.lost}
         done: set[asyncio.Future[Any]] = set()
         while not done:
             done, _ = await asyncio.wait(
-                ends, timeout=self._patience, return_when=asyncio.FIRST_COMPLETED
+                futures, timeout=self._timeout, return_when=asyncio.FIRST_COMPLETED
             )
             if not done and not self._connection.is_blocked:
-                told = f"no answer of the broker within {self._patience:g} s"
-                raise LeaseLostError(LeaseLossReason.BROKER_TIMEOUT, told)
+                detail = f"the broker did not respond within {self._timeout:g} s"
+                raise LeaseLostError(LeaseLossReason.BROKER_TIMEOUT, detail)
         if self.lost.done():
             raise LeaseLostError(*self.lost.result())
         if self._connection.lost.done():
             raise ConnectionLostError(self._connection.lost.result())
-        return wanted.result()
+        return future.result()
 
     async def _acknowledge_reads(self) -> None:
-        if self._reader is not None and self._heard - self._released >= ACK_INTERVAL:
-            self._released = self._heard
-            await self._reader.acknowledge(self._heard, multiple=True)
+        if self._consumer is not None and self._last_tag - self._acknowledged_tag >= ACK_INTERVAL:
+            self._acknowledged_tag = self._last_tag
+            await self._consumer.acknowledge(self._last_tag, multiple=True)
 
 
-def _entries(picture: ShardSnapshot) -> dict[Entry, None]:
-    return dict.fromkeys([*picture.seats, *picture.tables])
+def _entries(snapshot: ShardSnapshot) -> dict[Entry, None]:
+    return dict.fromkeys([*snapshot.seats, *snapshot.tables])
 
 
-def _gone(picture: ShardSnapshot) -> list[Entry]:
+def _removed_entries(snapshot: ShardSnapshot) -> list[Entry]:
     return [
-        *(key for key, known in picture.seats.items() if known is None),
-        *(key for key, known in picture.tables.items() if known is None),
+        *(key for key, entry in snapshot.seats.items() if entry is None),
+        *(key for key, entry in snapshot.tables.items() if entry is None),
     ]
 
 
 async def initialize_journal(
     connection: Connection, stream: str, first: Record, *, overwrite: bool = False
 ) -> None:
-    """Write a journal's first record, unless it has one; raises JournalError, ConnectionLost.
+    """Write a journal's first record, unless it already has one.
 
-    `anew`: even if it has one; what it says is forgotten.
+    Args:
+        connection: The broker connection.
+        stream: The name of the journal stream.
+        first: The initial state.
+        overwrite: Write the record even if there are others, discarding their state.
+
+    Raises:
+        JournalError: If the stream is missing.
+        ConnectionLostError: If the connection closes.
     """
-    for lost in itertools.count():
+    for attempt in itertools.count():
         if not overwrite and await _last_record(connection, stream) is not None:
             return
         journal = Journal(connection, stream, uuid4().hex)
         try:
             until = await journal.start_epoch()
-            if overwrite or await reading.find_last_record(connection, stream, until) is None:
+            if overwrite or await reader.find_last_record(connection, stream, until) is None:
                 await journal.commit(first)
-        except LeaseLostError:  # to somebody else, who may not come to the end of it
-            longest = INITIALIZE_RETRY_SECONDS * 2 ** min(lost, MAX_BACKOFF_DOUBLINGS)
-            await asyncio.sleep(longest * random.uniform(0.5, 1))  # noqa: S311 - no secret
+        except LeaseLostError:  # Retry, because the competing writer may not finish.
+            delay = INITIALIZE_RETRY_SECONDS * 2 ** min(attempt, MAX_BACKOFF_DOUBLINGS)
+            await asyncio.sleep(delay * random.uniform(0.5, 1))  # noqa: S311 - jitter
         else:
             return
         finally:
@@ -319,7 +350,11 @@ async def initialize_journal(
 
 
 async def is_readable(connection: Connection, stream: str) -> bool:
-    """Say whether a journal has a record that this program reads; raises ConnectionLost."""
+    """Return whether the journal has a committed record in the supported format version.
+
+    Raises:
+        ConnectionLostError: If the connection closes.
+    """
     try:
         last = await _last_record(connection, stream)
         return last is not None and bool(records.parse(last.body))
@@ -327,10 +362,10 @@ async def is_readable(connection: Connection, stream: str) -> bool:
         return False
 
 
-async def _last_record(connection: Connection, stream: str) -> reading.CommittedRecord | None:
-    """Look for it without taking the shard from its owner."""
+async def _last_record(connection: Connection, stream: str) -> reader.CommittedRecord | None:
+    """Return the last committed record without fencing the owner."""
     try:
         until = await streams.find_end_offset(connection, stream)
-    except streams.StreamMissingError as missing:
-        raise JournalError(str(missing)) from None
-    return await reading.find_last_record(connection, stream, until)
+    except streams.StreamMissingError as error:
+        raise JournalError(str(error)) from None
+    return await reader.find_last_record(connection, stream, until)

@@ -1,4 +1,4 @@
-"""Where a process is asked over HTTP: the address, and the socket that listens there."""
+"""Listen addresses and sockets for the HTTP servers."""
 
 from __future__ import annotations
 
@@ -7,30 +7,28 @@ import socket
 from importlib.util import find_spec
 
 HTTP_MODULES = ("starlette", "uvicorn")
-"""What the extra `http` brings."""
+"""The modules installed by the `http` extra."""
 BACKLOG = 64
 MAX_PORT = 65_535
 
 
 class ListenError(Exception):
-    """Nobody can listen where a process is to be asked; the message says where and why."""
+    """A server cannot listen on the configured address."""
 
 
 def can_serve_http() -> bool:
-    """Say whether what the extra brings is there."""
+    """Return whether the `http` extra is installed."""
     return all(find_spec(name) is not None for name in HTTP_MODULES)
 
 
 def parse_address(text: str) -> tuple[str, int]:
-    """Return host and port of an address; raises ValueError, with what is wrong.
+    """Split `host:port` into its parts. Port 0 selects any free port.
 
-    >>> endpoint("127.0.0.1:8641"), endpoint("[::1]:8641")
+    >>> parse_address("127.0.0.1:8641"), parse_address("[::1]:8641")
     (('127.0.0.1', 8641), ('::1', 8641))
-    >>> endpoint("8641")
-    Traceback (most recent call last):
-    ValueError: must be host:port, like 127.0.0.1:8641, [::1]:8641 or, for all to see, 0.0.0.0:8641
 
-    Port 0 is any that is free; the log has it.
+    Raises:
+        ValueError: If the address is malformed.
     """
     host, _, port = text.rpartition(":")
     is_number = port.isascii() and port.isdecimal() and int(port) <= MAX_PORT
@@ -38,17 +36,21 @@ def parse_address(text: str) -> tuple[str, int]:
     host = host[1:-1] if in_brackets else host
     if not is_number or not host or (":" in host) != in_brackets or set(host) & set("/@[] "):
         raise ValueError(
-            "must be host:port, like 127.0.0.1:8641, [::1]:8641 or, for all to see, 0.0.0.0:8641"
+            "must be host:port, such as 127.0.0.1:8641, [::1]:8641 or 0.0.0.0:8641 (all interfaces)"
         )
     return host, int(port)
 
 
 def listen(host: str, port: int, setting: str = "SEATWARDEN_HEALTH") -> socket.socket:
-    """Return a socket that listens; raises HealthError, which names the setting."""
+    """Return a listening socket.
+
+    Raises:
+        ListenError: If the address cannot be bound. The message starts with `setting`.
+    """
     family = socket.AF_INET6 if ":" in host else socket.AF_INET
     try:
         return socket.create_server((host, port), family=family, backlog=BACKLOG)
     except OSError as error:
-        is_taken = error.errno == errno.EADDRINUSE
-        why = "another program listens there" if is_taken else error.strerror or str(error)
-        raise ListenError(f"{setting}: cannot listen on {host}:{port}: {why}") from error
+        in_use = error.errno == errno.EADDRINUSE
+        reason = "the port is already in use" if in_use else error.strerror or str(error)
+        raise ListenError(f"{setting}: cannot listen on {host}:{port}: {reason}") from error

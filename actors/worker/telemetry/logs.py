@@ -1,4 +1,4 @@
-"""The log, on standard error: for people on a terminal, JSON lines for machines."""
+"""Structured logging to standard error, as readable text or JSON lines."""
 
 from __future__ import annotations
 
@@ -13,33 +13,46 @@ from structlog.typing import EventDict, ExcInfo, FilteringBoundLogger, Processor
 from statecharts.base.formatting import escape_unprintable
 
 _TRACEBACKS = structlog.processors.ExceptionRenderer(
-    structlog.tracebacks.ExceptionDictTransformer(show_locals=False)  # they hold cards and secrets
+    structlog.tracebacks.ExceptionDictTransformer(show_locals=False)  # May hold cards or secrets.
 )
 
 
 class StructlogHandler(logging.Handler):
-    """What libraries and asyncio itself log, as lines of ours."""
+    """Forwards warnings and errors from the standard `logging` module to structlog."""
 
     def __init__(self, log: FilteringBoundLogger) -> None:
         super().__init__(logging.WARNING)
         self._log = log
 
     def emit(self, record: logging.LogRecord) -> None:
-        fault = record.exc_info[1] if record.exc_info else None
-        self._log.log(record.levelno, record.getMessage(), by=record.name, exc_info=fault)
+        error = record.exc_info[1] if record.exc_info else None
+        self._log.log(
+            record.levelno,
+            "library_log",
+            message=record.getMessage(),
+            logger=record.name,
+            exc_info=error,
+        )
 
 
-def create_logger(form: Literal["auto", "console", "json"], level: str) -> FilteringBoundLogger:
-    """Return a log; nothing global is changed."""
-    for_people = sys.stderr.isatty() if form == "auto" else form == "console"
-    ends: list[Processor] = (
+def create_logger(
+    log_format: Literal["auto", "console", "json"], level: str
+) -> FilteringBoundLogger:
+    """Create a logger without changing any global configuration.
+
+    Args:
+        log_format: `auto` selects `console` on a terminal and `json` otherwise.
+        level: The minimum level, such as `info`.
+    """
+    is_console = sys.stderr.isatty() if log_format == "auto" else log_format == "console"
+    renderers: list[Processor] = (
         [
-            _harmless,
+            _escape_values,
             structlog.dev.ConsoleRenderer(
                 colors=sys.stderr.isatty(), exception_formatter=_plain_traceback
             ),
         ]
-        if for_people
+        if is_console
         else [_TRACEBACKS, structlog.processors.JSONRenderer()]
     )
     return cast(
@@ -52,14 +65,14 @@ def create_logger(form: Literal["auto", "console", "json"], level: str) -> Filte
             processors=[
                 structlog.processors.add_log_level,
                 structlog.processors.TimeStamper(fmt="iso", utc=True),
-                *ends,
+                *renderers,
             ],
         ),
     )
 
 
-class _Quoted:
-    """What is to be printed as it stands: the renderer asks all but strings for their `repr`."""
+class _Verbatim:
+    """Wraps escaped text, so that the console renderer does not escape it again."""
 
     def __init__(self, text: str) -> None:
         self._text = text
@@ -68,19 +81,19 @@ class _Quoted:
         return self._text
 
 
-def _harmless(_log: WrappedLogger, _method: str, event: EventDict) -> EventDict:
-    """Escape what others have chosen, such as ids, so that it cannot act on a terminal.
+def _escape_values(_log: WrappedLogger, _method: str, event: EventDict) -> EventDict:
+    """Escape control characters, so that untrusted values cannot inject terminal commands.
 
-    The renderer quotes strings with a space in them, and prints all others as they are.
+    The console renderer itself prints strings without spaces verbatim.
     """
     for name, value in event.items():
         if isinstance(value, str) and not value.isprintable():
-            event[name] = escape_unprintable(value) if name == "event" else _Quoted(repr(value))
+            event[name] = escape_unprintable(value) if name == "event" else _Verbatim(repr(value))
     return event
 
 
 def _plain_traceback(out: TextIO, info: ExcInfo) -> None:
-    """Write a traceback: without local variables, and with its message, of others too, escaped."""
+    """Write a traceback with control characters escaped and without local variables."""
     text = io.StringIO()
     structlog.dev.plain_traceback(text, info)
     out.write("\n".join(escape_unprintable(line) for line in text.getvalue().split("\n")))

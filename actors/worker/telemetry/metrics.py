@@ -1,6 +1,6 @@
 """The worker's Prometheus metrics.
 
-To add a metric, declare it in `Figures` and list it in `deploy/watching.md`. Label values must come
+To add a metric, declare it in `Metrics` and list it in `deploy/watching.md`. Label values must come
 from a small set: never use a table, player, session, hand or turn id.
 """
 
@@ -44,15 +44,6 @@ class SkipReason(StrEnum):
     """A suspected poison batch whose events were republished individually."""
 
 
-class Reason(StrEnum):
-    """Reasons for losing a lease, in addition to the journal's `Loss` values."""
-
-    CONNECTION = "connection"
-    JOURNAL = "journal"
-    BROKER = "broker"
-    FAULT = "internal-error"
-
-
 class Metrics:
     """The metrics of one worker, in their own registry so that workers can share a process."""
 
@@ -73,13 +64,15 @@ class Metrics:
         self.decisions = counter("decisions", "Decisions made", ["rule", "action", "policy"])
         self.uncovered = counter("uncovered_turns", "Turns left to the engine", ["reason"])
         self.leases_lost = counter("leases_lost", "Leases lost, excluding handovers", ["reason"])
-        self.storms = counter("storms", "Mass disconnects detected")
+        self.storms = counter("storms", "Disconnect storms detected")
         self.outages = counter("outages", "Outages, which postpone deadlines")
         self.redeliveries = counter("redeliveries", "Messages redelivered by the broker")
         self.batches = counter("batches", "Batch messages accepted")
         self.unrouted = counter("unrouted_decisions", "Decisions that matched no queue")
         self.dropped = counter("dropped_messages", "Messages dropped after failed publishes")
-        self.internal_errors = counter("internal_errors", "Unexpected exceptions while processing messages")
+        self.internal_errors = counter(
+            "internal_errors", "Unexpected exceptions while processing messages"
+        )
         self.misrouted = counter("misrouted_messages", "Events applied on the wrong shard")
         self.unreadable_ticks = counter("unreadable_ticks", "Ticks that could not be decoded")
         self.rejected_timestamps = counter(
@@ -91,7 +84,7 @@ class Metrics:
         # An alert on increase() misses the first increment unless the series starts at zero.
         for code in RejectionCode:
             self.rejections.labels(code)
-        for reason in (*LeaseLossReason, *Reason):
+        for reason in LeaseLossReason:
             self.leases_lost.labels(reason)
 
     def _declare_histograms(self) -> None:

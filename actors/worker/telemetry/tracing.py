@@ -1,7 +1,7 @@
-"""Spans to a collector, by OTLP over HTTP: the only module that knows OpenTelemetry's library.
+"""Span export over OTLP/HTTP. This is the only module that imports OpenTelemetry.
 
-The library's own thread sends what its bounded queue holds; what does not fit is dropped.  Where
-to, and with which headers, its own variables say (`OTEL_EXPORTER_OTLP_...`, `OTEL_BSP_...`).
+The SDK sends spans from a background thread and drops them when its queue is full. It is configured
+by the standard `OTEL_EXPORTER_OTLP_*` and `OTEL_BSP_*` environment variables.
 """
 
 from __future__ import annotations
@@ -37,72 +37,73 @@ from actors.worker.telemetry import TracingError
 from statecharts.messages.traces import TraceContext
 
 STOP_SECONDS = 2.0
-"""How long a worker that stops waits for its last spans to be sent."""
+"""How long shutdown waits for the remaining spans to be exported."""
 MAX_LINKS = 1024
-PREFIX = "seatwarden."
-"""Of the names of attributes."""
-LIBRARY = "opentelemetry"
-"""The logger of the library."""
+ATTRIBUTE_PREFIX = "seatwarden."
+SDK_LOGGER = "opentelemetry"
 _PASSWORD = re.compile(r"//[^/@\s]*@")
-NANOSECONDS = 1000
-"""In a microsecond."""
+NANOSECONDS_PER_MICROSECOND = 1000
 
 
 @asynccontextmanager
 async def export_traces(name: str, log: FilteringBoundLogger) -> AsyncIterator[OtlpExporter]:
-    """Export while it lasts, as the worker `name`; raises TracingError.
+    """Yield an exporter, and flush it for up to `STOP_SECONDS` on exit.
 
-    At the end the last spans are sent, if that is possible within `STOP_SECONDS`.
+    Args:
+        name: The worker's name, exported as `service.instance.id`.
+        log: Receives export failures.
+
+    Raises:
+        TracingError: If the OpenTelemetry configuration is invalid.
     """
-    library = logging.getLogger(LIBRARY)
-    troubles = ExportWarningHandler(log)
-    library.propagate = False
-    library.addHandler(troubles)
+    sdk_logger = logging.getLogger(SDK_LOGGER)
+    handler = ExportWarningHandler(log)
+    sdk_logger.propagate = False
+    sdk_logger.addHandler(handler)
     try:
         try:
-            exporter = OtlpExporter(MonitoredExporter(OTLPSpanExporter(), troubles), name, log)
-        except (OSError, ValueError) as error:  # a variable of the library's, or its certificates
-            raise TracingError(f"SEATWARDEN_TRACES: cannot be exported: {error}") from error
+            exporter = OtlpExporter(MonitoredExporter(OTLPSpanExporter(), handler), name, log)
+        except (OSError, ValueError) as error:  # An invalid OTEL_* variable or certificate.
+            raise TracingError(f"SEATWARDEN_TRACES: invalid OTEL_* setting: {error}") from error
         try:
             yield exporter
         finally:
             await exporter.stop()
     finally:
-        library.addHandler(logging.NullHandler())  # for a thread of it that is still at it
-        library.removeHandler(troubles)
+        sdk_logger.addHandler(logging.NullHandler())  # The export thread may still be running.
+        sdk_logger.removeHandler(handler)
 
 
 class OtlpExporter:
-    """Makes spans of the library of ours."""
+    """Converts a shard's spans to OpenTelemetry spans and queues them for export."""
 
     def __init__(self, exporter: SpanExporter, name: str, log: FilteringBoundLogger) -> None:
-        """`name` is the worker's."""
         self._log = log
-        self._ids = _Ids()
-        # Whether something is recorded has been decided where it was collected: a commit, which
-        # belongs to no trace, is recorded for the sake of the steps in it.
+        self._ids = _IdGenerator()
+        # The shard has already applied each trace's sampling flag. Commit spans have no parent
+        # and are always recorded, because they link to sampled steps.
         self._provider = TracerProvider(
             sampler=ParentBased(ALWAYS_ON),
             resource=_resource(name),
             id_generator=self._ids,
             span_limits=SpanLimits(max_links=MAX_LINKS),
-            shutdown_on_exit=False,  # that would wait for a collector which may never answer
+            shutdown_on_exit=False,  # An unresponsive collector would delay the exit.
         )
         self._provider.add_span_processor(BatchSpanProcessor(exporter))
         self._tracer = self._provider.get_tracer("seatwarden", version("seatwarden"))
         self._has_failed = False
 
     def committed(self, spans: Sequence[SpanFactory], commit: Commit) -> None:
-        """Hand the spans of a group over; whatever goes wrong in that costs spans, nothing else."""
+        """Queue the spans of one commit. Errors are not raised, and only the first is logged."""
         try:
-            self._commit([self._step(made()) for made in spans], commit)
-        except Exception as fault:  # noqa: BLE001 - a trace must not cost a decision
+            self._export_commit([self._export_step(build()) for build in spans], commit)
+        except Exception as error:  # noqa: BLE001 - tracing must never prevent a decision
             if not self._has_failed:
                 self._has_failed = True
-                self._log.error("tracing_internal_error", exc_info=fault)
+                self._log.error("tracing_internal_error", exc_info=error)
 
     async def stop(self) -> None:
-        """Have the last spans sent; who is still at it after `STOP_SECONDS` is left alone."""
+        """Flush the remaining spans, waiting at most `STOP_SECONDS`."""
         loop, done = asyncio.get_running_loop(), asyncio.Event()
 
         def stop() -> None:
@@ -110,92 +111,92 @@ class OtlpExporter:
             if not loop.is_closed():
                 loop.call_soon_threadsafe(done.set)
 
-        threading.Thread(target=stop, name="last spans", daemon=True).start()
+        threading.Thread(target=stop, name="flush-spans", daemon=True).start()
         try:
             async with asyncio.timeout(STOP_SECONDS):
                 await done.wait()
         except TimeoutError:
             self._log.warning("span_flush_timed_out")
 
-    def _step(self, span: Span) -> SpanContext:
+    def _export_step(self, span: Span) -> SpanContext:
         self._ids.next = None if span.id is None else int(span.id, 16)
-        made = self._tracer.start_span(
+        otel_span = self._tracer.start_span(
             span.name,
             set_span_in_context(NonRecordingSpan(_context(span.parent))),
             SpanKind.CONSUMER if span.is_consumer else SpanKind.INTERNAL,
             {
-                f"{PREFIX}{name}": value if isinstance(value, int) else str(value)
+                f"{ATTRIBUTE_PREFIX}{name}": value if isinstance(value, int) else str(value)
                 for name, value in span.attributes.items()
                 if value is not None
             },
             [Link(_context(TraceContext(parent))) for parent in span.links],
-            span.start * NANOSECONDS,
+            span.start * NANOSECONDS_PER_MICROSECOND,
         )
-        made.end(span.end * NANOSECONDS)
-        return made.get_span_context()
+        otel_span.end(span.end * NANOSECONDS_PER_MICROSECOND)
+        return otel_span.get_span_context()
 
-    def _commit(self, steps: list[SpanContext], commit: Commit) -> None:
+    def _export_commit(self, steps: list[SpanContext], commit: Commit) -> None:
         attributes: dict[str, str | int] = {
-            f"{PREFIX}queue": commit.queue,
-            f"{PREFIX}deliveries": commit.deliveries,
-            f"{PREFIX}steps": len(steps),
-            f"{PREFIX}bytes": commit.size,
+            f"{ATTRIBUTE_PREFIX}queue": commit.queue,
+            f"{ATTRIBUTE_PREFIX}deliveries": commit.deliveries,
+            f"{ATTRIBUTE_PREFIX}steps": len(steps),
+            f"{ATTRIBUTE_PREFIX}bytes": commit.size,
         }
-        made = self._tracer.start_span(
+        otel_span = self._tracer.start_span(
             "commit",
             Context(),
             attributes=attributes,
             links=[Link(step) for step in steps[:MAX_LINKS]],
-            start_time=commit.start * NANOSECONDS,
+            start_time=commit.start * NANOSECONDS_PER_MICROSECOND,
         )
-        made.end(commit.end * NANOSECONDS)
+        otel_span.end(commit.end * NANOSECONDS_PER_MICROSECOND)
 
 
 class ExportWarningHandler(logging.Handler):
-    """Tells the first of each kind of trouble that the library has, until spans get through."""
+    """Logs the first warning from each SDK logger, then suppresses the rest until `reset`."""
 
     def __init__(self, log: FilteringBoundLogger) -> None:
         super().__init__(logging.WARNING)
         self._log = log
-        self._told: set[str] = set()
+        self._reported: set[str] = set()
 
     def emit(self, record: logging.LogRecord) -> None:
-        if record.name in self._told:
+        if record.name in self._reported:
             return
-        self._told.add(record.name)
-        # What is wrong with a header or a variable would be told with its value.
-        is_of_sending = record.name.startswith(f"{LIBRARY}.exporter.")
-        reason = record.getMessage() if is_of_sending else str(record.msg)
+        self._reported.add(record.name)
+        # Omit the arguments of configuration warnings, which may contain secrets.
+        is_from_exporter = record.name.startswith(f"{SDK_LOGGER}.exporter.")
+        reason = record.getMessage() if is_from_exporter else str(record.msg)
         self._log.warning(
             "span_export_failed",
-            by=record.name,
+            logger=record.name,
             reason=_PASSWORD.sub("//***@", reason),
         )
 
     def reset(self) -> None:
-        """Spans were taken: the next trouble is a new one."""
-        self._told.clear()
+        """Log the next warnings again."""
+        self._reported.clear()
 
 
 class MonitoredExporter(SpanExporter):
-    """An exporter, and whether it gets through."""
+    """Wraps an exporter and resets the warning handler after each successful export."""
 
-    def __init__(self, exporter: SpanExporter, troubles: ExportWarningHandler) -> None:
+    def __init__(self, exporter: SpanExporter, handler: ExportWarningHandler) -> None:
         self._exporter = exporter
-        self._troubles = troubles
+        self._handler = handler
 
     def export(self, spans: Sequence[ReadableSpan]) -> SpanExportResult:
         result = self._exporter.export(spans)
         if result is SpanExportResult.SUCCESS:
-            self._troubles.reset()
+            self._handler.reset()
         return result
 
     def shutdown(self) -> None:
         self._exporter.shutdown()
 
 
-class _Ids(RandomIdGenerator):
-    """Random ids, but for a span whose id messages have named already."""
+class _IdGenerator(RandomIdGenerator):
+    """Generates random ids, unless `next` holds the id that outgoing messages refer to."""
 
     def __init__(self) -> None:
         self.next: int | None = None
@@ -216,13 +217,12 @@ def _context(trace: TraceContext) -> SpanContext:
 
 
 def _resource(name: str) -> Resource:
-    """Return who we are.
+    """Describe this worker, using only the `OTEL_*` variables and the worker's name.
 
-    Only by what the operator has written for that: detectors that look at the process would tell
-    its command line, which may have the broker's password.
+    The process detector would export the command line, which may contain the broker password.
     """
-    told = OTELResourceDetector().detect()
-    ours = {"service.instance.id": name, "service.version": version("seatwarden")}
-    if "service.name" not in told.attributes:
-        ours["service.name"] = "seatwarden"
-    return told.merge(Resource(ours))
+    configured = OTELResourceDetector().detect()
+    attributes = {"service.instance.id": name, "service.version": version("seatwarden")}
+    if "service.name" not in configured.attributes:
+        attributes["service.name"] = "seatwarden"
+    return configured.merge(Resource(attributes))

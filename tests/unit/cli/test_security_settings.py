@@ -152,8 +152,8 @@ def test_config_shows_publishers() -> None:
 @pytest.mark.parametrize(
     ("text", "message"),
     [
-        ("engine=turns", "'engine=turns' is no user with what he may say"),
-        ("engine:turns", "nobody may say anything of sessions: all of that would be refused"),
+        ("engine=turns", "'engine=turns' must be user:permission"),
+        ("engine:turns", "no user has the permission sessions"),
         (f"{PUBLISHERS},seat@warden:turns", "user 'seat@warden' is the service's own"),
     ],
 )

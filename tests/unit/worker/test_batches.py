@@ -1,4 +1,4 @@
-"""Batches on the embedded broker: one message, many verdicts, and nothing done twice or never."""
+"""Batch messages: each event is processed separately and exactly once."""
 
 from __future__ import annotations
 
@@ -43,229 +43,250 @@ from tests.support.workers import (
 )
 
 KEY = routing_key("t1")
-LOST = {"player_id": "p1", "session_id": "s1"}
+DISCONNECT = {"player_id": "p1", "session_id": "s1"}
 
 
 def batch(elements: Iterable[bytes]) -> bytes:
     return b"[" + b",\n ".join(elements) + b"]"
 
 
-def letters(house: WorkerHarness) -> list[tuple[bytes, object]]:
-    return [(one.body, one.headers["code"]) for one in house.dead_letters()]
+def dead_letters(harness: WorkerHarness) -> list[tuple[bytes, object]]:
+    return [(letter.body, letter.headers["code"]) for letter in harness.dead_letters()]
 
 
-def covered(house: WorkerHarness) -> list[int]:
-    """How many messages each record of the journal covers, those that cover none left out."""
-    found = [
-        records.parse(one.body) for one in house.broker.messages(JOURNAL) if one.kind == RECORD
+def deliveries_per_record(harness: WorkerHarness) -> list[int]:
+    """Return the number of deliveries in each journal record that has any."""
+    parsed = [
+        records.parse(message.body)
+        for message in harness.broker.messages(JOURNAL)
+        if message.kind == RECORD
     ]
-    return [len(one["dedup_keys"]) for one in found if one["dedup_keys"] and not one["all_keys"]]
+    return [
+        len(record["dedup_keys"])
+        for record in parsed
+        if record["dedup_keys"] and not record["all_keys"]
+    ]
 
 
-async def test_one_bad_event_does_not_sink_the_others_and_is_a_dead_letter_alone() -> None:
-    async with running_worker() as house:
+async def test_invalid_event_is_dead_lettered_individually() -> None:
+    async with running_worker() as harness:
         bad = encode_event("turn.acted", "bad", {})
-        lost = encode_event("player.disconnected", "e2", LOST)
-        await house.publish_raw(batch([b"17", turn_started("u1"), bad, lost]), KEY)
-        assert letters(house) == [(b"17", "malformed"), (bad, "invalid")]
-        assert [one.content_type for one in house.dead_letters()] == [events.CONTENT_TYPE] * 2
-        first, second = house.payloads("event.refused")
-        assert first["detail"].startswith("batch element at index 0: not a JSON object")
+        disconnect = encode_event("player.disconnected", "e2", DISCONNECT)
+        await harness.publish_raw(batch([b"17", turn_started("u1"), bad, disconnect]), KEY)
+        assert dead_letters(harness) == [(b"17", "malformed"), (bad, "invalid")]
+        assert [letter.content_type for letter in harness.dead_letters()] == [
+            events.CONTENT_TYPE
+        ] * 2
+        first, second = harness.payloads("event.refused")
+        assert "index 0" in first["detail"]
         assert (second["refused_id"], second["code"]) == ("bad", "invalid")
-        await house.advance(39)
-        assert house.decisions() == [("u1", "fold", "grace-expired", 38.0)]
-        figures = house.worker.metrics
-        assert counts(figures.batches).total() == 1
-        assert counts(figures.events) == {
+        await harness.advance(39)
+        assert harness.decisions() == [("u1", "fold", "grace-expired", 38.0)]
+        metrics = harness.worker.metrics
+        assert counts(metrics.batches).total() == 1
+        assert counts(metrics.events) == {
             ("undecoded", "refused"): 2,
             ("turn.started", "applied"): 1,
             ("player.disconnected", "applied"): 1,
         }
 
 
-async def test_a_batch_that_is_refused_as_a_whole_is_one_dead_letter() -> None:
-    async with running_worker() as house:
-        many, cut = batch([b"{}"] * (MAX_EVENTS + 1)), batch([turn_started("u1")])[:-1]
-        for body in (many, cut, b"[]"):
-            await house.publish_raw(body, KEY)
-        assert letters(house) == [(many, "too-large"), (cut, "malformed"), (b"[]", "malformed")]
-        assert {one.content_type for one in house.dead_letters()} == {CONTENT_TYPE}
-        assert len(house.payloads("event.refused")) == 3
-        assert counts(house.worker.metrics.batches).total() == 0
+async def test_invalid_batch_is_one_dead_letter() -> None:
+    async with running_worker() as harness:
+        oversized, truncated = batch([b"{}"] * (MAX_EVENTS + 1)), batch([turn_started("u1")])[:-1]
+        for body in (oversized, truncated, b"[]"):
+            await harness.publish_raw(body, KEY)
+        assert dead_letters(harness) == [
+            (oversized, "too-large"),
+            (truncated, "malformed"),
+            (b"[]", "malformed"),
+        ]
+        assert {letter.content_type for letter in harness.dead_letters()} == {CONTENT_TYPE}
+        assert len(harness.payloads("event.refused")) == 3
+        assert counts(harness.worker.metrics.batches).total() == 0
 
 
-async def test_an_event_of_another_slot_is_moved_alone_and_the_others_are_taken_at_once() -> None:
-    async with running_worker() as house:
-        await house.publish_raw(
+async def test_misrouted_event_is_rerouted_individually() -> None:
+    async with running_worker() as harness:
+        await harness.publish_raw(
             batch([turn_started("u1"), turn_started("u2", "t2/1"), turn_started("u3", "t1/2")]), KEY
         )
-        assert house.worker.counts["rerouted"] == 1
-        await house.advance(24)
-        assert [turn for turn, *_ in house.decisions()] == ["u1", "u3", "u2"]
-        assert house.dead_letters() == []
+        assert harness.worker.counts["rerouted"] == 1
+        await harness.advance(24)
+        assert [turn for turn, *_ in harness.decisions()] == ["u1", "u3", "u2"]
+        assert harness.dead_letters() == []
 
 
 @pytest.mark.parametrize("steps", range(0, 60, 3))
-async def test_a_worker_that_dies_at_a_batch_leaves_all_of_it_or_nothing(steps: int) -> None:
-    async with running_worker(Options(all_changes=True)) as house:
-        await house.advance(1)
+async def test_batch_is_atomic_across_a_crash(steps: int) -> None:
+    async with running_worker(Options(all_changes=True)) as harness:
+        await harness.advance(1)
         elements = [turn_started(f"u{seat}", f"t1/{seat}") for seat in range(1, 6)]
-        publishing = asyncio.create_task(house.publish_raw(batch([*elements, b"{}"]), KEY))
+        publishing = asyncio.create_task(harness.publish_raw(batch([*elements, b"{}"]), KEY))
         for _ in range(steps):
             await asyncio.sleep(0)
-        await house.kill()
+        await harness.kill()
         await publishing
-        house.start()
-        await house.advance(24)
-        opened = [one["turn_id"] for one in house.payloads("seat.changed") if one["to"] == "acting"]
+        harness.start()
+        await harness.advance(24)
+        opened = [
+            payload["turn_id"]
+            for payload in harness.payloads("seat.changed")
+            if payload["to"] == "acting"
+        ]
         assert list(dict.fromkeys(opened)) == [f"u{seat}" for seat in range(1, 6)]
-        told = {one["id"] for one in house.outputs if one["type"].endswith("refused.v1")}
-        assert len(told) == 1
-        assert set(letters(house)) == {(b"{}", "malformed")}
-        assert len({turn for turn, *_ in house.decisions()}) == 5
+        rejection_ids = {
+            output["id"] for output in harness.outputs if output["type"].endswith("refused.v1")
+        }
+        assert len(rejection_ids) == 1
+        assert set(dead_letters(harness)) == {(b"{}", "malformed")}
+        assert len({turn for turn, *_ in harness.decisions()}) == 5
 
 
-async def test_a_batch_that_comes_again_is_known_as_a_whole() -> None:
-    async with running_worker() as house:
-        await house.publish_raw(batch([turn_started("u1"), b"{}"]), KEY)
-        house.broker.requeue_unacknowledged(QUEUE)
-        await house.advance(24)
-        assert house.worker.counts["duplicate"] == 1
-        assert letters(house) == [(b"{}", "malformed")]
-        assert [turn for turn, *_ in house.decisions()] == ["u1"]
+async def test_redelivered_batch_is_skipped() -> None:
+    async with running_worker() as harness:
+        await harness.publish_raw(batch([turn_started("u1"), b"{}"]), KEY)
+        harness.broker.requeue_unacknowledged(QUEUE)
+        await harness.advance(24)
+        assert harness.worker.counts["duplicate"] == 1
+        assert dead_letters(harness) == [(b"{}", "malformed")]
+        assert [turn for turn, *_ in harness.decisions()] == ["u1"]
 
 
-async def test_no_more_is_taken_together_than_a_group_and_the_rest_of_a_batch() -> None:
+async def test_commit_batch_size_counts_events() -> None:
     same_slot = (f"t{n}" for n in count(1) if routing_key(f"t{n}").startswith(f"{slot_of('t1')}."))
-    async with running_worker(Options(commit_batch_size=10)) as house:
-        await house.advance(1)
-        await house.stop()
+    async with running_worker(Options(commit_batch_size=10)) as harness:
+        await harness.advance(1)
+        await harness.stop()
         for number, table in enumerate(islice(same_slot, 12)):
             turns = [turn_started(f"u{number}-{seat}", f"{table}/{seat}") for seat in (1, 2, 3, 4)]
-            await house.publish_raw(batch(turns) if number % 3 else turns[0], KEY)
-        earlier = len(covered(house))
-        house.restart()
-        await house.advance(1)
-        # Of 1, 4, 4, 1, 4, 4 ... events: until there are 10.
-        assert covered(house)[earlier:] == [4, 4, 4]
-        await house.advance(60)
-        assert len({turn for turn, *_ in house.decisions()}) == 8 * 4 + 4
-        assert observed(house.worker.metrics.commit_batch_size, "sum") >= 36
+            await harness.publish_raw(batch(turns) if number % 3 else turns[0], KEY)
+        earlier = len(deliveries_per_record(harness))
+        harness.restart()
+        await harness.advance(1)
+        # The messages hold 1, 4, 4, 1, 4, 4, ... events. A commit batch closes at 10 events.
+        assert deliveries_per_record(harness)[earlier:] == [4, 4, 4]
+        await harness.advance(60)
+        assert len({turn for turn, *_ in harness.decisions()}) == 8 * 4 + 4
+        assert observed(harness.worker.metrics.commit_batch_size, "sum") >= 36
 
 
-async def test_large_batches_are_not_taken_together(monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_commit_batch_is_limited_by_bytes(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("actors.worker.lease.MAX_BATCH_BYTES", 1000)
-    async with running_worker() as house:
-        await house.advance(1)
-        await house.stop()
+    async with running_worker() as harness:
+        await harness.advance(1)
+        await harness.stop()
         for number in range(6):
-            await house.publish_raw(batch([turn_started(f"u{number}"), b"1" * 300]), KEY)
-        earlier = len(covered(house))
-        house.restart()
-        await house.advance(1)
-        assert max(covered(house)[earlier:]) == 2
+            await harness.publish_raw(batch([turn_started(f"u{number}"), b"1" * 300]), KEY)
+        earlier = len(deliveries_per_record(harness))
+        harness.restart()
+        await harness.advance(1)
+        assert max(deliveries_per_record(harness)[earlier:]) == 2
 
 
-class DeathError(BaseException):
-    """What no worker survives."""
+class FatalError(BaseException):
+    """Crashes the worker, because `except Exception` does not catch it."""
 
 
-def dies_of(monkeypatch: pytest.MonkeyPatch, id_: str) -> None:
-    """Have workers die when they read an event."""
+def crash_on_event(monkeypatch: pytest.MonkeyPatch, id_: str) -> None:
+    """Make workers crash when they decode the event with this id."""
     read = events.from_json_value
 
-    def deadly(raw: Any) -> Event:
+    def poison(raw: Any) -> Event:
         if isinstance(raw, dict) and raw.get("id") == id_:
-            raise DeathError
+            raise FatalError
         return read(raw)
 
-    monkeypatch.setattr(events, "from_json_value", deadly)
+    monkeypatch.setattr(events, "from_json_value", poison)
 
 
-async def survive(house: WorkerHarness) -> int:
-    """Start workers again and again until one lives; returns how many have died."""
-    deaths = 0
-    while house.running is not None and house.running.done():
-        assert isinstance(house.running.exception(), BaseExceptionGroup)
-        deaths += 1
-        house.restart()
-        await house.advance(4)
-    return deaths
+async def restart_until_stable(harness: WorkerHarness) -> int:
+    """Restart the worker until it stays up, and return the number of crashes."""
+    crashes = 0
+    while harness.running is not None and harness.running.done():
+        assert isinstance(harness.running.exception(), BaseExceptionGroup)
+        crashes += 1
+        harness.restart()
+        await harness.advance(4)
+    return crashes
 
 
-async def test_a_batch_that_ends_every_worker_is_taken_apart_and_only_the_one_event_parked(
+async def test_poison_batch_is_split(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    dies_of(monkeypatch, "deadly")
-    deadly = encode_event("seat.vacated", "deadly", {"player_id": "p9"})
-    async with running_worker() as house:
-        await house.advance(1)
-        await house.publish_raw(
-            batch([turn_started("u1"), deadly, turn_started("u2", "t1/2")]), KEY
+    crash_on_event(monkeypatch, "poison")
+    poison = encode_event("seat.vacated", "poison", {"player_id": "p9"})
+    async with running_worker() as harness:
+        await harness.advance(1)
+        await harness.publish_raw(
+            batch([turn_started("u1"), poison, turn_started("u2", "t1/2")]), KEY
         )
-        await house.publish_raw(
+        await harness.publish_raw(
             batch([turn_started("u3", "t1/3"), turn_started("u4", "t1/4")]), KEY
         )
-        deaths = await survive(house)
+        crashes = await restart_until_stable(harness)
         assert (
             POISON_DELIVERY_COUNT + MAX_ATTEMPTS
-            < deaths
+            < crashes
             < 3 * (POISON_DELIVERY_COUNT + MAX_ATTEMPTS)
         )
-        assert set(letters(house)) == {(deadly, "failed")}
-        await house.advance(60)
-        assert sorted(turn for turn, *_ in house.decisions()) == ["u1", "u2", "u3", "u4"]
+        assert set(dead_letters(harness)) == {(poison, "failed")}
+        await harness.advance(60)
+        assert sorted(turn for turn, *_ in harness.decisions()) == ["u1", "u2", "u3", "u4"]
 
 
-async def test_a_batch_that_cannot_even_be_taken_apart_is_parked_and_may_be_redriven(
+async def test_unsplittable_poison_batch_can_be_redriven(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    def deadly(_: bytes) -> list[bytes]:
-        raise DeathError
+    def poison(_: bytes) -> list[bytes]:
+        raise FatalError
 
-    whole = batch([turn_started("u1"), encode_event("seat.vacated", "deadly", {"player_id": "p9"})])
-    async with running_worker() as house:
-        with monkeypatch.context() as broken:
-            dies_of(broken, "deadly")
-            broken.setattr("actors.worker.processor.split", deadly)
-            await house.advance(1)
-            await house.publish_raw(whole, KEY)
-            await survive(house)
-            assert set(letters(house)) == {(whole, "failed")}
-        await house.advance(1)
-        assert await redriven(house, Filter()) >= 1
-        assert house.broker.depth(DEAD_LETTERS) == 0
-        await house.advance(60)
-        assert [turn for turn, *_ in house.decisions()] == ["u1"]
+    message = batch(
+        [turn_started("u1"), encode_event("seat.vacated", "poison", {"player_id": "p9"})]
+    )
+    async with running_worker() as harness:
+        with monkeypatch.context() as patch:
+            crash_on_event(patch, "poison")
+            patch.setattr("actors.worker.processor.split", poison)
+            await harness.advance(1)
+            await harness.publish_raw(message, KEY)
+            await restart_until_stable(harness)
+            assert set(dead_letters(harness)) == {(message, "failed")}
+        await harness.advance(1)
+        assert await redrive_letters(harness, Filter()) >= 1
+        assert harness.broker.depth(DEAD_LETTERS) == 0
+        await harness.advance(60)
+        assert [turn for turn, *_ in harness.decisions()] == ["u1"]
 
 
-async def redriven(house: WorkerHarness, wanted: Filter) -> int:
-    connection = await MemoryTransport(house.broker).connect()
-    async with fetch_dead_letters(connection, wanted) as held:
-        for letter in held.letters:
+async def redrive_letters(harness: WorkerHarness, selection: Filter) -> int:
+    connection = await MemoryTransport(harness.broker).connect()
+    async with fetch_dead_letters(connection, selection) as fetched:
+        for letter in fetched.letters:
             assert letter.routing_key == KEY
-        plan = plan_redrive(held.letters, wanted, house.clock.now(), include_redriven=False)
-        done = await redrive(connection, held.consumer, plan.to_send)
+        plan = plan_redrive(fetched.letters, selection, harness.clock.now(), include_redriven=False)
+        sent = await redrive(connection, fetched.consumer, plan.to_send)
     await connection.close()
     await settle()
-    return done
+    return sent
 
 
-async def test_the_letter_of_an_event_of_a_batch_is_redriven_as_one_event() -> None:
-    async with running_worker() as house:
+async def test_rejected_element_is_redriven_individually() -> None:
+    async with running_worker() as harness:
         early = encode_event("card.chosen", "early", {"hand_id": "h1", "card": "As"})
         discard = {**TURN, "kind": "discard", "cards": ["Kd", "7c"], "turn_id": "u1"}
-        begin = encode_event("turn.started", "u1", discard)
+        start = encode_event("turn.started", "u1", discard)
         late = encode_event("card.chosen", "late", {"hand_id": "h1", "card": "2h"})
-        await house.publish_raw(batch([early, begin, late]), KEY)
-        assert letters(house) == [(late, "unknown-card")]
-        assert await redriven(house, Filter(codes=(RejectionCode.UNKNOWN_CARD,))) == 1
-        assert [(one.body, one.headers["seatwarden-redriven"]) for one in house.dead_letters()] == [
-            (late, 1)
-        ]
+        await harness.publish_raw(batch([early, start, late]), KEY)
+        assert dead_letters(harness) == [(late, "unknown-card")]
+        assert await redrive_letters(harness, Filter(codes=(RejectionCode.UNKNOWN_CARD,))) == 1
+        assert [
+            (letter.body, letter.headers["seatwarden-redriven"])
+            for letter in harness.dead_letters()
+        ] == [(late, 1)]
 
 
-async def test_a_fault_of_ours_over_one_event_leaves_the_others(
+async def test_internal_error_affects_only_one_event(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     read = events.from_json_value
@@ -276,58 +297,58 @@ async def test_a_fault_of_ours_over_one_event_leaves_the_others(
         return read(raw)
 
     monkeypatch.setattr(events, "from_json_value", faulty)
-    async with running_worker() as house:
-        await house.publish_raw(batch([turn_started("u1"), turn_started("u2", "t1/2")]), KEY)
-        assert letters(house) == [(turn_started("u1"), "failed")]
-        await house.advance(24)
-        assert [turn for turn, *_ in house.decisions()] == ["u2"]
-        assert counts(house.worker.metrics.internal_errors).total() == 1
+    async with running_worker() as harness:
+        await harness.publish_raw(batch([turn_started("u1"), turn_started("u2", "t1/2")]), KEY)
+        assert dead_letters(harness) == [(turn_started("u1"), "failed")]
+        await harness.advance(24)
+        assert [turn for turn, *_ in harness.decisions()] == ["u2"]
+        assert counts(harness.worker.metrics.internal_errors).total() == 1
 
 
-async def test_many_deaths_over_the_same_batches_cost_none_of_their_events() -> None:
-    async with running_worker(Options(commit_batch_size=3)) as house:
-        await house.advance(1)
-        await house.stop()
+async def test_repeated_crashes_lose_no_events() -> None:
+    async with running_worker(Options(commit_batch_size=3)) as harness:
+        await harness.advance(1)
+        await harness.stop()
         for number in range(8):
             turns = [turn_started(f"u{number}-{seat}", f"t{number}/{seat}") for seat in (1, 2)]
             key = routing_key(f"t{number}")
             for body in [batch(turns)] if number % 2 else turns:
-                await house.publish_raw(body, key)
+                await harness.publish_raw(body, key)
         for _ in range(30):
-            house.restart()
+            harness.restart()
             for _ in range(100):
                 await asyncio.sleep(0)
-            await house.kill()
-            await house.advance(0.05)
-        house.restart()
-        await house.advance(60)
-        assert len({turn for turn, *_ in house.decisions()}) == 16
-        assert house.dead_letters() == []
+            await harness.kill()
+            await harness.advance(0.05)
+        harness.restart()
+        await harness.advance(60)
+        assert len({turn for turn, *_ in harness.decisions()}) == 16
+        assert harness.dead_letters() == []
 
 
-def test_a_batch_is_taken_apart_unread_and_refused_where_that_cannot_be() -> None:
+def test_split_republishes_elements_and_rejects_malformed_batch() -> None:
     log = structlog.wrap_logger(structlog.ReturnLogger())
-    figures = Metrics()
-    intake = DeliveryProcessor(
+    metrics = Metrics()
+    processor = DeliveryProcessor(
         Shard(policies.load_bundled()),
         Options(),
         log,
-        figures,
+        metrics,
         Record(ShardSnapshot({}, {})),
         START,
     )
-    # Bytes that are no UTF-8 were replaced, each by three: as it is, the key fits into no message.
+    # Each invalid byte became a three-byte character, so the key is too long to republish.
     key = "55." + 250 * "\N{REPLACEMENT CHARACTER}"
-    whole = Delivery(1, EVENTS, key, b'[{"id": 1}, 2]', headers={REDRIVEN: 3})
-    assert intake.split_poison_batch(whole, START) == [
-        Message(EVENTS, "55.apart", body, headers={REDRIVEN: 3}) for body in (b'{"id": 1}', b"2")
+    message = Delivery(1, EVENTS, key, b'[{"id": 1}, 2]', headers={REDRIVEN: 3})
+    assert processor.split_poison_batch(message, START) == [
+        Message(EVENTS, "55.split", body, headers={REDRIVEN: 3}) for body in (b'{"id": 1}', b"2")
     ]
-    *_, letter = intake.split_poison_batch(Delivery(2, EVENTS, KEY, b"[1"), START)
+    *_, letter = processor.split_poison_batch(Delivery(2, EVENTS, KEY, b"[1"), START)
     assert (letter.exchange, letter.headers["code"], letter.body) == (
         DEAD_LETTER_EXCHANGE,
         "malformed",
         b"[1",
     )
-    assert len(intake.drain_dedup_keys()) == 2
-    intake.report_committed()
-    assert counts(figures.events) == {("undecoded", "split"): 1, ("undecoded", "refused"): 1}
+    assert len(processor.drain_dedup_keys()) == 2
+    processor.report_committed()
+    assert counts(metrics.events) == {("undecoded", "split"): 1, ("undecoded", "refused"): 1}

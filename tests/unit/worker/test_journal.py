@@ -1,4 +1,4 @@
-"""The journal: what counts, what is restored, and what is refused."""
+"""The journal: committing, fencing and restoring."""
 
 from __future__ import annotations
 
@@ -34,42 +34,44 @@ from statecharts.model.seat import Seat
 from statecharts.model.table import Table
 
 STREAM = "journal"
-KNOWN = policies.load_bundled()
+POLICIES = policies.load_bundled()
 EMPTY = Record(ShardSnapshot({}, {}), last_heartbeat=7)
 
 
-async def connected(broker: MemoryBroker | None = None) -> tuple[MemoryBroker, Connection]:
+async def connect(broker: MemoryBroker | None = None) -> tuple[MemoryBroker, Connection]:
     broker = broker or MemoryBroker()
     connection = await MemoryTransport(broker).connect()
     await connection.declare(Topology(queues=(Queue(STREAM, "stream"),)))
     return broker, connection
 
 
-def picture(seats: Iterable[tuple[str, int, int]], gone: Iterable[SeatKey] = ()) -> ShardSnapshot:
-    """Return seats by table, number and `seq`, each with its table."""
-    found: dict[SeatKey, SnapshotEntry[Seat] | None] = {
+def snapshot(
+    seats: Iterable[tuple[str, int, int]], removed: Iterable[SeatKey] = ()
+) -> ShardSnapshot:
+    """Build a snapshot from (table, seat number, seq) tuples and the keys of removed seats."""
+    entries: dict[SeatKey, SnapshotEntry[Seat] | None] = {
         (table, number): SnapshotEntry(Seat(table, number, seq=seq), seq)
         for table, number, seq in seats
     }
     return ShardSnapshot(
-        {**found, **dict.fromkeys(gone)},
+        {**entries, **dict.fromkeys(removed)},
         {table: SnapshotEntry(Table((seq,)), seq) for table, _, seq in seats},
     )
 
 
-class Shard:
-    """What a shard knows, in a test: it gives changes and looks entries up."""
+class FakeShard:
+    """Holds the state that a restore is expected to produce."""
 
     def __init__(self) -> None:
         self.seats: dict[SeatKey, SnapshotEntry[Seat] | None] = {}
         self.tables: dict[str, SnapshotEntry[Table] | None] = {}
 
-    def take(self, changes: ShardSnapshot) -> None:
-        for key, known in changes.seats.items():
-            if known is None:
+    def apply(self, changes: ShardSnapshot) -> None:
+        for key, entry in changes.seats.items():
+            if entry is None:
                 self.seats.pop(key, None)
             else:
-                self.seats[key] = known
+                self.seats[key] = entry
         self.tables.update(changes.tables)
 
     def entries(self, keys: Iterable[Entry]) -> ShardSnapshot:
@@ -79,86 +81,90 @@ class Shard:
         )
 
 
-async def test_what_is_committed_is_what_the_next_owner_finds() -> None:
-    _, connection = await connected()
+async def test_next_owner_restores_committed_state() -> None:
+    _, connection = await connect()
     await initialize_journal(connection, STREAM, EMPTY)
     first = Journal(connection, STREAM, "first")
-    assert (await first.open(KNOWN)).last_heartbeat == 7
+    assert (await first.open(POLICIES)).last_heartbeat == 7
     outgoing = OutboxEntry(1, Message("x", "k", b"\xff\x00{", headers={"n": 1, "s": "t"}, id="i"))
     record = Record(
-        replace(picture([("t", 1, 5)]), outages=(Outage(1, 2),), watermark=9),
+        replace(snapshot([("t", 1, 5)]), outages=(Outage(1, 2),), watermark=9),
         (outgoing,), 0, ("a", "b"), 10, 8, {"c": 2},
     )  # fmt: skip
     await first.commit(record)
     second = Journal(connection, STREAM, "second")
-    found = await second.open(KNOWN)
-    assert found.changes == record.changes
-    assert (found.outbox, found.dedup_keys, found.attempts) == ((outgoing,), ("a", "b"), {"c": 2})
-    assert (found.last_heartbeat, found.dedup_window) == (8, 10)
+    restored = await second.open(POLICIES)
+    assert restored.changes == record.changes
+    assert (restored.outbox, restored.dedup_keys, restored.attempts) == (
+        (outgoing,),
+        ("a", "b"),
+        {"c": 2},
+    )
+    assert (restored.last_heartbeat, restored.dedup_window) == (8, 10)
 
 
-async def test_who_reads_a_later_marker_has_lost_the_shard_and_what_he_wrote_is_void() -> None:
-    broker, connection = await connected()
+async def test_newer_marker_fences_previous_owner() -> None:
+    broker, connection = await connect()
     await initialize_journal(connection, STREAM, EMPTY)
     first, second = Journal(connection, STREAM, "first"), Journal(connection, STREAM, "second")
-    await first.open(KNOWN)
-    await first.commit(Record(picture([("t", 1, 1)])))
-    await second.open(KNOWN)
+    await first.open(POLICIES)
+    await first.commit(Record(snapshot([("t", 1, 1)])))
+    await second.open(POLICIES)
     written = len(broker.messages(STREAM))
     with pytest.raises(LeaseLostError):
-        await first.commit(Record(picture([("t", 1, 2)])))
-    # What a sleeper had on its way is confirmed all the same, behind the marker; it does not count.
+        await first.commit(Record(snapshot([("t", 1, 2)])))
+    # The broker confirms a fenced owner's late write, but a restore must ignore it.
     assert first.epoch is not None
-    body = records.encode(Record(picture([("t", 1, 3)])), None, all_keys=True)
+    body = records.encode(Record(snapshot([("t", 1, 3)])), None, all_keys=True)
     for message in records.to_messages(STREAM, body, first.epoch, 2):
         await connection.publish(message)
     assert len(broker.messages(STREAM)) > written
     third = Journal(connection, STREAM, "third")
-    found = await third.open(KNOWN)
-    [known] = found.changes.seats.values()
-    assert known is not None
-    assert known.value.seq == 1
+    restored = await third.open(POLICIES)
+    [entry] = restored.changes.seats.values()
+    assert entry is not None
+    assert entry.value.seq == 1
 
 
-async def test_a_confirm_is_no_commit() -> None:
-    broker, connection = await connected()
+async def test_confirm_is_not_a_commit() -> None:
+    broker, connection = await connect()
     await initialize_journal(connection, STREAM, EMPTY)
     journal = Journal(connection, STREAM, "one")
-    await journal.open(KNOWN)
+    await journal.open(POLICIES)
     other = await MemoryTransport(broker).connect()
     marker = Message("", STREAM, b"", kind=MARKER, headers={"nonce": "another"})
     publishing = asyncio.ensure_future(other.publish(marker))
     with pytest.raises(LeaseLostError):
-        await journal.commit(Record(picture([("t", 1, 1)])))
+        await journal.commit(Record(snapshot([("t", 1, 1)])))
     await publishing
 
 
 @pytest.mark.parametrize("size", [10, 3 * records.MAX_PART_BYTES])
-async def test_records_of_any_size_are_read_back_as_a_whole(size: int) -> None:
-    _, connection = await connected()
+async def test_record_of_any_size_is_restored(size: int) -> None:
+    _, connection = await connect()
     await initialize_journal(connection, STREAM, EMPTY)
     journal = Journal(connection, STREAM, "one")
-    await journal.open(KNOWN)
+    await journal.open(POLICIES)
     outgoing = OutboxEntry(1, Message("x", "k", random.Random(1).randbytes(size)))
-    await journal.commit(Record(picture([]), (outgoing,)))
-    await journal.commit(Record(picture([("t", 1, 1)])))
-    found = await Journal(connection, STREAM, "two").open(KNOWN)
-    assert found.outbox == (outgoing,)
-    assert list(found.changes.seats) == [("t", 1)]
+    await journal.commit(Record(snapshot([]), (outgoing,)))
+    await journal.commit(Record(snapshot([("t", 1, 1)])))
+    restored = await Journal(connection, STREAM, "two").open(POLICIES)
+    assert restored.outbox == (outgoing,)
+    assert list(restored.changes.seats) == [("t", 1)]
 
 
-async def test_a_missing_journal_and_one_without_a_first_record_are_refused() -> None:
+async def test_missing_or_uninitialized_journal_is_an_error() -> None:
     broker = MemoryBroker()
     connection = await MemoryTransport(broker).connect()
     with pytest.raises(JournalError, match="journal is missing"):
-        await Journal(connection, STREAM, "one").open(KNOWN)
-    await connected(broker)
+        await Journal(connection, STREAM, "one").open(POLICIES)
+    await connect(broker)
     with pytest.raises(JournalError, match="no first record"):
-        await Journal(connection, STREAM, "one").open(KNOWN)
+        await Journal(connection, STREAM, "one").open(POLICIES)
 
 
 @pytest.mark.parametrize(
-    ("body", "told"),
+    ("body", "message"),
     [
         (b'{"version": 99}', "version 99"),
         (b'{"version": 3}', "version 3"),
@@ -168,31 +174,31 @@ async def test_a_missing_journal_and_one_without_a_first_record_are_refused() ->
         (b'{"version": %d}' % records.VERSION, "cannot be read"),
     ],
 )
-async def test_a_record_that_cannot_be_read_is_refused_and_says_why(body: bytes, told: str) -> None:
-    _, connection = await connected()
+async def test_unreadable_record_is_an_error(body: bytes, message: str) -> None:
+    _, connection = await connect()
     await initialize_journal(connection, STREAM, EMPTY)
     journal = Journal(connection, STREAM, "one")
-    await journal.open(KNOWN)
+    await journal.open(POLICIES)
     assert journal.epoch is not None
     headers = {"epoch": journal.epoch, "number": 1, "part": 0, "more": 0}
     await connection.publish(Message("", STREAM, body, kind=RECORD, headers=headers))
-    with pytest.raises(JournalError, match=told):
-        await Journal(connection, STREAM, "two").open(KNOWN)
+    with pytest.raises(JournalError, match=message):
+        await Journal(connection, STREAM, "two").open(POLICIES)
 
 
-async def test_a_journal_that_has_lost_what_is_needed_is_refused() -> None:
+async def test_truncated_journal_is_an_error() -> None:
     broker = MemoryBroker()
     connection = await MemoryTransport(broker).connect()
     small = Queue(STREAM, "stream", max_bytes=40_000)
     await connection.declare(Topology(queues=(small,)))
     await initialize_journal(connection, STREAM, EMPTY)
     journal = Journal(connection, STREAM, "one")
-    await journal.open(KNOWN)
-    await journal.commit(Record(picture([(f"t{n}", 1, 1) for n in range(50)])))
-    for number in range(30):  # the old entries are not carried on, as `with_oldest` would do
-        await journal.commit(Record(picture([(f"u{number}", 1, 1)]), dedup_keys=("x" * 1000,)))
+    await journal.open(POLICIES)
+    await journal.commit(Record(snapshot([(f"t{n}", 1, 1) for n in range(50)])))
+    for number in range(30):  # Without `with_checkpoint`, old entries are never rewritten.
+        await journal.commit(Record(snapshot([(f"u{number}", 1, 1)]), dedup_keys=("x" * 1000,)))
     with pytest.raises(JournalError, match="retention is too small"):
-        await Journal(connection, STREAM, "two").open(KNOWN)
+        await Journal(connection, STREAM, "two").open(POLICIES)
 
 
 CHANGES = st.lists(
@@ -202,104 +208,106 @@ CHANGES = st.lists(
 
 
 @given(CHANGES, st.integers(0, 2**32))
-def test_whatever_changes_the_next_owner_finds_all_of_it_and_reads_little(
-    groups: list[list[tuple[str, int, bool]]], seed: int
+def test_restore_is_complete_and_bounded(
+    batches: list[list[tuple[str, int, bool]]], seed: int
 ) -> None:
-    asyncio.run(follow(groups, random.Random(seed)))
+    asyncio.run(check_restore(batches, random.Random(seed)))
 
 
-async def follow(groups: list[list[tuple[str, int, bool]]], chance: random.Random) -> None:
-    """Commit groups of changes, with changes of owner, and compare what the last one finds."""
-    _, connection = await connected()
+async def check_restore(batches: list[list[tuple[str, int, bool]]], rng: random.Random) -> None:
+    """Commit batches with random changes of owner, then verify the restored state."""
+    _, connection = await connect()
     await initialize_journal(connection, STREAM, EMPTY)
-    shard, keys, numbers, sent = Shard(), [""], 0, 0
+    shard, keys, last_number, sent = FakeShard(), [""], 0, 0
     journal = Journal(connection, STREAM, "0")
-    await journal.open(KNOWN)
-    for number, group in enumerate(groups, 1):
-        stays = {(table, seat) for table, seat, is_gone in group if not is_gone}
-        gone = {(table, seat) for table, seat, is_gone in group if is_gone} - stays
-        changes = picture([(table, seat, number) for table, seat in sorted(stays)], gone)
-        shard.take(changes)
+    await journal.open(POLICIES)
+    for number, batch in enumerate(batches, 1):
+        updated = {(table, seat) for table, seat, is_removed in batch if not is_removed}
+        removed = {(table, seat) for table, seat, is_removed in batch if is_removed} - updated
+        changes = snapshot([(table, seat, number) for table, seat in sorted(updated)], removed)
+        shard.apply(changes)
         outbox = tuple(
-            OutboxEntry(numbers + more, Message("x", "k", b"")) for more in range(1, len(group) + 1)
+            OutboxEntry(last_number + index, Message("x", "k", b""))
+            for index in range(1, len(batch) + 1)
         )
-        numbers += len(group)
-        sent = chance.randint(sent, numbers)
+        last_number += len(batch)
+        sent = rng.randint(sent, last_number)
         keys.append(f"k{number}")
         record = Record(changes, outbox, sent, (keys[-1],), 20, number)
         await journal.commit(journal.with_checkpoint(record, shard.entries))
-        if chance.random() < 0.1:
+        if rng.random() < 0.1:
             await journal.close()
             journal = Journal(connection, STREAM, f"{number}")
-            await journal.open(KNOWN)
-    found = await Journal(connection, STREAM, "last").open(KNOWN)
-    assert found.changes.seats == shard.seats
-    assert found.changes.tables == shard.tables
-    if groups:
-        assert list(found.dedup_keys) == keys[1:][-20:]
-        assert [one.number for one in found.outbox] == list(range(sent + 1, numbers + 1))
+            await journal.open(POLICIES)
+    restored = await Journal(connection, STREAM, "last").open(POLICIES)
+    assert restored.changes.seats == shard.seats
+    assert restored.changes.tables == shard.tables
+    if batches:
+        assert list(restored.dedup_keys) == keys[1:][-20:]
+        assert [entry.number for entry in restored.outbox] == list(range(sent + 1, last_number + 1))
         last = await reader.find_last_record(
             connection, STREAM, await streams.find_end_offset(connection, STREAM)
         )
         assert last is not None
         since = records.parse(last.body)["restore_offset"]
         entries = len(shard.seats) + len(shard.tables)
-        assert since is None or last.first - since <= 64 + entries + 2 * len(groups) or sent == 0
+        assert since is None or last.first - since <= 64 + entries + 2 * len(batches) or sent == 0
 
 
-# What counts, told by offsets alone: markers ("m", nonce) and parts (epoch, number, part, more).
+# -- The fencing rule
 
 
-def stream(*told: str | tuple[int, int, int, int]) -> list[Delivery]:
+def stream(*items: str | tuple[int, int, int, int]) -> list[Delivery]:
+    """Build a stream from message types and (epoch, number, part, more) record headers."""
     deliveries = []
-    for offset, one in enumerate(told):
-        if isinstance(one, str):
-            deliveries.append(Delivery(offset + 1, "", STREAM, b"", kind=one, offset=offset))
+    for offset, item in enumerate(items):
+        if isinstance(item, str):
+            deliveries.append(Delivery(offset + 1, "", STREAM, b"", kind=item, offset=offset))
             continue
-        headers = dict(zip(("epoch", "number", "part", "more"), one, strict=True))
+        headers = dict(zip(("epoch", "number", "part", "more"), item, strict=True))
         deliveries.append(
             Delivery(offset + 1, "", STREAM, b"", kind=RECORD, headers=headers, offset=offset)
         )
     return deliveries
 
 
-def counted(deliveries: list[Delivery], *, proven: bool) -> list[int]:
-    counting = FencingFilter(proven=proven)
-    return [found.last for delivery in deliveries for found in counting.feed(delivery)]
+def committed_offsets(deliveries: list[Delivery], *, proven: bool) -> list[int]:
+    fence = FencingFilter(proven=proven)
+    return [record.last for delivery in deliveries for record in fence.feed(delivery)]
 
 
-def test_numbers_must_follow_one_another_within_the_newest_epoch() -> None:
-    told = stream(
+def test_only_consecutive_parts_of_newest_epoch_are_committed() -> None:
+    deliveries = stream(
         MARKER, (0, 1, 0, 0), (0, 3, 0, 0), "seatwarden.end-marker", (0, 2, 0, 0),
         MARKER, (0, 3, 0, 0), (5, 1, 0, 0), (0, 4, 0, 0), (5, 2, 0, 0),
     )  # fmt: skip
-    assert counted(told, proven=True) == [1, 4, 7, 9]
+    assert committed_offsets(deliveries, proven=True) == [1, 4, 7, 9]
 
 
-def test_read_from_the_middle_a_record_counts_when_the_next_one_has_begun() -> None:
+def test_partial_read_holds_record_until_next_begins() -> None:
     whole = stream(MARKER, (0, 1, 0, 0), (0, 2, 0, 0), (0, 3, 0, 0))
-    assert counted(whole[1:], proven=False) == [1, 2, 3]
-    assert counted(whole[3:], proven=False) == [], "it may lie behind a marker that is not read"
-    assert counted(whole[3:], proven=True) == [3]
+    assert committed_offsets(whole[1:], proven=False) == [1, 2, 3]
+    assert committed_offsets(whole[3:], proven=False) == [], "an unread marker may precede it"
+    assert committed_offsets(whole[3:], proven=True) == [3]
 
 
-def test_parts_that_were_sent_together_do_not_prove_one_another() -> None:
-    void = stream(MARKER, MARKER, (0, 8, 0, 1), (0, 9, 1, 1), (0, 10, 2, 0))
-    assert counted(void, proven=True) == []
-    assert counted(void[2:], proven=False) == []
+def test_parts_of_one_record_do_not_prove_its_commit() -> None:
+    fenced = stream(MARKER, MARKER, (0, 8, 0, 1), (0, 9, 1, 1), (0, 10, 2, 0))
+    assert committed_offsets(fenced, proven=True) == []
+    assert committed_offsets(fenced[2:], proven=False) == []
 
 
-def test_a_record_whose_beginning_was_not_read_is_left_out_but_proves_the_next() -> None:
-    told = stream(MARKER, (0, 1, 0, 1), (0, 2, 1, 0), (0, 3, 0, 0), (0, 4, 0, 0))
-    assert counted(told[2:], proven=False) == [3, 4]
+def test_partly_read_record_is_skipped() -> None:
+    deliveries = stream(MARKER, (0, 1, 0, 1), (0, 2, 1, 0), (0, 3, 0, 0), (0, 4, 0, 0))
+    assert committed_offsets(deliveries[2:], proven=False) == [3, 4]
 
 
-def test_an_unfinished_record_does_not_count() -> None:
-    told = stream(MARKER, (0, 1, 0, 0), (0, 2, 0, 1), MARKER, (3, 1, 0, 0))
-    assert counted(told, proven=True) == [1, 4]
+def test_incomplete_record_is_not_committed() -> None:
+    deliveries = stream(MARKER, (0, 1, 0, 0), (0, 2, 0, 1), MARKER, (3, 1, 0, 0))
+    assert committed_offsets(deliveries, proven=True) == [1, 4]
 
 
-def test_the_collector_rests_until_the_last_has_done() -> None:
+def test_garbage_collection_resumes_after_last_pause() -> None:
     first, second = garbage_collector.paused(), garbage_collector.paused()
     with first:
         second.__enter__()

@@ -1,4 +1,4 @@
-"""Who owns which shard, and what happens to it when he cannot go on."""
+"""Shard ownership: rebalancing, failures, poison messages and shutdown."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from actors.broker.topology import EVENTS, Layout
 from actors.broker.transport import Delivery, Message, QueueStats, StreamPosition
 from actors.shard.shard import Shard
 from actors.shard.snapshots import ShardSnapshot
-from actors.worker import processor as intake
+from actors.worker import processor
 from actors.worker.journal import initialize_journal
 from actors.worker.journal.records import RECORD, Record
 from actors.worker.lease import MAX_ATTEMPTS
@@ -29,17 +29,17 @@ from tests.support.telemetry import counts
 from tests.support.workers import JOURNAL, QUEUE, WorkerHarness, running_worker, settle
 
 
-class Team:
-    """Workers of one house, in real time for what they sleep."""
+class Cluster:
+    """Several workers on one broker. Rebalancing runs in real time."""
 
-    def __init__(self, house: WorkerHarness) -> None:
-        self.house = house
+    def __init__(self, harness: WorkerHarness) -> None:
+        self.harness = harness
         self.workers: dict[str, Worker] = {}
         self._stops: dict[str, asyncio.Event] = {}
         self._running: dict[str, asyncio.Task[None]] = {}
 
     def start(self, name: str) -> None:
-        worker = self.workers[name] = self.house.create_worker(name)
+        worker = self.workers[name] = self.harness.create_worker(name)
         stop = self._stops[name] = asyncio.Event()
         self._running[name] = asyncio.create_task(worker.run(stop))
 
@@ -50,94 +50,101 @@ class Team:
 
     def owned(self) -> list[int]:
         return sorted(
-            sum(station.state is OwnershipState.LIVE for station in worker.supervisors)
+            sum(supervisor.state is OwnershipState.LIVE for supervisor in worker.supervisors)
             for worker in self.workers.values()
         )
 
-    async def come_to(self, expected: list[int]) -> None:
+    async def wait_for_distribution(self, expected: list[int]) -> None:
         async with asyncio.timeout(60):
             while self.owned() != expected:
-                await self.house.advance(0.1)
+                await self.harness.advance(0.1)
                 await asyncio.sleep(0.01)
 
 
-async def test_two_then_three_then_one_share_the_shards_evenly(
+async def test_shards_are_rebalanced_as_workers_join_and_leave(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     monkeypatch.setattr("actors.worker.supervisor.REBALANCE_SECONDS", 0.05)
-    house = WorkerHarness(Options(), shards=8)
-    await house.connect_backend()
-    team = Team(house)
-    team.start("a")
-    await team.come_to([8])
-    team.start("b")
-    await team.come_to([4, 4])
-    team.start("c")
-    await team.come_to([2, 3, 3])
-    await team.stop("b")
-    await team.come_to([4, 4])
-    await team.stop("a")
-    await team.come_to([8])
+    harness = WorkerHarness(Options(), shards=8)
+    await harness.connect_backend()
+    cluster = Cluster(harness)
+    cluster.start("a")
+    await cluster.wait_for_distribution([8])
+    cluster.start("b")
+    await cluster.wait_for_distribution([4, 4])
+    cluster.start("c")
+    await cluster.wait_for_distribution([2, 3, 3])
+    await cluster.stop("b")
+    await cluster.wait_for_distribution([4, 4])
+    await cluster.stop("a")
+    await cluster.wait_for_distribution([8])
     await asyncio.sleep(0.05 * (REBALANCE_CHECKS + 1))
-    await team.stop("c")
+    await cluster.stop("c")
 
 
-async def test_a_shard_whose_journal_cannot_be_read_is_served_by_nobody_and_that_is_said() -> None:
-    async with running_worker(Options(reconnect_timeout_seconds=2)) as house:
-        await house.advance(1)
-        await house.stop()
-        connection = await MemoryTransport(house.broker).connect()
-        await _write_as_a_newer_version(house, connection)
+async def test_unreadable_journal_aborts_worker() -> None:
+    async with running_worker(Options(reconnect_timeout_seconds=2)) as harness:
+        await harness.advance(1)
+        await harness.stop()
+        connection = await MemoryTransport(harness.broker).connect()
+        await _write_as_a_newer_version(harness, connection)
         await connection.close()
-        house.restart()
-        assert house.running is not None
+        harness.restart()
+        assert harness.running is not None
         with pytest.raises(WorkerAbortedError, match="a record of version 99"):
-            await house.running
-        assert not house.worker.ready.is_set()
-        await house.start_turn()
-        assert house.outputs == []
-        house.mark_stopped()
+            await harness.running
+        assert not harness.worker.ready.is_set()
+        await harness.start_turn()
+        assert harness.outputs == []
+        harness.mark_stopped()
 
 
-async def test_who_stands_by_is_ready_again_when_the_journal_was_begun_anew(
+async def test_standby_recovers_when_journal_is_recreated(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     monkeypatch.setattr("actors.worker.supervisor.ERROR_RETRY_SECONDS", 0.2)
     monkeypatch.setattr("actors.worker.supervisor.PROBE_INTERVAL_SECONDS", 0.1)
-    async with running_worker() as house:
-        await house.advance(1)
-        await house.stop()
-        connection = await MemoryTransport(house.broker).connect()
-        await _write_as_a_newer_version(house, connection)
-        house.restart()
+    async with running_worker() as harness:
+        await harness.advance(1)
+        await harness.stop()
+        connection = await MemoryTransport(harness.broker).connect()
+        await _write_as_a_newer_version(harness, connection)
+        harness.restart()
         async with asyncio.timeout(30):
-            while "version 99" not in house.worker.readiness.reason:  # noqa: ASYNC110
+            while "version 99" not in harness.worker.readiness.reason:  # noqa: ASYNC110
                 await asyncio.sleep(0.01)
-            another = await connection.consume(QUEUE, lambda _: None, prefetch=0)
+            active_consumer = await connection.consume(QUEUE, lambda _: None, prefetch=0)
             await initialize_journal(
                 connection, JOURNAL, Record(ShardSnapshot({}, {})), overwrite=True
             )
-            await house.worker.ready.wait()
-        assert [one.state for one in house.worker.supervisors] == [OwnershipState.STANDBY]
-        await another.close()
+            await harness.worker.ready.wait()
+        assert [supervisor.state for supervisor in harness.worker.supervisors] == [
+            OwnershipState.STANDBY
+        ]
+        await active_consumer.close()
         await connection.close()
 
 
-async def _write_as_a_newer_version(house: WorkerHarness, connection: MemoryConnection) -> None:
+async def _write_as_a_newer_version(harness: WorkerHarness, connection: MemoryConnection) -> None:
     await connection.publish(Message("", JOURNAL, b"", kind="seatwarden.marker"))
-    headers = {"epoch": len(house.broker.messages(JOURNAL)) - 1, "number": 1, "part": 0, "more": 0}
+    headers = {
+        "epoch": len(harness.broker.messages(JOURNAL)) - 1,
+        "number": 1,
+        "part": 0,
+        "more": 0,
+    }
     await connection.publish(Message("", JOURNAL, b'{"version": 99}', kind=RECORD, headers=headers))
 
 
-class Forgetful(MemoryConnection):
-    """A connection whose first question about the journal is never answered."""
+class HangingConnection(MemoryConnection):
+    """A connection on which one journal request never gets a response."""
 
-    asked = ""
-    """Which: "survey", "read" what comes next, or "restore" what is there."""
+    operation = ""
+    """The request to drop: "stats", "read" (new messages) or "restore" (existing messages)."""
 
     async def queue_stats(self, queue: str) -> QueueStats | None:
         if queue == JOURNAL:
-            await self._forget("survey")
+            await self._hang_once("stats")
         return await super().queue_stats(queue)
 
     async def read(
@@ -149,14 +156,14 @@ class Forgetful(MemoryConnection):
         prefetch: int,
     ) -> MemoryConsumer:
         if stream == JOURNAL and since == "next":
-            await self._forget("read")
-        elif stream == JOURNAL and Forgetful.asked == "restore":
-            Forgetful.asked, deliver = "", _ignore
+            await self._hang_once("read")
+        elif stream == JOURNAL and HangingConnection.operation == "restore":
+            HangingConnection.operation, deliver = "", _ignore
         return await super().read(stream, deliver, since=since, prefetch=prefetch)
 
-    async def _forget(self, what: str) -> None:
-        if Forgetful.asked == what:
-            Forgetful.asked = ""
+    async def _hang_once(self, operation: str) -> None:
+        if HangingConnection.operation == operation:
+            HangingConnection.operation = ""
             await asyncio.Event().wait()
 
 
@@ -164,158 +171,162 @@ def _ignore(_: Delivery) -> None:
     pass
 
 
-@pytest.mark.parametrize("asked", ["survey", "read", "restore"])
-async def test_a_broker_that_forgets_who_asked_for_the_journal_does_not_keep_the_shard_from_all(
-    asked: str, monkeypatch: pytest.MonkeyPatch
+@pytest.mark.parametrize("operation", ["stats", "read", "restore"])
+async def test_unanswered_journal_request_times_out(
+    operation: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr("actors.broker.streams.READ_TIMEOUT_SECONDS", 0.2)
-    async with running_worker(Options(lease_seconds=1)) as house:
-        await house.advance(1)
-        await house.start_turn()
-        await house.kill()
-        monkeypatch.setattr("actors.broker.memory.client.MemoryConnection", Forgetful)
-        Forgetful.asked = asked
-        house.start()
+    async with running_worker(Options(lease_seconds=1)) as harness:
+        await harness.advance(1)
+        await harness.start_turn()
+        await harness.kill()
+        monkeypatch.setattr("actors.broker.memory.client.MemoryConnection", HangingConnection)
+        HangingConnection.operation = operation
+        harness.start()
         async with asyncio.timeout(60):
-            await house.worker.ready.wait()
-        assert not Forgetful.asked
-        assert counts(house.worker.metrics.leases_lost)["broker-timeout"] == 1
-        await house.advance(24)
-        assert [decision[0] for decision in house.decisions()] == ["u1"]
+            await harness.worker.ready.wait()
+        assert not HangingConnection.operation
+        assert counts(harness.worker.metrics.leases_lost)["broker-timeout"] == 1
+        await harness.advance(24)
+        assert [decision[0] for decision in harness.decisions()] == ["u1"]
 
 
-async def test_a_worker_is_not_ready_while_the_broker_is_away_and_gives_up_in_the_end() -> None:
-    async with running_worker(Options(reconnect_timeout_seconds=1.5)) as house:
-        await house.advance(1)
-        assert house.worker.ready.is_set()
-        house.broker.stop()
+async def test_worker_aborts_after_reconnect_timeout() -> None:
+    async with running_worker(Options(reconnect_timeout_seconds=1.5)) as harness:
+        await harness.advance(1)
+        assert harness.worker.ready.is_set()
+        harness.broker.stop()
         await settle()
-        assert not house.worker.ready.is_set()
-        assert house.running is not None
+        assert not harness.worker.ready.is_set()
+        assert harness.running is not None
         with pytest.raises(WorkerAbortedError, match="stopped"):
-            await house.running
-        house.mark_stopped()
+            await harness.running
+        harness.mark_stopped()
 
 
-class DeathError(BaseException):
-    """What no worker survives."""
+class FatalError(BaseException):
+    """Crashes the worker, because `except Exception` does not catch it."""
 
 
-async def test_a_message_that_ends_every_worker_is_parked_and_the_others_are_not(
+async def test_only_poison_messages_are_dead_lettered(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    def deadly(body: bytes) -> object:
-        if b"deadly" in body:
-            raise DeathError
+    def poison(body: bytes) -> object:
+        if b"poison" in body:
+            raise FatalError
         return decode(body)
 
-    monkeypatch.setattr(intake, "decode", deadly)
-    async with running_worker() as house:
-        await house.advance(1)
-        await house.start_turn("u1", subject="t1/1")
-        deaths = 0
-        for body in (b"1 deadly", b"2 deadly"):
-            await house.publish_raw(body, "55.t1")
-        await house.start_turn("u2", subject="t2/2")
-        while house.running is not None and house.running.done():
-            assert isinstance(house.running.exception(), BaseExceptionGroup)
-            deaths += 1
-            house.restart()
-            await house.advance(4)  # it may wait before it tries again
-        letters = [(one.body, one.headers["code"]) for one in house.dead_letters()]
-        assert list(dict.fromkeys(letters)) == [(b"1 deadly", "failed"), (b"2 deadly", "failed")]
+    monkeypatch.setattr(processor, "decode", poison)
+    async with running_worker() as harness:
+        await harness.advance(1)
+        await harness.start_turn("u1", subject="t1/1")
+        crashes = 0
+        for body in (b"1 poison", b"2 poison"):
+            await harness.publish_raw(body, "55.t1")
+        await harness.start_turn("u2", subject="t2/2")
+        while harness.running is not None and harness.running.done():
+            assert isinstance(harness.running.exception(), BaseExceptionGroup)
+            crashes += 1
+            harness.restart()
+            await harness.advance(4)  # Allow for the retry delay.
+        letters = [(letter.body, letter.headers["code"]) for letter in harness.dead_letters()]
+        assert list(dict.fromkeys(letters)) == [(b"1 poison", "failed"), (b"2 poison", "failed")]
         assert (
-            intake.POISON_DELIVERY_COUNT + MAX_ATTEMPTS
-            < deaths
-            < 2 * (intake.POISON_DELIVERY_COUNT + MAX_ATTEMPTS + 2)
+            processor.POISON_DELIVERY_COUNT + MAX_ATTEMPTS
+            < crashes
+            < 2 * (processor.POISON_DELIVERY_COUNT + MAX_ATTEMPTS + 2)
         )
-        await house.advance(60)
-        assert sorted(turn for turn, *_ in house.decisions()) == ["u1", "u2"]
+        await harness.advance(60)
+        assert sorted(turn for turn, *_ in harness.decisions()) == ["u1", "u2"]
 
 
-def test_a_message_that_stands_in_the_queue_twice_is_tried_once_by_an_owner() -> None:
+def test_identical_deliveries_count_as_one_attempt() -> None:
     log = structlog.wrap_logger(structlog.ReturnLogger())
     empty = Record(ShardSnapshot({}, {}))
-    taken = DeliveryProcessor(Shard(policies.load_bundled()), Options(), log, Metrics(), empty, 0)
-    twice = [Delivery(tag, EVENTS, "55.t1", b"the same") for tag in (1, 2)]
-    taken.record_attempts(twice)
-    assert taken.attempt_count(twice[0]) == taken.attempt_count(twice[1]) == 1
+    owner = DeliveryProcessor(Shard(policies.load_bundled()), Options(), log, Metrics(), empty, 0)
+    copies = [Delivery(tag, EVENTS, "55.t1", b"the same") for tag in (1, 2)]
+    owner.record_attempts(copies)
+    assert owner.attempt_count(copies[0]) == owner.attempt_count(copies[1]) == 1
 
 
-def test_the_layout_knows_the_shard_of_a_table() -> None:
+def test_layout_maps_table_to_shard() -> None:
     assert [Layout(1, 4).shard_of(table) for table in ("table-7", "t1")] == [0, 0]
     assert Layout(1, 256).shard_of("t1") == 55
 
 
-async def test_a_worker_that_the_broker_blocks_is_not_ready_and_its_stop_has_an_end(
+async def test_blocked_worker_is_unready_and_shutdown_times_out(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     monkeypatch.setattr("actors.worker.worker.STOP_SECONDS", 0.2)
-    async with running_worker() as house:
-        await house.advance(1)
-        house.broker.block()
+    async with running_worker() as harness:
+        await harness.advance(1)
+        harness.broker.block()
         async with asyncio.timeout(30):
-            while not house.worker.is_blocked:  # noqa: ASYNC110 - there is no event to wait for
+            while not harness.worker.is_blocked:  # noqa: ASYNC110 - there is no event to wait for
                 await asyncio.sleep(0.01)
-        assert not house.worker.ready.is_set()
-        stopping = asyncio.create_task(house.stop())
-        with pytest.raises(WorkerAbortedError, match="short of memory or disk"):
+        assert not harness.worker.ready.is_set()
+        stopping = asyncio.create_task(harness.stop())
+        with pytest.raises(WorkerAbortedError, match="memory or disk"):
             await stopping
-        house.broker.unblock()
-        house.mark_stopped()
+        harness.broker.unblock()
+        harness.mark_stopped()
 
 
-async def test_who_loses_the_broker_while_he_stops_has_not_stopped_in_good_order() -> None:
-    async with running_worker() as house:
-        await house.advance(1)
-        house.broker.block()
-        stopping = asyncio.create_task(house.stop())
+async def test_connection_loss_during_shutdown_is_an_error() -> None:
+    async with running_worker() as harness:
+        await harness.advance(1)
+        harness.broker.block()
+        stopping = asyncio.create_task(harness.stop())
         await asyncio.sleep(0.1)
-        house.drop_worker_connection("frozen")
-        with pytest.raises(WorkerAbortedError, match="told to stop, but not done: frozen"):
+        harness.drop_worker_connection("frozen")
+        with pytest.raises(WorkerAbortedError, match="shutdown failed: frozen"):
             await stopping
-        house.broker.unblock()
-        house.mark_stopped()
+        harness.broker.unblock()
+        harness.mark_stopped()
 
 
-async def test_a_worker_told_to_stop_before_it_has_begun_ends_in_good_order(
+async def test_shutdown_during_startup_is_graceful(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     monkeypatch.setattr("actors.worker.worker.STOP_SECONDS", 0.2)
-    house = WorkerHarness()
-    house.broker.hold_confirms()  # the layout is not confirmed, so it cannot begin
+    harness = WorkerHarness()
+    harness.broker.hold_confirms()  # Startup waits for the layout to be confirmed.
     stop = asyncio.Event()
-    running = asyncio.create_task(house.worker.run(stop))
+    running = asyncio.create_task(harness.worker.run(stop))
     await asyncio.sleep(0.1)
-    assert house.worker.is_connected
-    assert not house.worker.supervisors
+    assert harness.worker.is_connected
+    assert not harness.worker.supervisors
     stop.set()
     await running
 
 
-async def test_a_busy_shard_shows_no_silence_and_its_own_slowness_is_no_interruption() -> None:
-    async with running_worker(timestamps=True) as house:
-        await house.advance(1)
-        await house.start_turn(turn_seconds=20)
-        house.broker.hold_confirms()  # what it has to tell is not confirmed for ten seconds
-        await house.advance(10)
-        house.broker.release_confirms()
-        await house.advance(14)
-        assert house.decisions() == [("u1", "fold", "turn-timeout", 24.0)]
-        told = [one for one in house.payloads("seat.changed") if one["trigger"] == "interruption"]
-        assert told == []
+async def test_delayed_confirms_are_not_an_outage() -> None:
+    async with running_worker(timestamps=True) as harness:
+        await harness.advance(1)
+        await harness.start_turn(turn_seconds=20)
+        harness.broker.hold_confirms()
+        await harness.advance(10)
+        harness.broker.release_confirms()
+        await harness.advance(14)
+        assert harness.decisions() == [("u1", "fold", "turn-timeout", 24.0)]
+        postponed = [
+            payload
+            for payload in harness.payloads("seat.changed")
+            if payload["trigger"] == "interruption"
+        ]
+        assert postponed == []
 
 
-async def test_what_no_owner_has_written_counts_for_nothing() -> None:
-    async with running_worker() as house:
-        await house.advance(1)
-        await house.start_turn("u1")
-        connection = await MemoryTransport(house.broker).connect()
+async def test_record_without_marker_is_ignored() -> None:
+    async with running_worker() as harness:
+        await harness.advance(1)
+        await harness.start_turn("u1")
+        connection = await MemoryTransport(harness.broker).connect()
         headers = {"epoch": 10**12, "number": 1, "part": 0, "more": 1}
         await connection.publish(Message("", JOURNAL, b"{}", kind=RECORD, headers=headers))
         await connection.close()
-        await house.start_turn("u2", subject="t2/2")
-        await house.kill()
-        house.start()
-        await house.advance(60)
-        assert sorted({turn for turn, *_ in house.decisions()}) == ["u1", "u2"]
+        await harness.start_turn("u2", subject="t2/2")
+        await harness.kill()
+        harness.start()
+        await harness.advance(60)
+        assert sorted({turn for turn, *_ in harness.decisions()}) == ["u1", "u2"]

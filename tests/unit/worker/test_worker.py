@@ -1,4 +1,4 @@
-"""The worker on the embedded broker, in virtual time."""
+"""End-to-end behavior of a worker on the in-memory broker, in virtual time."""
 
 from __future__ import annotations
 
@@ -11,15 +11,15 @@ from actors.worker.options import Options
 from tests.support.workers import QUEUE, running_worker, settle, turn_started
 
 
-async def test_a_player_who_stays_away_is_folded_when_his_grace_is_over() -> None:
-    async with running_worker() as house:
-        await house.start_turn()
-        await house.disconnect_player()
-        await house.advance(37.9)
-        assert house.decisions() == []
-        await house.advance(0.3)
-        assert house.decisions() == [("u1", "fold", "grace-expired", 38.0)]
-        states = [(one["from"], one["to"]) for one in house.payloads("seat.changed")]
+async def test_disconnected_player_folds_after_grace_period() -> None:
+    async with running_worker() as harness:
+        await harness.start_turn()
+        await harness.disconnect_player()
+        await harness.advance(37.9)
+        assert harness.decisions() == []
+        await harness.advance(0.3)
+        assert harness.decisions() == [("u1", "fold", "grace-expired", 38.0)]
+        states = [(payload["from"], payload["to"]) for payload in harness.payloads("seat.changed")]
         assert states == [
             ("acting", "buffer"),
             ("buffer", "disconnection_grace"),
@@ -27,191 +27,209 @@ async def test_a_player_who_stays_away_is_folded_when_his_grace_is_over() -> Non
         ]
 
 
-async def test_everything_is_acknowledged_when_it_is_done() -> None:
-    async with running_worker() as house:
-        await house.start_turn()
-        await house.publish("turn.acted", {"hand_id": "h1", "turn_id": "u1"})
-        await house.advance(5)
-        await house.stop()
-        assert house.broker.depth(QUEUE) <= 1, "at most the tick is left"
+async def test_processed_deliveries_are_acknowledged() -> None:
+    async with running_worker() as harness:
+        await harness.start_turn()
+        await harness.publish("turn.acted", {"hand_id": "h1", "turn_id": "u1"})
+        await harness.advance(5)
+        await harness.stop()
+        assert harness.broker.depth(QUEUE) <= 1, "at most the tick is left"
 
 
-async def test_changes_between_idle_and_acting_are_told_only_if_asked_for() -> None:
-    async with running_worker(Options(all_changes=True)) as house:
-        await house.start_turn()
-        assert [one["to"] for one in house.payloads("seat.changed")] == ["acting"]
+async def test_all_changes_publishes_routine_transitions() -> None:
+    async with running_worker(Options(all_changes=True)) as harness:
+        await harness.start_turn()
+        assert [payload["to"] for payload in harness.payloads("seat.changed")] == ["acting"]
 
 
-async def test_a_refused_message_is_a_dead_letter_with_its_bytes_and_its_sender_is_told() -> None:
-    async with running_worker() as house:
-        await house.publish_raw(b"\xff{", "55.t1")
-        await house.start_turn()
-        letters = house.dead_letters()
-        assert [(one.body, one.headers["code"]) for one in letters] == [(b"\xff{", "malformed")]
+async def test_rejected_message_is_dead_lettered_and_reported() -> None:
+    async with running_worker() as harness:
+        await harness.publish_raw(b"\xff{", "55.t1")
+        await harness.start_turn()
+        letters = harness.dead_letters()
+        assert [(letter.body, letter.headers["code"]) for letter in letters] == [
+            (b"\xff{", "malformed")
+        ]
         assert set(letters[0].headers) == {"code", "detail", "received"}
-        assert [one["code"] for one in house.payloads("event.refused")] == ["malformed"]
-        await house.advance(24)
-        assert [turn for turn, *_ in house.decisions()] == ["u1"], "the next one is unaffected"
+        assert [payload["code"] for payload in harness.payloads("event.refused")] == ["malformed"]
+        await harness.advance(24)
+        assert [turn for turn, *_ in harness.decisions()] == ["u1"], "the next one is unaffected"
 
 
-async def test_a_message_in_the_wrong_slot_is_moved_once_and_counts() -> None:
-    async with running_worker() as house:
-        await house.publish_raw(turn_started(turn_seconds=5, to_call=0), routing_key("another"))
-        await house.advance(6)
-        assert house.worker.counts["rerouted"] == 1
-        assert house.decisions() == [("u1", "check", "turn-timeout", 5.0)]
+async def test_misrouted_event_is_rerouted_and_applied() -> None:
+    async with running_worker() as harness:
+        await harness.publish_raw(turn_started(turn_seconds=5, to_call=0), routing_key("another"))
+        await harness.advance(6)
+        assert harness.worker.counts["rerouted"] == 1
+        assert harness.decisions() == [("u1", "check", "turn-timeout", 5.0)]
 
 
-async def test_a_gateway_reset_reaches_its_sessions() -> None:
-    async with running_worker() as house:
-        await house.publish("player.connected", {"player_id": "p1", "session_id": "s1"})
-        await house.start_turn(to_call=0)
-        await house.advance(1)
-        await house.publish("gateway.reset", {"gateway": "/engine"}, subject="-", key="all")
-        await house.advance(20)
-        assert [rule for _, _, rule, _ in house.decisions()] == ["check-available"]
+async def test_gateway_reset_disconnects_its_sessions() -> None:
+    async with running_worker() as harness:
+        await harness.publish("player.connected", {"player_id": "p1", "session_id": "s1"})
+        await harness.start_turn(to_call=0)
+        await harness.advance(1)
+        await harness.publish("gateway.reset", {"gateway": "/engine"}, subject="-", key="all")
+        await harness.advance(20)
+        assert [rule for _, _, rule, _ in harness.decisions()] == ["check-available"]
 
 
 async def test_state_and_deadlines_survive_a_lost_connection() -> None:
-    async with running_worker() as house:
-        await house.start_turn()
-        await house.disconnect_player()
-        await house.advance(10)
-        house.drop_worker_connection("the cable is pulled")
+    async with running_worker() as harness:
+        await harness.start_turn()
+        await harness.disconnect_player()
+        await harness.advance(10)
+        harness.drop_worker_connection("network failure")
         await settle()
-        await house.advance(28.5)
-        assert house.decisions() == [("u1", "fold", "grace-expired", 38.0)]
+        await harness.advance(28.5)
+        assert harness.decisions() == [("u1", "fold", "grace-expired", 38.0)]
 
 
-async def test_what_was_decided_while_nobody_confirmed_is_sent_again_with_the_same_bytes() -> None:
-    async with running_worker() as house:
-        await house.start_turn(to_call=0)
-        house.broker.hold_confirms()
-        await house.advance(20.2)
-        told = len(house.outputs)
-        house.drop_worker_connection("gone before it confirmed")
-        house.broker.release_confirms()
-        await house.advance(1)
-        made = [one for one in house.outputs if one["type"] == "seatwarden.decision.made.v1"]
-        assert made
-        assert all(one == made[0] for one in made)
-        assert told <= len(house.outputs)
+async def test_unconfirmed_decision_is_republished_unchanged() -> None:
+    async with running_worker() as harness:
+        await harness.start_turn(to_call=0)
+        harness.broker.hold_confirms()
+        await harness.advance(20.2)
+        published = len(harness.outputs)
+        harness.drop_worker_connection("closed before the confirm")
+        harness.broker.release_confirms()
+        await harness.advance(1)
+        decisions = [
+            output for output in harness.outputs if output["type"] == "seatwarden.decision.made.v1"
+        ]
+        assert decisions
+        assert all(decision == decisions[0] for decision in decisions)
+        assert published <= len(harness.outputs)
 
 
 @pytest.mark.parametrize("seconds", [0.0, 5.0, 19.98, 20.0, 21.0, 24.0, 37.97, 38.0])
-async def test_a_worker_killed_at_any_time_goes_on_from_its_journal(seconds: float) -> None:
-    async with running_worker() as house:
-        await house.start_turn()
-        await house.disconnect_player()
-        await house.advance(seconds)
-        await house.kill()
-        house.start()
-        await house.advance(39 - seconds)
-        assert set(house.decisions()) == {("u1", "fold", "grace-expired", 38.0)}
-        ids = [one["id"] for one in house.outputs if one["type"] == "seatwarden.decision.made.v1"]
+async def test_killed_worker_resumes_from_journal(seconds: float) -> None:
+    async with running_worker() as harness:
+        await harness.start_turn()
+        await harness.disconnect_player()
+        await harness.advance(seconds)
+        await harness.kill()
+        harness.start()
+        await harness.advance(39 - seconds)
+        assert set(harness.decisions()) == {("u1", "fold", "grace-expired", 38.0)}
+        ids = [
+            output["id"]
+            for output in harness.outputs
+            if output["type"] == "seatwarden.decision.made.v1"
+        ]
         assert len(set(ids)) == 1
 
 
-async def test_deadlines_in_an_interruption_move_to_its_end() -> None:
-    async with running_worker() as house:
-        await house.start_turn()
-        await house.disconnect_player()
-        await house.advance(15)
-        await house.kill()
-        await house.advance(10)
-        house.start()
-        await house.advance(0.2)
-        moved = [one for one in house.payloads("seat.changed") if one["trigger"] == "interruption"]
-        assert [(one["from"], one["to"]) for one in moved] == [("acting", "acting")]
-        await house.advance(30)
-        [(_, action, rule, instant)] = house.decisions()
+async def test_outage_postpones_deadlines() -> None:
+    async with running_worker() as harness:
+        await harness.start_turn()
+        await harness.disconnect_player()
+        await harness.advance(15)
+        await harness.kill()
+        await harness.advance(10)
+        harness.start()
+        await harness.advance(0.2)
+        postponed = [
+            payload
+            for payload in harness.payloads("seat.changed")
+            if payload["trigger"] == "interruption"
+        ]
+        assert [(change["from"], change["to"]) for change in postponed] == [("acting", "acting")]
+        await harness.advance(30)
+        [(_, action, rule, deadline)] = harness.decisions()
         assert (action, rule) == ("fold", "grace-expired")
-        assert instant >= 28 + 18, "the turn end moved to the interruption's end and 3 s after it"
+        assert deadline >= 28 + 18, "the turn ends 3 s after the restart; buffer and grace add 18 s"
 
 
 @pytest.mark.parametrize("seconds", [19.0, 20.0, 20.5])
-async def test_in_a_backlog_nobody_is_late_because_another_table_was_heard_first(
+async def test_other_table_cannot_make_backlogged_action_late(
     seconds: float,
 ) -> None:
-    async with running_worker() as house:
-        await house.start_turn(to_call=0)
-        await house.advance(18.5)
-        await house.kill()
-        await house.advance(2.5)
+    async with running_worker() as harness:
+        await harness.start_turn(to_call=0)
+        await harness.advance(18.5)
+        await harness.kill()
+        await harness.advance(2.5)
         data = {"player_id": "p2", "session_id": "s2"}
-        await house.publish("player.connected", data, subject="t2/1", seconds=20.8)
+        await harness.publish("player.connected", data, subject="t2/1", seconds=20.8)
         acted = {"hand_id": "h1", "turn_id": "u1", "action": "call", "by": "player"}
-        await house.publish("turn.acted", acted, seconds=seconds)
-        house.start()
-        await house.advance(1)
+        await harness.publish("turn.acted", acted, seconds=seconds)
+        harness.start()
+        await harness.advance(1)
         in_time = seconds <= 20
-        assert [turn for turn, *_ in house.decisions()] == ([] if in_time else ["u1"])
+        assert [turn for turn, *_ in harness.decisions()] == ([] if in_time else ["u1"])
 
 
-async def test_a_full_queue_of_somebody_holds_up_nobody() -> None:
-    async with running_worker() as house:
-        narrow = Queue("narrow", max_length=1)
-        binding = Binding(narrow.name, DECISIONS, "event.refused.#")
-        await house.declare(Topology(queues=(narrow,), bindings=(binding,)))
+async def test_full_consumer_queue_does_not_block_decisions() -> None:
+    async with running_worker() as harness:
+        bounded = Queue("bounded", max_length=1)
+        binding = Binding(bounded.name, DECISIONS, "event.refused.#")
+        await harness.declare(Topology(queues=(bounded,), bindings=(binding,)))
         for number in range(3):
-            await house.publish_raw(f"{number}".encode(), "55.t1")
-        await house.start_turn(to_call=0)
-        await house.advance(21)
-        assert [turn for turn, *_ in house.decisions()] == ["u1"]
+            await harness.publish_raw(f"{number}".encode(), "55.t1")
+        await harness.start_turn(to_call=0)
+        await harness.advance(21)
+        assert [turn for turn, *_ in harness.decisions()] == ["u1"]
 
 
-async def test_an_error_of_ours_parks_the_message_and_tells_the_seat_is_uncovered(
+async def test_internal_error_in_step_abandons_turn(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    async with running_worker() as house:
-        await house.start_turn()
+    async with running_worker() as harness:
+        await harness.start_turn()
 
         def broken(*_: object) -> None:
             raise RuntimeError("a bug")
 
         monkeypatch.setattr("statecharts.machine.step", broken)
-        await house.disconnect_player()
+        await harness.disconnect_player()
         monkeypatch.undo()
-        assert [one["code"] for one in house.payloads("event.refused")] == ["failed"]
-        assert [one["reason"] for one in house.payloads("turn.uncovered")] == ["failed"]
-        assert [one.headers["code"] for one in house.dead_letters()] == ["failed"]
-        await house.start_turn("u2", to_call=0)
-        await house.advance(21)
-        assert [turn for turn, *_ in house.decisions()] == ["u2"]
+        assert [payload["code"] for payload in harness.payloads("event.refused")] == ["failed"]
+        assert [payload["reason"] for payload in harness.payloads("turn.uncovered")] == ["failed"]
+        assert [letter.headers["code"] for letter in harness.dead_letters()] == ["failed"]
+        await harness.start_turn("u2", to_call=0)
+        await harness.advance(21)
+        assert [turn for turn, *_ in harness.decisions()] == ["u2"]
 
 
-async def test_a_standby_takes_over_at_once_and_notices_no_interruption() -> None:
-    async with running_worker() as house:
-        standby = house.start_standby()
-        await house.advance(40)
-        await house.stop()
-        await house.advance(1)
-        await house.start_turn(to_call=0)
-        await house.advance(20.2)
-        assert house.decisions() == [("u1", "check", "turn-timeout", 61.0)]
-        assert house.payloads("decision.made")[0]["late_ms"] < 100
+async def test_handover_to_standby_is_not_an_outage() -> None:
+    async with running_worker() as harness:
+        stop_standby = harness.start_standby()
+        await harness.advance(40)
+        await harness.stop()
+        await harness.advance(1)
+        await harness.start_turn(to_call=0)
+        await harness.advance(20.2)
+        assert harness.decisions() == [("u1", "check", "turn-timeout", 61.0)]
+        assert harness.payloads("decision.made")[0]["late_ms"] < 100
         assert [
-            one for one in house.payloads("seat.changed") if one["trigger"] == "interruption"
+            payload
+            for payload in harness.payloads("seat.changed")
+            if payload["trigger"] == "interruption"
         ] == []
-        await standby()
+        await stop_standby()
 
 
-async def test_a_turn_that_begins_within_an_interruption_is_told_its_longer_end() -> None:
-    async with running_worker() as house:
-        await house.start_turn("u0")
-        await house.advance(1)
-        await house.kill()
-        await house.advance(10)
-        house.start()
+async def test_turn_started_during_outage_publishes_new_deadline() -> None:
+    async with running_worker() as harness:
+        await harness.start_turn("u0")
+        await harness.advance(1)
+        await harness.kill()
+        await harness.advance(10)
+        harness.start()
         await settle()
-        await house.start_turn(to_call=0, turn_seconds=1)
-        told = [one for one in house.payloads("seat.changed") if one["trigger"] == "interruption"]
-        assert [(one["turn_id"], one["from"], one["to"]) for one in told] == [
+        await harness.start_turn(to_call=0, turn_seconds=1)
+        postponed = [
+            payload
+            for payload in harness.payloads("seat.changed")
+            if payload["trigger"] == "interruption"
+        ]
+        assert [(change["turn_id"], change["from"], change["to"]) for change in postponed] == [
             ("u1", "acting", "acting")
         ]
-        await house.advance(4)
-        assert house.decisions()[0][0] == "u1"
-        assert house.payloads("decision.made")[0]["deadline"] == told[0]["until"]
+        await harness.advance(4)
+        assert harness.decisions()[0][0] == "u1"
+        assert harness.payloads("decision.made")[0]["deadline"] == postponed[0]["until"]
 
 
 @pytest.mark.parametrize(
@@ -228,29 +246,29 @@ async def test_a_turn_that_begins_within_an_interruption_is_told_its_longer_end(
     ],
     ids=range(8),
 )
-async def test_a_forged_tick_harms_nobody(body: bytes) -> None:
-    async with running_worker() as house:
-        await house.start_turn()
-        await house.forge_tick(body)
-        await house.advance(22.9)
-        assert house.decisions() == []
-        await house.advance(0.2)
-        assert house.decisions() == [("u1", "fold", "turn-timeout", 23.0)]
+async def test_forged_tick_has_no_effect(body: bytes) -> None:
+    async with running_worker() as harness:
+        await harness.start_turn()
+        await harness.forge_tick(body)
+        await harness.advance(22.9)
+        assert harness.decisions() == []
+        await harness.advance(0.2)
+        assert harness.decisions() == [("u1", "fold", "turn-timeout", 23.0)]
 
 
-async def test_a_message_that_makes_us_stumble_is_parked_and_the_next_is_taken(
+async def test_internal_error_in_decoding_rejects_only_that_event(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    async with running_worker() as house:
+    async with running_worker() as harness:
 
         def broken(_: bytes) -> None:
             raise RuntimeError("a bug")
 
         monkeypatch.setattr("actors.worker.processor.decode", broken)
-        await house.start_turn("u1")
+        await harness.start_turn("u1")
         monkeypatch.undo()
-        assert [one.headers["code"] for one in house.dead_letters()] == ["failed"]
-        assert [one["code"] for one in house.payloads("event.refused")] == ["failed"]
-        await house.start_turn("u2", to_call=0)
-        await house.advance(21)
-        assert [turn for turn, *_ in house.decisions()] == ["u2"]
+        assert [letter.headers["code"] for letter in harness.dead_letters()] == ["failed"]
+        assert [payload["code"] for payload in harness.payloads("event.refused")] == ["failed"]
+        await harness.start_turn("u2", to_call=0)
+        await harness.advance(21)
+        assert [turn for turn, *_ in harness.decisions()] == ["u2"]

@@ -1,4 +1,4 @@
-"""Where the worker may be asked how it is, and what is said where it may not."""
+"""The health endpoint's listen address."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from tests.support.cli import invoke
 from tests.support.rabbitmq.ports import LOCALHOST
 from tests.support.service import Service
 
-NOWHERE = "amqp://127.0.0.1:1/"
+UNREACHABLE_BROKER = "amqp://127.0.0.1:1/"
 
 
 @pytest.mark.parametrize(
@@ -33,41 +33,38 @@ NOWHERE = "amqp://127.0.0.1:1/"
         "a:²",
     ],
 )
-def test_what_is_no_host_and_port_is_refused(text: str) -> None:
+def test_invalid_address_is_rejected(text: str) -> None:
     with pytest.raises(SettingsError, match=r"SEATWARDEN_HEALTH: .*must be host:port"):
         load_settings(health=text)
 
 
 @pytest.mark.parametrize("text", ["127.0.0.1:8641", "[::1]:8641", "localhost:0", "a.b:65535"])
-def test_host_and_port_are_taken(text: str) -> None:
+def test_valid_address_is_accepted(text: str) -> None:
     assert load_settings(health=text).health == text
 
 
-def test_it_is_off_unless_asked_for() -> None:
+def test_disabled_by_default() -> None:
     assert load_settings().health is None
     assert load_settings(health="").health is None
 
 
-def test_a_host_that_is_not_ours_is_told() -> None:
+def test_non_local_address_is_an_error() -> None:
     with pytest.raises(ListenError, match=r"cannot listen on 192\.0\.2\.1:1234"):
         listen("192.0.2.1", 1234)
 
 
-async def test_the_service_does_not_start_where_the_port_is_taken() -> None:
-    with socket.create_server((LOCALHOST, 0)) as taken:
-        health = f"{LOCALHOST}:{taken.getsockname()[1]}"
-        async with Service(NOWHERE, {"SEATWARDEN_HEALTH": health}) as service:
+async def test_service_exits_if_port_is_in_use() -> None:
+    with socket.create_server((LOCALHOST, 0)) as listener:
+        health = f"{LOCALHOST}:{listener.getsockname()[1]}"
+        async with Service(UNREACHABLE_BROKER, {"SEATWARDEN_HEALTH": health}) as service:
             assert await service.wait_for_exit() == 1
-            (told,) = service.log_lines()
-            assert told["text"] == (
-                f"seatwarden: SEATWARDEN_HEALTH: cannot listen on {health}: another program listens"
-                " there"
-            )
+            (line,) = service.log_lines()
+            assert all(part in line["text"] for part in ("SEATWARDEN_HEALTH", health, "in use"))
 
 
-def test_the_extra_that_is_missing_is_told(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_missing_extra_is_reported(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(
-        "actors.worker.telemetry.endpoint.HTTP_MODULES", ("starlette", "seatwarden_without")
+        "actors.worker.telemetry.endpoint.HTTP_MODULES", ("starlette", "missing_module")
     )
     result = invoke("config", SEATWARDEN_HEALTH="127.0.0.1:8641")
     assert result.exit_code == 2

@@ -1,72 +1,80 @@
-"""The log: what others have chosen is data in it, whatever its form."""
+"""Log formatting and the escaping of untrusted values."""
 
 from __future__ import annotations
 
 import json
+import logging
 from typing import Literal
 
 import pytest
 
-from actors.worker.telemetry.logs import create_logger
+from actors.worker.telemetry.logs import StructlogHandler, create_logger
 
-STRANGE = "p\x1b[31m\x00\u202e\u2066\x9b7"
+UNPRINTABLE = "p\x1b[31m\x00\u202e\u2066\x9b7"
 ESCAPED = r"'p\x1b[31m\x00\u202e\u2066\x9b7'"
 
 
 def logged(
-    capsys: pytest.CaptureFixture[str], form: Literal["console", "json"], **values: object
+    capsys: pytest.CaptureFixture[str], log_format: Literal["console", "json"], **values: object
 ) -> str:
-    create_logger(form, "info").warning("a word of others", **values)
+    create_logger(log_format, "info").warning("test_event", **values)
     return capsys.readouterr().err
 
 
-@pytest.mark.parametrize("player", [STRANGE, f"{STRANGE} and\nmore"], ids=["plain", "quoted"])
-def test_ids_of_others_cannot_act_on_the_terminal(
-    capsys: pytest.CaptureFixture[str], player: str
-) -> None:
-    told = logged(capsys, "console", player=player, many=[player])
-    assert told.endswith("\n")
-    assert told[:-1].isprintable()
-    assert told.count(r"p\x1b[31m\x00\u202e\u2066\x9b7") == 2
+@pytest.mark.parametrize(
+    "player", [UNPRINTABLE, f"{UNPRINTABLE} and\nmore"], ids=["plain", "quoted"]
+)
+def test_control_characters_are_escaped(capsys: pytest.CaptureFixture[str], player: str) -> None:
+    output = logged(capsys, "console", player=player, players=[player])
+    assert output.endswith("\n")
+    assert output[:-1].isprintable()
+    assert output.count(r"p\x1b[31m\x00\u202e\u2066\x9b7") == 2
 
 
-def test_each_strange_character_is_escaped_once(capsys: pytest.CaptureFixture[str]) -> None:
-    assert f"player={ESCAPED}" in logged(capsys, "console", player=STRANGE)
+def test_values_are_escaped_once(capsys: pytest.CaptureFixture[str]) -> None:
+    assert f"player={ESCAPED}" in logged(capsys, "console", player=UNPRINTABLE)
 
 
-def test_plain_ids_are_printed_as_they_are(capsys: pytest.CaptureFixture[str]) -> None:
+def test_printable_values_are_unchanged(capsys: pytest.CaptureFixture[str]) -> None:
     assert "player=José" in logged(capsys, "console", player="José")
 
 
-def test_what_a_library_says_is_escaped_too(capsys: pytest.CaptureFixture[str]) -> None:
-    create_logger("console", "info").warning(STRANGE)
-    assert "\x1b" not in (told := capsys.readouterr().err)
-    assert r"p\x1b[31m" in told
+def test_event_name_is_escaped(capsys: pytest.CaptureFixture[str]) -> None:
+    create_logger("console", "info").warning(UNPRINTABLE)
+    assert "\x1b" not in (output := capsys.readouterr().err)
+    assert r"p\x1b[31m" in output
 
 
-def test_a_traceback_is_whole_escaped_and_without_local_variables(
+def test_traceback_is_escaped_and_omits_locals(
     capsys: pytest.CaptureFixture[str],
 ) -> None:
     def fail(cards: str) -> None:
-        raise ValueError(STRANGE, len(cards))
+        raise ValueError(UNPRINTABLE, len(cards))
 
     with pytest.raises(ValueError, match="p") as raised:
         fail("p" + "dKsA"[::-1])
-    told = logged(capsys, "console", exc_info=raised.value)
-    lines = told.splitlines()
+    output = logged(capsys, "console", exc_info=raised.value)
+    lines = output.splitlines()
     assert any(line.startswith("Traceback") for line in lines)
     assert lines[-1] == f"ValueError: ({ESCAPED}, 5)"
-    assert "AsKd" not in told
+    assert "AsKd" not in output
 
 
-def test_json_lines_hold_the_same_id_without_raw_characters(
+def test_library_warning_has_stable_event_name(capsys: pytest.CaptureFixture[str]) -> None:
+    record = logging.makeLogRecord({"name": "asyncio", "levelno": logging.WARNING, "msg": "slow"})
+    StructlogHandler(create_logger("json", "info")).emit(record)
+    line = json.loads(capsys.readouterr().err)
+    assert (line["event"], line["logger"], line["message"]) == ("library_log", "asyncio", "slow")
+
+
+def test_json_preserves_values(
     capsys: pytest.CaptureFixture[str],
 ) -> None:
-    told = logged(capsys, "json", player=STRANGE)
-    assert told[:-1].isprintable()
-    assert json.loads(told)["player"] == STRANGE
+    output = logged(capsys, "json", player=UNPRINTABLE)
+    assert output[:-1].isprintable()
+    assert json.loads(output)["player"] == UNPRINTABLE
 
 
-def test_the_message_of_an_error_is_escaped(capsys: pytest.CaptureFixture[str]) -> None:
-    told = logged(capsys, "console", exc_info=OSError(STRANGE))
-    assert told.splitlines()[-1] == f"OSError: {ESCAPED[1:-1]}"
+def test_exception_message_is_escaped(capsys: pytest.CaptureFixture[str]) -> None:
+    output = logged(capsys, "console", exc_info=OSError(UNPRINTABLE))
+    assert output.splitlines()[-1] == f"OSError: {ESCAPED[1:-1]}"
