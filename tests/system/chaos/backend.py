@@ -1,8 +1,7 @@
-"""A game backend with many tables: says what happens there, and hears what is decided.
+"""A simulated game backend that publishes scripted turns and records the outputs.
 
-It does what `deploy/clients/README.md` asks of one: a durable queue of its own bound before the
-first event; the same bytes again until the broker has confirmed them and not returned them; the
-order kept at each table; a `turn.acted` for each decision.
+It follows the integration guide: it binds a durable queue before the first event, republishes
+until an event is routed and confirmed, keeps each table in order, and reports applied decisions.
 """
 
 import asyncio
@@ -30,26 +29,25 @@ from actors.broker.transport import (
     TransportError,
 )
 from statecharts.base.time import SECOND, to_rfc3339
-from tests.system.chaos.plans import Plan, Word, mixed
+from tests.system.chaos.plans import Plan, ScriptedEvent, mixed_turns
 
-TOLD, SAID = "backend.told", "backend.said"
+OUTPUT_QUEUE, EVENT_QUEUE = "backend.outputs", "backend.events"
 CONFIRM_SECONDS = 5.0
 FINISH_SECONDS = 60.0
-AFTER_SECONDS = 1.5
-"""So long it listens for what should not come, after all that should have."""
+QUIET_SECONDS = 1.5
+"""How long to wait for unexpected outputs after the last expected one."""
 
 
-class Heard(NamedTuple):
-    """A copy of an event as it went through the exchange."""
+class ObservedEvent(NamedTuple):
+    """An input event as consumed from the events exchange."""
 
     body: bytes
-    stamp_in_ms: int | None
-    """The broker's."""
+    broker_timestamp_ms: int | None
     received: int
 
 
-class Copy(NamedTuple):
-    """A copy of something that the service has published."""
+class ReceivedOutput(NamedTuple):
+    """One delivery of a message that the service published."""
 
     id: str
     body: bytes
@@ -58,13 +56,13 @@ class Copy(NamedTuple):
 
 @dataclass
 class Turn:
-    """What became of one turn, as the backend knows it."""
+    """The script of a turn and its outcome."""
 
     plan: Plan
-    decisions: list[Copy] = field(default_factory=list)
+    decisions: list[ReceivedOutput] = field(default_factory=list)
     has_acted: bool = False
-    repeated: bool = False
-    """An event of it had to be published again."""
+    republished: bool = False
+    """Whether any of its events had to be published again."""
 
     @property
     def is_over(self) -> bool:
@@ -72,16 +70,16 @@ class Turn:
 
 
 class Backend:
-    """All tables together, from the start of the `async with` to its end."""
+    """The engine and gateway of every table. Use it as an async context manager."""
 
     def __init__(self, *urls: str, heartbeat: int = 5) -> None:
-        """`urls` are the nodes of one broker, which are tried in turn."""
+        """Create a backend that tries the broker nodes in `urls` in order."""
         self.turns: dict[str, Turn] = {}
-        self.heard: list[Heard] = []
-        self.outputs: dict[str, list[Copy]] = defaultdict(list)
-        """All that the service has published, by the `type` of the event."""
-        self.overhears = True
-        """Whether it hears the events from the exchange, with the broker's stamps."""
+        self.observed: list[ObservedEvent] = []
+        self.outputs: dict[str, list[ReceivedOutput]] = defaultdict(list)
+        """The received outputs by message type."""
+        self.is_observing = True
+        """Whether the backend consumes its own events to obtain their broker timestamps."""
         self._transports = [RabbitTransport(url, heartbeat=heartbeat, timeout=3) for url in urls]
         self._preferred = 0
         self._connection: Connection | None = None
@@ -90,20 +88,20 @@ class Backend:
         self._tasks: set[asyncio.Task[None]] = set()
         self._players: list[asyncio.Task[None]] = []
         self._seen: set[tuple[bytes, int | None]] = set()
-        self.said: dict[bytes, int] = {}
-        """All that was ever published, confirmed or not, and when it was first tried."""
-        self._unheard: dict[bytes, Turn] = {}
-        """What was published and not overheard yet."""
+        self.published: dict[bytes, int] = {}
+        """The time of the first attempt to publish each event."""
+        self._unobserved: dict[bytes, Turn] = {}
+        """Events that were published but not yet consumed."""
         self._failure: BaseException | None = None
-        """Of what went on beside the playing."""
+        """The latest exception from a background task."""
 
     async def __aenter__(self) -> Self:
-        connection = await self._connected()
-        queues = (Queue(TOLD), Queue(SAID))
-        bindings = (Binding(TOLD, DECISIONS), Binding(SAID, EVENTS))
+        connection = await self._ensure_connected()
+        queues = (Queue(OUTPUT_QUEUE), Queue(EVENT_QUEUE))
+        bindings = (Binding(OUTPUT_QUEUE, DECISIONS), Binding(EVENT_QUEUE, EVENTS))
         await connection.declare(Topology(shared_topology().exchanges, queues, bindings))
-        self._begin(self._listen(TOLD, self._tell))
-        self._begin(self._listen(SAID, self._overhear))
+        self._spawn(self._consume(OUTPUT_QUEUE, self._on_output))
+        self._spawn(self._consume(EVENT_QUEUE, self._on_event))
         return self
 
     async def __aexit__(self, *_: object) -> None:
@@ -113,143 +111,146 @@ class Backend:
         if self._connection is not None:
             await self._connection.close()
 
-    async def stop_overhearing(self) -> None:
-        """Take for heard what was confirmed.
+    async def stop_observing(self) -> None:
+        """Record events when they are confirmed, instead of consuming them.
 
-        The exchange returns what no queue takes, but for the queue that overhears it.
+        While the observing queue is bound, the broker never returns an event as unroutable.
         """
-        self.overhears = False
-        await (await self._connected()).unbind([Binding(SAID, EVENTS)])
+        self.is_observing = False
+        await (await self._ensure_connected()).unbind([Binding(EVENT_QUEUE, EVENTS)])
 
-    # -- Playing
+    # -- Publishing
 
     def play(self, plans: Iterable[Plan]) -> None:
-        """Begin to play these turns now."""
-        begins = now()
+        """Start these turns in the background."""
+        start_time = now()
         for plan in plans:
             self.turns[plan.turn] = turn = Turn(plan)
-            self._players.append(asyncio.create_task(self._play(turn, begins)))
+            self._players.append(asyncio.create_task(self._play(turn, start_time)))
 
     @asynccontextmanager
     async def playing(self, turns: int, seconds: float, seed: int = 1) -> AsyncIterator[None]:
-        """Have so many turns of all kinds begin in each so many seconds, until the end."""
+        """Start `turns` turns every `seconds` until the context exits."""
 
-        async def go_on() -> None:
+        async def generate() -> None:
             for number in itertools.count():
-                self.play(mixed(turns, seconds, seed + number, f"{chr(97 + number % 26)}{number}-"))
+                self.play(
+                    mixed_turns(turns, seconds, seed + number, f"{chr(97 + number % 26)}{number}-")
+                )
                 await asyncio.sleep(seconds)
 
-        going = asyncio.create_task(go_on())
+        generator = asyncio.create_task(generate())
         try:
             yield
         finally:
-            going.cancel()
+            generator.cancel()
 
     async def finish(self, seconds: float = FINISH_SECONDS) -> None:
-        """Wait until all is said and each turn is over, then a little more.
+        """Wait until every turn has ended, or no output has arrived for `seconds`.
 
-        It gives up when it has been told nothing for so long: a busy machine may take its time.
-
-        Raises RuntimeError when it has not heard what it must have, and so cannot reckon.
+        Raises:
+            RuntimeError: If the backend failed or its record of the events is incomplete.
         """
         with suppress(TimeoutError):
-            async with asyncio.timeout(seconds) as patience:
-                told = -1
+            async with asyncio.timeout(seconds) as timeout:
+                output_count = -1
                 while not self._is_over():
-                    if told < (told := sum(map(len, self.outputs.values()))):
-                        patience.reschedule(asyncio.get_running_loop().time() + seconds)
+                    if output_count < (output_count := sum(map(len, self.outputs.values()))):
+                        timeout.reschedule(asyncio.get_running_loop().time() + seconds)
                     await asyncio.sleep(0.05)
-                await asyncio.gather(*self._players)  # raises what went wrong
-        await asyncio.sleep(AFTER_SECONDS)
+                await asyncio.gather(*self._players)  # propagates exceptions
+        await asyncio.sleep(QUIET_SECONDS)
         with suppress(TimeoutError):
             async with asyncio.timeout(FINISH_SECONDS):
                 while self._is_behind():  # noqa: ASYNC110
                     await asyncio.sleep(0.05)
         if self._failure is not None:
-            raise RuntimeError("the backend could not go on") from self._failure
+            raise RuntimeError("a background task of the backend failed") from self._failure
         if self._is_behind():
             raise RuntimeError(
-                f"of {len(self.said)} events the backend has not overheard {len(self._unheard)}"
+                f"{len(self._unobserved)} of {len(self.published)} events were not observed"
             )
 
     def _is_over(self) -> bool:
-        """Say whether all is said, and each turn acted in or decided."""
+        """Return whether every script has ended and every turn has an action or a decision."""
         turns = self.turns.values()
-        return all(one.done() for one in self._players) and all(turn.is_over for turn in turns)
+        return all(task.done() for task in self._players) and all(turn.is_over for turn in turns)
 
     def _is_behind(self) -> bool:
-        """Say whether it has yet to hear an event that the broker has surely taken once."""
-        return self.overhears and not all(turn.repeated for turn in self._unheard.values())
+        """Return whether an event that was confirmed at the first attempt is still unobserved."""
+        return self.is_observing and not all(turn.republished for turn in self._unobserved.values())
 
-    async def _play(self, turn: Turn, begins: int) -> None:
+    async def _play(self, turn: Turn, start_time: int) -> None:
         plan = turn.plan
         previous, body = None, b""
-        for number, word in enumerate(plan.words):
-            at = begins + round(word.at * SECOND)
+        for number, scripted in enumerate(plan.events):
+            at = start_time + round(scripted.at * SECOND)
             await asyncio.sleep(max(0.0, (at - now()) / SECOND))
-            if word.if_undecided and turn.decisions:
+            if scripted.if_undecided and turn.decisions:
                 continue
-            if word is not previous:  # else the same bytes once more
-                body = _event(plan, word, at, f"{plan.turn}-{number}")
-            previous = word
-            await self.say(turn, body)
-            turn.has_acted |= word.name == "turn.acted"
+            if scripted is not previous:  # a duplicate must have identical bytes
+                body = _encode_event(plan, scripted, at, f"{plan.turn}-{number}")
+            previous = scripted
+            await self.send(turn, body)
+            turn.has_acted |= scripted.name == "turn.acted"
 
-    async def say(self, turn: Turn, body: bytes) -> None:
-        """Publish an event of a turn until the broker has it."""
+    async def send(self, turn: Turn, body: bytes) -> None:
+        """Publish an event, retrying until the broker confirms it."""
         plan = turn.plan
         message = Message(EVENTS, routing_key(plan.table), body)
         async with self._locks[plan.table]:
-            if body not in self.said:
-                self.said[body] = now()
-                self._unheard[body] = turn
+            if body not in self.published:
+                self.published[body] = now()
+                self._unobserved[body] = turn
             for wait in itertools.chain((0.1, 0.2), itertools.repeat(0.4)):
                 with suppress(TransportError):
                     if await self._publish(message) is PublishResult.CONFIRMED:
-                        if not self.overhears:
-                            self.heard.append(Heard(body, None, now()))
+                        if not self.is_observing:
+                            self.observed.append(ObservedEvent(body, None, now()))
                         return
-                turn.repeated = True
+                turn.republished = True
                 await asyncio.sleep(random.uniform(0.5, 1.5) * wait)
 
-    # -- Hearing
+    # -- Consuming
 
-    async def _listen(self, queue: str, hear: Callable[[Delivery], object]) -> None:
+    async def _consume(self, queue: str, handle: Callable[[Delivery], object]) -> None:
         while True:
             with suppress(TransportError):
-                connection = await self._connected()
+                connection = await self._ensure_connected()
                 arrived: asyncio.Queue[Delivery] = asyncio.Queue()
                 consumer = await connection.consume(queue, arrived.put_nowait, prefetch=1000)
                 while True:
                     delivery = await _next(connection, arrived)
-                    hear(delivery)
+                    handle(delivery)
                     while not arrived.empty():
                         delivery = arrived.get_nowait()
-                        hear(delivery)
+                        handle(delivery)
                     await consumer.acknowledge(delivery.tag, multiple=True)
             await asyncio.sleep(0.05)
 
-    def _tell(self, delivery: Delivery) -> None:
+    def _on_output(self, delivery: Delivery) -> None:
         event = json.loads(delivery.body)
-        copy = Copy(event["id"], delivery.body, now())
-        self.outputs[event["type"].removeprefix("seatwarden.").removesuffix(".v1")].append(copy)
+        output = ReceivedOutput(event["id"], delivery.body, now())
+        self.outputs[event["type"].removeprefix("seatwarden.").removesuffix(".v1")].append(output)
         if event["type"] != "seatwarden.decision.made.v1":
             return
         turn = self.turns[event["data"]["turn_id"]]
-        turn.decisions.append(copy)
+        turn.decisions.append(output)
         if len(turn.decisions) == 1 and not turn.has_acted:
             data = {"hand_id": "h1", "turn_id": turn.plan.turn, "by": "decision"}
-            body = _event(turn.plan, Word(0, "turn.acted", data), now(), f"{turn.plan.turn}-over")
-            self._begin(self.say(turn, body))
+            body = _encode_event(
+                turn.plan, ScriptedEvent(0, "turn.acted", data), now(), f"{turn.plan.turn}-over"
+            )
+            self._spawn(self.send(turn, body))
 
-    def _overhear(self, delivery: Delivery) -> None:
-        stamp = delivery.headers.get("timestamp_in_ms")
-        stamp = stamp if isinstance(stamp, int) else None
-        if delivery.redelivered and (delivery.body, stamp) in self._seen:
+    def _on_event(self, delivery: Delivery) -> None:
+        timestamp = delivery.headers.get("timestamp_in_ms")
+        timestamp = timestamp if isinstance(timestamp, int) else None
+        if delivery.redelivered and (delivery.body, timestamp) in self._seen:
             return
-        self._seen.add((delivery.body, stamp))
-        self._unheard.pop(delivery.body, None)
-        self.heard.append(Heard(delivery.body, stamp, now()))
+        self._seen.add((delivery.body, timestamp))
+        self._unobserved.pop(delivery.body, None)
+        self.observed.append(ObservedEvent(delivery.body, timestamp, now()))
 
     # -- The connection
 
@@ -258,7 +259,7 @@ class Backend:
 
         A partitioned RabbitMQ 4.2 node keeps its connections open but confirms nothing.
         """
-        connection = await self._connected()
+        connection = await self._ensure_connected()
         try:
             async with asyncio.timeout(CONFIRM_SECONDS if len(self._transports) > 1 else None):
                 return await connection.publish(message)
@@ -269,8 +270,8 @@ class Backend:
                 await connection.close()
             raise TransportError("no publisher confirm") from None
 
-    async def _connected(self) -> Connection:
-        """Return the connection, a new one if it is lost; raises TransportError."""
+    async def _ensure_connected(self) -> Connection:
+        """Return the connection, reconnecting if necessary. May raise `TransportError`."""
         async with self._connecting:
             if self._connection is None or self._connection.lost.done():
                 for _ in self._transports:
@@ -282,10 +283,10 @@ class Backend:
                         self._preferred += 1
                 else:
                     await asyncio.sleep(0.1)
-                    raise TransportError("no node takes us")
+                    raise TransportError("no broker node is reachable")
             return self._connection
 
-    def _begin(self, work: Coroutine[Any, Any, None]) -> None:
+    def _spawn(self, work: Coroutine[Any, Any, None]) -> None:
         task = asyncio.create_task(work)
         self._tasks.add(task)
         task.add_done_callback(self._done)
@@ -301,15 +302,15 @@ def now() -> int:
     return time.time_ns() // 1000
 
 
-def _event(plan: Plan, word: Word, at: int, id_: str) -> bytes:
+def _encode_event(plan: Plan, scripted: ScriptedEvent, at: int, id_: str) -> bytes:
     event = {
         "specversion": "1.0",
         "id": id_,
-        "source": "/gateways/chaos" if word.name.startswith("player.") else "/engines/chaos",
-        "type": f"seatwarden.{word.name}.v1",
+        "source": "/gateways/chaos" if scripted.name.startswith("player.") else "/engines/chaos",
+        "type": f"seatwarden.{scripted.name}.v1",
         "time": to_rfc3339(at),
         "subject": f"{plan.table}/{plan.seat}",
-        "data": word.data,
+        "data": scripted.data,
     }
     return json.dumps(event).encode()
 

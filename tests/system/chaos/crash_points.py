@@ -22,7 +22,7 @@ from actors.worker.journal.records import MARKER, RECORD
 T = TypeVar("T")
 
 KINDS = ("marker", "write", "record", "output", "audit", "tick", "acknowledge")
-"""`write` is any record of a journal, `record` one that covers deliveries."""
+"""`write` is any journal record; `record` is one that includes deliveries."""
 
 
 class CrashPoint(NamedTuple):

@@ -14,7 +14,7 @@ from tests.support.rabbitmq.nodes import Node
 from tests.support.service import Service
 from tests.system.chaos import journals, oracle
 from tests.system.chaos.backend import Backend
-from tests.system.chaos.plans import POLICY, graces
+from tests.system.chaos.plans import POLICY, grace_period_turns
 
 FIRST_SHARD_QUEUE = "seatwarden.shard.1.0"
 TIMEOUT_SECONDS = 120
@@ -83,7 +83,9 @@ class Harness:
         Half of the players reconnect between 0.5 and `reconnect_within` seconds later.
         """
         all_in_grace = 4.2
-        self.backend.play(graces(60, (all_in_grace + 0.5, all_in_grace + reconnect_within)))
+        self.backend.play(
+            grace_period_turns(60, (all_in_grace + 0.5, all_in_grace + reconnect_within))
+        )
         await asyncio.sleep(all_in_grace)
 
     async def verify(self, url: str | None = None) -> oracle.Verdict:
@@ -94,9 +96,11 @@ class Harness:
         """
         await self.backend.finish()
         recorded = await journals.read(url or self.urls[0])
-        stamps = self.node.installation.has_timestamps and self.backend.overhears
-        verdict = await asyncio.to_thread(oracle.judge, self.backend, recorded, stamps=stamps)
-        errors = [*verdict.errors, *recorded.faults()]
+        has_timestamps = self.node.installation.has_timestamps and self.backend.is_observing
+        verdict = await asyncio.to_thread(
+            oracle.check_decisions, self.backend, recorded, has_timestamps=has_timestamps
+        )
+        errors = [*verdict.errors, *recorded.fencing_violations()]
         if errors:
             await asyncio.to_thread(self._save_broker_state, recorded)
         assert not errors, "\n".join(errors[:20])
@@ -118,7 +122,7 @@ class Harness:
             summary += [f"Worker {number}:", *log.splitlines()[-15:]]
         for node in self._nodes:
             (self._artifacts / f"{node.name}.log").write_text(node.log)
-        (self._artifacts / "events.txt").write_text("\n".join(map(str, self.backend.heard)))
+        (self._artifacts / "events.txt").write_text("\n".join(map(str, self.backend.observed)))
         for name, outputs in self.backend.outputs.items():
             (self._artifacts / f"{name}.txt").write_text("\n".join(map(str, outputs)))
         print("\n".join(summary))  # noqa: T201

@@ -1,4 +1,4 @@
-"""What the journals say afterwards: who owned which shard when, and what each record covered."""
+"""Read the journals after a test, to recover ownership, outages and arrival times."""
 
 from collections import defaultdict
 from collections.abc import Iterator, Sequence
@@ -14,94 +14,95 @@ from statecharts.model.context import Outage
 
 
 class Entry(NamedTuple):
-    """A record that counts."""
+    """A committed journal record."""
 
     epoch: int
-    plain: dict[str, Any]
+    record: dict[str, Any]
     keys: tuple[str, ...]
-    """Of the deliveries that it covers, and no record before it."""
+    """The deduplication keys that this record adds."""
 
     @property
     def owner(self) -> str:
-        return str(self.plain["owner"][0]) if self.plain["owner"] else ""
+        return str(self.record["owner"][0]) if self.record["owner"] else ""
 
     @property
-    def alive(self) -> int:
-        """The sign of life that was known when it was written."""
-        return int(self.plain["last_heartbeat"] or 0)
+    def last_heartbeat(self) -> int:
+        """The arrival time of the last tick before this record."""
+        return int(self.record["last_heartbeat"] or 0)
 
 
-class Noticed(NamedTuple):
-    """An interruption, and when it was noticed."""
+class DetectedOutage(NamedTuple):
+    """An outage and the point at which the worker detected it."""
 
-    place: int
-    """In which record."""
-    interruption: Outage
-    fired: int
-    """Deadlines before this instant may have fired all the same, by a tick that was late."""
+    record_index: int
+    """The index of the record that first contains it."""
+    outage: Outage
+    fired_before: int
+    """A delayed tick may already have fired the deadlines before this time."""
 
 
 class Journals(NamedTuple):
-    """All records that count, by shard, in their order."""
+    """The committed records of each shard, in order."""
 
     layout: Layout
     shards: Sequence[Sequence[Entry]]
 
-    def interruptions(self, shard: int) -> list["Noticed"]:
-        """Return the interruptions of a shard as they were noticed, not merged yet."""
-        found, known, alive, mark = [], set[tuple[int, int]](), 0, 0
-        for place, entry in enumerate(self.shards[shard]):
-            facts = entry.plain["metadata"]
-            told = {(start, end) for start, end in facts["outages"]}
+    def outages(self, shard: int) -> list["DetectedOutage"]:
+        """Return a shard's outages as they were detected, before overlapping ones were merged."""
+        found, known, last_heartbeat, watermark = [], set[tuple[int, int]](), 0, 0
+        for index, entry in enumerate(self.shards[shard]):
+            metadata = entry.record["metadata"]
+            current = {(start, end) for start, end in metadata["outages"]}
             found += [
-                Noticed(place, Outage(max(start, alive), end), max(start, alive, mark))
-                for start, end in told - known
+                DetectedOutage(
+                    index,
+                    Outage(max(start, last_heartbeat), end),
+                    max(start, last_heartbeat, watermark),
+                )
+                for start, end in current - known
             ]
-            known, alive, mark = told, entry.alive, facts["watermark"]
+            known, last_heartbeat, watermark = current, entry.last_heartbeat, metadata["watermark"]
         return found
 
-    def places(self, shard: int) -> dict[str, int]:
-        """Return for each message by its id in which record it was."""
+    def output_indexes(self, shard: int) -> dict[str, int]:
+        """Map each output id to the index of its record."""
         return {
-            outgoing[-1]: place
-            for place, entry in enumerate(self.shards[shard])
-            for outgoing in entry.plain["outbox"]
+            outgoing[-1]: index
+            for index, entry in enumerate(self.shards[shard])
+            for outgoing in entry.record["outbox"]
         }
 
     def arrivals(self, shard: int) -> dict[str, list[dict[str, int]]]:
-        """Return for each delivery by its key when the last event of each table had arrived.
+        """Map each deduplication key to the last arrival times of the tables in its record.
 
-        As often as it was covered; its own table is among them, unless it was known already.
+        The list has one item for each record that contains the key.
         """
         found: dict[str, list[dict[str, int]]] = defaultdict(list)
         for entry in self.shards[shard]:
-            touched = {table: at for table, at, *_ in entry.plain["tables"]}
+            table_arrivals = {table: at for table, at, *_ in entry.record["tables"]}
             for key in entry.keys:
-                found[key].append(touched)
+                found[key].append(table_arrivals)
         return found
 
-    def faults(self) -> Iterator[str]:
-        """Say where more than one may have handled the events of a shard at a time."""
+    def fencing_violations(self) -> Iterator[str]:
+        """Yield any evidence that two workers processed a shard at the same time."""
         for shard, entries in enumerate(self.shards):
             number, epochs, seen = 0, [], dict[int, str]()
             for entry in entries:
                 epochs.append(entry.epoch)
                 if seen.setdefault(entry.epoch, entry.owner) != entry.owner:
                     yield f"shard {shard}: two owners in epoch {entry.epoch}"
-                for outgoing in entry.plain["outbox"]:
+                for outgoing in entry.record["outbox"]:
                     number += 1
                     if outgoing[0] != number:
                         yield f"shard {shard}: message {outgoing[0]} follows {number - 1}"
                         number = outgoing[0]
             if epochs != sorted(epochs):
-                yield f"shard {shard}: epochs mixed"
+                yield f"shard {shard}: epochs out of order"
 
 
 async def read(url: str, tries: int = 3) -> Journals:
-    """Read all journals of a broker, from their first record to their end.
-
-    A broker that has just lost a node may leave us without an answer: then they are read anew.
-    """
+    """Read all journals, reconnecting if a cluster that just lost a node drops the connection."""
     while True:
         tries -= 1
         try:
@@ -117,7 +118,7 @@ async def _read_all(url: str) -> Journals:
         found = await layout.find(connection)
         assert found is not None
         names = [found.journal(shard) for shard in range(found.shards)]
-        # One after the other: decoding several would keep the broker's answers waiting.
+        # Sequentially, because decoding blocks the event loop and would delay the other reads.
         return Journals(found, [await _read(connection, name) for name in names])
     finally:
         await connection.close()
@@ -125,21 +126,21 @@ async def _read_all(url: str) -> Journals:
 
 async def _read(connection: Connection, stream: str) -> list[Entry]:
     until = await streams.find_end_offset(connection, stream)
-    counting, entries, kept = reader.FencingFilter(), list[Entry](), list[str]()
-    async with streams.read_range(connection, stream, "first", until) as read_:
-        async for delivery in read_:
-            for found in counting.feed(delivery):
-                plain = records.parse(found.body)
-                covered = plain["dedup_keys"]
-                new = _behind(kept, covered) if plain["all_keys"] else covered
-                kept = [*kept, *new][-max(plain["dedup_window"], len(new)) :]
-                entries.append(Entry(found.epoch, plain, tuple(new)))
+    fencing, entries, window = reader.FencingFilter(), list[Entry](), list[str]()
+    async with streams.read_range(connection, stream, "first", until) as deliveries:
+        async for delivery in deliveries:
+            for found in fencing.feed(delivery):
+                record = records.parse(found.body)
+                keys = record["dedup_keys"]
+                new = _new_keys(window, keys) if record["all_keys"] else keys
+                window = [*window, *new][-max(record["dedup_window"], len(new)) :]
+                entries.append(Entry(found.epoch, record, tuple(new)))
     return entries
 
 
-def _behind(kept: Sequence[str], whole: Sequence[str]) -> Sequence[str]:
-    """Return what a record that names all kept keys adds to those of before."""
-    for length in range(min(len(kept), len(whole)), -1, -1):
-        if list(kept[len(kept) - length :]) == list(whole[:length]):
-            return whole[length:]
-    return whole
+def _new_keys(window: Sequence[str], full_window: Sequence[str]) -> Sequence[str]:
+    """Return the keys in a full deduplication window that the previous window lacked."""
+    for length in range(min(len(window), len(full_window)), -1, -1):
+        if list(window[len(window) - length :]) == list(full_window[:length]):
+            return full_window[length:]
+    return full_window

@@ -21,22 +21,22 @@ from statecharts.base.time import MILLISECOND, SECOND, from_rfc3339
 from statecharts.messages.events import Event, decode
 from statecharts.messages.outputs import DecisionMade
 from statecharts.model.context import Outage
-from tests.system.chaos.backend import Backend, Heard, Turn
-from tests.system.chaos.journals import Journals, Noticed
+from tests.system.chaos.backend import Backend, ObservedEvent, Turn
+from tests.system.chaos.journals import DetectedOutage, Journals
 from tests.system.chaos.plans import POLICY
 
 MAX_CLOCK_LAG = 2 * SECOND
-CLOSE = SECOND // 10
-"""Arrivals of different queues, and so deadlines that hang on them, may be so far apart."""
-SLOW = SECOND // 2
-"""So much later than the backend a worker on a busy machine may read an event."""
-TICK = SECOND
-"""So far behind the last event the last tick may have arrived."""
-FOR_EVER = 1 << 62
+TOLERANCE = SECOND // 10
+"""The allowed difference between arrival times in two queues, and so between deadlines."""
+MAX_WORKER_DELAY = SECOND // 2
+"""How much later than the backend a worker on a busy machine may receive an event."""
+TICK_INTERVAL = SECOND
+"""The longest interval between ticks."""
+END_OF_TIME = 1 << 62
 
 
 class Decision(NamedTuple):
-    """What a decision says, as far as it must be the same."""
+    """The fields of a decision that are compared."""
 
     action: str
     rule: str
@@ -58,80 +58,98 @@ class Verdict:
     resent: int = 0
 
 
-def judge(backend: Backend, journals: Journals, *, stamps: bool) -> Verdict:
-    """Check every turn. `stamps` is whether the backend saw the broker's timestamps."""
-    verdict = Verdict(errors=[*_conflicting_outputs(backend)], moved=len(_moved(backend)))
-    observed = _histories(backend, backend.heard, journals, stamps=stamps)
-    journaled = _histories(backend, [*_taken(backend, journals)], journals, stamps=stamps)
+def check_decisions(backend: Backend, journals: Journals, *, has_timestamps: bool) -> Verdict:
+    """Check every turn. `has_timestamps` is whether the backend saw broker timestamps."""
+    verdict = Verdict(errors=[*_conflicting_outputs(backend)], moved=len(_postponed_turns(backend)))
+    observed = _histories(backend, backend.observed, journals, has_timestamps=has_timestamps)
+    journaled = _histories(
+        backend, [*_journaled_events(backend, journals)], journals, has_timestamps=has_timestamps
+    )
     for name, turn in backend.turns.items():
         verdict.resent += max(0, len(turn.decisions) - 1)
         label = f"{name} ({turn.plan.kind})"
         if len({(copy.id, copy.body) for copy in turn.decisions}) > 1:
             verdict.errors.append(f"{label}: conflicting decisions: {turn.decisions}")
         table = turn.plan.table
-        error = _fault(turn, observed.get(table, _NOTHING), stamps=stamps)
-        if error and turn.repeated:
-            error = _fault(turn, journaled.get(table, _NOTHING), stamps=stamps)
+        error = _check_turn(
+            turn, observed.get(table, _EMPTY_HISTORY), has_timestamps=has_timestamps
+        )
+        if error and turn.republished:
+            error = _check_turn(
+                turn, journaled.get(table, _EMPTY_HISTORY), has_timestamps=has_timestamps
+            )
         if error:
             verdict.errors.append(f"{label}: {error}")
     return verdict
 
 
-def _fault(turn: Turn, history: "_History", *, stamps: bool) -> str | None:
-    """Return what is wrong with what was decided, if anything.
+def _check_turn(turn: Turn, history: "_History", *, has_timestamps: bool) -> str | None:
+    """Return what is wrong with a turn's decision, or None.
 
-    Without stamps, or when an event was published again, more than one answer may be right; and so
-    where an interruption was noticed.  What is the usual answer is tried first.
+    Several results may be correct without broker timestamps, after a republish, or after an
+    outage. The most likely timing is tried first.
     """
-    arrivals, cuts = [history.arrivals], [*_cuts(history)] if history.interruptions else [[]]
-    fault = _compared(turn, history, arrivals, cuts)
-    if fault and (not stamps or turn.repeated):
-        arrivals += _possible(history.told)
-        fault = _compared(turn, history, arrivals, cuts)
-    if fault and history.interruptions:
-        fault = _compared(turn, history, [history.arrivals], [*cuts, *_later_cuts(history)])
-    return fault
+    arrivals, candidates = (
+        [history.arrivals],
+        [*_likely_detections(history)] if history.outages else [[]],
+    )
+    error = _compare(turn, history, arrivals, candidates)
+    if error and (not has_timestamps or turn.republished):
+        arrivals += _possible_arrivals(history.observations)
+        error = _compare(turn, history, arrivals, candidates)
+    if error and history.outages:
+        error = _compare(
+            turn, history, [history.arrivals], [*candidates, *_late_detections(history)]
+        )
+    return error
 
 
-def _compared(
+def _compare(
     turn: Turn,
     history: "_History",
     arrivals: Sequence[Sequence[int]],
-    cuts: Sequence["_Cut"],
+    candidates: Sequence["_Detections"],
 ) -> str | None:
     name = turn.plan.turn
-    allowed = {_played(history.events, each, cut).get(name) for each in arrivals for cut in cuts}
+    allowed = {
+        _replay(history.events, times, detections).get(name)
+        for times in arrivals
+        for detections in candidates
+    }
     if not turn.decisions:
         return None if None in allowed else f"no decision instead of {allowed}"
-    came = _decision(turn.decisions[0].body)
-    alike = [one.deadline for one in allowed if one and one[:2] == came[:2]]
-    if not alike or not min(alike) - CLOSE <= came.deadline <= max(alike) + CLOSE:
-        return f"{came} instead of {allowed}"
-    undisturbed = [_played(history.events, each, []).get(name) for each in arrivals]
-    earliest = min((one.deadline if one else 0 for one in undisturbed), default=0)
-    if came.deadline < earliest - CLOSE:
-        return f"{came} earlier than undisturbed, {undisturbed}"
+    actual = _decision(turn.decisions[0].body)
+    deadlines = [other.deadline for other in allowed if other and other[:2] == actual[:2]]
+    if (
+        not deadlines
+        or not min(deadlines) - TOLERANCE <= actual.deadline <= max(deadlines) + TOLERANCE
+    ):
+        return f"{actual} instead of {allowed}"
+    baseline = [_replay(history.events, times, []).get(name) for times in arrivals]
+    earliest = min((other.deadline if other else 0 for other in baseline), default=0)
+    if actual.deadline < earliest - TOLERANCE:
+        return f"{actual} is earlier than without the outage: {baseline}"
     return None
 
 
-_Cut = Sequence[tuple[int, Outage]]
-"""When each interruption was noticed: until then deadlines fire."""
+_Detections = Sequence[tuple[int, Outage]]
+"""Outages with their detection times. Deadlines fire normally until the detection."""
 
 
-def _cuts(history: "_History") -> "Iterator[_Cut]":
-    """Yield it at the start of each, and at the tick that was late."""
-    noticed = history.interruptions
-    yield [(one.interruption.start, one.interruption) for one in noticed]
-    yield [(one.fired, one.interruption) for one in noticed]
-    yield [(one.fired + TICK, one.interruption) for one in noticed]
+def _likely_detections(history: "_History") -> "Iterator[_Detections]":
+    """Yield detection at the start of each outage, and at the delayed tick."""
+    outages = history.outages
+    yield [(detected.outage.start, detected.outage) for detected in outages]
+    yield [(detected.fired_before, detected.outage) for detected in outages]
+    yield [(detected.fired_before + TICK_INTERVAL, detected.outage) for detected in outages]
 
 
-def _later_cuts(history: "_History") -> "Iterator[_Cut]":
-    """Yield it after any event that arrived in the silence."""
+def _late_detections(history: "_History") -> "Iterator[_Detections]":
+    """Yield detection after each event that arrived during an outage."""
     for arrival in history.arrivals:
         yield [
-            (min(max(one.start, arrival + 1), one.end), one)
-            for one in (each.interruption for each in history.interruptions)
+            (min(max(outage.start, arrival + 1), outage.end), outage)
+            for outage in (detected.outage for detected in history.outages)
         ]
 
 
@@ -140,20 +158,20 @@ def _decision(body: bytes) -> Decision:
     return Decision(data["action"], data["rule"], from_rfc3339(data["deadline"]))
 
 
-def _moved(backend: Backend) -> set[str]:
+def _postponed_turns(backend: Backend) -> set[str]:
     changes = [json.loads(copy.body)["data"] for copy in backend.outputs["seat.changed"]]
     return {data["turn_id"] for data in changes if data["trigger"] == "interruption"}
 
 
 def _conflicting_outputs(backend: Backend) -> Iterator[str]:
     """Report different outputs that have the same seat and sequence number."""
-    said: dict[tuple[str, int, int], set[bytes]] = defaultdict(set)
+    by_seq: dict[tuple[str, int, int], set[bytes]] = defaultdict(set)
     for copies in backend.outputs.values():
         for copy in copies:
             data = json.loads(copy.body)["data"]
             if "seq" in data:
-                said[data["table_id"], data["seat"], data["seq"]].add(copy.body)
-    for key, bodies in said.items():
+                by_seq[data["table_id"], data["seat"], data["seq"]].add(copy.body)
+    for key, bodies in by_seq.items():
         if len(bodies) > 1:
             yield f"{key}: conflicting outputs: {bodies}"
 
@@ -164,139 +182,140 @@ def _conflicting_outputs(backend: Backend) -> Iterator[str]:
 class _History(NamedTuple):
     """What happened at one table."""
 
-    told: Sequence[tuple[Heard, Event]]
+    observations: Sequence[tuple[ObservedEvent, Event]]
     arrivals: Sequence[int]
-    """By the broker's stamps, or by the journal."""
-    interruptions: Sequence[Noticed]
-    """Those that were noticed before the decision: others had no part in it."""
+    """From broker timestamps if there are any, otherwise from the journal."""
+    outages: Sequence[DetectedOutage]
+    """The outages detected before the decision. Later ones cannot affect it."""
 
     @property
     def events(self) -> Sequence[Event]:
-        return [event for _, event in self.told]
+        return [event for _, event in self.observations]
 
 
-_NOTHING = _History([], [], [])
+_EMPTY_HISTORY = _History([], [], [])
 
 
 def _histories(
-    backend: Backend, heard: Sequence[Heard], journals: Journals, *, stamps: bool
+    backend: Backend, observed: Sequence[ObservedEvent], journals: Journals, *, has_timestamps: bool
 ) -> Mapping[str, _History]:
     shards = range(journals.layout.shards)
-    interruptions = [journals.interruptions(shard) for shard in shards]
-    places = [journals.places(shard) for shard in shards]
+    outages = [journals.outages(shard) for shard in shards]
+    output_indexes = [journals.output_indexes(shard) for shard in shards]
     arrivals = [journals.arrivals(shard) for shard in shards]
-    tables: dict[str, list[tuple[Heard, Event]]] = defaultdict(list)
-    for one in sorted(heard, key=_received):
-        event = decode(one.body)
-        tables[event.table_id].append((one, event))
+    tables: dict[str, list[tuple[ObservedEvent, Event]]] = defaultdict(list)
+    for copy in sorted(observed, key=_received):
+        event = decode(copy.body)
+        tables[event.table_id].append((copy, event))
     decided = {
         turn.plan.table: turn.decisions[0].id for turn in backend.turns.values() if turn.decisions
     }
     histories = {}
-    for table, told in tables.items():
+    for table, observations in tables.items():
         shard = journals.layout.shard_of(table)
-        until = places[shard].get(decided.get(table, ""), FOR_EVER)
-        came = (
-            [(one.stamp_in_ms or 0) * 1000 for one, _ in told]
-            if stamps
-            else _journaled(table, told, arrivals[shard])
+        until = output_indexes[shard].get(decided.get(table, ""), END_OF_TIME)
+        times = (
+            [(copy.broker_timestamp_ms or 0) * 1000 for copy, _ in observations]
+            if has_timestamps
+            else _journaled_arrivals(table, observations, arrivals[shard])
         )
-        kept = [*_first_and_last(told)]
+        kept = [*_first_and_last(observations)]
         histories[table] = _History(
-            [told[place] for place in kept],
-            [came[place] for place in kept],
-            [one for one in interruptions[shard] if one.place <= until],
+            [observations[index] for index in kept],
+            [times[index] for index in kept],
+            [detected for detected in outages[shard] if detected.record_index <= until],
         )
     return histories
 
 
-def _taken(backend: Backend, journals: Journals) -> Iterator[Heard]:
-    """Yield what the service took of what the backend has said, and when, by its journals.
+def _journaled_events(backend: Backend, journals: Journals) -> Iterator[ObservedEvent]:
+    """Yield the events that the journals contain, with their arrival times.
 
-    Where an event has to be published again, the backend may hear what the shard's queue never had,
-    or not hear what it had: either queue may be the one that has lost its leader.
+    When a queue loses its leader, the backend's queue and the shard's may get different copies.
     """
     arrivals = [journals.arrivals(shard) for shard in range(journals.layout.shards)]
-    for body, said in backend.said.items():
+    for body, published_at in backend.published.items():
         table = decode(body).table_id
-        covered = arrivals[journals.layout.shard_of(table)].get(_key(table, body))
-        if covered:
-            arrived = max(said, covered[0].get(table, said))
-            yield Heard(body, arrived // MILLISECOND, arrived)
+        records = arrivals[journals.layout.shard_of(table)].get(_key(table, body))
+        if records:
+            arrived = max(published_at, records[0].get(table, published_at))
+            yield ObservedEvent(body, arrived // MILLISECOND, arrived)
 
 
-def _received(heard: Heard) -> int:
-    return heard.received
+def _received(observed: ObservedEvent) -> int:
+    return observed.received
 
 
 def _key(table: str, body: bytes) -> str:
     return dedup_key(Delivery(1, EVENTS, routing_key(table), body))
 
 
-def _first_and_last(told: Sequence[tuple[Heard, Event]]) -> Iterator[int]:
-    """Yield the places of all but the copies between the first and the last of the same bytes.
+def _first_and_last(observations: Sequence[tuple[ObservedEvent, Event]]) -> Iterator[int]:
+    """Yield the indexes of the first and last copy of each event.
 
-    While a queue has no leader an event is published again and again; once it is taken, the rest
-    is nothing new.
+    An event is republished many times while a queue has no leader.
     """
-    bodies = [heard.body for heard, _ in told]
-    first = {body: place for place, body in reversed([*enumerate(bodies)])}
-    last = {body: place for place, body in enumerate(bodies)}
-    for place, body in enumerate(bodies):
-        if place in (first[body], last[body]):
-            yield place
+    bodies = [observed.body for observed, _ in observations]
+    first = {body: index for index, body in reversed([*enumerate(bodies)])}
+    last = {body: index for index, body in enumerate(bodies)}
+    for index, body in enumerate(bodies):
+        if index in (first[body], last[body]):
+            yield index
 
 
-def _journaled(
-    table: str, told: Sequence[tuple[Heard, Event]], arrivals: Mapping[str, list[dict[str, int]]]
+def _journaled_arrivals(
+    table: str,
+    observations: Sequence[tuple[ObservedEvent, Event]],
+    arrivals: Mapping[str, list[dict[str, int]]],
 ) -> Sequence[int]:
-    """Return the arrivals by the journal, as far as they lie where they may."""
+    """Return the journaled arrival times, raised to the event time where they precede it."""
     found, copies = [], Counter[bytes]()
-    for heard, event in told:
-        covered = arrivals.get(_key(table, heard.body)) or [{}]
-        touched = covered[min(copies[heard.body], len(covered) - 1)]
-        copies[heard.body] += 1
-        found.append(max(touched.get(table, heard.received), event.timestamp))
+    for observed, event in observations:
+        records = arrivals.get(_key(table, observed.body)) or [{}]
+        table_arrivals = records[min(copies[observed.body], len(records) - 1)]
+        copies[observed.body] += 1
+        found.append(max(table_arrivals.get(table, observed.received), event.timestamp))
     return found
 
 
-def _possible(told: Sequence[tuple[Heard, Event]]) -> Iterator[Sequence[int]]:
-    """Yield arrivals: some at the events' own time, the rest when they were received."""
-    own = [min(event.timestamp, heard.received) for heard, event in told]
-    received = [heard.received for heard, _ in told]
-    yield from (own, received, [each + SLOW for each in received])
-    if all(b - a < CLOSE for a, b in zip(own, received, strict=True)):
+def _possible_arrivals(
+    observations: Sequence[tuple[ObservedEvent, Event]],
+) -> Iterator[Sequence[int]]:
+    """Yield candidate arrival times between each event's own time and its receipt."""
+    event_times = [min(event.timestamp, observed.received) for observed, event in observations]
+    received = [observed.received for observed, _ in observations]
+    yield from (event_times, received, [at + MAX_WORKER_DELAY for at in received])
+    if all(b - a < TOLERANCE for a, b in zip(event_times, received, strict=True)):
         return
-    for many in range(len(told) + 1):
-        yield [*own[:many], *received[many:]]
-        yield [*received[:many], *own[many:]]
+    for split in range(len(observations) + 1):
+        yield [*event_times[:split], *received[split:]]
+        yield [*received[:split], *event_times[split:]]
     for tenth in range(1, 10):
-        yield [a + (b - a) * tenth // 10 for a, b in zip(own, received, strict=True)]
+        yield [a + (b - a) * tenth // 10 for a, b in zip(event_times, received, strict=True)]
 
 
-def _played(
+def _replay(
     events: Sequence[Event],
     arrivals: Sequence[int],
-    interruptions: _Cut,
+    outages: _Detections,
 ) -> Mapping[str, Decision]:
     shard = Shard(_POLICIES, max_clock_lag=MAX_CLOCK_LAG)
-    outputs, now, left = [], 0, sorted(interruptions)
+    outputs, now, pending = [], 0, sorted(outages)
 
-    def interrupt(before: int) -> None:
-        # What the service reads after an interruption finds the deadlines moved already, even if
-        # it has arrived before the end of it.
-        while left and left[0][0] < before:
-            at, one = left.pop(0)
+    def apply_outages(before: int) -> None:
+        # Deadlines move before the worker applies the events that arrived during the outage.
+        while pending and pending[0][0] < before:
+            at, outage = pending.pop(0)
             outputs.extend(shard.fire(at))
-            outputs.extend(shard.apply_outage(one, at))
+            outputs.extend(shard.apply_outage(outage, at))
 
     for event, arrival in zip(events, arrivals, strict=True):
         now = max(now, arrival)
-        interrupt(now)
+        apply_outages(now)
         outputs.extend(shard.fire(now))
         outputs.extend(shard.apply(event, now).outputs)
-    interrupt(FOR_EVER)
-    outputs.extend(shard.fire(FOR_EVER))
+    apply_outages(END_OF_TIME)
+    outputs.extend(shard.fire(END_OF_TIME))
     assert not shard.internal_errors, shard.internal_errors
     return {
         output.turn_id: Decision(output.action.value, output.rule.value, output.at)

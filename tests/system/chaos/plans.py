@@ -9,100 +9,106 @@ from typing import Any, NamedTuple
 POLICY = Path(__file__).with_name("policy.yaml")
 BUFFER = 1.0
 GRACE = {150: 1.5, 900: 2.5}
-"""By the pot; the big blind is 100."""
+"""The grace period in seconds by pot size. The big blind is 100."""
 LARGE_POT = 6000
-"""With a grace of ten seconds."""
+"""A pot that gives a grace period of ten seconds."""
 
 
-class Word(NamedTuple):
-    """An event to be published `at` seconds after the start of the backend; that is its `time`."""
+class ScriptedEvent(NamedTuple):
+    """An event to publish `at` seconds after the script starts, which is also its event time."""
 
     at: float
     name: str
     data: Mapping[str, Any]
     if_undecided: bool = False
-    """Left out when the backend has been told a decision before."""
+    """Skip the event if the backend has already received a decision."""
 
 
 @dataclass(frozen=True)
 class Plan:
-    """One turn, on a table of its own."""
+    """The script of one turn. Each turn has its own table."""
 
     table: str
     seat: int
     turn: str
     kind: str
-    words: tuple[Word, ...]
+    events: tuple[ScriptedEvent, ...]
 
 
-def mixed(
+def mixed_turns(
     turns: int,
     seconds: float,
     seed: int = 1,
     name: str = "t",
     turn_seconds: float | None = None,
 ) -> list[Plan]:
-    """Return so many turns of all kinds that begin within so many seconds."""
-    chance = Random(seed)
+    """Return turns of every kind, starting at random times within `seconds`."""
+    rng = Random(seed)
     kinds = list(_MIXED)
     return [
-        one(
+        single_turn(
             f"{name}{number}",
             kinds[number % len(kinds)],
-            chance.uniform(0, seconds),
-            chance,
+            rng.uniform(0, seconds),
+            rng,
             turn_seconds,
         )
         for number in range(turns)
     ]
 
 
-def graces(turns: int, back: tuple[float, float], seed: int = 1) -> list[Plan]:
-    """Return turns whose players are lost, all in their grace from 3.8 to 13.5 seconds.
+def grace_period_turns(
+    turns: int, reconnect_window: tuple[float, float], seed: int = 1
+) -> list[Plan]:
+    """Return turns whose players are all in their grace period from 3.8 to 13.5 seconds.
 
-    Every other one is back between two instants, and acts; the rest stay away.
+    Half of the players reconnect within `reconnect_window` and act. The rest stay disconnected.
     """
-    chance = Random(seed)
+    rng = Random(seed)
     return [
-        one(f"g{number}", "away", chance.uniform(0, 0.3), chance, 2)
+        single_turn(f"g{number}", "stays disconnected", rng.uniform(0, 0.3), rng, 2)
         if number % 2
-        else returning(f"g{number}", chance.uniform(0, 0.3), chance.uniform(*back), chance)
+        else _reconnecting_turn(
+            f"g{number}", rng.uniform(0, 0.3), rng.uniform(*reconnect_window), rng
+        )
         for number in range(turns)
     ]
 
 
-def returning(table: str, begins: float, back: float, chance: Random) -> Plan:
-    """Return the turn of a player who is lost, and acts when he is back, if he still may."""
-    turn = _Turn(table, begins + 0.5, chance, 2)
-    _away(turn)
-    turn.back(back)
-    turn.acts(back + 0.2, if_undecided=True)
-    return Plan(table, turn.seat, turn.turn, "returning", tuple(turn.words))
+def _reconnecting_turn(table: str, start_time: float, reconnect_at: float, rng: Random) -> Plan:
+    """Return a turn whose player disconnects, reconnects, and acts unless it is too late."""
+    turn = _TurnBuilder(table, start_time + 0.5, rng, 2)
+    _stays_disconnected(turn)
+    turn.reconnect(reconnect_at)
+    turn.act(reconnect_at + 0.2, if_undecided=True)
+    return Plan(table, turn.seat, turn.turn, "reconnects", tuple(turn.events))
 
 
-def one(
-    table: str, kind: str, begins: float, chance: Random, turn_seconds: float | None = None
+def single_turn(
+    table: str, kind: str, start_time: float, rng: Random, turn_seconds: float | None = None
 ) -> Plan:
-    """Return one turn of a kind, by name one of those below."""
-    turn = _Turn(table, begins + 0.5, chance, turn_seconds)
+    """Return a turn of one of the `_KINDS`. About a fifth of its events are sent twice."""
+    turn = _TurnBuilder(table, start_time + 0.5, rng, turn_seconds)
     _KINDS[kind](turn)
-    words = sorted(turn.words, key=lambda word: word.at)
-    twice = [copy for word in words for copy in [word] * chance.choice([1, 1, 1, 1, 2])]
-    return Plan(table, turn.seat, turn.turn, kind, tuple(twice))
+    events = sorted(turn.events, key=lambda scripted: scripted.at)
+    with_duplicates = [
+        copy for scripted in events for copy in [scripted] * rng.choice([1, 1, 1, 1, 2])
+    ]
+    return Plan(table, turn.seat, turn.turn, kind, tuple(with_duplicates))
 
 
-class _Turn:
+class _TurnBuilder:
     def __init__(
-        self, table: str, begins: float, chance: Random, turn_seconds: float | None
+        self, table: str, start_time: float, rng: Random, turn_seconds: float | None
     ) -> None:
-        self.seat = chance.randint(1, 10)
+        self.seat = rng.randint(1, 10)
         self.turn = f"{table}-1"
-        self.begins = begins
-        self.seconds = turn_seconds or chance.choice([1.5, 2, 2.5])
-        self.ends = begins + self.seconds
-        self.pot = chance.choice(list(GRACE))
-        self.grace_ends = self.ends + BUFFER + GRACE[self.pot]
-        self.words: list[Word] = []
+        self.start_time = start_time
+        self.seconds = turn_seconds or rng.choice([1.5, 2, 2.5])
+        self.end_time = start_time + self.seconds
+        self.pot = rng.choice(list(GRACE))
+        self.grace_end = self.end_time + BUFFER + GRACE[self.pot]
+        self.events: list[ScriptedEvent] = []
 
     def start(self, *, to_call: int = 100, contributed: int = 50) -> None:
         data = {
@@ -116,95 +122,95 @@ class _Turn:
             "pots": [self.pot],
             "big_blind": 100,
         }
-        self.words.append(Word(self.begins, "turn.started", data))
+        self.events.append(ScriptedEvent(self.start_time, "turn.started", data))
 
-    def lost(self, at: float, session: str = "s1") -> None:
+    def disconnect(self, at: float, session: str = "s1") -> None:
         data = {"player_id": "p1", "session_id": session}
-        self.words.append(Word(at, "player.disconnected", data))
+        self.events.append(ScriptedEvent(at, "player.disconnected", data))
 
-    def back(self, at: float, session: str = "s2") -> None:
+    def reconnect(self, at: float, session: str = "s2") -> None:
         data = {"player_id": "p1", "session_id": session}
-        self.words.append(Word(at, "player.connected", data))
+        self.events.append(ScriptedEvent(at, "player.connected", data))
 
-    def acts(self, at: float, *, if_undecided: bool = False) -> None:
+    def act(self, at: float, *, if_undecided: bool = False) -> None:
         data = {"hand_id": "h1", "turn_id": self.turn, "action": "call", "by": "player"}
-        self.words.append(Word(at, "turn.acted", data, if_undecided))
+        self.events.append(ScriptedEvent(at, "turn.acted", data, if_undecided))
 
 
-def _acts_in_time(turn: _Turn) -> None:
+def _acts_in_time(turn: _TurnBuilder) -> None:
     turn.start()
-    turn.acts(turn.begins + turn.seconds / 2)
+    turn.act(turn.start_time + turn.seconds / 2)
 
 
-def _is_silent(turn: _Turn) -> None:
-    turn.start()
-
-
-def _lost_before(turn: _Turn) -> None:
-    turn.lost(turn.begins - 0.4)
+def _times_out(turn: _TurnBuilder) -> None:
     turn.start()
 
 
-def _lost_at_the_start(turn: _Turn) -> None:
+def _disconnects_before_turn(turn: _TurnBuilder) -> None:
+    turn.disconnect(turn.start_time - 0.4)
     turn.start()
-    turn.lost(turn.begins)
 
 
-def _lost_after(turn: _Turn) -> None:
+def _disconnects_at_start(turn: _TurnBuilder) -> None:
     turn.start()
-    turn.lost(turn.begins + turn.seconds / 2)
+    turn.disconnect(turn.start_time)
 
 
-def _away(turn: _Turn) -> None:
+def _disconnects_during_turn(turn: _TurnBuilder) -> None:
+    turn.start()
+    turn.disconnect(turn.start_time + turn.seconds / 2)
+
+
+def _stays_disconnected(turn: _TurnBuilder) -> None:
     turn.pot = LARGE_POT
-    _lost_after(turn)
+    _disconnects_during_turn(turn)
 
 
-def _back_in_the_grace(turn: _Turn) -> None:
-    _lost_after(turn)
-    turn.back(turn.ends + 1.4)
-    turn.acts(turn.ends + 1.9)
+def _reconnects_in_grace_period(turn: _TurnBuilder) -> None:
+    _disconnects_during_turn(turn)
+    turn.reconnect(turn.end_time + 1.4)
+    turn.act(turn.end_time + 1.9)
 
 
-def _back_late(turn: _Turn) -> None:
-    _lost_after(turn)
-    turn.back(turn.grace_ends + 0.7)
-    turn.acts(turn.grace_ends + 1.0, if_undecided=True)
+def _reconnects_too_late(turn: _TurnBuilder) -> None:
+    _disconnects_during_turn(turn)
+    turn.reconnect(turn.grace_end + 0.7)
+    turn.act(turn.grace_end + 1.0, if_undecided=True)
 
 
-def _back_before_the_end(turn: _Turn) -> None:
+def _reconnects_during_turn(turn: _TurnBuilder) -> None:
     turn.start()
-    turn.lost(turn.begins + 0.3)
-    turn.back(turn.begins + 0.7)
+    turn.disconnect(turn.start_time + 0.3)
+    turn.reconnect(turn.start_time + 0.7)
 
 
-def _lost_again(turn: _Turn) -> None:
-    _lost_after(turn)
-    turn.back(turn.ends + 0.6)
-    turn.lost(turn.ends + 1.0, "s2")
+def _disconnects_again(turn: _TurnBuilder) -> None:
+    _disconnects_during_turn(turn)
+    turn.reconnect(turn.end_time + 0.6)
+    turn.disconnect(turn.end_time + 1.0, "s2")
 
 
-def _check_is_free(turn: _Turn) -> None:
+def _check_is_free(turn: _TurnBuilder) -> None:
     turn.start(to_call=0)
-    turn.lost(turn.begins + turn.seconds / 2)
+    turn.disconnect(turn.start_time + turn.seconds / 2)
 
 
-def _nothing_in_pot(turn: _Turn) -> None:
+def _nothing_in_pot(turn: _TurnBuilder) -> None:
     turn.start(contributed=0)
-    turn.lost(turn.begins + turn.seconds / 2)
+    turn.disconnect(turn.start_time + turn.seconds / 2)
 
 
-_MIXED: Mapping[str, Callable[[_Turn], None]] = {
+_MIXED: Mapping[str, Callable[[_TurnBuilder], None]] = {
     "acts in time": _acts_in_time,
-    "silent": _is_silent,
-    "lost before": _lost_before,
-    "lost at the start": _lost_at_the_start,
-    "lost after": _lost_after,
-    "back in the grace": _back_in_the_grace,
-    "back late": _back_late,
-    "back before the end": _back_before_the_end,
-    "lost again": _lost_again,
+    "times out while connected": _times_out,
+    "disconnects before the turn": _disconnects_before_turn,
+    "disconnects at the start": _disconnects_at_start,
+    "disconnects during the turn": _disconnects_during_turn,
+    "reconnects in the grace period": _reconnects_in_grace_period,
+    "reconnects too late": _reconnects_too_late,
+    "reconnects during the turn": _reconnects_during_turn,
+    "disconnects again": _disconnects_again,
     "check is free": _check_is_free,
     "nothing in pot": _nothing_in_pot,
 }
-_KINDS = {**_MIXED, "away": _away}
+_KINDS = {**_MIXED, "stays disconnected": _stays_disconnected}

@@ -1,4 +1,4 @@
-# The rules of adda52 with short times, so that a test sees the end of them.
+# The rules of adda52 with shorter durations, to keep the tests fast.
 name: chaos
 buffer_seconds: 1
 grace:

@@ -9,7 +9,7 @@ import pytest
 from tests.support.rabbitmq.cluster import Cluster, clustered
 from tests.support.rabbitmq.nodes import Installation
 from tests.system.chaos.harness import FIRST_SHARD_QUEUE, Harness
-from tests.system.chaos.plans import mixed
+from tests.system.chaos.plans import mixed_turns
 
 
 @pytest.fixture
@@ -30,7 +30,7 @@ async def harness(cluster: Cluster, tmp_path: Path) -> AsyncIterator[Harness]:
 
 async def test_queue_leader_killed(harness: Harness, cluster: Cluster) -> None:
     leader = await asyncio.to_thread(cluster.leader, FIRST_SHARD_QUEUE)
-    harness.backend.play(mixed(60, 4))
+    harness.backend.play(mixed_turns(60, 4))
     await asyncio.sleep(3)
     await asyncio.to_thread(leader.kill)
     survivor = next(node for node in cluster.nodes if node is not leader)

@@ -16,7 +16,7 @@ from tests.support.rabbitmq.ports import is_open
 from tests.support.rabbitmq.proxy import Proxy
 from tests.system.chaos.backend import now
 from tests.system.chaos.harness import FIRST_SHARD_QUEUE, TIMEOUT_SECONDS, Harness
-from tests.system.chaos.plans import mixed
+from tests.system.chaos.plans import mixed_turns
 
 OUTAGE_SECONDS = 40 if os.environ.get("SEATWARDEN_TEST_LONG") == "1" else 8
 RECOVERY_TIME = 3 * SECOND  # the default of `outage_threshold_seconds`
@@ -44,12 +44,12 @@ async def verify_deadlines_moved(harness: Harness, start: int, end: int) -> None
             deadline = from_rfc3339(json.loads(decision.body)["data"]["deadline"])
             if deadline > start:  # on a slow machine, some expire before the outage
                 assert deadline >= end + RECOVERY_TIME, turn
-                assert turn.plan.kind == "away", turn
+                assert turn.plan.kind == "stays disconnected", turn
 
 
 @pytest.mark.parametrize("shut_down", [Node.stop, Node.kill])
 async def test_broker_restart(own_harness: Harness, shut_down: Callable[[Node], None]) -> None:
-    own_harness.backend.play(mixed(60, 4))
+    own_harness.backend.play(mixed_turns(60, 4))
     await asyncio.sleep(3)
     await asyncio.to_thread(shut_down, own_harness.node)
     await asyncio.to_thread(own_harness.node.start)
@@ -101,7 +101,7 @@ async def test_resource_alarm(
 ) -> None:
     await harness.start_worker()
     await harness.start_worker()
-    harness.backend.play(mixed(60, 4))
+    harness.backend.play(mixed_turns(60, 4))
     await asyncio.sleep(3)
     with harness.node.alarm(resource):
         await asyncio.sleep(seconds)
@@ -112,7 +112,7 @@ async def test_resource_alarm(
 async def test_repeated_connection_resets(harness: Harness) -> None:
     async with Proxy(harness.node.port) as proxy:
         await harness.start_worker(url_through(proxy, harness))
-        harness.backend.play(mixed(60, 5))
+        harness.backend.play(mixed_turns(60, 5))
         for _ in range(4):
             await asyncio.sleep(1.5)
             proxy.cut()
@@ -124,7 +124,7 @@ async def test_half_open_connection(harness: Harness) -> None:
         unreachable = await harness.start_worker(url_through(proxy, harness))
         await harness.wait_for_owners()
         standby = await harness.start_worker()
-        harness.backend.play(mixed(60, 3))
+        harness.backend.play(mixed_turns(60, 3))
         await asyncio.sleep(3)
         proxy.blackhole()
         await harness.wait_for_owners(standby)
@@ -136,7 +136,7 @@ async def test_half_open_connection(harness: Harness) -> None:
 async def test_shard_queue_deleted(harness: Harness) -> None:
     await harness.start_worker()
     await harness.start_worker()
-    await harness.backend.stop_overhearing()
+    await harness.backend.stop_observing()
     # Delete it while no events are in flight, because the contents of a deleted queue are lost.
     await harness.open_grace_periods(reconnect_within=0.9)
     async with await aio_pika.connect(harness.urls[0]) as connection:
@@ -150,7 +150,7 @@ async def test_repeated_consumer_timeouts(harness: Harness) -> None:
     # So short that even a healthy worker's journal reader exceeds it.
     with harness.node.consumer_timeout(2):
         workers = [await harness.start_worker(), await harness.start_worker()]
-        harness.backend.play(mixed(60, 3))
+        harness.backend.play(mixed_turns(60, 3))
         await harness.verify()
     losses = [line for worker in workers for line in worker.logged("connection_lost")]
     assert any("timed out" in line["reason"] for line in losses)

@@ -11,7 +11,7 @@ from tests.support.service import Service
 from tests.system.chaos import crash_points
 from tests.system.chaos.crash_points import KINDS, CrashPoint
 from tests.system.chaos.harness import Harness
-from tests.system.chaos.plans import mixed, one
+from tests.system.chaos.plans import mixed_turns, single_turn
 
 
 async def run_until_crash(worker: Service, point: CrashPoint) -> None:
@@ -27,7 +27,7 @@ async def restart(worker: Service, until: str = "ready") -> None:
 
 async def test_nothing_is_resent_without_a_failure(harness: Harness) -> None:
     await harness.start_worker()
-    harness.backend.play(mixed(60, 3))
+    harness.backend.play(mixed_turns(60, 3))
     verdict = await harness.verify()
     assert not verdict.resent
 
@@ -39,7 +39,7 @@ async def test_one_of_two_workers_killed(harness: Harness, turns: int, seconds: 
     victim = await harness.start_worker()
     await harness.start_worker()
     await harness.wait_for_owners(balanced=True)
-    harness.backend.play(mixed(turns, seconds, turn_seconds=seconds + 3))
+    harness.backend.play(mixed_turns(turns, seconds, turn_seconds=seconds + 3))
     await asyncio.sleep(seconds + 1)  # every turn has started, and none has timed out
     victim.kill()
     await harness.verify()
@@ -48,7 +48,7 @@ async def test_one_of_two_workers_killed(harness: Harness, turns: int, seconds: 
 
 async def test_only_worker_killed_and_restarted(harness: Harness) -> None:
     worker = await harness.start_worker()
-    harness.backend.play(mixed(60, 3))
+    harness.backend.play(mixed_turns(60, 3))
     await asyncio.sleep(3)
     worker.kill()
     worker.start()
@@ -92,7 +92,7 @@ async def test_crash_loop_loses_no_events(harness: Harness) -> None:
     rng.shuffle(points)
     worker = await harness.start_worker()
     await worker.stop()
-    harness.backend.play(mixed(60, 2))
+    harness.backend.play(mixed_turns(60, 2))
     await asyncio.sleep(3)
     for point in points:
         if point:
@@ -111,7 +111,8 @@ async def test_backlog_is_processed_before_overdue_deadlines(harness: Harness) -
     worker = await harness.start_worker()
     await asyncio.sleep(3)  # a slow start counts as an outage, which would move the deadlines
     harness.backend.play(
-        one(f"s{number}", "acts in time", 0.5, random.Random(number), 1.4) for number in range(60)
+        single_turn(f"s{number}", "acts in time", 0.5, random.Random(number), 1.4)
+        for number in range(60)
     )
     await asyncio.sleep(1.5)  # the players act at 1.7 s, and their deadline is at 3.4 s
     worker.freeze()
@@ -126,7 +127,7 @@ async def test_frozen_owner_is_fenced(harness: Harness) -> None:
     frozen = await harness.start_worker()
     await harness.wait_for_owners()
     standby = await harness.start_worker()
-    harness.backend.play(mixed(60, 3))
+    harness.backend.play(mixed_turns(60, 3))
     await asyncio.sleep(3)
     frozen.freeze()
     await harness.wait_for_owners(standby)  # once the broker has missed two heartbeats
