@@ -9,12 +9,14 @@ const URGENT_MS = 3000;
 
 const reducedMotion = matchMedia("(prefers-reduced-motion: reduce)");
 const clockOffsets = [];
+let lastUpdateTime = null;
 let isStale = false;
 let timer = null;
 
 /** Record a timestamp that the server has just sent. */
 export function syncClock(timestamp) {
-  clockOffsets.push(Date.parse(timestamp) - performance.now());
+  lastUpdateTime = Date.parse(timestamp);
+  clockOffsets.push(lastUpdateTime - performance.now());
   if (clockOffsets.length > MAX_CLOCK_SAMPLES) clockOffsets.shift();
 }
 
@@ -40,14 +42,18 @@ function estimateServerTime() {
 }
 
 function refresh(element) {
-  const [text, className] = describe(Date.parse(element.dataset.deadline) - estimateServerTime());
+  const [text, className] = describe(Date.parse(element.dataset.deadline));
   setText(element, text);
   if (element.className !== className) element.className = className;
 }
 
-function describe(remainingMs) {
+function describe(deadline) {
+  const now = estimateServerTime();
+  const remainingMs = deadline - now;
+  // The service may have decided since the last update, so lateness is judged as of that update.
+  const isLate = (lastUpdateTime ?? now) - deadline > LATE_MS;
   if (isStale && remainingMs < 0) return ["unknown", "countdown muted"];
-  if (remainingMs < -LATE_MS) return [`${formatCountdown(-remainingMs)} late`, "countdown late"];
+  if (isLate) return [`${formatCountdown(-remainingMs)} late`, "countdown late"];
   const className = remainingMs < URGENT_MS ? "countdown urgent" : "countdown";
   return [formatCountdown(Math.max(0, remainingMs)), className];
 }

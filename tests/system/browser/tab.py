@@ -50,7 +50,8 @@ class Tab:
     async def check_layout(self, name: str) -> None:
         """Check width and contrast, and save a screenshot in SEATWARDEN_TEST_SCREENSHOTS if set."""
         assert await self.page.evaluate("document.documentElement.scrollWidth <= innerWidth")
-        assert await low_contrast_texts(self.page) == []
+        failures = await low_contrast_texts(self.page)
+        assert not failures, failures
         if directory := os.environ.get("SEATWARDEN_TEST_SCREENSHOTS"):
             await self.page.screenshot(path=Path(directory, f"{name}.png"), full_page=True)
 

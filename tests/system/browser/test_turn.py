@@ -79,8 +79,10 @@ async def test_path_is_marked_in_the_diagram(tab: Tab) -> None:
     taken = await page.eval_on_selector_all(
         ".taken", "all => all.map((item) => item.dataset.transitions.split(' ')).flat()"
     )
-    assert {"turn-started", "buffer-started:acting", "grace-started", "grace-over"} <= set(taken)
-    visited = await page.eval_on_selector_all(".visited", "all => all.map((o) => o.dataset.state)")
+    assert {"turn-begins", "buffer-begins:acting", "grace-begins", "grace-over"} <= set(taken)
+    visited = await page.eval_on_selector_all(
+        ".visited", "all => all.map((node) => node.dataset.state)"
+    )
     assert {"acting", "buffer", "disconnection_grace", "auto_action"} <= set(visited)
     assert "returned" not in visited
 
@@ -109,7 +111,7 @@ async def test_custom_policy_does_not_cite_published_clauses(tab: Tab, server: S
     server.data.record = record_turn(*histories.FOLDED[:3], policy=STORM_POLICY)
     page = await tab.open(TURN)
     await tab.expect_text("#turn > .properties", "Policy night")
-    await tab.expect_text(".outcome", "storm")
+    await tab.expect_text(".outcome", "8790 ms")
     await expect(page.locator(".timeline .storm-hold")).to_have_count(1)
     await expect(page.locator(".timeline .storm-hold text")).to_have_text("storm hold")
     for citation in ("published", "I.ii.B", "T7", "D7", "assumption 1"):

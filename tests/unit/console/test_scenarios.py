@@ -124,7 +124,8 @@ scenarios:
         ({"form": {**FORM, "more": 1}}, "more"),
         ({"scenario": ""}, "file: must be an object"),
         ({"scenario": "{"}, "invalid YAML"),
-        ({"scenario": "[" * 5_000}, "nested too deeply"),
+        ({"scenario": "[" * 200 + "]" * 200}, "nested too deeply"),
+        ({"scenario": "[" * 5_000}, "nest"),  # The parser may reach its own nesting limit first.
         ({"scenario": YAML_BOMB}, "aliases"),
         ({"scenario": TOO_MANY_SCENARIOS}, "26 scenarios with 26 events; at most 25 with 300"),
         ({"scenario": "x" * 40_000}, "at most 16000 characters"),

@@ -48,7 +48,7 @@ async def all_pages(console: Client, id_: str, limit: int) -> list[list[str]]:
         pages.append([item["turn_id"] for item in response.json["turns"]])
         if response.json["next_cursor"] is None:
             return pages
-        before = f"&before={response.json['older']}"
+        before = f"&before={response.json['next_cursor']}"
     raise AssertionError(pages)
 
 
