@@ -314,10 +314,10 @@ async def check_topology(connection: Connection, context: CheckContext) -> list[
 
 async def _diagnose_missing_layout(connection: Connection) -> Finding:
     """Distinguish a new broker from one whose layout stream was deleted."""
-    queues = await layout.find_existing_queues(connection)
-    if not queues or await layout.read_history(connection):
+    orphan = await topology.find_orphaned_queue(connection)
+    if orphan is None:
         return _NOT_CREATED
-    message = f"the stream {LAYOUT} was deleted or is empty, but {queues[-1]} still exists"
+    message = f"the stream {LAYOUT} was deleted or is empty, but {orphan} still exists"
     remedy = (
         "Running workers continue, but new ones cannot start. Stop all workers, then run\n"
         "`seatwarden topology apply --recreate-journals`. This abandons all open turns."

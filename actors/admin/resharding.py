@@ -121,11 +121,8 @@ class Resharder:
                 if stats and stats.consumers > 1:
                     raise ReshardError("a worker started during resharding; stop it and try again")
                 owns_all = worker.owns(old.shards)
-                empty_polls = (
-                    empty_polls + 1
-                    if owns_all and not await self._count_backlog(connection, old)
-                    else 0
-                )
+                is_empty = owns_all and not await self._count_backlog(connection, old)
+                empty_polls = empty_polls + 1 if is_empty else 0
         finally:
             stop.set()
             await task

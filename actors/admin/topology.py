@@ -121,10 +121,8 @@ async def check(connection: Connection, spec: TopologySpec, policies: Policies) 
     """Return one line per topology difference or journal error, without changing anything."""
     active = await layout.find(connection)
     if active is None:
-        queues = await layout.find_existing_queues(connection)
-        if queues and not await layout.read_history(connection):
-            return [layout.ORPHANED_QUEUE.format(queue=queues[-1])]
-        return [layout.NO_LAYOUT]
+        orphan = await find_orphaned_queue(connection)
+        return [layout.ORPHANED_QUEUE.format(queue=orphan) if orphan else layout.NO_LAYOUT]
     problems = []
     if active.shards != spec.shards:
         problems.append(
@@ -133,6 +131,12 @@ async def check(connection: Connection, spec: TopologySpec, policies: Policies) 
         )
     problems += await differences(connection, active, spec.audit)
     return [*problems, *(await journal_errors(connection, active, policies)).values()]
+
+
+async def find_orphaned_queue(connection: Connection) -> str | None:
+    """Return a leftover queue if the layout stream was deleted, and otherwise None."""
+    queues = await layout.find_existing_queues(connection)
+    return queues[-1] if queues and not await layout.read_history(connection) else None
 
 
 async def differences(connection: Connection, active: Layout, audit: Retention) -> list[str]:
@@ -236,8 +240,8 @@ async def preview_loss(connection: Connection, policies: Policies, now: int) -> 
     """
     active = await layout.find(connection)
     if active is None:
-        queue = Layout(1, 1).queue(0)
-        if await layout.read_history(connection) or await connection.queue_stats(queue) is None:
+        queue = await find_orphaned_queue(connection)
+        if queue is None:
             return None
         errors = {0: layout.ORPHANED_QUEUE.format(queue=queue)}
         active = Layout(1, 1)  # a single shard covers all slots

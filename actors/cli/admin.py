@@ -22,7 +22,7 @@ from actors.admin.topology import TopologySpec
 from actors.broker.clock import SystemClock
 from actors.broker.topology import Layout
 from actors.broker.transport import Connection
-from actors.cli.common import EXIT_FAILURE, EXIT_USAGE, confirm_or_exit
+from actors.cli.common import EXIT_FAILURE, EXIT_USAGE, confirm_or_exit, exit_with_error
 from actors.cli.connection import (
     AmqpOption,
     JsonOption,
@@ -50,6 +50,8 @@ def show(amqp_url: AmqpOption = None) -> None:
     settings = require_settings(amqp_url)
     active = run_on_broker(settings, layout.find)
     if active is None:
+        if orphan := run_on_broker(settings, topology.find_orphaned_queue):
+            exit_with_error(layout.ORPHANED_QUEUE.format(queue=orphan), EXIT_FAILURE)
         typer.echo("not created yet; `seatwarden topology apply` or the first worker will create:")
     for line in topology.describe(active or Layout(1, settings.shards), settings.audit):
         typer.echo(line)
@@ -71,10 +73,8 @@ def apply(
 ) -> None:
     """Create whatever is missing. Safe to run repeatedly."""
     settings = require_settings(amqp_url)
-    spec, loaded_policies = (
-        TopologySpec(settings.shards, settings.audit),
-        require_policies(settings),
-    )
+    spec = TopologySpec(settings.shards, settings.audit)
+    loaded_policies = require_policies(settings)
     now = SystemClock().now()
     loss = None
     if recreate_journals:
@@ -115,10 +115,8 @@ def check(amqp_url: AmqpOption = None) -> None:
     Exit status: 0 no problems, 1 problems found, 2 invalid settings.
     """
     settings = require_settings(amqp_url)
-    spec, loaded_policies = (
-        TopologySpec(settings.shards, settings.audit),
-        require_policies(settings),
-    )
+    spec = TopologySpec(settings.shards, settings.audit)
+    loaded_policies = require_policies(settings)
     differences = run_on_broker(
         settings, lambda connection: topology.check(connection, spec, loaded_policies)
     )
@@ -132,7 +130,7 @@ def check(amqp_url: AmqpOption = None) -> None:
 def shards(amqp_url: AmqpOption = None, *, as_json: JsonOption = False) -> None:
     """Show shard ownership, backlog and lag.
 
-    Backlog is the number of messages waiting for delivery to a worker.
+    Backlog is the number of messages waiting for a worker, including probes sent by `doctor`.
 
     Lag is the time since the shard last made progress, normally under 2 seconds.
     """
@@ -157,16 +155,8 @@ def shards(amqp_url: AmqpOption = None, *, as_json: JsonOption = False) -> None:
         typer.echo(json.dumps({"workers": ownership.workers, "shards": rows}))
         return
     typer.echo(f"{pluralize(ownership.workers, 'worker')} connected")
-    table = Table(
-        "Shard",
-        "Slots",
-        "Last owner",
-        "Since (UTC)",
-        "Backlog",
-        "Lag (s)",
-        box=None,
-        pad_edge=False,
-    )
+    headers = ("Shard", "Slots", "Last owner", "Since (UTC)", "Backlog", "Lag (s)")
+    table = Table(*headers, box=None, pad_edge=False)
     for column in table.columns:
         column.overflow = "fold"  # a truncated worker name would be useless
     for row in rows:
@@ -186,10 +176,8 @@ def reshard(
     Stop all workers, engines and gateways first. Open turns and queued events are preserved.
     """
     settings = require_settings(amqp_url)
-    loaded_policies, log = (
-        require_policies(settings),
-        create_logger(settings.log_format, settings.log_level),
-    )
+    loaded_policies = require_policies(settings)
+    log = create_logger(settings.log_format, settings.log_level)
     transport = create_transport(settings)
     resharder = Resharder(transport, loaded_policies, SystemClock(), settings.options, log)
     new = run_or_exit(resharder.run(shards), expected_errors=(ReshardError,))
@@ -258,14 +246,8 @@ def _run_checks(amqp_url: str | None, report: Callable[[Finding], None]) -> int:
             Finding("policies", Level.OK, f"valid; the default is {loaded_policies.default.name}")
         )
     except PolicyError as error:
-        report(
-            Finding(
-                "policies",
-                Level.ERROR,
-                str(error),
-                "Correct the policy and verify it with `seatwarden policy check FILE|DIR`.",
-            )
-        )
+        remedy = "Correct the policy and verify it with `seatwarden policy check FILE|DIR`."
+        report(Finding("policies", Level.ERROR, str(error), remedy))
         # The broker checks can still run, because journals embed the policies they use.
         loaded_policies, status = policies.load_bundled(), EXIT_USAGE
     context = CheckContext(settings.options, loaded_policies, SystemClock())

@@ -48,14 +48,14 @@ def run(
     trust_broker_timestamps: Annotated[
         bool | None,
         typer.Option(
-            "--trust-broker-timestamps/--no-trust-broker-timestamps",
+            "--trust-broker-timestamps",
             help="Use the broker's timestamp_in_ms header as the arrival time.",
         ),
     ] = None,
     all_changes: Annotated[
         bool | None,
         typer.Option(
-            "--all-changes/--no-all-changes",
+            "--all-changes",
             help="Also publish seat.changed when an ordinary turn starts or ends.",
         ),
     ] = None,
@@ -94,7 +94,8 @@ def config() -> None:
     settings = _require_worker_settings()
     require_policies(settings)
     for name, value in settings.without_secrets().items():
-        typer.echo(f"SEATWARDEN_{name.upper()}={value}")
+        text = str(value).lower() if isinstance(value, bool) else value
+        typer.echo(f"SEATWARDEN_{name.upper()}={'' if text is None else text}")
     for warning in describe_unknown_variables(os.environ):
         typer.echo(f"seatwarden: {warning}", err=True)
 

@@ -110,7 +110,13 @@ class Settings(BaseSettings):
     log_level: Literal["debug", "info", "warning", "error"] = "info"
 
     @field_validator(
-        "amqp_password_file", *SETTINGS.values(), "publishers", "policies", "traces", mode="before"
+        "amqp_password_file",
+        *SETTINGS.values(),
+        "publishers",
+        "policies",
+        "ready_file",
+        "traces",
+        mode="before",
     )
     @classmethod
     def _empty_as_none(cls, value: object) -> object:
@@ -162,8 +168,10 @@ class Settings(BaseSettings):
     @field_validator("ready_file")
     @classmethod
     def _check_ready_file(cls, file: Path | None) -> Path | None:
-        if file is not None and not os.access(file.parent, os.W_OK):
+        if file is not None and not (os.access(file.parent, os.W_OK) and file.parent.is_dir()):
             raise ValueError(f"{file.parent} is not a writable directory")
+        if file is not None and file.is_dir():
+            raise ValueError(f"{file} is a directory; specify a file")
         return file
 
     @field_validator("health")

@@ -144,6 +144,15 @@ def test_recreate_journals_requires_confirmation(
     assert run_command(broker, "topology", "check").exit_code == 0
 
 
+def test_deleted_layout_is_not_reported_as_a_new_broker(broker: Broker) -> None:
+    run_command(broker, "topology", "apply", shards=1)
+    asyncio.run(delete_queue(broker, "seatwarden.layout"))
+    for command in ("show", "check"):
+        result = run_command(broker, "topology", command)
+        assert result.exit_code == 1
+        assert "--recreate-journals" in result.output
+
+
 async def delete_queue(broker: Broker, queue: str) -> None:
     async with await aio_pika.connect(broker.url) as connection:
         channel = await connection.channel()

@@ -144,6 +144,7 @@ async def test_deleted_layout_is_detected_from_old_journals(
     for name in (LAYOUT, *(queue.name for queue in Layout(1, 4).queues().queues)):
         broker.delete(name)
     connection = await MemoryTransport(broker).connect()
+    assert await preview_loss(connection, POLICIES, NOW) is not None
     with pytest.raises(layout.LayoutError, match=r"seatwarden\.journal\.1\.0"):
         await layout.find_or_create(connection, 4, DEFAULT_RETENTION, NOW)
     assert await apply(connection, recreate_journals=True) == (

@@ -161,6 +161,21 @@ def test_config_hides_secrets_and_warns_about_typos() -> None:
     assert "s3cret" not in result.output
 
 
+def test_config_output_is_valid_as_settings() -> None:
+    output = invoke("config").stdout
+    environment = dict(line.split("=", 1) for line in output.splitlines())
+    assert environment["SEATWARDEN_READY_FILE"] == ""
+    assert invoke("config", **environment).stdout == output
+
+
+@pytest.mark.parametrize("path", [".", "missing/ready", "file/ready"])
+def test_invalid_ready_file_is_rejected(tmp_path: Path, path: str) -> None:
+    (tmp_path / "file").touch()
+    result = invoke("config", SEATWARDEN_READY_FILE=str(tmp_path / path))
+    assert result.exit_code == 2
+    assert "SEATWARDEN_READY_FILE" in result.stderr
+
+
 def test_config_lists_every_invalid_setting() -> None:
     result = invoke(
         "config",

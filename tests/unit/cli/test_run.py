@@ -9,6 +9,7 @@ from collections.abc import Callable, Iterator
 from functools import partial
 from pathlib import Path
 from typing import cast
+from unittest.mock import AsyncMock
 
 import pytest
 import structlog
@@ -230,3 +231,16 @@ def test_unknown_event_loop_is_rejected(tmp_path: Path) -> None:
     result = CliRunner().invoke(app, ["run"], env=env)
     assert result.exit_code == 2
     assert "SEATWARDEN_LOOP" in result.output
+
+
+@pytest.mark.parametrize(
+    ("flags", "variable", "expected"),
+    [([], "false", False), ([], "true", True), (["--trust-broker-timestamps"], "false", True)],
+)
+def test_flag_overrides_the_environment_only_if_given(
+    monkeypatch: pytest.MonkeyPatch, flags: list[str], variable: str, expected: bool
+) -> None:
+    serve = AsyncMock()
+    monkeypatch.setattr(run, "serve", serve)
+    CliRunner().invoke(app, ["run", *flags], env={"SEATWARDEN_TRUST_BROKER_TIMESTAMPS": variable})
+    assert serve.call_args.args[0].trust_broker_timestamps is expected

@@ -136,7 +136,7 @@ def test_missing_folder_error_names_the_setting(tmp_path: Path) -> None:
 def test_empty_folder_setting_is_ignored(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     (tmp_path / "unrelated.yaml").write_text("nonsense: [")
     monkeypatch.chdir(tmp_path)
-    assert "SEATWARDEN_POLICIES=None" in invoke("config", folder="").stdout
+    assert "SEATWARDEN_POLICIES=\n" in invoke("config", folder="").stdout
 
 
 def test_list_shows_custom_files_and_overrides(tmp_path: Path) -> None:
