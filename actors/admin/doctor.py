@@ -20,7 +20,7 @@ from actors.admin.owners import Ownership, ShardStatus
 from actors.audit.stream import AuditScan, TimeRange, scan_decisions
 from actors.broker.clock import Clock
 from actors.broker.streams import StreamMissingError
-from actors.broker.topology import AUDIT, DEAD_LETTERS, DECISIONS, EVENTS, LAYOUT
+from actors.broker.topology import AUDIT, DEAD_LETTERS, DECISIONS, EVENTS, LAYOUT, PROBE_TYPE
 from actors.broker.transport import (
     AuthenticationError,
     ConnectError,
@@ -36,7 +36,7 @@ from actors.broker.transport import (
 )
 from actors.worker import layout
 from actors.worker.options import Options
-from actors.worker.ticks import MAX_CLOCK_SKEW, PROBE_TYPE
+from actors.worker.ticks import MAX_CLOCK_SKEW
 from statecharts.base.time import MILLISECOND, SECOND, from_rfc3339
 from statecharts.policies.policy import Policies
 

@@ -15,7 +15,7 @@ from structlog.typing import FilteringBoundLogger
 
 from actors.admin.formatting import pluralize
 from actors.broker.clock import Clock
-from actors.broker.topology import EVENTS, WORKERS, Layout
+from actors.broker.topology import EVENTS, WORKERS, Layout, is_probe
 from actors.broker.transport import (
     Connection,
     ConnectionLostError,
@@ -31,7 +31,7 @@ from actors.worker.layout import ACTIVE, PREPARED, declare_missing
 from actors.worker.messages import relay_headers
 from actors.worker.options import Options
 from actors.worker.processor import dedup_key
-from actors.worker.ticks import is_probe, is_tick
+from actors.worker.ticks import is_tick
 from actors.worker.worker import Worker
 from statecharts.policies.policy import Policies
 

@@ -9,13 +9,12 @@ from actors.admin.formatting import pluralize
 from actors.audit.stream import Event, parse_outputs, read_audit
 from actors.broker.slots import BROADCAST_KEY, SLOTS
 from actors.broker.streams import StreamMissingError, find_end_offset
-from actors.broker.topology import EVENTS, Layout, Retention, shared_topology
+from actors.broker.topology import EVENTS, PROBE_TYPE, Layout, Retention, shared_topology
 from actors.broker.transport import Binding, Connection, Message, PublishResult, Topology
 from actors.shard.snapshots import ShardSnapshot
 from actors.worker import layout
 from actors.worker.journal import JournalError, Record, initialize_journal, reader
 from actors.worker.layout import LayoutError, declare_missing
-from actors.worker.ticks import PROBE_TYPE
 from statecharts.base.formatting import escape_unprintable, format_time_of_day
 from statecharts.base.states import State
 from statecharts.base.time import SECOND

@@ -15,6 +15,7 @@ from dataclasses import dataclass, field
 from structlog.typing import FilteringBoundLogger
 
 from actors.broker.clock import Clock
+from actors.broker.topology import is_probe
 from actors.broker.transport import (
     Connection,
     ConnectionLostError,
@@ -34,7 +35,7 @@ from actors.worker.outbox import Outbox
 from actors.worker.processor import DeliveryProcessor
 from actors.worker.tasks import unwrap_group
 from actors.worker.telemetry.metrics import Metrics
-from actors.worker.ticks import Ticker, is_probe, is_tick
+from actors.worker.ticks import Ticker, is_tick
 from statecharts.base.states import State
 from statecharts.base.time import from_seconds
 from statecharts.messages import batches

@@ -15,6 +15,7 @@ from prometheus_client import Counter
 from structlog.typing import FilteringBoundLogger
 
 from actors.broker.slots import is_routed_correctly
+from actors.broker.topology import is_probe
 from actors.broker.transport import Delivery, Message
 from actors.shard.shard import Shard, Verdict, build_rejection_notice
 from actors.shard.snapshots import ShardSnapshot
@@ -125,7 +126,7 @@ class DeliveryProcessor:
     def process(self, received: Received, now: int, ticker: ticks.Ticker) -> list[Message]:
         """Process one delivery and return the messages to publish after the commit."""
         self._received_at, self._stall_ended, delivery = received
-        if ticks.is_probe(delivery):
+        if is_probe(delivery):
             return []
         if ticks.is_tick(delivery):
             return self._process_tick(delivery, now, ticker)

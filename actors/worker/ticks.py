@@ -16,11 +16,11 @@ import json
 from collections import deque
 from dataclasses import dataclass
 
+from actors.broker.topology import PROBE_TYPE
 from actors.broker.transport import Delivery, Message
 from statecharts.base.time import MILLISECOND, SECOND
 
 TICK_TYPE = "seatwarden.tick"
-PROBE_TYPE = "seatwarden.probe"
 PROBE_TTL_SECONDS = 1.0
 """The TTL of a probe."""
 TICK_INTERVAL = SECOND
@@ -53,11 +53,6 @@ class Tick:
 def is_tick(delivery: Delivery) -> bool:
     """Return whether a delivery is a tick. Unlike events, ticks use the default exchange."""
     return delivery.exchange == "" and delivery.kind == TICK_TYPE
-
-
-def is_probe(delivery: Delivery) -> bool:
-    """Return whether a delivery is a probe. Probes have no effect, so any sender is accepted."""
-    return delivery.kind == PROBE_TYPE and not delivery.body
 
 
 def probe_message(queue: str) -> Message:

@@ -14,13 +14,13 @@ from typing import Any
 
 from actors.broker.memory.queues import Stream
 from actors.broker.slots import is_routed_correctly
-from actors.broker.topology import DEAD_LETTER_EXCHANGE, DEAD_LETTERS, DECISIONS
+from actors.broker.topology import DEAD_LETTER_EXCHANGE, DEAD_LETTERS, DECISIONS, PROBE_TYPE
 from actors.broker.transport import Delivery, Message
 from actors.worker import messages
 from actors.worker.journal import records
 from actors.worker.journal.reader import FencingFilter
 from actors.worker.processor import dedup_key
-from actors.worker.ticks import PROBE_TYPE, TICK_TYPE
+from actors.worker.ticks import TICK_TYPE
 from statecharts.base.states import State
 from statecharts.base.time import MILLISECOND, from_rfc3339, from_seconds, to_rfc3339
 from statecharts.messages.errors import EventRejectedError

@@ -13,11 +13,11 @@ from typing import Any, cast
 from structlog.typing import FilteringBoundLogger
 
 from actors.broker.memory import MemoryConnection
-from actors.broker.topology import Layout
+from actors.broker.topology import PROBE_TYPE, Layout
 from actors.broker.transport import ConnectionLostError, Message
 from actors.shard.spans import Commit, SpanFactory
 from actors.worker.lease import Lease
-from actors.worker.ticks import PROBE_TYPE, TICK_TYPE
+from actors.worker.ticks import TICK_TYPE
 from actors.worker.worker import Worker, WorkerAbortedError
 from tests.simulation.loop import LoopClock, SimLoop, SimTask, process_context
 from tests.simulation.network import SimBroker, SimConnection, SimTransport
