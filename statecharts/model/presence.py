@@ -225,12 +225,8 @@ def sessions_at(sessions: Iterable[Session], instant: int) -> Iterator[Session]:
     for session in sessions:
         if session.since > instant:
             continue
-        disconnects = tuple(
-            [disconnect for disconnect in session.disconnects if disconnect.at <= instant]
-        )
-        is_unchanged = session.status is SessionStatus.GONE or len(disconnects) == len(
-            session.disconnects
-        )
+        disconnects = tuple(item for item in session.disconnects if item.at <= instant)
+        is_unchanged = session.status is SessionStatus.GONE or disconnects == session.disconnects
         yield session if is_unchanged else _with_disconnects(session, disconnects)
 
 
@@ -249,13 +245,13 @@ def _apply_connect(previous: Session | None, event: PresenceEvent) -> Session | 
         () if previous is None or previous.status is SessionStatus.GONE else previous.disconnects
     )
     session = Session(
-        event.session,
-        event.player,
-        event.source,
-        event.timestamp,
-        SessionStatus.LIVE,
-        event.timestamp,
-        event.effective_time,
+        id=event.session,
+        player=event.player,
+        source=event.source,
+        timestamp=event.timestamp,
+        status=SessionStatus.LIVE,
+        stale_until=event.timestamp,
+        connected_at=event.effective_time,
     )
     return _with_disconnects(
         session,
@@ -270,15 +266,14 @@ def _apply_disconnect(previous: Session | None, event: PresenceEvent) -> Session
     disconnect = Disconnect(event.timestamp, event.effective_time, event.reason, event.trace)
     if previous is None or previous.status is SessionStatus.GONE:
         return Session(
-            event.session,
-            event.player,
-            event.source,
-            event.timestamp,
-            SessionStatus.DEAD,
-            stale_until,
-            None,
-            None,
-            (disconnect,),
+            id=event.session,
+            player=event.player,
+            source=event.source,
+            timestamp=event.timestamp,
+            status=SessionStatus.DEAD,
+            stale_until=stale_until,
+            connected_at=None,
+            disconnects=(disconnect,),
         )
     return _add_disconnect(previous, disconnect)
 

@@ -110,6 +110,7 @@ POLICIES = tuple(
     )
 )
 START = 1_800_000_000 * SECOND
+SOURCES = ("/engine", "/gateway")
 MAX_WALKS = 100_000
 STEPS = 20
 RESUMED_STEPS = 6
@@ -261,7 +262,8 @@ class _Walk:
         ):
             if trigger in self.weights:
                 self.weights[trigger] = weight
-        self.sources = rng.choice([["/engine"], ["/engine"], ["/engine", "/gateway"]])
+        self.sources = SOURCES[: rng.choice([1, 1, 2])]
+        self.boundary_probability = rng.choice([0, 0, 0.6])
         self.lags = rng.sample([0, 0, 0, 0.2, 1, 5, 5, 25, 60, 700], 3)
 
     def run(self) -> None:
@@ -346,11 +348,17 @@ class _Walk:
 
     def new_event(self, trigger: Trigger) -> Event:
         is_table_event = EVENT_TYPES[trigger].scope is Scope.TABLE
+        source = self.rng.choice(self.sources)
+        timestamp = self.now - int(self.rng.choice(self.lags) * SECOND)
+        if (turn := self.seat.turn) and self.rng.random() < self.boundary_probability:
+            # Many guards compare an event with the start of the turn, so aim close to it.
+            source = next(name for name in SOURCES if digest64(name) == turn.source)
+            timestamp = turn.timestamp + self.rng.choice([-2, -1, 0])
         return Event(
             id="e",
-            source=self.rng.choice(self.sources),
+            source=source,
             name=trigger,
-            timestamp=self.now - int(self.rng.choice(self.lags) * SECOND),
+            timestamp=timestamp,
             table_id="t1",
             seat=None if is_table_event else 1,
             data=self.new_payload(trigger),
