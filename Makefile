@@ -69,7 +69,7 @@ lock: .venv/created ## Update the lock files from pyproject.toml (ARGS=--upgrade
 diagrams: .venv/ready ## Regenerate the statechart diagrams
 	.venv/bin/seatwarden diagram --write
 
-schemas: .venv/ready ## Regenerate the JSON Schemas and the AsyncAPI document
+schemas: .venv/ready ## Regenerate the JSON Schemas, AsyncAPI document and policy key reference
 	.venv/bin/seatwarden schema --write
 	.venv/bin/seatwarden policy keys > statecharts/policies/keys.md
 

@@ -19,7 +19,7 @@ fi
 # Debian packages the venv module separately.
 if ! "$python" -c 'import ensurepip, venv' 2>/dev/null; then
     if [ "$(id -u)" != 0 ] || ! command -v apt-get >/dev/null; then
-        echo "$python cannot make virtual environments; on Debian: apt-get install $python-venv" >&2
+        echo "$python cannot create virtual environments; on Debian: apt-get install $python-venv" >&2
         exit 1
     fi
     echo "Installing $python-venv"

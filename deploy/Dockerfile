@@ -1,10 +1,9 @@
 # syntax=docker/dockerfile:1
-# The worker, and every other command of seatwarden.  From the repository's top:
+# The image for workers, the console and operator commands. From the repository root:
 #   docker build -f deploy/Dockerfile -t seatwarden:0.1.0 .
 ARG PYTHON=python:3.11.13-slim-bookworm
 
-# Nothing is installed in either stage but what a lock names, with its hash; `pip check` sees whether
-# anything is missing.
+# Python dependencies come only from lock files, and their hashes are verified.
 FROM ${PYTHON} AS wheel
 WORKDIR /src
 COPY requirements.lock ./
@@ -27,7 +26,7 @@ RUN /opt/seatwarden/bin/pip install --no-cache-dir --no-deps --no-index /wheels/
 
 FROM ${PYTHON}
 LABEL org.opencontainers.image.title="seatwarden" \
-      org.opencontainers.image.description="Decides what happens to a poker player who loses his connection on his turn" \
+      org.opencontainers.image.description="Decides what happens when a poker player disconnects during their turn" \
       org.opencontainers.image.licenses="MIT"
 # The console draws diagrams with Graphviz, which needs a font with Arial's metrics to size labels.
 RUN apt-get update \
@@ -36,7 +35,7 @@ RUN apt-get update \
 RUN groupadd --gid 10001 seatwarden \
     && useradd --uid 10001 --gid 10001 --no-create-home --home-dir /nonexistent --shell /usr/sbin/nologin seatwarden
 COPY --from=installed /opt/seatwarden /opt/seatwarden
-# Nothing is written to the disk: the root may be read-only.
+# The service writes no files, so the root filesystem can be read-only.
 ENV PATH=/opt/seatwarden/bin:$PATH \
     PYTHONDONTWRITEBYTECODE=1 \
     PYTHONUNBUFFERED=1 \
@@ -47,7 +46,7 @@ WORKDIR /
 # 8641: a worker's /live, /ready and /metrics. 8642: `seatwarden console`.
 EXPOSE 8641 8642
 STOPSIGNAL SIGTERM
-# Whether the process answers.  One that waits for its broker is well, and shall not be started again.
+# Check liveness, not readiness: restarting does not help a worker that cannot reach the broker.
 HEALTHCHECK --interval=10s --timeout=6s --start-period=20s --retries=3 \
     CMD ["python", "-c", "import os, urllib.request as web; web.urlopen('http://127.0.0.1:%s/live' % os.environ['SEATWARDEN_HEALTH'].rpartition(':')[2], timeout=5)"]
 ENTRYPOINT ["seatwarden"]

@@ -1,4 +1,4 @@
-# Workers take nothing from the broker's side: they connect to it.
+# Workers accept connections only for health checks and metrics.
 apiVersion: v1
 kind: Service
 metadata:
@@ -22,7 +22,7 @@ spec:
       - {key: app.kubernetes.io/name, operator: In, values: [seatwarden, seatwarden-console]}
   policyTypes: [Ingress, Egress]
   ingress:
-    # Prometheus.  Probes come from the node, and are let in by all that we know.
+    # Prometheus. Kubelet probes come from the pod's node and need no rule.
     - from:
         - namespaceSelector:
             matchLabels: {kubernetes.io/metadata.name: monitoring}

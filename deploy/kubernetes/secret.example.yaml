@@ -1,5 +1,5 @@
-# A pattern: with these values a worker ends with exit status 2 and says so.  Make yours from what
-# rabbitmq/passwords.py has made, and keep it out of your repository:
+# A template: workers do not start with these empty values. Create the real secret from the files
+# that rabbitmq/passwords.py generates, and do not commit it:
 #
 #   kubectl -n seatwarden create secret generic seatwarden \
 #     --from-file=amqp-password=deploy/secrets/seatwarden --from-file=console-token=deploy/secrets/console

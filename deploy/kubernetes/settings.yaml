@@ -1,4 +1,4 @@
-# deploy/settings.md has all settings.  Pods read them when they start: after a change
+# See deploy/settings.md. Pods read settings at start-up, so after a change run:
 #   kubectl -n seatwarden rollout restart deployment
 apiVersion: v1
 kind: ConfigMap
@@ -7,10 +7,10 @@ metadata:
   namespace: seatwarden
   labels: {app.kubernetes.io/name: seatwarden}
 data:
-  # Where your broker is.  With TLS amqps://, port 5671 and ?cafile=, see deploy/settings.md.
+  # For TLS, use amqps:// and port 5671.
   SEATWARDEN_AMQP_URL: amqp://seatwarden@rabbitmq.rabbitmq.svc.cluster.local:5672/seatwarden
   SEATWARDEN_AMQP_PASSWORD_FILE: /etc/seatwarden/secrets/amqp-password
-  # Only with `message_interceptors...` in the broker's configuration; see rabbitmq/rabbitmq.conf.
+  # Safe only if the broker has the message_interceptors line from rabbitmq/rabbitmq.conf.
   SEATWARDEN_TRUST_BROKER_TIMESTAMPS: "true"
   SEATWARDEN_POLICY: adda52
   SEATWARDEN_HEALTH: 0.0.0.0:8641

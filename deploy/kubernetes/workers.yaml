@@ -13,13 +13,13 @@ metadata:
   namespace: seatwarden
   labels: {app.kubernetes.io/name: seatwarden}
 spec:
-  # As many as you like; more than there are shards stand by.
+  # Workers in excess of the number of shards are standbys.
   replicas: 2
   selector:
     matchLabels: {app.kubernetes.io/name: seatwarden}
   strategy:
     type: RollingUpdate
-    # One after the other, and none leaves before another is there: each change of hands moves shards.
+    # Start each replacement before stopping an old worker.
     rollingUpdate: {maxSurge: 1, maxUnavailable: 0}
   minReadySeconds: 10
   template:
@@ -33,7 +33,7 @@ spec:
       serviceAccountName: seatwarden
       automountServiceAccountToken: false
       enableServiceLinks: false
-      # A worker gives its shards away in 10 s, or gives up then.
+      # A worker needs up to about 15 seconds to shut down.
       terminationGracePeriodSeconds: 30
       securityContext:
         runAsNonRoot: true
@@ -57,7 +57,7 @@ spec:
             matchLabels: {app.kubernetes.io/name: seatwarden}
       containers:
         - name: seatwarden
-          # Push it to a registry of yours, and name it by its digest.
+          # Replace with the image in your registry, pinned by digest.
           image: seatwarden:0.1.0
           imagePullPolicy: IfNotPresent
           args: [run]
@@ -65,12 +65,12 @@ spec:
             - configMapRef: {name: seatwarden}
           ports:
             - {name: health, containerPort: 8641}
-          # Reading the journals of all shards may take a while after an outage.
+          # Restoring shards from their journals can slow start-up.
           startupProbe:
             httpGet: {path: /live, port: health}
             periodSeconds: 2
             failureThreshold: 30
-          # 30 s without an answer: start it again.  A worker whose broker is away answers.
+          # Restart after 30 seconds without a response. /live does not depend on the broker.
           livenessProbe:
             httpGet: {path: /live, port: health}
             periodSeconds: 10
@@ -83,7 +83,7 @@ spec:
             failureThreshold: 2
           resources:
             requests: {cpu: 500m, memory: 256Mi}
-            # No limit of the processor: being throttled makes decisions late.
+            # No CPU limit, because throttling delays decisions.
             limits: {memory: 512Mi}
           securityContext:
             allowPrivilegeEscalation: false
@@ -98,7 +98,7 @@ spec:
             defaultMode: 0440
             items: [{key: amqp-password, path: amqp-password}]
 ---
-# Nodes are drained one at a time.
+# Evict at most one worker at a time.
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:

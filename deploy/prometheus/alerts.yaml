@@ -1,38 +1,37 @@
-# Alerts for seatwarden's workers.  What to do about each stands in deploy/README.md, under its name.
-# They take the scrape job to be called `seatwarden`; tests/system/deployment plays them with promtool.
+# Each alert has a runbook in deploy/README.md. The workers' scrape job must be named `seatwarden`.
 groups:
   - name: seatwarden
     rules:
-      - alert: NobodyWorks
+      - alert: NoLiveShards
         expr: sum(seatwarden_shards{state="live"}) == 0 or absent(seatwarden_shards)
         for: 30s
         labels: {severity: page}
         annotations:
-          summary: No worker has a shard at work. Nobody who is lost on his turn is decided for.
-          runbook: deploy/README.md#nobodyworks
+          summary: No worker is processing any shard, so no decisions are being made.
+          runbook: deploy/README.md#noliveshards
 
-      - alert: ShardsUnserved
+      - alert: ShardsUnowned
         expr: max(sum by (instance) (seatwarden_shards)) > sum(seatwarden_shards{state="live"})
         for: 1m
         labels: {severity: page}
         annotations:
-          summary: Some shards are at work nowhere. Nobody at their tables is decided for.
-          runbook: deploy/README.md#shardsunserved
+          summary: Some shards have no active worker, so their tables get no decisions.
+          runbook: deploy/README.md#shardsunowned
 
       - alert: WorkerNotReady
         expr: seatwarden_ready == 0 or up{job="seatwarden"} == 0
         for: 2m
         labels: {severity: page}
         annotations:
-          summary: "{{ $labels.instance }} is not ready, or does not answer."
+          summary: "{{ $labels.instance }} is not ready or is unreachable."
           runbook: deploy/README.md#workernotready
 
-      - alert: DecisionsUnheard
+      - alert: DecisionsUnroutable
         expr: increase(seatwarden_unrouted_decisions_total[5m]) > 0
         labels: {severity: page}
         annotations:
-          summary: "{{ $labels.instance }} has made decisions that no queue took."
-          runbook: deploy/README.md#decisionsunheard
+          summary: "{{ $labels.instance }} has made decisions that matched no queue."
+          runbook: deploy/README.md#decisionsunroutable
 
       - alert: DecisionsLate
         expr: >-
@@ -41,102 +40,102 @@ groups:
         for: 5m
         labels: {severity: page}
         annotations:
-          summary: One decision in a hundred is confirmed more than a second after it was due.
+          summary: The 99th percentile of decision latency is above one second.
           runbook: deploy/README.md#decisionslate
 
-      - alert: BrokerTakesNothing
+      - alert: BrokerBlocked
         expr: seatwarden_blocked == 1
         for: 30s
         labels: {severity: page}
         annotations:
-          summary: The broker takes no messages, it is short of memory or disk.
-          runbook: deploy/README.md#brokertakesnothing
+          summary: The broker is blocking publishers because of a memory or disk alarm.
+          runbook: deploy/README.md#brokerblocked
 
-      - alert: Backlog
+      - alert: BacklogHigh
         expr: max by (shard) (seatwarden_backlog_messages) > 5000
         for: 2m
         labels: {severity: page}
         annotations:
-          summary: "{{ $value }} messages wait for shard {{ $labels.shard }}."
-          runbook: deploy/README.md#backlog
+          summary: "{{ $value }} messages are waiting for shard {{ $labels.shard }}."
+          runbook: deploy/README.md#backloghigh
 
-      - alert: FaultOfOurs
+      - alert: InternalErrors
         expr: increase(seatwarden_internal_errors_total[10m]) > 0
         labels: {severity: page}
         annotations:
-          summary: "{{ $labels.instance }} has stumbled over an error of its own."
-          runbook: deploy/README.md#faultofours
+          summary: "{{ $labels.instance }} has logged an internal error."
+          runbook: deploy/README.md#internalerrors
 
-      - alert: MessagesGivenUp
+      - alert: MessagesDropped
         expr: increase(seatwarden_dropped_messages_total[10m]) > 0
         labels: {severity: page}
         annotations:
-          summary: "{{ $labels.instance }} has given messages up, a full queue does not take them."
-          runbook: deploy/README.md#messagesgivenup
+          summary: "{{ $labels.instance }} dropped messages that the broker repeatedly rejected."
+          runbook: deploy/README.md#messagesdropped
 
-      - alert: ShardsChangeHands
+      - alert: LeasesLost
         expr: sum(increase(seatwarden_leases_lost_total{reason!="connection"}[15m])) > 3
         labels: {severity: ticket}
         annotations:
-          summary: Workers have lost shards {{ $value }} times in a quarter of an hour.
-          runbook: deploy/README.md#shardschangehands
+          summary: Workers lost shard ownership {{ $value }} times in 15 minutes.
+          runbook: deploy/README.md#leaseslost
 
-      - alert: Interrupted
+      - alert: OutageDetected
         expr: sum(increase(seatwarden_outages_total[10m])) > 0
         labels: {severity: ticket}
         annotations:
-          summary: An interruption has moved deadlines; players have got more time.
-          runbook: deploy/README.md#interrupted
+          summary: Processing was interrupted, and any affected deadlines were postponed.
+          runbook: deploy/README.md#outagedetected
 
-      - alert: EventsRefused
+      - alert: EventsRejected
         expr: sum by (code) (rate(seatwarden_rejected_events_total[10m])) > 0.1
         for: 10m
         labels: {severity: ticket}
         annotations:
-          summary: "Messages are refused again and again, as {{ $labels.code }}."
-          runbook: deploy/README.md#eventsrefused
+          summary: "Events are being rejected with the code {{ $labels.code }}."
+          runbook: deploy/README.md#eventsrejected
 
-      - alert: ForeignTicks
+      - alert: UnreadableTicks
         expr: increase(seatwarden_unreadable_ticks_total[10m]) > 0
         labels: {severity: ticket}
         annotations:
-          summary: Somebody else writes to the queues of the shards.
-          runbook: deploy/README.md#foreignticks
+          summary: Shard queues contain invalid timer messages. Check the broker's permissions.
+          runbook: deploy/README.md#unreadableticks
 
-      - alert: ClocksApart
+      - alert: ClockSkew
         expr: >-
           increase(seatwarden_rejected_broker_timestamps_total[10m]) > 0
           or increase(seatwarden_future_dated_events_total[10m]) > 0
         labels: {severity: ticket}
         annotations:
-          summary: "A clock is ahead: the broker's of that of {{ $labels.instance }}, or a sender's."
-          runbook: deploy/README.md#clocksapart
+          summary: "{{ $labels.instance }} is receiving timestamps more than 2 seconds in the future."
+          runbook: deploy/README.md#clockskew
 
-      - alert: LoopLate
+      - alert: EventLoopLag
         expr: >-
           histogram_quantile(0.99, sum by (instance, le)
           (rate(seatwarden_event_loop_lag_seconds_bucket[5m]))) > 0.2
         for: 5m
         labels: {severity: ticket}
         annotations:
-          summary: "{{ $labels.instance }} wakes late: it has too little processor for its work."
-          runbook: deploy/README.md#looplate
+          summary: "{{ $labels.instance }} has more than 200 ms of event loop lag."
+          runbook: deploy/README.md#eventlooplag
 
-  # Of the broker's plugin rabbitmq_prometheus; see prometheus.yaml for how they come here.
+  # These need the rabbitmq_prometheus plugin and the scrape jobs in prometheus.yaml.
   - name: seatwarden-broker
     rules:
-      - alert: NobodyListens
+      - alert: NoEngineConsumers
         expr: rabbitmq_detailed_queue_consumers{queue=~"engine[.].+"} == 0
         for: 1m
         labels: {severity: page}
         annotations:
-          summary: "Nobody reads {{ $labels.queue }}: decisions are made, and not played."
-          runbook: deploy/README.md#nobodylistens
+          summary: "{{ $labels.queue }} has no consumers, so decisions are not being applied."
+          runbook: deploy/README.md#noengineconsumers
 
-      - alert: DiskFilling
+      - alert: BrokerDiskLow
         expr: rabbitmq_disk_space_available_bytes < 3 * rabbitmq_disk_space_available_limit_bytes
         for: 5m
         labels: {severity: ticket}
         annotations:
           summary: "{{ $labels.instance }} has {{ $value | humanize1024 }}B of disk left."
-          runbook: deploy/README.md#diskfilling
+          runbook: deploy/README.md#brokerdisklow

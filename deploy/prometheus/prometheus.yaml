@@ -1,4 +1,4 @@
-# Prometheus for the compose file; elsewhere change the targets.
+# The targets match compose.yaml. Change them for other deployments.
 global:
   scrape_interval: 15s
   evaluation_interval: 15s
@@ -10,12 +10,12 @@ scrape_configs:
     static_configs:
       - targets: ["worker-1:8641", "worker-2:8641"]
 
-  # The broker's own figures, of its plugin rabbitmq_prometheus.
+  # Node metrics from the rabbitmq_prometheus plugin.
   - job_name: rabbitmq
     static_configs:
       - targets: ["broker:15692"]
 
-  # The same by queue, for those that somebody has to read.
+  # Per-queue metrics, for the NoEngineConsumers alert.
   - job_name: rabbitmq-queues
     metrics_path: /metrics/detailed
     params:

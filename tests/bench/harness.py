@@ -145,7 +145,7 @@ def _environment() -> dict[str, str]:
 
 
 def fresh_process() -> ProcessPoolExecutor:
-    """Return an executor with one new interpreter, which shares neither heap nor GIL with ours."""
+    """Return an executor with one new interpreter, which has its own heap and GIL."""
     return ProcessPoolExecutor(1, mp_context=get_context("spawn"))
 
 

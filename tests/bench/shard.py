@@ -42,8 +42,8 @@ class Pipeline:
         with self._stage("statechart and turn history"):
             for event in events:
                 self._shard.fire(event.timestamp)
-                if refusal := self._shard.apply(event, event.timestamp).rejection:
-                    raise BenchmarkError(f"the shard rejected an event: {refusal}")
+                if rejection := self._shard.apply(event, event.timestamp).rejection:
+                    raise BenchmarkError(f"the shard rejected an event: {rejection}")
         with self._stage("audit encoding"):
             messages = audit_messages(self._shard.drain_timelines())
         with self._stage("journal encoding"):

@@ -1,4 +1,4 @@
-"""The documents: what they link to is there, and what the code says of them, too."""
+"""Links and references to the documentation are valid, and every setting is documented."""
 
 from __future__ import annotations
 
@@ -14,67 +14,67 @@ from actors.cli.settings import PREFIX, Settings
 ROOT = Path(__file__).parents[2]
 FOLDERS = ("actors", "deploy", "statecharts", "tests")
 DOCUMENTS = sorted(
-    one
-    for one in chain(ROOT.glob("*.md"), *((ROOT / folder).rglob("*.md") for folder in FOLDERS))
-    if "node_modules" not in one.parts
+    path
+    for path in chain(ROOT.glob("*.md"), *((ROOT / folder).rglob("*.md") for folder in FOLDERS))
+    if "node_modules" not in path.parts
 )
 LINK = re.compile(r"\]\(([^)\s]+)\)")
 HEADING = re.compile(r"^#+ (.+)$", re.MULTILINE)
 CODE = re.compile(r"^```.*?^```", re.MULTILINE | re.DOTALL)
-NAMED = re.compile(r'\(([\w/]+\.md), "([^"]+)"\)')
-"""How a comment names a document and its section."""
+SECTION_REFERENCE = re.compile(r'\(([\w/]+\.md), "([^"]+)"\)')
+"""A reference from a code comment to a document and one of its headings."""
 
 
 def anchors(document: Path) -> set[str]:
-    """Return the anchors of a document's headings, as they are shown to readers."""
+    """Return the anchors that GitHub generates for a document's headings."""
     headings = HEADING.findall(CODE.sub("", document.read_text("utf-8")))
-    words = (re.sub(r"[^\w\s-]", "", heading.lower()) for heading in headings)
-    return {re.sub(r"\s", "-", one.strip()) for one in words}
+    titles = (re.sub(r"[^\w\s-]", "", heading.lower()) for heading in headings)
+    return {re.sub(r"\s", "-", title.strip()) for title in titles}
 
 
-def broken(document: Path) -> list[str]:
-    """Return the links of a document that lead nowhere."""
-    found = []
+def broken_links(document: Path) -> list[str]:
+    """Return the relative links whose file or anchor does not exist."""
+    broken = []
     for link in LINK.findall(CODE.sub("", document.read_text("utf-8"))):
         if "://" in link:
             continue
         path, _, anchor = link.partition("#")
         target = (document.parent / path) if path else document
         if not target.exists() or (anchor and anchor not in anchors(target)):
-            found.append(link)
-    return found
+            broken.append(link)
+    return broken
 
 
-@pytest.mark.parametrize("document", DOCUMENTS, ids=lambda one: str(one.relative_to(ROOT)))
-def test_what_a_document_links_to_is_there(document: Path) -> None:
-    assert broken(document) == []
+@pytest.mark.parametrize("document", DOCUMENTS, ids=lambda path: str(path.relative_to(ROOT)))
+def test_links_are_valid(document: Path) -> None:
+    assert broken_links(document) == []
 
 
-def test_a_link_that_leads_nowhere_is_found(tmp_path: Path) -> None:
+def test_broken_links_are_detected(tmp_path: Path) -> None:
     (tmp_path / "other.md").write_text("# `Why`, and how\n\n```\n# none\n```\n")
     page = tmp_path / "page.md"
     page.write_text(
         "# Page\n[a](other.md#why-and-how) [b](#page) [c](https://example.org/#x)\n"
         "[d](gone.md) [e](other.md#none) [f](#gone)\n"
     )
-    assert broken(page) == ["gone.md", "other.md#none", "#gone"]
+    assert broken_links(page) == ["gone.md", "other.md#none", "#gone"]
 
 
-def test_sections_that_comments_name_are_there() -> None:
-    named = {
+def test_sections_cited_in_comments_exist() -> None:
+    references = {
         (document, section)
         for folder in FOLDERS
         for module in (ROOT / folder).rglob("*.py")
-        for document, section in NAMED.findall(module.read_text("utf-8"))
+        for document, section in SECTION_REFERENCE.findall(module.read_text("utf-8"))
     }
-    assert named
-    for document, section in named:
+    assert references
+    for document, section in references:
         assert section in HEADING.findall((ROOT / document).read_text("utf-8")), document
 
 
-def test_every_setting_is_documented_and_nothing_else_is() -> None:
-    told = re.findall(
+def test_documented_settings_match_the_code() -> None:
+    documented = re.findall(
         r"^\| `(\w+)` \|", (ROOT / "deploy/settings.md").read_text("utf-8"), re.MULTILINE
     )
     names = Settings.model_fields | ConsoleSettings.model_fields
-    assert sorted(told) == sorted(f"{PREFIX}{name.upper()}" for name in names)
+    assert sorted(documented) == sorted(f"{PREFIX}{name.upper()}" for name in names)

@@ -9,7 +9,7 @@ import (
 	amqp "github.com/rabbitmq/amqp091-go"
 )
 
-// decision is the data of a decision.made, as far as this backend needs it.
+// decision holds the fields of decision.made that this example uses.
 type decision struct {
 	TableID string `json:"table_id"`
 	Seat    int    `json:"seat"`
@@ -19,21 +19,21 @@ type decision struct {
 	Rule    string `json:"rule"`
 }
 
-// readDecisions has each decision played until ctx ends, on one connection after another. It says
-// ready when the queue is read for the first time.
+// readDecisions applies decisions until ctx is cancelled, reconnecting after errors. It calls ready
+// each time it has subscribed.
 func readDecisions(
-	ctx context.Context, url, queue string, play func(decision) error, ready func(),
+	ctx context.Context, url, queue string, apply func(decision) error, ready func(),
 ) {
 	for ctx.Err() == nil {
-		if err := readOn(ctx, url, queue, play, ready); err != nil && ctx.Err() == nil {
-			fmt.Println("decisions are read again soon:", err)
+		if err := consume(ctx, url, queue, apply, ready); err != nil && ctx.Err() == nil {
+			fmt.Println("reconnecting the consumer:", err)
 			time.Sleep(time.Second)
 		}
 	}
 }
 
-func readOn(
-	ctx context.Context, url, queue string, play func(decision) error, ready func(),
+func consume(
+	ctx context.Context, url, queue string, apply func(decision) error, ready func(),
 ) error {
 	connection, err := amqp.DialConfig(url, amqp.Config{Heartbeat: 5 * time.Second})
 	if err != nil {
@@ -44,8 +44,10 @@ func readOn(
 	if err != nil {
 		return err
 	}
-	// Where the operator makes the queue: QueueDeclarePassive, and no QueueBind.
-	if _, err := channel.QueueDeclare(queue, true, false, false, false, nil); err != nil {
+	// The broker deletes this queue after 30 s without a consumer. A real engine uses a fixed name
+	// and no expiry. If the operator provides the queue, skip QueueDeclare and QueueBind.
+	arguments := amqp.Table{"x-expires": int32(30000)}
+	if _, err := channel.QueueDeclare(queue, true, false, false, false, arguments); err != nil {
 		return err
 	}
 	err = channel.QueueBind(queue, "decision.made.#", "seatwarden.decisions", false, nil)
@@ -66,15 +68,15 @@ func readOn(
 			return nil
 		case delivery, isOpen := <-deliveries:
 			if !isOpen {
-				return fmt.Errorf("the connection is lost")
+				return fmt.Errorf("connection lost")
 			}
 			var event struct {
 				Data decision `json:"data"`
 			}
 			if err := json.Unmarshal(delivery.Body, &event); err != nil {
-				fmt.Println("not a decision:", err)
-			} else if err := play(event.Data); err != nil {
-				return err // not acknowledged: it comes again
+				fmt.Println("discarding a malformed message:", err)
+			} else if err := apply(event.Data); err != nil {
+				return err // The broker redelivers unacknowledged messages.
 			}
 			if err := delivery.Ack(false); err != nil {
 				return err

@@ -1,4 +1,4 @@
-// A backend as small as it can be: one turn, on which the player is lost, and its decision.
+// A minimal backend: it plays one turn in which the player disconnects, and applies the decision.
 //
 //	go mod tidy && go run . amqp://user:password@host/vhost
 package main
@@ -12,7 +12,7 @@ import (
 	"sync"
 )
 
-const table = "ring-4"
+const table = "example-go"
 
 func main() {
 	if len(os.Args) != 2 {
@@ -28,22 +28,22 @@ func main() {
 func run(url string) error {
 	ctx, stop := context.WithCancel(context.Background())
 	defer stop()
-	engine := &publisher{url: url, source: "/engines/ring-4", key: "engine"}
-	gateway := &publisher{url: url, source: "/gateways/eu-4", key: "gateway"}
+	engine := &publisher{url: url, source: "/engines/example", role: "engine"}
+	gateway := &publisher{url: url, source: "/gateways/example", role: "gateway"}
 
-	hand := newID() // of it turn ids are made, which must never be used again
+	hand := newID() // Turn ids derive from this and must never be reused.
 	turn, session := hand+"-1", newID()
 	ready, closed := make(chan bool), make(chan bool)
 	var first sync.Once
-	isOpen := true // only the one goroutine that reads decisions looks at it
+	isOpen := true // Only the consumer goroutine uses this.
 
-	play := func(made decision) error {
-		if made.TurnID != turn || !isOpen {
-			return nil // closed, or come before: dropped
+	apply := func(d decision) error {
+		if d.TurnID != turn || !isOpen {
+			return nil // Ignore duplicates and decisions for other turns.
 		}
-		fmt.Printf("%s, by the rule %s\n", made.Action, made.Rule)
-		err := engine.say(ctx, "turn.acted", made.TableID, made.Seat, map[string]any{
-			"hand_id": made.HandID, "turn_id": made.TurnID, "action": made.Action, "by": "decision",
+		fmt.Printf("%s, by the rule %s\n", d.Action, d.Rule)
+		err := engine.publish(ctx, "turn.acted", d.TableID, d.Seat, map[string]any{
+			"hand_id": d.HandID, "turn_id": d.TurnID, "action": d.Action, "by": "decision",
 		})
 		if err == nil {
 			isOpen = false
@@ -51,25 +51,25 @@ func run(url string) error {
 		}
 		return err
 	}
-	go readDecisions(ctx, url, "ring-go.decisions", play, func() { first.Do(func() { close(ready) }) })
-	<-ready // first the queue, then the first event
+	go readDecisions(ctx, url, "example."+hand, apply, func() { first.Do(func() { close(ready) }) })
+	<-ready // The queue must exist before the first turn starts.
 
 	player := map[string]any{"player_id": "p9", "session_id": session}
-	if err := gateway.say(ctx, "player.connected", table, 1, player); err != nil {
+	if err := gateway.publish(ctx, "player.connected", table, 1, player); err != nil {
 		return err
 	}
-	err := engine.say(ctx, "turn.started", table, 1, map[string]any{
+	err := engine.publish(ctx, "turn.started", table, 1, map[string]any{
 		"hand_id": hand, "turn_id": turn, "player_id": "p9", "turn_seconds": 2, "format": "cash",
 		"to_call": 100, "contributed": 0, "pots": []int{150}, "big_blind": 100,
 	})
 	if err != nil {
 		return err
 	}
-	if err := gateway.say(ctx, "player.disconnected", table, 1, player); err != nil {
+	if err := gateway.publish(ctx, "player.disconnected", table, 1, player); err != nil {
 		return err
 	}
 	<-closed
-	return engine.say(ctx, "hand.ended", table, 0, map[string]any{"hand_id": hand})
+	return engine.publish(ctx, "hand.ended", table, 0, map[string]any{"hand_id": hand})
 }
 
 func newID() string {

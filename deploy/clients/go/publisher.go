@@ -10,15 +10,14 @@ import (
 	amqp "github.com/rabbitmq/amqp091-go"
 )
 
-const patience = 10 * time.Second
+const confirmTimeout = 10 * time.Second
 
-// publisher publishes the events of one source: confirmed, in the order of the calls, and again
-// with the same bytes when the connection was lost meanwhile.
+// publisher sends the events of one source, retrying each until the broker confirms it.
 type publisher struct {
 	url, source string
-	key         string // what follows the slot in routing keys: a broker may let a user have one only
+	role        string // The routing key suffix: "engine" or "gateway".
 
-	one        sync.Mutex // one message is on its way at a time: so their order is kept
+	mu         sync.Mutex // Allows one message in flight, so retries cannot reorder events.
 	connection *amqp.Connection
 	channel    *amqp.Channel
 	confirmed  chan amqp.Confirmation
@@ -26,15 +25,14 @@ type publisher struct {
 	lost       chan *amqp.Error
 }
 
-// say publishes an event and returns when a queue of the service has it. Without a seat (0) the
-// event is about the whole table.
-func (p *publisher) say(ctx context.Context, name, table string, seat int, data any) error {
+// publish returns once the event is routed and confirmed. Use seat 0 for a table event.
+func (p *publisher) publish(ctx context.Context, name, table string, seat int, data any) error {
 	subject := table
 	if seat != 0 {
 		subject = fmt.Sprintf("%s/%d", table, seat)
 	}
 	id := newID()
-	// Made once: what is published again has the same id, time and bytes.
+	// Encode once, so that retries have the same id and time.
 	body, err := json.Marshal(map[string]any{
 		"specversion": "1.0",
 		"id":          id,
@@ -47,17 +45,17 @@ func (p *publisher) say(ctx context.Context, name, table string, seat int, data 
 	if err != nil {
 		return err
 	}
-	p.one.Lock()
-	defer p.one.Unlock()
-	for pause := 100 * time.Millisecond; ; pause = longer(pause) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for delay := 100 * time.Millisecond; ; delay = nextDelay(delay) {
 		if err = p.try(ctx, table, id, body); err == nil {
 			return nil
 		}
 		if ctx.Err() != nil {
 			return ctx.Err()
 		}
-		fmt.Printf("%s is tried again: %v\n", name, err)
-		time.Sleep(pause)
+		fmt.Printf("retrying %s: %v\n", name, err)
+		time.Sleep(delay)
 	}
 }
 
@@ -65,7 +63,7 @@ func (p *publisher) try(ctx context.Context, table, id string, body []byte) erro
 	if err := p.connect(); err != nil {
 		return err
 	}
-	key := fmt.Sprintf("%d.%s", slotOf(table), p.key)
+	key := fmt.Sprintf("%d.%s", slotOf(table), p.role)
 	err := p.channel.PublishWithContext(ctx, "seatwarden.events", key, true, false, amqp.Publishing{
 		ContentType:  "application/cloudevents+json",
 		DeliveryMode: amqp.Persistent,
@@ -78,22 +76,22 @@ func (p *publisher) try(ctx context.Context, table, id string, body []byte) erro
 	select {
 	case confirmation, isOpen := <-p.confirmed:
 		if !isOpen {
-			return fmt.Errorf("the channel is closed")
+			return fmt.Errorf("channel closed")
 		}
 		if !confirmation.Ack {
-			return fmt.Errorf("a queue is full")
+			return fmt.Errorf("rejected by the broker: is a queue full?")
 		}
 	case <-p.lost:
-		return fmt.Errorf("the connection is lost")
-	case <-time.After(patience):
-		p.connection.Close() // whatever became of it, it is published again on another one
-		return fmt.Errorf("the broker does not answer")
+		return fmt.Errorf("connection lost")
+	case <-time.After(confirmTimeout):
+		p.connection.Close() // Retry on a new connection.
+		return fmt.Errorf("timed out waiting for a confirm")
 	case <-ctx.Done():
 		return ctx.Err()
 	}
 	select {
-	case back := <-p.returned: // it comes before the confirm
-		return fmt.Errorf("no queue takes it (%s): is the service there?", back.ReplyText)
+	case returned := <-p.returned: // A return always precedes the confirm.
+		return fmt.Errorf("unroutable (%s): has the service been started?", returned.ReplyText)
 	default:
 		return nil
 	}
@@ -125,9 +123,9 @@ func (p *publisher) connect() error {
 	return nil
 }
 
-func longer(pause time.Duration) time.Duration {
-	if pause *= 2; pause > 2*time.Second {
+func nextDelay(delay time.Duration) time.Duration {
+	if delay *= 2; delay > 2*time.Second {
 		return 2 * time.Second
 	}
-	return pause
+	return delay
 }

@@ -2,7 +2,7 @@ package main
 
 import "hash/crc32"
 
-// slotOf tells which of the 256 shares of all tables a table belongs to.
+// slotOf returns the table's slot, which is the first part of the routing key.
 func slotOf(tableID string) uint32 {
 	return crc32.ChecksumIEEE([]byte(tableID)) % 256
 }

@@ -6,19 +6,19 @@ import (
 	"testing"
 )
 
-func TestSlotsAreThoseOfTheSharedFile(t *testing.T) {
+func TestSlotOf(t *testing.T) {
 	text, err := os.ReadFile("../slots.json")
 	if err != nil {
 		t.Fatal(err)
 	}
-	var shared [][2]any
-	if err := json.Unmarshal(text, &shared); err != nil {
+	var vectors [][2]any
+	if err := json.Unmarshal(text, &vectors); err != nil {
 		t.Fatal(err)
 	}
-	for _, one := range shared {
-		table, slot := one[0].(string), uint32(one[1].(float64))
-		if found := slotOf(table); found != slot {
-			t.Errorf("%s: %d, must be %d", table, found, slot)
+	for _, vector := range vectors {
+		table, slot := vector[0].(string), uint32(vector[1].(float64))
+		if got := slotOf(table); got != slot {
+			t.Errorf("%s: got %d, want %d", table, got, slot)
 		}
 	}
 }

@@ -1,86 +1,79 @@
-// A game backend, as small as it can be: it plays one hand of Crazy Pineapple in real time, lets
-// players go missing on their turns, and does what seatwarden decides for them.
+// Plays one hand of Crazy Pineapple in real time, with disconnects, and applies the decisions.
 //
 //   node hand.mjs amqp://user:password@host/vhost [FILE]
 //
-// Prints each decision received, one line of JSON. With FILE, the events sent stand there in the
-// order of sending, for `seatwarden simulate FILE`. Exits 0 when all expected decisions have come.
+// Prints each decision as a line of JSON, and exits with status 0 if all are as expected.
+// Published events are appended to FILE, which `seatwarden simulate FILE` can replay.
 import { randomUUID } from 'node:crypto';
 import { appendFileSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
 import amqp from 'amqplib';
+import { slotOf } from './slots.mjs';
 
 const [url, file] = process.argv.slice(2);
-const QUEUE = 'ring-engines.decisions'; // ours: one for each kind of backend that acts on decisions
-const TABLE = 'ring-1';
-const hand_id = `h${Date.now()}`; // turn ids, made of it, must never be used again at this table
+// A temporary queue for this run. A real engine uses a fixed name and no expiry.
+const QUEUE = `example.${randomUUID()}`;
+const TABLE = 'example-hand';
+const hand_id = `h${Date.now()}`;
+const ENGINE = '/engines/example';
+const GATEWAY = '/gateways/example';
 
-// -- Slots: which of the 256 shares of all tables a table belongs to
-
-function crc32(text) { // Node 20.15 and later have it as zlib.crc32
-  let crc = ~0;
-  for (const byte of Buffer.from(text)) {
-    crc ^= byte;
-    for (let bit = 0; bit < 8; bit++) crc = (crc >>> 1) ^ (crc & 1 ? 0xedb88320 : 0);
-  }
-  return ~crc >>> 0;
-}
-const routingKey = `${crc32(TABLE) % 256}.${TABLE}`;
-
-// -- The connection: made anew, with everything on it, whenever it or its channel is lost
+// -- Connection: amqplib calls setUp after every reconnect
 
 let channel;
-const returned = new Set(); // ids of messages that no queue took
+const returned = new Set(); // Ids of unroutable messages.
 
 async function setUp(connection) {
-  connection.on('error', () => {}); // said, and dealt with, by the connection that recovers
-  const fresh = await connection.createConfirmChannel();
-  const giveUp = () => connection.close().catch(() => {});
-  fresh.on('error', giveUp);
-  fresh.on('return', (message) => returned.add(message.properties.messageId));
-  await fresh.assertQueue(QUEUE, { durable: true });
-  await fresh.bindQueue(QUEUE, 'seatwarden.decisions', 'decision.made.#');
-  await fresh.consume(QUEUE, (message) => (message ? decided(fresh, message) : giveUp()));
-  channel = fresh;
+  connection.on('error', () => {}); // The recovering connection logs errors.
+  const newChannel = await connection.createConfirmChannel();
+  const reconnect = () => connection.close().catch(() => {});
+  newChannel.on('error', reconnect);
+  newChannel.on('return', (message) => returned.add(message.properties.messageId));
+  // Skip the next two calls if the operator provides the queue.
+  await newChannel.assertQueue(QUEUE, { durable: true, expires: 30_000 });
+  await newChannel.bindQueue(QUEUE, 'seatwarden.decisions', `decision.made.${TABLE}.*`);
+  await newChannel.consume(QUEUE, (message) => (message ? apply(newChannel, message) : reconnect()));
+  channel = newChannel;
 }
 
-// -- Events out: each with one id and one time, published until a queue has it for certain
+// -- Publishing: each message is retried unchanged until it is routed and confirmed
 
-function event(type, subject, data, source = '/engines/ring-1') {
-  const what = { type: `seatwarden.${type}.v1`, time: new Date().toISOString(), subject, data };
-  return { specversion: '1.0', id: randomUUID(), source, ...what };
+function event(type, subject, data, source = ENGINE) {
+  const fields = { type: `seatwarden.${type}.v1`, time: new Date().toISOString(), subject, data };
+  return { specversion: '1.0', id: randomUUID(), source, ...fields };
 }
 
-/** Publish an event, or several of this table's as a batch: one message, taken in its order. */
+/** Publish one event, or several as an ordered batch. */
 async function publish(...events) {
   const [first] = events;
+  const routingKey = `${slotOf(TABLE)}.${first.source === ENGINE ? 'engine' : 'gateway'}`;
   const message = events.length === 1
     ? { id: first.id, contentType: 'application/cloudevents+json', body: first }
     : { id: randomUUID(), contentType: 'application/cloudevents-batch+json', body: events };
-  if (file) for (const one of events) appendFileSync(file, `${JSON.stringify(one)}\n`);
-  while (!(await isConfirmed(message))) await sleep(200);
+  if (file) for (const sent of events) appendFileSync(file, `${JSON.stringify(sent)}\n`);
+  while (!(await tryPublish(routingKey, message))) await sleep(200);
 }
 
-function isConfirmed({ id, contentType, body }) {
+function tryPublish(routingKey, { id, contentType, body }) {
   const options = { persistent: true, mandatory: true, messageId: id, contentType };
   const bytes = Buffer.from(JSON.stringify(body));
   return new Promise((resolve) => {
-    // What no queue takes is returned, and confirmed after that: a confirm alone says nothing.
-    const answered = (error) => resolve(!returned.delete(id) && !error);
+    // The broker also confirms unroutable messages, after returning them.
+    const onConfirm = (error) => resolve(!returned.delete(id) && !error);
     try {
-      channel.publish('seatwarden.events', routingKey, bytes, options, answered);
+      channel.publish('seatwarden.events', routingKey, bytes, options, onConfirm);
     } catch {
-      resolve(false); // this channel is gone, and another on its way
+      resolve(false); // The channel closed. Retry after reconnecting.
     }
   });
 }
 
-// -- Decisions in: each may come twice, and may come for a turn that has been closed meanwhile
+// -- Consuming: a decision may be a duplicate, or arrive after its turn has closed
 
-const seen = new Set(); // a real backend keeps the ids with its hands
-const openTurns = new Map(); // by turn_id: whom to tell that the turn is closed
+const seen = new Set(); // A real backend persists these ids.
+const openTurns = new Map(); // Maps a turn id to the callback to run when the turn closes.
 
-async function decided(from, message) {
+async function apply(deliveryChannel, message) {
   const decision = JSON.parse(message.content);
   if (!seen.has(decision.id)) {
     seen.add(decision.id);
@@ -89,23 +82,23 @@ async function decided(from, message) {
     await close(seat, turn_id, action, 'decision', rule);
   }
   try {
-    from.ack(message);
+    deliveryChannel.ack(message);
   } catch {
-    // That channel is gone: the message comes again on the next one, and is known then.
+    // The channel closed. The redelivery will be ignored as a duplicate.
   }
 }
 
-/** Close a turn, once: the engine has the last word, so who comes first here has acted. */
+/** Close a turn. The first action wins, whether it is the player's or a decision. */
 async function close(seat, turn_id, action, by, rule) {
-  const tell = openTurns.get(turn_id);
+  const onClosed = openTurns.get(turn_id);
   if (!openTurns.delete(turn_id)) return;
   await publish(event('turn.acted', `${TABLE}/${seat}`, { hand_id, turn_id, action, by }));
-  tell(rule);
+  onClosed(rule);
 }
 
 // -- The game
 
-/** Open a turn, let `during` happen in it, and return the rule of its decision, if one was made. */
+/** Start a turn, run `during`, and return the decision's rule if there is a decision. */
 async function turn(seat, data, during = () => {}) {
   const turn_id = randomUUID();
   const closed = new Promise((resolve) => openTurns.set(turn_id, resolve));
@@ -119,26 +112,26 @@ async function turn(seat, data, during = () => {}) {
 const bet = (to_call, contributed, pot) => ({ to_call, contributed, pots: [pot], big_blind: 100 });
 const discard = (...cards) => ({ kind: 'discard', cards });
 
-function presence(word, seat) {
-  const session_id = `${hand_id}-${seat}`; // new for each socket
+function presence(status, seat) {
+  const session_id = `${hand_id}-${seat}`; // Unique per connection.
   const data = { player_id: `p${seat}`, session_id };
-  return event(`player.${word}`, `${TABLE}/${seat}`, data, '/gateways/eu-1');
+  return event(`player.${status}`, `${TABLE}/${seat}`, data, GATEWAY);
 }
 
 async function hand() {
   await publish(...[1, 2, 3, 4, 5].map((seat) => presence('connected', seat)));
   await publish(presence('disconnected', 2));
 
-  // Blinds of 50 and 100 in seats 4 and 5. Seat 1 calls, 2 is away, 3 is there and says nothing.
+  // Blinds of 50 and 100 in seats 4 and 5. Seat 1 calls, 2 is disconnected and 3 times out.
   const calls = (turn_id) => sleep(300).then(() => close(1, turn_id, 'call', 'player'));
   const rules = [await turn(1, bet(100, 0, 150), calls)];
   rules.push(await turn(2, bet(100, 0, 250)));
   rules.push(await turn(3, bet(100, 0, 250)));
-  // The small blind is lost on his turn, with money in the pot: turn, buffer, grace; 1 + 3 + 15 s.
+  // The small blind disconnects with money in the pot: 1 s turn, 3 s buffer, 15 s grace period.
   rules.push(await turn(4, bet(50, 50, 250), () => publish(presence('disconnected', 4))));
   rules.push(await turn(5, bet(0, 100, 250), () => publish(presence('disconnected', 5))));
 
-  // The flop is checked through. Then two discards at once: seat 1 has chosen, seat 5 is away.
+  // Two simultaneous discards: seat 1 chooses a card, and seat 5 is disconnected.
   const chooses = () => publish(event('card.chosen', `${TABLE}/1`, { hand_id, card: '7c' }));
   const first = turn(1, discard('7c', 'Kd', 'Kh'), chooses);
   rules.push(...(await Promise.all([first, turn(5, discard('#1', '#2', '#3'))])));
@@ -149,13 +142,13 @@ async function hand() {
 const EXPECTED =
   'nothing-in-pot turn-timeout grace-expired check-available chosen-card rightmost-card';
 
-setTimeout(() => { console.error('no decision for too long'); process.exit(1); }, 60_000).unref();
+setTimeout(() => { console.error('timed out after 60 s'); process.exit(1); }, 60_000).unref();
 
 const address = new URL(url);
-address.searchParams.set('heartbeat', '5'); // so that a lost broker is noticed while it matters
+address.searchParams.set('heartbeat', '5'); // Detect a dead connection quickly.
 const recovery = { maxDelay: 2000, setup: setUp, waitForConnect: false };
 const connection = await amqp.connect(address.href, { recovery });
-connection.on('connect-failed', (error) => console.error(`trying again: ${error.message}`));
+connection.on('connect-failed', (error) => console.error(`reconnecting: ${error.message}`));
 connection.on('error', (error) => console.error(error.message));
 await connection.waitForConnect();
 const rules = await hand();

@@ -1,5 +1,5 @@
-// Which of the 256 shares of all tables a table belongs to: crc32 of its id in UTF-8, modulo 256.
-// Node 20.15 and later have the first as zlib.crc32.
+// Return the table's slot, the first part of the routing key: the CRC-32 of its id, modulo 256.
+// On Node 20.15 or later you can use zlib.crc32 instead.
 export function slotOf(tableId) {
   let crc = ~0;
   for (const byte of Buffer.from(tableId)) {

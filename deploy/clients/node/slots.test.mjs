@@ -4,7 +4,7 @@ import { readFileSync } from 'node:fs';
 import test from 'node:test';
 import { slotOf } from './slots.mjs';
 
-test('slots are those of the shared file', () => {
-  const shared = JSON.parse(readFileSync(new URL('../slots.json', import.meta.url)));
-  for (const [tableId, slot] of shared) assert.equal(slotOf(tableId), slot, tableId);
+test('slots match the test vectors', () => {
+  const vectors = JSON.parse(readFileSync(new URL('../slots.json', import.meta.url)));
+  for (const [tableId, slot] of vectors) assert.equal(slotOf(tableId), slot, tableId);
 });

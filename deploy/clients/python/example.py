@@ -6,7 +6,7 @@ from uuid import uuid4
 
 import seatwarden_client as sw
 
-TABLE, SEAT, PLAYER = "ring-1", 1, "p9"
+TABLE, SEAT, PLAYER = "example-python", 1, "p9"
 
 
 async def main(url: str) -> None:
@@ -22,11 +22,12 @@ async def main(url: str) -> None:
         turn_closed.set()
 
     async with (
-        sw.Publisher(url, "/engines/ring-1", role="engine") as engine,
-        sw.Publisher(url, "/gateways/eu-1", role="gateway") as gateway,
+        sw.Publisher(url, "/engines/example", role="engine") as engine,
+        sw.Publisher(url, "/gateways/example", role="gateway") as gateway,
         asyncio.TaskGroup() as tasks,
     ):
-        consumer = sw.DecisionConsumer(url, "ring.decisions", apply)
+        # A temporary queue for this run. A real engine uses a fixed name and no expiry.
+        consumer = sw.DecisionConsumer(url, f"example.{hand_id}", apply, expires_seconds=30)
         consuming = tasks.create_task(consumer.run())
         await consumer.ready.wait()  # The queue must exist before the first turn starts.
 

@@ -9,6 +9,7 @@ from asyncio.subprocess import PIPE
 from collections.abc import AsyncIterator
 from pathlib import Path
 from typing import Any
+from urllib.parse import urlsplit
 
 import pytest
 
@@ -21,7 +22,7 @@ DEBIAN_GOPATH = Path("/usr/share/gocode")
 
 @pytest.fixture(scope="module")
 def node_project(tmp_path_factory: pytest.TempPathFactory) -> Path:
-    """A copy of the Node.js examples with their dependencies installed."""
+    """Provide a copy of the Node.js examples with their dependencies installed."""
     if shutil.which("npm") is None:
         report = pytest.fail if os.environ.get("CI") == "true" else pytest.skip
         report("needs Node.js 18 or later, with npm")
@@ -43,11 +44,17 @@ def go_binary(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
 
 @pytest.fixture
 async def url(broker: Broker) -> AsyncIterator[str]:
-    """The URL of a virtual host with a running service."""
+    """Provide the URL of a running service, then check that the example's queue is temporary."""
     # A stall on a busy machine must not count as an outage, which would move deadlines.
     async with Service(broker.url, {"SEATWARDEN_OUTAGE_THRESHOLD_SECONDS": "60"}) as service:
         await service.wait_for("ready")
         yield broker.url
+    vhost = urlsplit(broker.url).path.removeprefix("/")
+    listing = broker.node.ctl("list_queues", "--silent", "-p", vhost, "name", "arguments")
+    for queue in listing.splitlines():
+        if not queue.startswith("seatwarden."):
+            assert queue.startswith("example.")
+            assert "x-expires" in queue
 
 
 async def run_with_conform(url: str, *command: str | Path, cwd: Path) -> str:

@@ -1,8 +1,8 @@
-# What each alert is for, played by `promtool test rules`.  {} after a time: nothing fires then.
+# Tests for `promtool test rules`. A check without expected results asserts that nothing fires.
 rule_files: [../../../deploy/prometheus/alerts.yaml]
 evaluation_interval: 30s
 tests:
-  - name: all is well
+  - name: healthy service
     interval: 30s
     input_series:
       - {series: 'up{job="seatwarden", instance="w1"}', values: 1x60}
@@ -31,25 +31,25 @@ tests:
       - {series: 'seatwarden_event_loop_lag_seconds_bucket{instance="w1", le="0.002"}', values: 0+120x60}
       - {series: 'seatwarden_event_loop_lag_seconds_bucket{instance="w1", le="+Inf"}', values: 0+120x60}
     alert_rule_test:
-      - {eval_time: 20m, alertname: NobodyWorks}
+      - {eval_time: 20m, alertname: NoLiveShards}
       - {eval_time: 20m, alertname: WorkerNotReady}
-      - {eval_time: 20m, alertname: ShardsUnserved}
-      - {eval_time: 20m, alertname: DecisionsUnheard}
+      - {eval_time: 20m, alertname: ShardsUnowned}
+      - {eval_time: 20m, alertname: DecisionsUnroutable}
       - {eval_time: 20m, alertname: DecisionsLate}
-      - {eval_time: 20m, alertname: BrokerTakesNothing}
-      - {eval_time: 20m, alertname: Backlog}
-      - {eval_time: 20m, alertname: FaultOfOurs}
-      - {eval_time: 20m, alertname: MessagesGivenUp}
-      - {eval_time: 20m, alertname: ShardsChangeHands}
-      - {eval_time: 20m, alertname: Interrupted}
-      - {eval_time: 20m, alertname: EventsRefused}
-      - {eval_time: 20m, alertname: ForeignTicks}
-      - {eval_time: 20m, alertname: ClocksApart}
-      - {eval_time: 20m, alertname: LoopLate}
-      - {eval_time: 20m, alertname: NobodyListens}
-      - {eval_time: 20m, alertname: DiskFilling}
+      - {eval_time: 20m, alertname: BrokerBlocked}
+      - {eval_time: 20m, alertname: BacklogHigh}
+      - {eval_time: 20m, alertname: InternalErrors}
+      - {eval_time: 20m, alertname: MessagesDropped}
+      - {eval_time: 20m, alertname: LeasesLost}
+      - {eval_time: 20m, alertname: OutageDetected}
+      - {eval_time: 20m, alertname: EventsRejected}
+      - {eval_time: 20m, alertname: UnreadableTicks}
+      - {eval_time: 20m, alertname: ClockSkew}
+      - {eval_time: 20m, alertname: EventLoopLag}
+      - {eval_time: 20m, alertname: NoEngineConsumers}
+      - {eval_time: 20m, alertname: BrokerDiskLow}
 
-  - name: two ready workers stand by for a shard that neither is given
+  - name: both workers are ready but one shard has no owner
     interval: 30s
     input_series:
       - {series: 'up{job="seatwarden", instance="w1"}', values: 1x20}
@@ -63,9 +63,9 @@ tests:
       - {expr: 'count(ALERTS{alertstate="firing"})', eval_time: 3m}
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 5m
-        exp_samples: [{labels: '{alertname="ShardsUnserved"}', value: 1}]
+        exp_samples: [{labels: '{alertname="ShardsUnowned"}', value: 1}]
 
-  - name: the broker is away, and later the only worker too
+  - name: the broker goes down, then the only worker
     interval: 30s
     input_series:
       - {series: 'up{job="seatwarden", instance="w1"}', values: 1x10 0x10}
@@ -75,14 +75,14 @@ tests:
       - {expr: 'count(ALERTS{alertstate="firing"})', eval_time: 2m}
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 3m30s
-        exp_samples: [{labels: '{alertname="NobodyWorks"}', value: 1}]
+        exp_samples: [{labels: '{alertname="NoLiveShards"}', value: 1}]
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 5m
         exp_samples:
-          - {labels: '{alertname="NobodyWorks"}', value: 1}
+          - {labels: '{alertname="NoLiveShards"}', value: 1}
           - {labels: '{alertname="WorkerNotReady"}', value: 1}
 
-  - name: one of two workers is away
+  - name: one of two workers is down
     interval: 30s
     input_series:
       - {series: 'up{job="seatwarden", instance="w1"}', values: 0x20}
@@ -94,7 +94,7 @@ tests:
         eval_time: 5m
         exp_samples: [{labels: '{alertname="WorkerNotReady", instance="w1"}', value: 1}]
 
-  - name: whatever else goes wrong, at once
+  - name: all remaining worker alerts
     interval: 30s
     input_series:
       - {series: 'seatwarden_shards{instance="w1", state="live"}', values: 8x40}
@@ -119,20 +119,20 @@ tests:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 20m
         exp_samples:
-          - {labels: '{alertname="Backlog"}', value: 1}
-          - {labels: '{alertname="BrokerTakesNothing"}', value: 1}
-          - {labels: '{alertname="ClocksApart"}', value: 1}
+          - {labels: '{alertname="BacklogHigh"}', value: 1}
+          - {labels: '{alertname="BrokerBlocked"}', value: 1}
+          - {labels: '{alertname="ClockSkew"}', value: 1}
           - {labels: '{alertname="DecisionsLate"}', value: 1}
-          - {labels: '{alertname="DecisionsUnheard"}', value: 1}
-          - {labels: '{alertname="EventsRefused"}', value: 1}
-          - {labels: '{alertname="FaultOfOurs"}', value: 1}
-          - {labels: '{alertname="ForeignTicks"}', value: 1}
-          - {labels: '{alertname="Interrupted"}', value: 1}
-          - {labels: '{alertname="LoopLate"}', value: 1}
-          - {labels: '{alertname="MessagesGivenUp"}', value: 1}
-          - {labels: '{alertname="ShardsChangeHands"}', value: 1}
+          - {labels: '{alertname="DecisionsUnroutable"}', value: 1}
+          - {labels: '{alertname="EventsRejected"}', value: 1}
+          - {labels: '{alertname="InternalErrors"}', value: 1}
+          - {labels: '{alertname="UnreadableTicks"}', value: 1}
+          - {labels: '{alertname="OutageDetected"}', value: 1}
+          - {labels: '{alertname="EventLoopLag"}', value: 1}
+          - {labels: '{alertname="MessagesDropped"}', value: 1}
+          - {labels: '{alertname="LeasesLost"}', value: 1}
 
-  - name: the engine has gone, and the disk of the broker fills
+  - name: the engine disconnects and the broker runs low on disk
     interval: 30s
     input_series:
       - {series: 'seatwarden_shards{instance="w1", state="live"}', values: 8x60}
@@ -143,9 +143,9 @@ tests:
       - {expr: 'count(ALERTS{alertstate="firing"})', eval_time: 2m}
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 4m
-        exp_samples: [{labels: '{alertname="NobodyListens"}', value: 1}]
+        exp_samples: [{labels: '{alertname="NoEngineConsumers"}', value: 1}]
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 9m
         exp_samples:
-          - {labels: '{alertname="NobodyListens"}', value: 1}
-          - {labels: '{alertname="DiskFilling"}', value: 1}
+          - {labels: '{alertname="NoEngineConsumers"}', value: 1}
+          - {labels: '{alertname="BrokerDiskLow"}', value: 1}

@@ -17,9 +17,8 @@ from tests.support.rabbitmq.ports import LOCALHOST, free_ports
 RABBITMQ = Path(__file__).parents[3] / "deploy" / "rabbitmq"
 VHOST = "seatwarden"
 DEFINITIONS = "definitions.json"
-# Where the node listens is told by its environment, and what it logs a test reads.  A machine for
-# tests need not have so much free disk.
-_FOR_TESTS = """
+# The AMQP port is set through the node's environment.
+_TEST_CONFIG = """
 log.file = false
 log.console = true
 log.console.level = warning
@@ -31,44 +30,43 @@ _PATH = "/etc/rabbitmq/definitions.json"
 
 
 @dataclass(frozen=True)
-class Deployed:
-    """A node as operators have it, and the folder with the passwords."""
+class DeployedBroker:
+    """A node configured from `deploy/rabbitmq`, and the folder with its passwords."""
 
     node: Node
     folder: Path
-    figures: str
-    """Where the node tells its figures to Prometheus."""
+    metrics_url: str
 
     def url(self, user: str, password: str | None = None) -> str:
-        """Return the address with which a user connects."""
-        known = (self.folder / user).read_text().strip() if password is None else password
-        return f"amqp://{user}:{quote(known, safe='')}@{LOCALHOST}:{self.node.port}/{VHOST}"
+        """Return the AMQP URL for a user."""
+        secret = (self.folder / user).read_text().strip() if password is None else password
+        return f"amqp://{user}:{quote(secret, safe='')}@{LOCALHOST}:{self.node.port}/{VHOST}"
 
-    def imported(self, name: str) -> str:
-        """Import definitions from the folder into the running node; returns Erlang's answer."""
+    def import_definitions(self, name: str) -> str:
+        """Import definitions from the folder and return the resulting Erlang term."""
         file = f"{self.folder}/{name}"
         read = f'element(2, file:read_file("{file}"))'
         return self.node.eval(f"rabbit_definitions:import_raw({read})")
 
 
-def make_passwords(folder: Path) -> str:
-    """Run passwords.py, and return what it says."""
-    done = subprocess.run(
+def generate_passwords(folder: Path) -> str:
+    """Run passwords.py and return its output."""
+    result = subprocess.run(
         [sys.executable, RABBITMQ / "passwords.py", folder],
         capture_output=True,
         text=True,
         check=True,
     )
-    return done.stdout
+    return result.stdout
 
 
 @contextmanager
-def deploy(installation: Installation) -> Iterator[Deployed]:
+def deploy(installation: Installation) -> Iterator[DeployedBroker]:
     """Run a node with the files in `deploy/rabbitmq`, adapted as the operator's guide describes."""
     with home(installation) as node_home:
         node = Node(node_home)
         secrets = node.directory / "secrets"
-        make_passwords(secrets)
+        generate_passwords(secrets)
         config = (RABBITMQ / "rabbitmq.conf").read_text()
         replacements = [(_PATH, str(secrets / DEFINITIONS)), _DISK]
         if not installation.has_timestamps:
@@ -77,10 +75,10 @@ def deploy(installation: Installation) -> Iterator[Deployed]:
             assert config.count(old) == 1, old
             config = config.replace(old, new)
         (port,) = free_ports(1)
-        (node.directory / "rabbitmq.conf").write_text(_FOR_TESTS.format(port=port) + config)
+        (node.directory / "rabbitmq.conf").write_text(_TEST_CONFIG.format(port=port) + config)
         shutil.copy(RABBITMQ / "enabled_plugins", node.directory)
         try:
             node.start()
-            yield Deployed(node, secrets, f"http://{LOCALHOST}:{port}")
+            yield DeployedBroker(node, secrets, f"http://{LOCALHOST}:{port}")
         finally:
             node.kill()

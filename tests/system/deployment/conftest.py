@@ -6,21 +6,21 @@ import pytest
 
 from tests.support.cli import invoke
 from tests.support.rabbitmq.nodes import Installation
-from tests.system.deployment.broker import DEFINITIONS, VHOST, Deployed, deploy
+from tests.system.deployment.broker import DEFINITIONS, VHOST, DeployedBroker, deploy
 
 
 @pytest.fixture(scope="package")
-def deployed_node(installation: Installation) -> Iterator[Deployed]:
+def deployed_node(installation: Installation) -> Iterator[DeployedBroker]:
     with deploy(installation) as deployed:
         yield deployed
 
 
 @pytest.fixture
-def deployed(deployed_node: Deployed) -> Iterator[Deployed]:
-    """The node with the topology applied. Its virtual host is reset after each test."""
+def deployed(deployed_node: DeployedBroker) -> Iterator[DeployedBroker]:
+    """Provide the node with the topology applied. Its virtual host is reset after each test."""
     url = deployed_node.url("operator")
     result = invoke("topology", "apply", "--amqp", url, SEATWARDEN_SHARDS="2")
     assert result.exit_code == 0, result.output
     yield deployed_node
     deployed_node.node.eval(f'ok = rabbit_vhost:delete(<<"{VHOST}">>, <<"tests">>)')
-    assert deployed_node.imported(DEFINITIONS) == "ok"
+    assert deployed_node.import_definitions(DEFINITIONS) == "ok"

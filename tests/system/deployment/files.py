@@ -1,4 +1,4 @@
-"""The files of `deploy/`, read."""
+"""Parsers for the files in `deploy/`."""
 
 from __future__ import annotations
 
@@ -10,37 +10,37 @@ import yaml
 
 ROOT = Path(__file__).parents[3]
 DEPLOY = ROOT / "deploy"
-Plain = dict[str, Any]
+Document = dict[str, Any]
 
 
-def read(name: str) -> Plain:
-    """Return what is in a file of YAML or JSON, with what its anchors stand for."""
-    found: Plain = yaml.safe_load((DEPLOY / name).read_text())
-    return found
+def read(name: str) -> Document:
+    """Parse a YAML or JSON file."""
+    document: Document = yaml.safe_load((DEPLOY / name).read_text())
+    return document
 
 
-def compose() -> Plain:
+def compose() -> Document:
     """Return the compose file."""
     return read("compose.yaml")
 
 
-def alerts() -> list[Plain]:
+def alerts() -> list[Document]:
     """Return the Prometheus alerting rules."""
     return [rule for group in read("prometheus/alerts.yaml")["groups"] for rule in group["rules"]]
 
 
-def manifests() -> list[Plain]:
-    """Return all of Kubernetes' objects, the pattern of a secret among them."""
+def manifests() -> list[Document]:
+    """Return all Kubernetes objects, including the secret template."""
     files = sorted((DEPLOY / "kubernetes").glob("*.yaml"))
     return [
-        one
+        resource
         for file in files
         if file.name != "kustomization.yaml"
-        for one in yaml.safe_load_all(file.read_text())
+        for resource in yaml.safe_load_all(file.read_text())
     ]
 
 
-def manifest(kind: str, name: str = "seatwarden") -> Plain:
+def manifest(kind: str, name: str = "seatwarden") -> Document:
     """Return the Kubernetes object with this kind and name."""
     return {(item["kind"], item["metadata"]["name"]): item for item in manifests()}[kind, name]
 
@@ -55,21 +55,23 @@ def dockerfile() -> list[tuple[str, str]]:
 
 def final_stage() -> list[tuple[str, str]]:
     """Return the instructions of the Dockerfile's last stage."""
-    found = dockerfile()
-    last = max(at for at, (instruction, _) in enumerate(found) if instruction == "FROM")
-    return found[last:]
+    instructions = dockerfile()
+    last = max(
+        index for index, (instruction, _) in enumerate(instructions) if instruction == "FROM"
+    )
+    return instructions[last:]
 
 
 def unit() -> dict[str, list[str]]:
     """Return the settings of the systemd unit, by name."""
-    found: dict[str, list[str]] = {}
+    settings: dict[str, list[str]] = {}
     for line in (DEPLOY / "systemd" / "seatwarden.service").read_text().splitlines():
         name, equals, value = line.partition("=")
         if equals and not line.startswith("#"):
-            found.setdefault(name, []).append(value)
-    return found
+            settings.setdefault(name, []).append(value)
+    return settings
 
 
 def seconds(text: str) -> int:
-    """Return how long such as `30s` or `90` is."""
+    """Parse a duration such as `30s` or `90`."""
     return int(text.removesuffix("s"))

@@ -1,4 +1,4 @@
-"""What a query for Prometheus names: metrics, and labels with their values."""
+"""Check that PromQL queries use only metrics and labels that a worker exports."""
 
 from __future__ import annotations
 
@@ -12,63 +12,63 @@ from tests.support.workers import running_worker
 SERIES = re.compile(r"\b((?:seatwarden|process)_\w+)(?:\{([^}]*)\})?")
 MATCHER = re.compile(r"(\w+)(=~|!~|!=|=)\"([^\"]*)\"")
 GROUPED = re.compile(r"\b(?:by|without)\s*\(([^)]*)\)")
-OF_THE_SCRAPE = {"instance", "job"}
-"""Labels that Prometheus itself gives."""
+TARGET_LABELS = {"instance", "job"}
+"""Labels that Prometheus adds when scraping."""
 
-Told = Mapping[str, Mapping[str, set[str]]]
-"""The values of each label by the name of each sample."""
+ExportedMetrics = Mapping[str, Mapping[str, set[str]]]
+"""Maps sample names to label names to label values."""
 
 
-class Series(NamedTuple):
-    """A selector: a sample's name, and what it asks of labels as (label, how, value)."""
+class Selector(NamedTuple):
+    """A sample name and its matchers, each as (label, operator, value)."""
 
     name: str
     matchers: tuple[tuple[str, str, str], ...]
 
 
-def series(expression: str) -> list[Series]:
+def parse_selectors(expression: str) -> list[Selector]:
     return [
-        Series(name, tuple(MATCHER.findall(matchers)))
+        Selector(name, tuple(MATCHER.findall(matchers)))
         for name, matchers in SERIES.findall(expression)
     ]
 
 
-def grouped(expression: str) -> set[str]:
-    """The labels by which something is summed."""
-    found = GROUPED.findall(expression)
-    return {label.strip() for labels in found for label in labels.split(",")}
+def grouping_labels(expression: str) -> set[str]:
+    """Return the labels in `by` and `without` clauses."""
+    clauses = GROUPED.findall(expression)
+    return {label.strip() for labels in clauses for label in labels.split(",")}
 
 
-def faults(expressions: Iterable[str], told: Told) -> Iterator[str]:
-    """Yield what a worker does not tell of all that the expressions name."""
+def query_errors(expressions: Iterable[str], exported: ExportedMetrics) -> Iterator[str]:
+    """Yield an error for each unknown metric, label or label value."""
     for expression in expressions:
-        named = series(expression)
-        labels = set().union(*(told.get(one.name, {}) for one in named))
-        for label in grouped(expression) - labels - OF_THE_SCRAPE:
-            yield f"{expression}: there is no label {label}"
-        for name, matchers in named:
-            if name not in told:
-                yield f"{expression}: there is no {name}"
+        selectors = parse_selectors(expression)
+        labels = set().union(*(exported.get(selector.name, {}) for selector in selectors))
+        for label in grouping_labels(expression) - labels - TARGET_LABELS:
+            yield f"{expression}: unknown label {label}"
+        for name, matchers in selectors:
+            if name not in exported:
+                yield f"{expression}: unknown metric {name}"
                 continue
-            for label, how, value in matchers:
-                if label in OF_THE_SCRAPE:
+            for label, operator, value in matchers:
+                if label in TARGET_LABELS:
                     continue
-                if label not in told[name]:
+                if label not in exported[name]:
                     yield f"{expression}: {name} has no label {label}"
-                elif how in {"=", "!="} and value not in told[name][label]:
+                elif operator in {"=", "!="} and value not in exported[name][label]:
                     yield f"{expression}: {label} of {name} is never {value!r}"
 
 
-async def told_by_a_worker() -> Told:
-    """What a worker on the embedded broker really tells when it has had something to do."""
-    async with running_worker() as house:
-        await house.start_turn("u1", to_call=0, turn_seconds=1)
-        await house.start_turn("u2", subject="t2/1", format="tournament")
-        await house.advance(2)
-        page = await scrape(house.worker)
-    found: dict[str, dict[str, set[str]]] = {}
+async def exported_metrics() -> ExportedMetrics:
+    """Scrape a worker on the in-memory broker after it has processed two turns."""
+    async with running_worker() as harness:
+        await harness.start_turn("u1", to_call=0, turn_seconds=1)
+        await harness.start_turn("u2", subject="t2/1", format="tournament")
+        await harness.advance(2)
+        page = await scrape(harness.worker)
+    exported: dict[str, dict[str, set[str]]] = {}
     for name, labels in samples(page):
-        values = found.setdefault(name, {})
+        values = exported.setdefault(name, {})
         for label, value in labels:
             values.setdefault(label, set()).add(value)
-    return found
+    return exported

@@ -1,8 +1,7 @@
-"""Measure the sizing figures in `deploy/README.md`: `python -m tests.system.deployment.sizing`.
+"""Measure a worker's resource usage: `python -m tests.system.deployment.sizing`.
 
-A private RabbitMQ 4 with the configuration of `deploy/`, one worker, on the machine that this runs
-on.  A quarter of the players are lost on their turn and back in time; each turn is four messages at
-the most.  First the queues are filled, and a worker empties them: that is the most it can do.
+One worker drains a backlog on a private node configured from `deploy/rabbitmq`. In a quarter of the
+turns, the player disconnects and reconnects before acting.
 """
 
 from __future__ import annotations
@@ -26,28 +25,31 @@ from tests.support.cli import invoke
 from tests.support.rabbitmq.nodes import find
 from tests.support.rabbitmq.ports import LOCALHOST, free_ports
 from tests.support.service import Service
-from tests.system.deployment.broker import Deployed, deploy
+from tests.system.deployment.broker import DeployedBroker, deploy
 
-AT_ONCE = 500
+MAX_IN_FLIGHT = 500
 WAIT_SECONDS = 300
 MIB = 1 << 20
 
 
-def turn(number: int, tables: int) -> list[tuple[str, bytes]]:
-    """Return a turn's messages with their routing keys: begun, lost and back for some, acted."""
+def turn_messages(number: int, tables: int) -> list[tuple[str, bytes]]:
+    """Return the routing key and body of each event in a turn."""
     table, seat = f"t{number % tables}", 1 + number // tables % 6
     ids = {"hand_id": f"h{number // 24}", "turn_id": f"u{number}"}
-    who = {"player_id": f"p{seat}", "session_id": f"s{number}"}
-    begun = {
-        **ids, "player_id": who["player_id"], "turn_seconds": 600, "format": "cash",
+    session = {"player_id": f"p{seat}", "session_id": f"s{number}"}
+    started = {
+        **ids, "player_id": session["player_id"], "turn_seconds": 600, "format": "cash",
         "to_call": 100, "contributed": 50, "pots": [450, 120], "big_blind": 100, "stack": 10_000,
     }  # fmt: skip
-    told: list[tuple[str, str, Mapping[str, object]]] = [("engine", "turn.started", begun)]
+    events: list[tuple[str, str, Mapping[str, object]]] = [("engine", "turn.started", started)]
     if number % 4 == 0:
-        told += [("gateway", "player.disconnected", who), ("gateway", "player.connected", who)]
-    told.append(("engine", "turn.acted", {**ids, "action": "call"}))
-    made = []
-    for order, (role, name, data) in enumerate(told):
+        events += [
+            ("gateway", "player.disconnected", session),
+            ("gateway", "player.connected", session),
+        ]
+    events.append(("engine", "turn.acted", {**ids, "action": "call"}))
+    messages = []
+    for order, (role, name, data) in enumerate(events):
         event = {
             "specversion": "1.0",
             "id": f"{number}-{order}",
@@ -57,50 +59,50 @@ def turn(number: int, tables: int) -> list[tuple[str, bytes]]:
             "subject": f"{table}/{seat}",
             "data": data,
         }
-        made.append((f"{slot_of(table)}.{role}.{table}", json.dumps(event).encode()))
-    return made
+        messages.append((f"{slot_of(table)}.{role}.{table}", json.dumps(event).encode()))
+    return messages
 
 
-async def published(deployed: Deployed, turns: int, tables: int) -> int:
-    """Publish that many turns; returns how many messages they were."""
+async def publish_turns(deployed: DeployedBroker, turns: int, tables: int) -> int:
+    """Publish turns and return the number of messages."""
     connection = await aio_pika.connect(deployed.url("operator"))
     async with connection:
         channel = await connection.channel(publisher_confirms=True)
         events = await channel.get_exchange(EVENTS, ensure=False)
-        messages = [one for number in range(turns) for one in turn(number, tables)]
-        for start in range(0, len(messages), AT_ONCE):
+        messages = [message for number in range(turns) for message in turn_messages(number, tables)]
+        for start in range(0, len(messages), MAX_IN_FLIGHT):
             await asyncio.gather(
                 *(
                     events.publish(
                         aio_pika.Message(body, delivery_mode=aio_pika.DeliveryMode.PERSISTENT), key
                     )
-                    for key, body in messages[start : start + AT_ONCE]
+                    for key, body in messages[start : start + MAX_IN_FLIGHT]
                 )
             )
     return len(messages)
 
 
-def figures(port: int) -> dict[str, float]:
-    """Return the worker's metrics, those with labels summed up."""
-    with urlopen(f"http://{LOCALHOST}:{port}/metrics") as answer:
-        text = answer.read().decode()
-    found = {"seatwarden_events_total": 0.0}
+def scrape(port: int) -> dict[str, float]:
+    """Return the worker's metrics, summed over their labels."""
+    with urlopen(f"http://{LOCALHOST}:{port}/metrics") as response:
+        text = response.read().decode()
+    metrics = {"seatwarden_events_total": 0.0}
     for name, value in re.findall(r"^(\w+)(?:\{.*\})? (\S+)$", text, re.MULTILINE):
-        found[name] = found.get(name, 0.0) + float(value)
-    return found
+        metrics[name] = metrics.get(name, 0.0) + float(value)
+    return metrics
 
 
-async def until(port: int, met: Callable[[dict[str, float]], bool]) -> dict[str, float]:
-    """Ask a worker for its metrics until a condition is met; returns them."""
+async def until(port: int, condition: Callable[[dict[str, float]], bool]) -> dict[str, float]:
+    """Poll the metrics until they satisfy the condition, and return them."""
     deadline = time.monotonic() + WAIT_SECONDS
-    while not met(found := figures(port)):
-        assert time.monotonic() < deadline, found
+    while not condition(metrics := scrape(port)):
+        assert time.monotonic() < deadline, metrics
         await asyncio.sleep(0.05)
-    return found
+    return metrics
 
 
 class Sample(NamedTuple):
-    """How far a worker is, when (seconds), and what it has used of the processor (seconds)."""
+    """A count of processed messages, with the monotonic time and CPU time in seconds."""
 
     messages: float
     at: float
@@ -108,26 +110,26 @@ class Sample(NamedTuple):
 
 
 async def sample(port: int, at_least: float) -> Sample:
-    """Wait until a worker has taken so many messages; returns how far it is."""
-    found = await until(port, lambda found: found["seatwarden_events_total"] >= at_least)
-    cpu = found["process_cpu_seconds_total"]
-    return Sample(found["seatwarden_events_total"], time.monotonic(), cpu)
+    """Return a sample once the worker has processed `at_least` messages."""
+    metrics = await until(port, lambda metrics: metrics["seatwarden_events_total"] >= at_least)
+    cpu = metrics["process_cpu_seconds_total"]
+    return Sample(metrics["seatwarden_events_total"], time.monotonic(), cpu)
 
 
-def streams(deployed: Deployed, which: str) -> int:
-    """Return how many bytes the streams of that name have on the broker's disk."""
+def stream_bytes(deployed: DeployedBroker, name: str) -> int:
+    """Return the size on disk of the streams whose path contains `name`."""
     data = deployed.folder.parent
     return sum(
         file.stat().st_size
         for file in data.rglob("*.segment")
-        if which in str(file.relative_to(data))
+        if name in str(file.relative_to(data))
     )
 
 
-async def measure(deployed: Deployed, turns: int, tables: int) -> list[str]:
-    """Fill the queues, have a worker empty them; returns what there is to say."""
-    before = {which: streams(deployed, which) for which in ("audit", "journal")}
-    sent = await published(deployed, turns, tables)
+async def measure(deployed: DeployedBroker, turns: int, tables: int) -> list[str]:
+    """Fill the queues, let a worker drain them, and return the lines of the report."""
+    before = {name: stream_bytes(deployed, name) for name in ("audit", "journal")}
+    sent = await publish_turns(deployed, turns, tables)
     (port,) = free_ports(1)
     settings = {
         "SEATWARDEN_HEALTH": f"{LOCALHOST}:{port}",
@@ -138,21 +140,21 @@ async def measure(deployed: Deployed, turns: int, tables: int) -> list[str]:
         first = last = await sample(port, 1)
         while last.messages < sent:
             last = await sample(port, last.messages + 1)
-        found = await until(port, lambda found: not found["seatwarden_unconfirmed_messages"])
+        metrics = await until(port, lambda metrics: not metrics["seatwarden_unconfirmed_messages"])
         assert await worker.stop() == 0
-    done, took, cpu = (end - start for start, end in zip(first, last, strict=True))
-    after = {which: streams(deployed, which) for which in before}
+    processed, elapsed, cpu = (end - start for start, end in zip(first, last, strict=True))
+    after = {name: stream_bytes(deployed, name) for name in before}
     return [
-        f"{turns} turns at {tables} tables, {sent} messages ({sent / turns:.1f} a turn)",
-        f"{done / took:.0f} messages a second, {cpu / done * 1e6:.0f} us of the processor each",
-        f"{found['process_resident_memory_bytes'] / MIB:.0f} MiB resident",
-        f"audit {(after['audit'] - before['audit']) / turns:.0f} bytes a turn on disk",
-        f"journals {(after['journal'] - before['journal']) / turns:.0f} bytes a turn on disk",
+        f"{turns} turns at {tables} tables, {sent} messages ({sent / turns:.1f} per turn)",
+        f"{processed / elapsed:.0f} messages/s, {cpu / processed * 1e6:.0f} us of CPU time each",
+        f"{metrics['process_resident_memory_bytes'] / MIB:.0f} MiB resident",
+        f"audit {(after['audit'] - before['audit']) / turns:.0f} bytes per turn on disk",
+        f"journals {(after['journal'] - before['journal']) / turns:.0f} bytes per turn on disk",
     ]
 
 
 def main() -> None:
-    """Print what was measured."""
+    """Print the measurements."""
     parser = argparse.ArgumentParser(description=(__doc__ or "").partition("\n")[0])
     parser.add_argument("--turns", type=int, default=20_000)
     parser.add_argument("--tables", type=int, default=1_000)

@@ -1,4 +1,4 @@
-"""The alerts: they fire when they should, name metrics that there are, and say what to do."""
+"""The Prometheus alerts fire correctly, use exported metrics and have runbooks."""
 
 from __future__ import annotations
 
@@ -7,29 +7,29 @@ from pathlib import Path
 
 from tests.support.tools import run_tool
 from tests.system.deployment.files import ROOT, alerts
-from tests.system.deployment.queries import faults, told_by_a_worker
+from tests.system.deployment.queries import exported_metrics, query_errors
 
-PLAYED = Path(__file__).parent / "alerts.yaml"
-
-
-def test_the_alerts_fire_when_they_should() -> None:
-    run_tool("promtool", "test", "rules", PLAYED)
+RULE_TESTS = Path(__file__).parent / "alerts.yaml"
 
 
-def test_each_alert_is_played_firing_and_quiet() -> None:
-    text, names = PLAYED.read_text(), {alert["alert"] for alert in alerts()}
+def test_alert_rules() -> None:
+    run_tool("promtool", "test", "rules", RULE_TESTS)
+
+
+def test_every_alert_is_tested_firing_and_inactive() -> None:
+    text, names = RULE_TESTS.read_text(), {alert["alert"] for alert in alerts()}
     assert set(re.findall(r'alertname="(\w+)"', text)) == names
     assert set(re.findall(r"alertname: (\w+)", text)) == names
 
 
-def test_each_alert_names_a_section_that_says_what_to_do() -> None:
+def test_every_alert_has_a_runbook() -> None:
     readme = (ROOT / "deploy" / "README.md").read_text()
     sections = {title.lower() for title in re.findall(r"^### (\w+)$", readme, re.MULTILINE)}
-    named = {alert["annotations"]["runbook"] for alert in alerts()}
-    assert named == {f"deploy/README.md#{alert['alert'].lower()}" for alert in alerts()}
-    assert {one.partition("#")[2] for one in named} == sections
+    runbooks = {alert["annotations"]["runbook"] for alert in alerts()}
+    assert runbooks == {f"deploy/README.md#{alert['alert'].lower()}" for alert in alerts()}
+    assert {runbook.partition("#")[2] for runbook in runbooks} == sections
 
 
-async def test_all_that_alerts_ask_for_is_told_by_a_worker() -> None:
-    told = await told_by_a_worker()
-    assert [*faults((alert["expr"] for alert in alerts()), told)] == []
+async def test_alerts_use_exported_metrics() -> None:
+    exported = await exported_metrics()
+    assert [*query_errors((alert["expr"] for alert in alerts()), exported)] == []

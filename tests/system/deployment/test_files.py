@@ -1,4 +1,4 @@
-"""What the files of `deploy/` say fits the program, and each other."""
+"""The files in `deploy/` are consistent with the service and with each other."""
 
 from __future__ import annotations
 
@@ -27,8 +27,7 @@ from tests.system.deployment.files import (
 SETTINGS = {
     f"{PREFIX}{name.upper()}" for name in Settings.model_fields | ConsoleSettings.model_fields
 }
-STOPPING = STOP_SECONDS + 2 * SHUTDOWN_SECONDS
-"""Seconds that a worker may take to end."""
+MAX_SHUTDOWN_SECONDS = STOP_SECONDS + 2 * SHUTDOWN_SECONDS
 DEPLOYMENTS = ("seatwarden", "seatwarden-console")
 WORKERS = ("worker-1", "worker-2")
 EXCLUDED = {"clients", "secrets", "__pycache__"}
@@ -41,45 +40,45 @@ HEALTH, CONSOLE = "8641", "8642"
 
 
 @pytest.mark.parametrize("file", FILES, ids=lambda file: str(file.relative_to(DEPLOY)))
-def test_each_setting_that_is_named_is_one(file: Path) -> None:
-    named = set(re.findall(r"\bSEATWARDEN_[A-Z_]*[A-Z]\b", file.read_text()))
-    assert named <= SETTINGS
+def test_mentioned_settings_exist(file: Path) -> None:
+    mentioned = set(re.findall(r"\bSEATWARDEN_[A-Z_]*[A-Z]\b", file.read_text()))
+    assert mentioned <= SETTINGS
 
 
-def settings_given() -> dict[str, dict[str, str]]:
-    given = {name: compose()["services"][name]["environment"] for name in WORKERS}
-    given["kubernetes"] = manifest("ConfigMap")["data"]
+def environments() -> dict[str, dict[str, str]]:
+    variables = {name: compose()["services"][name]["environment"] for name in WORKERS}
+    variables["kubernetes"] = manifest("ConfigMap")["data"]
     text = (DEPLOY / "systemd" / "seatwarden.env").read_text()
-    given["systemd"] = dict(
+    variables["systemd"] = dict(
         line.split("=", 1) for line in text.splitlines() if line and not line.startswith("#")
     )
-    return given
+    return variables
 
 
-@pytest.mark.parametrize("where", [*WORKERS, "kubernetes", "systemd"])
-def test_the_settings_can_be_used(
-    where: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+@pytest.mark.parametrize("deployment", [*WORKERS, "kubernetes", "systemd"])
+def test_settings_are_valid(
+    deployment: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    given = settings_given()[where]
-    assert all(isinstance(value, str) for value in given.values())
+    variables = environments()[deployment]
+    assert all(isinstance(value, str) for value in variables.values())
     secret = tmp_path / "secret"
     secret.write_text("a-secret-of-some-length\n")
-    for name, value in given.items():
+    for name, value in variables.items():
         monkeypatch.setenv(name, value)
-    # Where it will be, or as the unit gives it.
+    # The configured password file exists only in a real deployment.
     monkeypatch.setenv("SEATWARDEN_AMQP_PASSWORD_FILE", str(secret))
-    used = Settings()
-    assert used.amqp_url.startswith("amqp://seatwarden:a-secret-of-some-length@")
-    assert used.amqp_url.endswith("/seatwarden")
-    assert used.trust_broker_timestamps
-    assert used.health is not None
-    assert used.health.endswith(f":{HEALTH}")
+    settings = Settings()
+    assert settings.amqp_url.startswith("amqp://seatwarden:a-secret-of-some-length@")
+    assert settings.amqp_url.endswith("/seatwarden")
+    assert settings.trust_broker_timestamps
+    assert settings.health is not None
+    assert settings.health.endswith(f":{HEALTH}")
 
 
 # -- Ports and paths
 
 
-def test_ports_are_those_that_are_set() -> None:
+def test_ports_are_consistent() -> None:
     services = compose()["services"]
     jobs = {job["job_name"]: job for job in read("prometheus/prometheus.yaml")["scrape_configs"]}
     (scraped,) = jobs["seatwarden"]["static_configs"]
@@ -92,84 +91,83 @@ def test_ports_are_those_that_are_set() -> None:
     assert ("EXPOSE", f"{HEALTH} {CONSOLE}") in final_stage()
     pod = manifest("Deployment")["spec"]["template"]
     (container,) = pod["spec"]["containers"]
-    named = {port["name"]: str(port["containerPort"]) for port in container["ports"]}
-    assert named == {"health": HEALTH}
+    ports = {port["name"]: str(port["containerPort"]) for port in container["ports"]}
+    assert ports == {"health": HEALTH}
     assert pod["metadata"]["annotations"]["prometheus.io/port"] == HEALTH
     for port in manifest("Service")["spec"]["ports"]:
-        assert str(port["port"]) == named[port["targetPort"]]
+        assert str(port["port"]) == ports[port["targetPort"]]
     for probe in ("startupProbe", "livenessProbe", "readinessProbe"):
         assert container[probe]["httpGet"]["port"] == "health"
     assert container["livenessProbe"]["httpGet"]["path"] == "/live"
     assert container["readinessProbe"]["httpGet"]["path"] == "/ready"
 
 
-def test_nothing_is_open_beyond_this_machine() -> None:
+def test_compose_ports_bind_to_loopback() -> None:
     for name, service in compose()["services"].items():
         for port in service.get("ports", ()):
             assert port.startswith("127.0.0.1:"), name
 
 
-def test_each_path_that_is_mounted_is_there() -> None:
-    found = compose()
-    for service in found["services"].values():
+def test_mounted_paths_exist() -> None:
+    config = compose()
+    for service in config["services"].values():
         for volume in service.get("volumes", ()):
             source, target, *mode = volume.split(":")
             if source.startswith("."):
-                # The dashboards are drawn elsewhere; the folder comes with them.
                 assert (DEPLOY / source).exists()
                 assert mode == ["ro"]
             else:
-                assert source in found["volumes"]
+                assert source in config["volumes"]
             assert target.startswith("/")
 
 
-def test_secrets_are_those_that_are_made_and_each_has_its_file() -> None:
-    found = compose()
-    made = {user["name"] for user in read("rabbitmq/definitions.json")["users"]}
-    made |= {"definitions.json", "console", "grafana"}
-    for secret in found["secrets"].values():
+def test_secrets_are_generated_and_mounted() -> None:
+    config = compose()
+    generated = {user["name"] for user in read("rabbitmq/definitions.json")["users"]}
+    generated |= {"definitions.json", "console", "grafana"}
+    for secret in config["secrets"].values():
         folder, _, name = secret["file"].rpartition("/")
         assert folder == "./secrets"
-        assert name in made
-    for service in found["services"].values():
-        for one in service.get("secrets", ()):
-            assert (one["source"] if isinstance(one, dict) else one) in found["secrets"]
+        assert name in generated
+    for service in config["services"].values():
+        for item in service.get("secrets", ()):
+            assert (item["source"] if isinstance(item, dict) else item) in config["secrets"]
     for name in (*WORKERS, "console"):
-        environment = found["services"][name]["environment"]
+        environment = config["services"][name]["environment"]
         files = {value for key, value in environment.items() if key.endswith("_FILE")}
-        assert files == {f"/run/secrets/{one}" for one in found["services"][name]["secrets"]}
+        assert files == {f"/run/secrets/{item}" for item in config["services"][name]["secrets"]}
     mounted = manifest("Deployment")["spec"]["template"]["spec"]["containers"][0]["volumeMounts"]
     keys = manifest("Secret")["stringData"]
     for key, value in manifest("ConfigMap")["data"].items():
         if key.endswith("_FILE"):
             folder, _, name = value.rpartition("/")
-            assert folder in {one["mountPath"] for one in mounted}
+            assert folder in {item["mountPath"] for item in mounted}
             assert name in keys
 
 
-def test_no_secret_is_in_the_repository() -> None:
+def test_no_secrets_are_committed() -> None:
     assert set(manifest("Secret")["stringData"].values()) == {""}
     assert "deploy/secrets/" in (ROOT / ".gitignore").read_text().splitlines()
     for file in FILES:
         assert not re.search(r"amqps?://[^/@\s:]+:[^/@\s]+@", file.read_text()), file
 
 
-# -- Ending
+# -- Shutdown
 
 
-def test_a_worker_has_the_time_to_end() -> None:
+def test_stop_timeouts_allow_a_clean_shutdown() -> None:
     for name in WORKERS:
-        assert seconds(compose()["services"][name]["stop_grace_period"]) > STOPPING
+        assert seconds(compose()["services"][name]["stop_grace_period"]) > MAX_SHUTDOWN_SECONDS
     pod = manifest("Deployment")["spec"]["template"]["spec"]
-    assert pod["terminationGracePeriodSeconds"] > STOPPING
-    assert seconds(unit()["TimeoutStopSec"][0]) > STOPPING
+    assert pod["terminationGracePeriodSeconds"] > MAX_SHUTDOWN_SECONDS
+    assert seconds(unit()["TimeoutStopSec"][0]) > MAX_SHUTDOWN_SECONDS
     assert ("STOPSIGNAL", "SIGTERM") in final_stage()
 
 
-# -- Confinement
+# -- Hardening
 
 
-def test_containers_are_confined() -> None:
+def test_containers_are_hardened() -> None:
     for name, service in compose()["services"].items():
         assert service["read_only"] is True, name
         assert service["cap_drop"] == ["ALL"], name
@@ -182,7 +180,7 @@ def test_containers_are_confined() -> None:
 
 
 @pytest.mark.parametrize("name", DEPLOYMENTS)
-def test_pods_are_confined(name: str) -> None:
+def test_pods_are_hardened(name: str) -> None:
     pod = manifest("Deployment", name)["spec"]["template"]["spec"]
     (container,) = pod["containers"]
     user = next(argument for instruction, argument in final_stage() if instruction == "USER")
@@ -197,7 +195,7 @@ def test_pods_are_confined(name: str) -> None:
     assert pod["automountServiceAccountToken"] is False
 
 
-def test_labels_find_the_pods() -> None:
+def test_selectors_match_pod_labels() -> None:
     labels = manifest("Deployment")["spec"]["template"]["metadata"]["labels"]
     spec = manifest("Deployment")["spec"]
     assert spec["selector"]["matchLabels"] == labels
@@ -207,20 +205,20 @@ def test_labels_find_the_pods() -> None:
     pods = [manifest("Deployment", name)["spec"]["template"] for name in DEPLOYMENTS]
     assert selector["values"] == [pod["metadata"]["labels"][selector["key"]] for pod in pods]
     assert spec["replicas"] > manifest("PodDisruptionBudget")["spec"]["maxUnavailable"]
-    for one in manifests():
-        assert one["kind"] == "Namespace" or one["metadata"]["namespace"] == "seatwarden"
+    for item in manifests():
+        assert item["kind"] == "Namespace" or item["metadata"]["namespace"] == "seatwarden"
 
 
-def test_the_kustomization_has_all_but_the_secret() -> None:
+def test_kustomization_lists_all_but_the_secret() -> None:
     listed = read("kubernetes/kustomization.yaml")["resources"]
-    there = {file.name for file in (DEPLOY / "kubernetes").glob("*.yaml")}
-    assert set(listed) == there - {"kustomization.yaml", "secret.example.yaml"}
+    present = {file.name for file in (DEPLOY / "kubernetes").glob("*.yaml")}
+    assert set(listed) == present - {"kustomization.yaml", "secret.example.yaml"}
 
 
-# -- One version everywhere
+# -- Image and provisioning
 
 
-def test_the_image_is_named_for_the_version() -> None:
+def test_image_tag_matches_the_version() -> None:
     project = (ROOT / "pyproject.toml").read_text()
     (version,) = re.findall(r'^version = "(.*)"$', project, re.MULTILINE)
     image = f"seatwarden:{version}"
@@ -231,18 +229,18 @@ def test_the_image_is_named_for_the_version() -> None:
     assert image in (DEPLOY / "Dockerfile").read_text()
 
 
-def test_the_images_lock_is_part_of_the_one_that_is_tested() -> None:
+def test_image_uses_tested_dependencies() -> None:
     pinned = re.compile(r"^[\w.-]+==.*$|^ +--hash=\S+", re.MULTILINE)
     strip = str.maketrans("", "", " \\")
-    ours, tested = (
+    shipped, tested = (
         {line.translate(strip) for line in pinned.findall(file.read_text())}
         for file in (DEPLOY / "requirements.lock", ROOT / "requirements.lock")
     )
-    assert ours
-    assert ours <= tested
+    assert shipped
+    assert shipped <= tested
 
 
-def test_what_the_image_copies_is_there_and_not_ignored() -> None:
+def test_copied_paths_exist_and_are_not_ignored() -> None:
     allowed = {
         line[1:] for line in (ROOT / ".dockerignore").read_text().splitlines() if line[0] == "!"
     }
@@ -256,7 +254,7 @@ def test_what_the_image_copies_is_there_and_not_ignored() -> None:
     assert all((ROOT / source).exists() for source in copied)
 
 
-def test_grafana_finds_prometheus_and_the_dashboards() -> None:
+def test_grafana_provisioning_matches_compose() -> None:
     (source,) = read("grafana/provisioning/datasources/prometheus.yaml")["datasources"]
     assert source["url"] == "http://prometheus:9090"
     assert source["uid"] == "prometheus"

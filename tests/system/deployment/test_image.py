@@ -1,4 +1,4 @@
-"""The image, as far as it can be made without Docker: its steps, done here."""
+"""Test the Dockerfile by reproducing its steps without Docker."""
 
 from __future__ import annotations
 
@@ -21,58 +21,60 @@ from tests.system.deployment.files import ROOT, dockerfile, final_stage
 
 @pytest.fixture(scope="module")
 def installed(tmp_path_factory: pytest.TempPathFactory) -> Path:
-    """Do what the first two stages do; gives the folder with the commands."""
+    """Reproduce the first two build stages and return the `bin` directory."""
     source, wheels, target = (tmp_path_factory.mktemp(name) for name in ("src", "wheels", "venv"))
     for instruction, argument in dockerfile():
         if instruction == "COPY" and "--from" not in argument:
             for name in argument.split()[:-1]:
-                held, copy = ROOT / name, source / name
+                original, copy = ROOT / name, source / name
                 copy.parent.mkdir(exist_ok=True)
-                if held.is_dir():
-                    shutil.copytree(held, copy, ignore=shutil.ignore_patterns("__pycache__"))
+                if original.is_dir():
+                    shutil.copytree(original, copy, ignore=shutil.ignore_patterns("__pycache__"))
                 else:
-                    shutil.copy(held, copy)
+                    shutil.copy(original, copy)
     pip = (sys.executable, "-m", "pip", "--disable-pip-version-check", "--quiet")
     build = ("--no-deps", "--no-build-isolation", "--wheel-dir", wheels)
     run_tool(*pip, "wheel", *build, ".", cwd=source)
     (wheel,) = wheels.glob("*.whl")
     venv.create(target, symlinks=True)
-    into = (*pip, "--python", target / "bin" / "python", "install", "--no-compile")
-    run_tool(*into, "--no-deps", "--require-hashes", "-r", source / "deploy" / "requirements.lock")
-    run_tool(*into, "--no-deps", "--no-index", wheel)
+    install = (*pip, "--python", target / "bin" / "python", "install", "--no-compile")
+    run_tool(
+        *install, "--no-deps", "--require-hashes", "-r", source / "deploy" / "requirements.lock"
+    )
+    run_tool(*install, "--no-deps", "--no-index", wheel)
     return target / "bin"
 
 
-def test_the_program_works_with_what_the_image_has(installed: Path) -> None:
+def test_installed_command_runs(installed: Path) -> None:
     assert "seatwarden 0." in run_tool(installed / "seatwarden", "--version", cwd=installed)
     assert "Run the service" in run_tool(installed / "seatwarden", "--help", cwd=installed)
     assert "adda52" in run_tool(installed / "seatwarden", "policy", "list", cwd=installed)
 
 
-def test_it_has_what_health_and_amqp_need_and_no_tools_of_ours(installed: Path) -> None:
+def test_only_runtime_dependencies_are_installed(installed: Path) -> None:
     run_tool(
         installed / "python",
         "-c",
         "import actors.worker.health, actors.broker.rabbitmq",
         cwd=installed,
     )
-    there = "import importlib.util as u; print([n for n in ('pytest', 'mypy') if u.find_spec(n)])"
-    assert run_tool(installed / "python", "-c", there, cwd=installed) == "[]\n"
+    code = "import importlib.util as u; print([n for n in ('pytest', 'mypy') if u.find_spec(n)])"
+    assert run_tool(installed / "python", "-c", code, cwd=installed) == "[]\n"
 
 
-def test_it_runs_as_nobody_in_particular() -> None:
+def test_runs_as_non_root() -> None:
     instructions = dict(final_stage())
     user, _, group = instructions["USER"].partition(":")
     assert int(user) > 0
     assert int(group) > 0
     assert json.loads(instructions["ENTRYPOINT"]) == ["seatwarden"]
     assert json.loads(instructions["CMD"]) == ["run"]
-    # What comes behind USER could write to the image no more.
+    # Build steps need root, so they must precede USER.
     order = [instruction for instruction, _ in final_stage()]
     assert not {"RUN", "COPY"} & set(order[order.index("USER") :])
 
 
-def test_each_stage_begins_with_one_release_of_python() -> None:
+def test_stages_share_a_base_image() -> None:
     (base,) = [argument for instruction, argument in dockerfile() if instruction == "ARG"]
     assert base.startswith("PYTHON=python:3.11.")
     stages = [
@@ -81,7 +83,7 @@ def test_each_stage_begins_with_one_release_of_python() -> None:
     assert stages == ["${PYTHON}"] * 3
 
 
-def test_nothing_is_installed_without_a_hash() -> None:
+def test_pip_installs_no_unlocked_dependencies() -> None:
     for instruction, argument in dockerfile():
         for command in argument.split("&&") if instruction == "RUN" else ():
             if "pip install" in command or "pip wheel" in command:
@@ -89,7 +91,7 @@ def test_nothing_is_installed_without_a_hash() -> None:
 
 
 @contextmanager
-def answering(status: int) -> Iterator[int]:
+def health_server(status: int) -> Iterator[int]:
     class Handler(http.server.BaseHTTPRequestHandler):
         def do_GET(self) -> None:
             self.send_response(status if self.path == "/live" else 404)
@@ -106,14 +108,14 @@ def answering(status: int) -> Iterator[int]:
         thread.join()
 
 
-@pytest.mark.parametrize(("status", "well"), [(200, True), (503, False)])
-def test_the_health_check_asks_live(status: int, well: bool) -> None:
+@pytest.mark.parametrize(("status", "healthy"), [(200, True), (503, False)])
+def test_health_check_uses_liveness(status: int, healthy: bool) -> None:
     (check,) = [argument for instruction, argument in final_stage() if instruction == "HEALTHCHECK"]
     program, *arguments = json.loads(check.partition("CMD ")[2])
     assert program == "python"
-    with answering(status) as port:
+    with health_server(status) as port:
         environment = {"SEATWARDEN_HEALTH": f"0.0.0.0:{port}"}
-        done = subprocess.run(
+        result = subprocess.run(
             [sys.executable, *arguments], env=environment, capture_output=True, check=False
         )
-    assert (done.returncode == 0) == well
+    assert (result.returncode == 0) == healthy

@@ -21,7 +21,7 @@ from actors.broker.topology import (
     WORKERS,
     Layout,
 )
-from tests.system.deployment.broker import VHOST, Deployed
+from tests.system.deployment.broker import VHOST, DeployedBroker
 
 SERVICE_QUEUES = (
     *(Layout(1, 2).journal(shard) for shard in range(2)),
@@ -50,7 +50,7 @@ OTHER_KEYS = (
 
 
 @pytest.fixture
-async def connection(deployed: Deployed, user: str) -> AsyncIterator[AbstractConnection]:
+async def connection(deployed: DeployedBroker, user: str) -> AsyncIterator[AbstractConnection]:
     async with await aio_pika.connect(deployed.url(user)) as connection:
         yield connection
 
@@ -105,7 +105,7 @@ async def test_event_routing_keys(
 
 @pytest.mark.parametrize("user", ["engine"])
 async def test_only_rabbitmq_4_checks_keys_in_cc_and_bcc(
-    deployed: Deployed, connection: AbstractConnection
+    deployed: DeployedBroker, connection: AbstractConnection
 ) -> None:
     is_checked = deployed.node.installation.version >= (4, 0)
     for header in ("CC", "BCC"):
@@ -183,8 +183,8 @@ async def test_queue_access(connection: AbstractConnection, readable: tuple[str,
             await channel.queue_delete(queue)
 
 
-async def test_an_own_exchange_would_bypass_the_key_check(deployed: Deployed) -> None:
-    """This is why engines may declare nothing: only the first exchange checks the routing key."""
+async def test_declaring_an_exchange_would_bypass_the_key_check(deployed: DeployedBroker) -> None:
+    """Only the first exchange checks the routing key, so engines must not declare exchanges."""
     own = r"^engine\..+$"
     deployed.node.ctl("set_permissions", "-p", VHOST, "engine", own, f"{own}|^{EVENTS}$", own)
     connection = await aio_pika.connect(deployed.url("engine"))

@@ -1,4 +1,4 @@
-"""The commands that runbooks name do what is said there."""
+"""The commands in the alert runbooks work as described."""
 
 from __future__ import annotations
 
@@ -13,36 +13,36 @@ import pytest
 from actors.broker.rabbitmq import RabbitTransport
 from actors.broker.slots import slot_of
 from actors.broker.topology import DECISIONS
-from tests.system.deployment.broker import DEFINITIONS, VHOST, Deployed
+from tests.system.deployment.broker import DEFINITIONS, VHOST, DeployedBroker
 
 README = (Path(__file__).parents[3] / "deploy" / "README.md").read_text()
 QUEUE = "seatwarden.shard.1.0"
 
 
 def commands(section: str) -> list[list[str]]:
-    """Return the words of a section's commands in blocks, without what is a comment."""
+    """Return the commands in a section's code blocks as argument lists."""
     text = README.partition(f"### {section}\n")[2].partition("\n### ")[0]
     blocks = re.findall(r"^```\n(.*?)^```", text, re.DOTALL | re.MULTILINE)
     return [line.split(" #")[0].split() for block in blocks for line in block.splitlines()]
 
 
-async def lines(deployed: Deployed, command: list[str]) -> list[list[str]]:
-    """Return the columns that a command lists, while connections live on beside it."""
-    told = await asyncio.to_thread(deployed.node.ctl, *command[1:])
-    return [line.split("\t") for line in told.splitlines()]
+async def run_listing(deployed: DeployedBroker, command: list[str]) -> list[list[str]]:
+    """Run rabbitmqctl without blocking the event loop, and return its rows."""
+    output = await asyncio.to_thread(deployed.node.ctl, *command[1:])
+    return [line.split("\t") for line in output.splitlines()]
 
 
-async def test_who_stands_before_the_workers_is_found_and_shut_out(deployed: Deployed) -> None:
-    consumers, channels, connections, close = commands("ShardsUnserved")
-    stranger = RabbitTransport(deployed.url("operator"), name="reporting on vm-7")
-    connection = await stranger.connect()
+async def test_find_and_close_an_unexpected_consumer(deployed: DeployedBroker) -> None:
+    consumers, channels, connections, close = commands("ShardsUnowned")
+    other_client = RabbitTransport(deployed.url("operator"), name="reporting on vm-7")
+    connection = await other_client.connect()
     await connection.consume(QUEUE, lambda _: None, prefetch=1)
-    told = await lines(deployed, consumers)
-    [(_, of_channel, *_)] = [line for line in told if line[0] == QUEUE]
-    told = await lines(deployed, channels)
-    [of_connection] = [line[1] for line in told if line[0] == of_channel]
-    told = await lines(deployed, connections)
-    [(pid, _, user, properties)] = [line for line in told if line[0] == of_connection]
+    rows = await run_listing(deployed, consumers)
+    [(_, channel_pid, *_)] = [line for line in rows if line[0] == QUEUE]
+    rows = await run_listing(deployed, channels)
+    [connection_pid] = [line[1] for line in rows if line[0] == channel_pid]
+    rows = await run_listing(deployed, connections)
+    [(pid, _, user, properties)] = [line for line in rows if line[0] == connection_pid]
     assert (user, "reporting on vm-7" in properties) == ("operator", True)
     assert close[:3] == ["rabbitmqctl", "close_connection", "'<PID>'"]
     await asyncio.to_thread(deployed.node.ctl, close[1], pid, "tests")
@@ -50,10 +50,10 @@ async def test_who_stands_before_the_workers_is_found_and_shut_out(deployed: Dep
     await connection.close()
 
 
-def test_a_queue_that_was_deleted_is_made_again_and_bound_by_the_definitions(
-    deployed: Deployed,
+def test_import_restores_a_deleted_queue(
+    deployed: DeployedBroker,
 ) -> None:
-    bindings, imports = commands("DecisionsUnheard")[:2]
+    bindings, imports = commands("DecisionsUnroutable")[:2]
     listing = bindings[1 : bindings.index("|")]
     before = deployed.node.ctl(*listing)
     assert f"{DECISIONS}\tdecision.made.#\tengine.decisions" in before
@@ -64,15 +64,15 @@ def test_a_queue_that_was_deleted_is_made_again_and_bound_by_the_definitions(
     assert sorted(deployed.node.ctl(*listing).splitlines()) == sorted(before.splitlines())
 
 
-def test_the_queues_that_take_memory_and_disk_are_listed(deployed: Deployed) -> None:
-    [listing] = [one for one in commands("BrokerTakesNothing") if "list_queues" in one]
+def test_list_queue_sizes(deployed: DeployedBroker) -> None:
+    [listing] = [command for command in commands("BrokerBlocked") if "list_queues" in command]
     assert "seatwarden.audit\tstream" in deployed.node.ctl(*listing[1:])
 
 
 @pytest.mark.parametrize("table", ["t1", "table-7"])
-def test_the_slot_of_a_table_is_found_as_it_is_said(table: str) -> None:
+def test_slot_command(table: str) -> None:
     [program] = re.findall(r"`python3 -c '([^']+)' TABLE`", README)
-    told = subprocess.run(
+    result = subprocess.run(
         [sys.executable, "-c", program, table], capture_output=True, text=True, check=True
     )
-    assert int(told.stdout) == slot_of(table)
+    assert int(result.stdout) == slot_of(table)

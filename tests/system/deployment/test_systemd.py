@@ -1,4 +1,4 @@
-"""The systemd unit, in the eyes of systemd's own tools."""
+"""Check the systemd unit with `systemd-analyze`."""
 
 from __future__ import annotations
 
@@ -9,8 +9,8 @@ from tests.support.tools import run_tool
 from tests.system.deployment.files import DEPLOY, unit
 
 UNIT = DEPLOY / "systemd" / "seatwarden.service"
-EXPOSURE = 1.5
-"""The highest that `systemd-analyze security` may say; it goes from 0 to 10."""
+MAX_EXPOSURE = 1.5
+"""The limit for the `systemd-analyze security` score, from 0 (best) to 10."""
 
 
 def test_unit_is_valid(tmp_path: Path) -> None:
@@ -22,15 +22,15 @@ def test_unit_is_valid(tmp_path: Path) -> None:
 def test_unit_is_sandboxed() -> None:
     report = run_tool("systemd-analyze", "security", "--offline=true", "--no-pager", UNIT)
     (exposure,) = re.findall(r"Overall exposure level for \S+: ([\d.]+)", report)
-    assert float(exposure) <= EXPOSURE
+    assert float(exposure) <= MAX_EXPOSURE
 
 
-def test_unusable_settings_end_it_for_good() -> None:
+def test_invalid_settings_prevent_restarts() -> None:
     assert unit()["RestartPreventExitStatus"] == ["2"]
     assert unit()["Restart"] == ["always"]
 
 
-def test_the_password_is_a_credential() -> None:
+def test_password_is_a_credential() -> None:
     (credential,) = unit()["LoadCredential"]
     name = credential.partition(":")[0]
     assert f"SEATWARDEN_AMQP_PASSWORD_FILE=%d/{name}" in unit()["Environment"]

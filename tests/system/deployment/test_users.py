@@ -23,7 +23,7 @@ from seatwarden_client import (
 )
 from tests.support.cli import invoke
 from tests.support.service import Service
-from tests.system.deployment.broker import VHOST, Deployed
+from tests.system.deployment.broker import VHOST, DeployedBroker
 
 SESSION: dict[str, Any] = {"player_id": "p1", "session_id": "s1"}
 TURN: dict[str, Any] = {
@@ -40,7 +40,7 @@ TURN: dict[str, Any] = {
 
 
 @asynccontextmanager
-async def running_worker(deployed: Deployed, settings: dict[str, str]) -> AsyncIterator[None]:
+async def running_worker(deployed: DeployedBroker, settings: dict[str, str]) -> AsyncIterator[None]:
     """Run a worker with its password in a file, as the Compose file does."""
     url = f"amqp://seatwarden@127.0.0.1:{deployed.node.port}/{VHOST}"
     password = {"SEATWARDEN_AMQP_PASSWORD_FILE": str(deployed.folder / "seatwarden")}
@@ -51,7 +51,7 @@ async def running_worker(deployed: Deployed, settings: dict[str, str]) -> AsyncI
 
 
 async def publish(
-    deployed: Deployed, user: str, name: str, data: dict[str, Any], *, user_id: bool = True
+    deployed: DeployedBroker, user: str, name: str, data: dict[str, Any], *, user_id: bool = True
 ) -> None:
     """Publish any event with the routing key that the broker permits this user."""
     event = {
@@ -70,7 +70,7 @@ async def publish(
         await exchange.publish(message, f"{slot_of('t1')}.{user}")
 
 
-async def receive(deployed: Deployed, name: str, **fields: str) -> dict[str, Any]:
+async def receive(deployed: DeployedBroker, name: str, **fields: str) -> dict[str, Any]:
     """Return the data of the next output in the reader's queue with this type and these fields."""
     async with await aio_pika.connect(deployed.url("reader")) as connection, asyncio.timeout(60):
         channel = await connection.channel()
@@ -86,7 +86,7 @@ async def receive(deployed: Deployed, name: str, **fields: str) -> dict[str, Any
                 return data
 
 
-async def operate(deployed: Deployed, *command: str, **settings: str) -> str:
+async def run_as_operator(deployed: DeployedBroker, *command: str, **settings: str) -> str:
     """Run a command as the operator, assert that it succeeds, and return its output."""
     url = deployed.url("operator")
     result = await asyncio.to_thread(invoke, *command, SEATWARDEN_AMQP_URL=url, **settings)
@@ -94,7 +94,7 @@ async def operate(deployed: Deployed, *command: str, **settings: str) -> str:
     return result.output
 
 
-async def test_every_user_can_play_its_part_in_a_turn(deployed: Deployed) -> None:
+async def test_full_turn_with_restricted_users(deployed: DeployedBroker) -> None:
     settings = {
         "SEATWARDEN_SHARDS": "2",
         "SEATWARDEN_TRUST_BROKER_TIMESTAMPS": str(deployed.node.installation.has_timestamps),
@@ -121,43 +121,47 @@ async def test_every_user_can_play_its_part_in_a_turn(deployed: Deployed) -> Non
         await receive(deployed, "decision.made", action="fold")
         await receive(deployed, "seat.changed", to="idle")
 
-        assert "fold" in await operate(deployed, "explain", "--turn", "h1-1")
-        assert "h1-1" in await operate(deployed, "explain", "--since", start)
-        assert json.loads(await operate(deployed, "shards", "--json"))["workers"] == 1
-        await operate(deployed, "doctor", **settings)
-        await operate(deployed, "topology", "check", **settings)
+        assert "fold" in await run_as_operator(deployed, "explain", "--turn", "h1-1")
+        assert "h1-1" in await run_as_operator(deployed, "explain", "--since", start)
+        assert json.loads(await run_as_operator(deployed, "shards", "--json"))["workers"] == 1
+        await run_as_operator(deployed, "doctor", **settings)
+        await run_as_operator(deployed, "topology", "check", **settings)
 
 
-async def test_redrive_does_not_bypass_publisher_roles(deployed: Deployed) -> None:
+async def test_redrive_does_not_bypass_publisher_roles(deployed: DeployedBroker) -> None:
     roles = {"SEATWARDEN_PUBLISHERS": "engine:turns,gateway:sessions,operator:relays"}
     code = "forbidden-publisher"
 
-    async def next_refusal() -> str:
+    async def next_rejection() -> str:
         return str((await receive(deployed, "event.refused", code=code))["detail"])
 
     async with running_worker(deployed, roles):
         await publish(deployed, "gateway", "turn.started", TURN)
-        assert "'gateway'" in await next_refusal()
+        assert "'gateway'" in await next_rejection()
         await publish(deployed, "engine", "player.disconnected", SESSION)
-        assert "'engine'" in await next_refusal()
+        assert "'engine'" in await next_rejection()
         await publish(deployed, "engine", "turn.started", TURN, user_id=False)
-        assert "user_id" in await next_refusal()
+        assert "user_id" in await next_rejection()
 
         for _ in range(2):
             redrive = ("dead-letters", "redrive", "--code", code, "--include-redriven")
-            assert "3 redriven" in await operate(deployed, *redrive, **roles)
+            assert "3 redriven" in await run_as_operator(deployed, *redrive, **roles)
             for _ in range(3):
-                await next_refusal()
-        assert "user gateway" in await operate(deployed, "dead-letters", "show", "--code", code)
+                await next_rejection()
+        assert "user gateway" in await run_as_operator(
+            deployed, "dead-letters", "show", "--code", code
+        )
 
         await publish(deployed, "gateway", "player.disconnected", SESSION)
         await publish(deployed, "engine", "turn.started", TURN)
         await receive(deployed, "decision.made", rule="nothing-in-pot")
-    assert "3 dropped" in await operate(deployed, "dead-letters", "drop", "--code", code, "--yes")
+    assert "3 dropped" in await run_as_operator(
+        deployed, "dead-letters", "drop", "--code", code, "--yes"
+    )
 
 
 async def test_client_logs_a_forbidden_routing_key(
-    deployed: Deployed, caplog: pytest.LogCaptureFixture
+    deployed: DeployedBroker, caplog: pytest.LogCaptureFixture
 ) -> None:
     publisher = Publisher(deployed.url("engine"), "/engines/1", role="gateway")
     await publisher.__aenter__()
@@ -168,7 +172,7 @@ async def test_client_logs_a_forbidden_routing_key(
     assert await publisher.close(0) == 1
 
 
-def test_operator_can_run_conformance_checks(deployed: Deployed) -> None:
+def test_operator_can_run_conformance_checks(deployed: DeployedBroker) -> None:
     result = invoke("conform", "both", "--amqp", deployed.url("operator"), "--for", "0.1")
     assert result.exit_code == 2
     assert "no events to check" in result.output

@@ -71,6 +71,8 @@ class DecisionConsumer:
         on_event: The handler for all other outputs. Without one they are discarded.
         declare: Whether to declare the queue and bind it with `binding_keys`.
         binding_keys: Topic patterns of the outputs to receive.
+        expires_seconds: Declare a temporary queue, which the broker deletes after this long
+            without a consumer. By default the queue is permanent.
         store: Where to record handled ids. Defaults to a `MemoryIdStore`.
         prefetch: The maximum number of unacknowledged messages.
 
@@ -91,6 +93,7 @@ class DecisionConsumer:
         on_event: Callable[[OutputEvent], Awaitable[None]] | None = None,
         declare: bool = True,
         binding_keys: Sequence[str] = ("decision.made.#",),
+        expires_seconds: int | None = None,
         store: IdStore | None = None,
         prefetch: int = 100,
     ) -> None:
@@ -101,6 +104,7 @@ class DecisionConsumer:
         self._on_event = on_event
         self._declare = declare
         self._binding_keys = binding_keys
+        self._expires_seconds = expires_seconds
         self._store = MemoryIdStore() if store is None else store
         self._prefetch = prefetch
         self._backlogs: dict[str, deque[_Delivery]] = {}
@@ -140,6 +144,8 @@ class DecisionConsumer:
         connection = (await channel.get_underlay_channel()).connection
         if not str(connection.server_properties["version"]).startswith("3."):
             arguments["x-delivery-limit"] = -1
+        if self._expires_seconds is not None:
+            arguments["x-expires"] = self._expires_seconds * 1000
         queue = await channel.declare_queue(self._queue, durable=True, arguments=arguments)
         for key in self._binding_keys:
             await queue.bind(EXCHANGE, key)
