@@ -2,4 +2,4 @@
 
 import pytest
 
-pytest.register_assert_rewrite("tests.property.world")
+pytest.register_assert_rewrite("tests.property.harness")

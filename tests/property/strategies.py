@@ -1,6 +1,6 @@
 """Hypothesis strategies for policies and for the events of one seat.
 
-Nested policy keys have dotted names here; `nested` converts them to the file's structure.
+A "config" is a dictionary of the policy keys that differ from the default policy, adda52.
 """
 
 from collections.abc import Mapping
@@ -10,19 +10,19 @@ from hypothesis import strategies as st
 from pydantic import ValidationError
 
 from statecharts.policies.policy import Policy
-from tests.property.world import keys_of
+from tests.property.harness import policy_file
 from tests.support.histories import DISCARD, TURN
 
-ADDA52_LADDER = [{"pot_below_big_blinds": 5, "seconds": 15}, {"seconds": 25}]
-LADDERS: list[list[dict[str, float]]] = [
+ADDA52_TIERS = [{"pot_below_big_blinds": 5, "seconds": 15}, {"seconds": 25}]
+OTHER_TIERS: list[list[dict[str, float]]] = [
     [],
     [{"seconds": 10}],
     [{"turn_time_factor": 2}],
     [{"pot_at_most_big_blinds": 5, "seconds": 4}, {"seconds": 8}],
     [{"pot_below_big_blinds": 5, "seconds": 0}, {"turn_time_factor": 0.5}],
 ]
-VALUES: Mapping[str, list[Any]] = {
-    "grace": [ADDA52_LADDER, *LADDERS],
+KEY_VALUES: Mapping[str, list[Any]] = {
+    "grace": [ADDA52_TIERS, *OTHER_TIERS],
     "covers_formats": [["cash"], ["tournament", "cash"]],
     "covers_bring_ins": [False, True],
     "covers_draws": [False, True],
@@ -56,61 +56,67 @@ VALUES: Mapping[str, list[Any]] = {
     "advice.when": ["at_once", "hand_end"],
     "advice.at_most_seconds": [None, 300],
 }
-"""The first of each is adda52's; of a key within one that adda52 has not, what it is if another of
-them is given."""
-WITH_PARTS = ("budget", "all_in_protection", "storm", "advice")
+"""The values to try for each key. The first is the default. Nested keys have dotted names."""
+SECTIONS = ("budget", "all_in_protection", "storm", "advice")
 NOT_MODELLED = ("covers_discards", "storm")
-OF_NO_GRACE = {"buffer_seconds": 0, "time_bank_while_disconnected": "never"}
-"""What keys are, if not given, where the ladder is empty: the model is told of it."""
+NO_GRACE_DEFAULTS = {"buffer_seconds": 0, "time_bank_while_disconnected": "never"}
+"""The defaults when `grace` is empty, which the reference model needs stated explicitly."""
 
 
-def nested(room: Mapping[str, Any]) -> dict[str, Any]:
-    """Return the keys as a file has them."""
-    keys = {key: value for key, value in room.items() if "." not in key}
-    for whole in WITH_PARTS:
-        parts = {key: room[key] for key in room if key.startswith(f"{whole}.")}
+def nest_keys(config: Mapping[str, Any]) -> dict[str, Any]:
+    """Convert dotted keys to the nested structure of a policy file."""
+    keys = {key: value for key, value in config.items() if "." not in key}
+    for section in SECTIONS:
+        parts = {key: config[key] for key in config if key.startswith(f"{section}.")}
         if not parts:
             continue
-        usual = {key: values[0] for key, values in VALUES.items() if key.startswith(f"{whole}.")}
-        inner = {key.partition(".")[2]: value for key, value in {**usual, **parts}.items()}
-        inner |= inner.pop("after", {})
-        keys[whole] = [inner] if whole == "advice" else inner
+        defaults = {
+            key: values[0] for key, values in KEY_VALUES.items() if key.startswith(f"{section}.")
+        }
+        section_keys = {
+            key.partition(".")[2]: value for key, value in {**defaults, **parts}.items()
+        }
+        section_keys |= section_keys.pop("after", {})
+        keys[section] = [section_keys] if section == "advice" else section_keys
     return keys
 
 
-def asks_for_the_loss(room: Mapping[str, Any]) -> bool:
-    """Whether it matters when a connection was lost, and why.
+def uses_disconnect_details(config: Mapping[str, Any]) -> bool:
+    """Return whether the policy depends on the time or the reason of a disconnect.
 
-    Of a session that a reset has ended no older words are kept, nor when they were: then which of
-    them is heard first does matter.
+    After a gateway reset, these depend on the order of arrival, which the model does not reproduce.
     """
-    protection = room.get("all_in_protection") or {}
-    return room.get("grace_starts_at") == "disconnect" or bool(protection.get("not_for_reasons"))
+    protection = config.get("all_in_protection") or {}
+    return config.get("grace_starts_at") == "disconnect" or bool(protection.get("not_for_reasons"))
 
 
-def _is_one(room: Mapping[str, Any]) -> bool:
+def _is_valid(config: Mapping[str, Any]) -> bool:
     try:
-        Policy.model_validate(keys_of(room))
+        Policy.model_validate(policy_file(config))
     except ValidationError:
         return False
     return True
 
 
-def rooms(keys: list[str]) -> st.SearchStrategy[dict[str, Any]]:
-    """Rooms that differ from adda52 in some of these keys."""
+def policy_configs(keys: list[str]) -> st.SearchStrategy[dict[str, Any]]:
+    """Generate valid configs that set some of these keys."""
     return (
-        st.fixed_dictionaries({}, optional={key: st.sampled_from(VALUES[key]) for key in keys})
-        .map(nested)
-        .map(lambda room: {**OF_NO_GRACE, **room} if room.get("grace") == [] else room)
-        .filter(_is_one)
+        st.fixed_dictionaries({}, optional={key: st.sampled_from(KEY_VALUES[key]) for key in keys})
+        .map(nest_keys)
+        .map(
+            lambda config: {**NO_GRACE_DEFAULTS, **config} if config.get("grace") == [] else config
+        )
+        .filter(_is_valid)
     )
 
 
-ROOMS = rooms([key for key in VALUES if key.partition(".")[0] not in NOT_MODELLED])
+MODELLED_CONFIGS = policy_configs(
+    [key for key in KEY_VALUES if key.partition(".")[0] not in NOT_MODELLED]
+)
 
 
 TURNS = st.builds(
-    lambda base, turn, **changed: {**base, **changed, "turn_id": turn, "hand_id": turn[:2]},
+    lambda base, turn, **overrides: {**base, **overrides, "turn_id": turn, "hand_id": turn[:2]},
     st.sampled_from([TURN, {**TURN, "to_call": 0}, {**TURN, "contributed": 0}, DISCARD]),
     st.sampled_from(["h1-1", "h1-2", "h2-1"]),
     format=st.sampled_from(["cash", "cash", "cash", "tournament"]),
@@ -126,7 +132,7 @@ CHOICES = st.builds(
     st.sampled_from(["h1", "h2"]),
     st.sampled_from(["As", "Kd", "Qh", None]),
 )
-DATA = {
+PAYLOADS = {
     "turn.started": TURNS,
     "turn.acted": st.builds(
         lambda turn, by: {"hand_id": turn[:2], "turn_id": turn, "by": by},
@@ -140,12 +146,13 @@ DATA = {
     "hand.ended": st.sampled_from([{"hand_id": "h1"}, {"hand_id": "h2"}]),
     "table.closed": st.just({}),
     "gateway.reset": st.just({"gateway": "/source"}),
-    "interruption": st.just({}),
+    "outage": st.just({}),
 }
+# (event type, payload, seconds since the previous event, delivery delay in seconds)
 SEAT_EVENTS = st.sampled_from(
-    ["turn.started"] * 4 + ["player.connected", "player.disconnected"] * 3 + sorted(DATA)
+    ["turn.started"] * 4 + ["player.connected", "player.disconnected"] * 3 + sorted(PAYLOADS)
 ).flatmap(
     lambda name: st.tuples(
-        st.just(name), DATA[name], st.sampled_from([0, 1, 4, 18]), st.sampled_from([0, 0, 2])
+        st.just(name), PAYLOADS[name], st.sampled_from([0, 1, 4, 18]), st.sampled_from([0, 0, 2])
     )
 )

@@ -1,4 +1,4 @@
-"""However events are put into batches: the same comes of them as of each by itself."""
+"""Batching events in any way gives the same results as sending them one by one."""
 
 from __future__ import annotations
 
@@ -27,47 +27,48 @@ from statecharts.base.time import MILLISECOND, SECOND
 from statecharts.messages.batches import Batch, is_batch, split
 from statecharts.messages.errors import EventRejectedError
 from statecharts.messages.events import decode
+from tests.property.harness import POLICIES, START, encode_event
 from tests.property.model import ModelEvent
 from tests.property.strategies import SEAT_EVENTS
-from tests.property.world import POLICIES, START, encoded
 from tests.support.messages import BODIES, JSON_VALUES
 from tests.support.telemetry import counts
 
-IN_A_BATCH = re.compile(r"batch element at index \d+: ")
+BATCH_ERROR_PREFIX = re.compile(r"batch element at index \d+: ")
 LOG = structlog.wrap_logger(structlog.ReturnLogger())
 QUEUE = "shard"
 KEYS = st.sampled_from([routing_key("t1")] * 8 + [routing_key("another"), BROADCAST_KEY])
 
 
 @st.composite
-def lives(draw: st.DrawFn) -> bytes:
-    """An event of one seat's life, mostly of the same few turns and sessions."""
-    name, data, _, late = draw(SEAT_EVENTS.filter(lambda one: one[0] != "interruption"))
-    stamp = START + draw(st.integers(0, 20)) * SECOND - late * SECOND
+def seat_events(draw: st.DrawFn) -> bytes:
+    """Generate an encoded event for one seat, from a small set of turns and sessions."""
+    name, data, _, delay = draw(SEAT_EVENTS.filter(lambda event: event[0] != "outage"))
+    timestamp = START + draw(st.integers(0, 20)) * SECOND - delay * SECOND
     id_ = f"e{draw(st.integers(0, 99))}"
-    return encoded(ModelEvent(name, stamp, data, seat=1, id=id_, source="/source"))
+    return encode_event(ModelEvent(name, timestamp, data, seat=1, id=id_, source="/source"))
 
 
 @dataclass
 class Group:
-    """What arrives at one instant."""
+    """Messages that arrive at the same time."""
 
-    pause: int
-    """Seconds since the one before."""
+    wait: int
+    """Seconds since the previous group."""
     bodies: Sequence[tuple[bytes, bool]]
     """Each message, and whether it begins a new batch."""
     key: str
-    stamp: bool
-    """Whether the broker has stamped it."""
-    is_taken_over: bool
-    """A new owner comes after it, and is delivered all of it again."""
+    has_broker_timestamp: bool
+    fails_over: bool
+    """Whether a new worker then takes over and receives the whole group again."""
 
 
 GROUPS = st.lists(
     st.builds(
         Group,
         st.sampled_from([0, 1, 5]),
-        st.lists(st.tuples(lives() | lives() | BODIES, st.booleans()), min_size=1, max_size=8),
+        st.lists(
+            st.tuples(seat_events() | seat_events() | BODIES, st.booleans()), min_size=1, max_size=8
+        ),
         KEYS,
         st.booleans(),
         st.booleans(),
@@ -77,167 +78,185 @@ GROUPS = st.lists(
 
 
 @dataclass
-class Owner:
-    """An intake, and what comes out of it; `take_over` goes on with another from its record."""
+class ShardOwner:
+    """A delivery processor and the messages that it has published."""
 
     options: Options
     now: int = START
-    told: list[Message] = field(default_factory=list)
-    figures: Metrics = field(default_factory=Metrics)
-    covered: tuple[str, ...] = ()
+    published: list[Message] = field(default_factory=list)
+    metrics: Metrics = field(default_factory=Metrics)
+    dedup_keys: tuple[str, ...] = ()
 
     def __post_init__(self) -> None:
-        self.begin(Record(ShardSnapshot({}, {})))
+        self.restore(Record(ShardSnapshot({}, {})))
 
-    def begin(self, record: Record) -> None:
+    def restore(self, record: Record) -> None:
         shard = Shard(POLICIES, max_clock_lag=2 * SECOND, record_histories=True)
-        self.intake = DeliveryProcessor(shard, self.options, LOG, self.figures, record, self.now)
+        self.processor = DeliveryProcessor(shard, self.options, LOG, self.metrics, record, self.now)
         self.ticker = Ticker("owner")
 
     def tick(self) -> None:
-        """Have a tick come through the queue."""
+        """Deliver a clock tick."""
         tick = self.ticker.next(self.now)
-        self.intake.arrivals.tick_sent(self.now)
+        self.processor.arrivals.tick_sent(self.now)
         message = tick.message(QUEUE)
-        self.take([Delivery(1, "", QUEUE, message.body, kind=message.kind)])
+        self.process([Delivery(1, "", QUEUE, message.body, kind=message.kind)])
 
-    def take(self, deliveries: Iterable[Delivery]) -> None:
-        for one in deliveries:
-            self.told += self.intake.process(Received(self.now, 0, one), self.now, self.ticker)
-        self.covered += self.intake.drain_dedup_keys()
-        self.intake.report_committed()
+    def process(self, deliveries: Iterable[Delivery]) -> None:
+        for delivery in deliveries:
+            self.published += self.processor.process(
+                Received(self.now, 0, delivery), self.now, self.ticker
+            )
+        self.dedup_keys += self.processor.drain_dedup_keys()
+        self.processor.report_committed()
 
-    def picture(self) -> str:
-        """All that the journal would say, as JSON."""
-        mark = self.intake.arrivals.watermark
-        picture = replace(self.intake.shard.snapshot(), watermark=mark)
-        timelines = [one.as_json() for one in self.intake.shard.drain_timelines()]
-        return IN_A_BATCH.sub("", json.dumps([dump(picture), timelines]))
+    def snapshot(self) -> str:
+        """Return the shard's state and its completed turn histories as JSON."""
+        watermark = self.processor.arrivals.watermark
+        snapshot = replace(self.processor.shard.snapshot(), watermark=watermark)
+        timelines = [timeline.as_json() for timeline in self.processor.shard.drain_timelines()]
+        return BATCH_ERROR_PREFIX.sub("", json.dumps([dump(snapshot), timelines]))
 
-    def take_over(self) -> None:
-        picture = replace(self.intake.shard.snapshot(), watermark=self.intake.arrivals.watermark)
-        again = load(json.loads(json.dumps(dump(picture))), POLICIES.by_digest)
-        alive = self.intake.last_heartbeat
-        self.begin(Record(again, dedup_keys=self.covered, dedup_window=1000, last_heartbeat=alive))
+    def fail_over(self) -> None:
+        snapshot = replace(
+            self.processor.shard.snapshot(), watermark=self.processor.arrivals.watermark
+        )
+        loaded = load(json.loads(json.dumps(dump(snapshot))), POLICIES.by_digest)
+        heartbeat = self.processor.last_heartbeat
+        self.restore(
+            Record(loaded, dedup_keys=self.dedup_keys, dedup_window=1000, last_heartbeat=heartbeat)
+        )
 
     def output(self) -> list[tuple[str, str, str, bytes, dict[str, object]]]:
-        """What was told, where, and the headers."""
+        """Return the published messages in a comparable form."""
         return [
-            (one.exchange, one.routing_key, one.content_type, _plain(one.body), _headers(one))
-            for one in self.told
+            (
+                message.exchange,
+                message.routing_key,
+                message.content_type,
+                _strip_prefix(message.body),
+                _headers(message),
+            )
+            for message in self.published
         ]
 
 
-def _plain(body: bytes) -> bytes:
-    return IN_A_BATCH.sub("", body.decode("latin-1")).encode("latin-1")
+def _strip_prefix(body: bytes) -> bytes:
+    return BATCH_ERROR_PREFIX.sub("", body.decode("latin-1")).encode("latin-1")
 
 
 def _headers(message: Message) -> dict[str, object]:
-    plain = {"detail": IN_A_BATCH.sub("", str(message.headers.get("detail", "")))}
-    return {**message.headers, **plain}
+    stripped = {"detail": BATCH_ERROR_PREFIX.sub("", str(message.headers.get("detail", "")))}
+    return {**message.headers, **stripped}
 
 
-def fits(body: bytes) -> bool:
-    """Whether bytes can stand among others in a batch, and alone are one message."""
+def can_be_batched(body: bytes) -> bool:
+    """Return whether the bytes form exactly one batch element and are not a batch themselves."""
     try:
         return not is_batch(body) and split(b"[" + body + b"]") == [body]
     except EventRejectedError:
         return False
 
 
-def in_batches(bodies: Sequence[tuple[bytes, bool]]) -> list[bytes]:
-    """Return messages: what begins no new batch joins the one before."""
-    found: list[list[bytes]] = []
-    for body, begins in bodies:
-        if begins or not found or not (fits(body) and fits(found[-1][-1])):
-            found.append([body])
+def to_batches(bodies: Sequence[tuple[bytes, bool]]) -> list[bytes]:
+    """Join the messages into batches where possible, starting a new one at each flag."""
+    batches: list[list[bytes]] = []
+    for body, starts_batch in bodies:
+        if (
+            starts_batch
+            or not batches
+            or not (can_be_batched(body) and can_be_batched(batches[-1][-1]))
+        ):
+            batches.append([body])
         else:
-            found[-1].append(body)
+            batches[-1].append(body)
     return [
-        b"[" + b", ".join(many) + b"]" if len(many) > 1 or fits(many[0]) else many[0]
-        for many in found
+        b"[" + b", ".join(batch) + b"]" if len(batch) > 1 or can_be_batched(batch[0]) else batch[0]
+        for batch in batches
     ]
 
 
 @given(GROUPS, st.booleans())
-def test_a_batch_is_its_events_one_by_one(groups: list[Group], stamps: bool) -> None:
-    options = Options(trust_broker_timestamps=stamps)
-    together, alone = Owner(options), Owner(options)
-    together.tick()
-    alone.tick()
+def test_batch_is_equivalent_to_single_events(groups: list[Group], trust_timestamps: bool) -> None:
+    options = Options(trust_broker_timestamps=trust_timestamps)
+    batched, unbatched = ShardOwner(options), ShardOwner(options)
+    batched.tick()
+    unbatched.tick()
     for group in groups:
         for owner, bodies in (
-            (alone, [body for body, _ in group.bodies]),
-            (together, in_batches(group.bodies)),
+            (unbatched, [body for body, _ in group.bodies]),
+            (batched, to_batches(group.bodies)),
         ):
-            owner.now += group.pause * SECOND
-            headers = {"timestamp_in_ms": owner.now // MILLISECOND} if group.stamp else {}
+            owner.now += group.wait * SECOND
+            headers = (
+                {"timestamp_in_ms": owner.now // MILLISECOND} if group.has_broker_timestamp else {}
+            )
             deliveries = [
                 Delivery(tag, EVENTS, group.key, body, headers=headers)
                 for tag, body in enumerate(bodies, 1)
             ]
-            owner.take(deliveries)
-            if group.is_taken_over:
-                owner.take_over()
-                before = len(owner.told)
-                owner.take(replace(one, redelivered=True) for one in deliveries)
-                assert len(owner.told) == before, "it is known"
+            owner.process(deliveries)
+            if group.fails_over:
+                owner.fail_over()
+                before = len(owner.published)
+                owner.process(replace(delivery, redelivered=True) for delivery in deliveries)
+                assert len(owner.published) == before, "redeliveries must be deduplicated"
             owner.tick()
-        assert together.output() == alone.output()
-        assert together.picture() == alone.picture()
-    for owner in (together, alone):
+        assert batched.output() == unbatched.output()
+        assert batched.snapshot() == unbatched.snapshot()
+    for owner in (batched, unbatched):
         owner.now += 120 * SECOND
         owner.tick()
-    assert together.output() == alone.output()
-    assert together.picture() == alone.picture()
-    known = ("undecoded", "duplicate")
-    assert _without(counts(together.figures.events), known) == _without(
-        counts(alone.figures.events), known
+    assert batched.output() == unbatched.output()
+    assert batched.snapshot() == unbatched.snapshot()
+    duplicates = ("undecoded", "duplicate")
+    assert _without(counts(batched.metrics.events), duplicates) == _without(
+        counts(unbatched.metrics.events), duplicates
     )
-    assert counts(together.figures.rejections) == counts(alone.figures.rejections)
-    assert counts(together.figures.decisions) == counts(alone.figures.decisions)
-    assert not together.intake.shard.internal_errors
+    assert counts(batched.metrics.rejections) == counts(unbatched.metrics.rejections)
+    assert counts(batched.metrics.decisions) == counts(unbatched.metrics.decisions)
+    assert not batched.processor.shard.internal_errors
     assert (
-        counts(together.figures.internal_errors).total()
-        == counts(alone.figures.internal_errors).total()
+        counts(batched.metrics.internal_errors).total()
+        == counts(unbatched.metrics.internal_errors).total()
         == 0
     )
 
 
-def _without(events: dict[tuple[str, str], int], known: tuple[str, str]) -> dict[object, int]:
-    """Return the counts but for what came again: batches count once there, being unread."""
-    return {key: count for key, count in events.items() if key != known}
+def _without(events: dict[tuple[str, str], int], duplicates: tuple[str, str]) -> dict[object, int]:
+    """Drop the duplicate count, which differs because a redelivered batch counts only once."""
+    return {key: count for key, count in events.items() if key != duplicates}
 
 
 @given(
     st.lists(JSON_VALUES, min_size=1, max_size=8), st.sampled_from([None, 1, "\t"]), st.booleans()
 )
-def test_any_json_is_cut_out_as_it_stands(
+def test_split_preserves_element_bytes(
     values: list[object], indent: int | str | None, ascii_: bool
 ) -> None:
-    """Of Python's kind of JSON: NaN, lone surrogates and numbers of any size among it."""
+    """The values include NaN, lone surrogates and arbitrarily large numbers."""
     elements = [
-        json.dumps(one, indent=indent, ensure_ascii=ascii_).encode("utf-8", "surrogatepass")
-        for one in values
+        json.dumps(value, indent=indent, ensure_ascii=ascii_).encode("utf-8", "surrogatepass")
+        for value in values
     ]
-    for between in (b",", b" ,\r\n\t"):
-        body = b"[ " + between.join(elements) + b"\n] "
+    for separator in (b",", b" ,\r\n\t"):
+        body = b"[ " + separator.join(elements) + b"\n] "
         assert split(body) == elements
         batch = Batch(body)
-        assert [batch.element(place) for place in range(len(batch))] == elements
+        assert [batch.element(index) for index in range(len(batch))] == elements
 
 
 @given(BODIES, st.binary(max_size=4), st.binary(max_size=4))
-def test_whatever_bytes_stand_in_a_batch_it_is_refused_or_each_of_its_elements_judged(
+def test_arbitrary_batch_is_rejected_or_decoded_per_element(
     body: bytes, before: bytes, after: bytes
 ) -> None:
-    whole = b"[" + before + b"," + body + after + b"]"
+    message = b"[" + before + b"," + body + after + b"]"
     try:
-        batch = Batch(whole)
+        batch = Batch(message)
     except EventRejectedError:
         return
-    for place in range(len(batch)):
-        element = batch.element(place)
-        assert element in whole
+    for index in range(len(batch)):
+        element = batch.element(index)
+        assert element in message
         with suppress(EventRejectedError):
-            assert batch.event(place) == decode(element)
+            assert batch.event(index) == decode(element)

@@ -1,74 +1,82 @@
-"""Whatever is told: with stories the same is decided, and a successor tells the same ones."""
+"""Recording turn histories changes no output, and the histories survive a failover."""
 
 from __future__ import annotations
 
 import json
 from typing import Any
 
+from actors.shard.arrivals import MAX_ENTRIES
 from hypothesis import given
 from hypothesis import strategies as st
 
 from actors.audit.formatting import format_turn
-from actors.shard.history import MAX_ENTRIES
 from actors.shard.shard import Shard
 from actors.shard.timeline import Timeline
 from statecharts.base.states import OPEN_STATES, State
 from statecharts.base.time import SECOND
 from statecharts.messages.outputs import SeatChanged, TurnUncovered
 from statecharts.model.context import Outage
+from tests.property.harness import END_OF_TIME, POLICIES, START, apply_event
 from tests.property.model import ModelEvent
 from tests.property.strategies import SEAT_EVENTS
-from tests.property.world import FOR_EVER, POLICIES, START
-from tests.property.world import tell as tell_shard
 from tests.support.histories import restore_copy
 
 
 @given(st.lists(SEAT_EVENTS, max_size=40))
-def test_the_story_never_changes_what_is_decided(
+def test_recording_histories_does_not_change_outputs(
     events: list[tuple[str, dict[str, Any], int, int]],
 ) -> None:
     plain = Shard(POLICIES)
-    telling, successor = (
+    recording, successor = (
         Shard(POLICIES, record_histories=True),
         Shard(POLICIES, record_histories=True),
     )
     now = START
-    timelines, others = list[Timeline](), list[Timeline]()
-    closings, uncovered = 0, 0
-    for number, (name, data, pause, late) in enumerate(events):
-        now += pause * SECOND
+    timelines, successor_timelines = list[Timeline](), list[Timeline]()
+    closed_turns, uncovered = 0, 0
+    for number, (name, data, wait, delay) in enumerate(events):
+        now += wait * SECOND
         outputs = plain.fire(now)
-        assert telling.fire(now) == successor.fire(now) == outputs
-        if name == "interruption":
-            span = Outage(now - SECOND, now + 3 * SECOND)
-            came = plain.apply_outage(span, now)
-            assert telling.apply_outage(span, now) == successor.apply_outage(span, now) == came
+        assert recording.fire(now) == successor.fire(now) == outputs
+        if name == "outage":
+            outage = Outage(now - SECOND, now + 3 * SECOND)
+            new_outputs = plain.apply_outage(outage, now)
+            assert (
+                recording.apply_outage(outage, now)
+                == successor.apply_outage(outage, now)
+                == new_outputs
+            )
         else:
-            stamp = now - late * SECOND
-            event = ModelEvent(name, stamp, data, seat=1, id=f"e{number}", source="/source")
-            applied = tell_shard(plain, event, now)
-            assert tell_shard(telling, event, now) == tell_shard(successor, event, now) == applied
-            came = applied.outputs
-        for one in (*outputs, *came):
-            if isinstance(one, SeatChanged):
-                closings += one.to is State.AUTO_ACTION or one.to is State.IDLE
-            uncovered += isinstance(one, TurnUncovered)
-        timelines += telling.drain_timelines()
-        others += successor.drain_timelines()
+            timestamp = now - delay * SECOND
+            event = ModelEvent(name, timestamp, data, seat=1, id=f"e{number}", source="/source")
+            applied = apply_event(plain, event, now)
+            assert (
+                apply_event(recording, event, now) == apply_event(successor, event, now) == applied
+            )
+            new_outputs = applied.outputs
+        for output in (*outputs, *new_outputs):
+            if isinstance(output, SeatChanged):
+                closed_turns += output.to is State.AUTO_ACTION or output.to is State.IDLE
+            uncovered += isinstance(output, TurnUncovered)
+        timelines += recording.drain_timelines()
+        successor_timelines += successor.drain_timelines()
         successor = restore_copy(successor)
-        for known in telling.snapshot().seats.values():
-            assert known is not None
-            assert (known.history is None) == (known.value.turn is None)
-            assert known.history is not None or known.value.state not in OPEN_STATES
-    ends = plain.fire(FOR_EVER)
-    assert telling.fire(FOR_EVER) == successor.fire(FOR_EVER) == ends
-    closings += sum(isinstance(one, SeatChanged) and one.to is State.AUTO_ACTION for one in ends)
-    timelines += telling.drain_timelines()
-    others += successor.drain_timelines()
-    assert not plain.internal_errors + telling.internal_errors + successor.internal_errors
-    assert timelines == others
-    assert len(timelines) >= closings + uncovered
-    assert len({one.id for one in timelines}) == len(timelines)
+        for seat in recording.snapshot().seats.values():
+            assert seat is not None
+            assert (seat.arrivals is None) == (seat.value.turn is None)
+            assert seat.arrivals is not None or seat.value.state not in OPEN_STATES
+    final_outputs = plain.fire(END_OF_TIME)
+    assert recording.fire(END_OF_TIME) == successor.fire(END_OF_TIME) == final_outputs
+    closed_turns += sum(
+        isinstance(output, SeatChanged) and output.to is State.AUTO_ACTION
+        for output in final_outputs
+    )
+    timelines += recording.drain_timelines()
+    successor_timelines += successor.drain_timelines()
+    assert not plain.internal_errors + recording.internal_errors + successor.internal_errors
+    assert timelines == successor_timelines
+    assert len(timelines) >= closed_turns + uncovered
+    assert len({timeline.id for timeline in timelines}) == len(timelines)
     for timeline in timelines:
-        assert len(timeline.history.entries) <= MAX_ENTRIES
+        assert len(timeline.arrivals.entries) <= MAX_ENTRIES
         assert [*format_turn(json.loads(json.dumps(timeline.as_json())))]

@@ -1,128 +1,157 @@
-"""What is counted over a player's turns, as the model counts it: whatever he and the engine do."""
+"""Limits that span turns: grace budgets, grace uses, all-in protection and advice."""
 
 from collections import Counter
 from dataclasses import dataclass, field, replace
 from typing import Any
 
-from hypothesis import example, given
+from hypothesis import charged, example
 from hypothesis import strategies as st
 
 from actors.shard.shard import Shard
 from statecharts.messages.outputs import DecisionMade, Output, SeatAdvice, SeatChanged
-from tests.property.model import SECOND, Arrival, Model, ModelEvent, Room, presence, seconds, turns
-from tests.property.strategies import asks_for_the_loss, rooms
-from tests.property.world import (
-    FOR_EVER,
+from tests.property.harness import (
+    END_OF_TIME,
     START,
-    World,
-    is_left_out,
-    policies_of,
-    restored,
-    tell,
+    Harness,
+    apply_event,
+    build_policies,
+    is_outside_model,
+    restore_from_snapshot,
 )
+from tests.property.model import (
+    SECOND,
+    Arrival,
+    Model,
+    ModelEvent,
+    PolicyConfig,
+    presence,
+    seconds,
+    turns,
+)
+from tests.property.strategies import policy_configs, uses_disconnect_details
 
-FACING = {"to_call": 100, "contributed": 50, "pots": [150], "big_blind": 100}
+FACING_BET = {"to_call": 100, "contributed": 50, "pots": [150], "big_blind": 100}
 MONEY: list[dict[str, Any]] = [
-    FACING,
-    FACING,
-    FACING | {"pots": [600], "time_bank_seconds": 2},
-    FACING | {"contributed_voluntarily": 0},
-    FACING | {"to_call": 0},
-    FACING | {"protection_left": 1},
+    FACING_BET,
+    FACING_BET,
+    FACING_BET | {"pots": [600], "time_bank_seconds": 2},
+    FACING_BET | {"contributed_voluntarily": 0},
+    FACING_BET | {"to_call": 0},
+    FACING_BET | {"protection_left": 1},
 ]
-WHAT = ["turn", "turn", "turn", "lost", "lost", "lost", "gone", "up", "up", "sole", "acted",
-        "acted", "played", "hand", "hand", "off", "away", "back", "left", "closed", "protect",
-        "extend", "pause", "resume", "resume", "reset", "restart"]  # fmt: skip
-Course = list[tuple[str, float | str, float, int]]
-ANYTHING: st.SearchStrategy[Course] = st.lists(
+ACTIONS = [
+    "turn", "turn", "turn", "disconnect", "disconnect", "disconnect", "disconnect_unknown",
+    "connect", "connect", "connect_sole", "acted", "acted", "applied", "end_hand", "end_hand",
+    "cancel", "away", "back", "vacate", "closed", "reset_protection", "extend", "pause", "resume",
+    "resume", "reset", "restart",
+]  # fmt: skip
+# Each step is (action, seconds to wait before it, delivery delay in seconds, variant).
+Script = list[tuple[str, float | str, float, int]]
+RANDOM_STEPS: st.SearchStrategy[Script] = st.lists(
     st.tuples(
-        st.sampled_from(WHAT),
-        st.sampled_from([0, 0.5, 1, 1, 2, 4, "end", "end", "end"]),  # later
-        st.sampled_from([0, 0, 0, 0, 0, 0, 1, 2]),  # late
+        st.sampled_from(ACTIONS),
+        st.sampled_from([0, 0.5, 1, 1, 2, 4, "deadline", "deadline", "deadline"]),  # wait
+        st.sampled_from([0, 0, 0, 0, 0, 0, 1, 2]),  # delay
         st.integers(0, 5),
     ),
     min_size=1,
     max_size=3,
 )
-# He is lost before his turn or in it, and not back before its end; what is told of that once more,
-# what comes then, and how the turn is closed.
-LOST_AGAIN = st.lists(
-    st.tuples(st.sampled_from(["lost", "gone"]), st.sampled_from([1, 2]), st.just(0), st.just(0)),
+# The parts of a turn whose player disconnects before or during it and misses the turn end.
+REPEATED_DISCONNECTS = st.lists(
+    st.tuples(
+        st.sampled_from(["disconnect", "disconnect_unknown"]),
+        st.sampled_from([1, 2]),
+        st.just(0),
+        st.just(0),
+    ),
     max_size=2,
 )
-IN_THE_GRACE = st.lists(
+DURING_GRACE = st.lists(
     st.tuples(
-        st.sampled_from(["lost", "up", "up", "away", "restart", "pause", "resume"]),
+        st.sampled_from(["disconnect", "connect", "connect", "away", "restart", "pause", "resume"]),
         st.sampled_from([0, 1, 2, 4, 8]),
         st.just(0),
         st.just(0),
     ),
     max_size=3,
 )
-ROUND: st.SearchStrategy[Course] = st.builds(
-    lambda number, session, before, again, then, close, after: [
-        *([("lost", 0, 0, session), ("turn", before, 0, number)] if before else []),
-        *([] if before else [("turn", 0, 0, number), ("lost", 1, 0, session)]),
-        *again,
-        ("wait", "end", 0, 0),
-        ("wait", "end", 0, 0),
-        *then,
+DISCONNECTED_TURN: st.SearchStrategy[Script] = st.builds(
+    lambda variant, session, before, repeats, during_grace, close, after: [
+        *([("disconnect", 0, 0, session), ("turn", before, 0, variant)] if before else []),
+        *([] if before else [("turn", 0, 0, variant), ("disconnect", 1, 0, session)]),
+        *repeats,
+        ("wait", "deadline", 0, 0),
+        ("wait", "deadline", 0, 0),
+        *during_grace,
         (close, after, 0, 1),
     ],
     st.sampled_from([0, 0, 0, 1, 2, 3, 4, 5]),
     st.integers(0, 1),
     st.sampled_from([0, 0, 2, 8, 40]),
-    LOST_AGAIN,
-    IN_THE_GRACE,
-    st.sampled_from(["acted", "played", "played", "hand", "hand", "left", "off"]),
-    st.sampled_from([0, 1, 3, 5, "end", "end"]),
+    REPEATED_DISCONNECTS,
+    DURING_GRACE,
+    st.sampled_from(["acted", "applied", "applied", "end_hand", "end_hand", "vacate", "cancel"]),
+    st.sampled_from([0, 1, 3, 5, "deadline", "deadline"]),
 )
-COURSES: st.SearchStrategy[Course] = st.lists(
-    st.one_of(ROUND, ROUND, ANYTHING), min_size=2, max_size=8
+SCRIPTS: st.SearchStrategy[Script] = st.lists(
+    st.one_of(DISCONNECTED_TURN, DISCONNECTED_TURN, RANDOM_STEPS), min_size=2, max_size=8
 ).map(lambda parts: [step for part in parts for step in part])
-MANY = 40
-# Many hands end; the first of them are told again; and many are told late that ended before it all.
-HANDS: st.SearchStrategy[Course] = st.sampled_from(["hands", "hands", "again", "old"]).map(
-    lambda what: [(what, 1, 0, 1)]
+HAND_COUNT = 40
+# Many `hand.ended` events: new ones, duplicates, or ones dated before the first turn.
+HANDS: st.SearchStrategy[Script] = st.sampled_from(
+    ["many_hands", "many_hands", "duplicate_hands", "old_hands"]
+).map(lambda action: [(action, 1, 0, 1)])
+RECONNECT: Script = [("connect", 1, 0, 0)]
+# Two ways to use up a grace period: after the turn, or by disconnecting long before it.
+USE_ALL_GRACE: Script = [
+    ("turn", 0, 0, 0),
+    ("disconnect", 1, 0, 0),
+    ("wait", 40, 0, 0),
+    ("applied", 0, 0, 0),
+]
+EARLY_DISCONNECT: Script = [("disconnect", 1, 0, 0), ("turn", 40, 0, 0), ("wait", 40, 0, 0),
+                     ("applied", 0, 0, 0)]  # fmt: skip
+HANDS_BETWEEN_TURNS: st.SearchStrategy[Script] = HANDS.map(
+    lambda hands: [*RECONNECT, *USE_ALL_GRACE, *hands, *RECONNECT, *USE_ALL_GRACE]
 )
-BACK: Course = [("up", 1, 0, 0)]
-# All of what he has is used, in one turn; or was before its end, since he was lost long before it.
-USED: Course = [("turn", 0, 0, 0), ("lost", 1, 0, 0), ("wait", 40, 0, 0), ("played", 0, 0, 0)]
-LONG_LOST: Course = [("lost", 1, 0, 0), ("turn", 40, 0, 0), ("wait", 40, 0, 0),
-                     ("played", 0, 0, 0)]  # fmt: skip
-BETWEEN: st.SearchStrategy[Course] = HANDS.map(lambda hands: [*BACK, *USED, *hands, *BACK, *USED])
-LONG_COURSES: st.SearchStrategy[Course] = st.lists(
+LONG_SCRIPTS: st.SearchStrategy[Script] = st.lists(
     st.one_of(
-        ROUND,
-        ROUND.map(lambda part: [*BACK, *part]),
-        st.sampled_from([[*BACK, *USED], [*BACK, *LONG_LOST, *BACK, *USED]]),
-        ANYTHING,
+        DISCONNECTED_TURN,
+        DISCONNECTED_TURN.map(lambda part: [*RECONNECT, *part]),
+        st.sampled_from(
+            [
+                [*RECONNECT, *USE_ALL_GRACE],
+                [*RECONNECT, *EARLY_DISCONNECT, *RECONNECT, *USE_ALL_GRACE],
+            ]
+        ),
+        RANDOM_STEPS,
         HANDS,
-        BETWEEN,
-        BETWEEN,
+        HANDS_BETWEEN_TURNS,
+        HANDS_BETWEEN_TURNS,
     ),
     min_size=2,
     max_size=8,
 ).map(lambda parts: [step for part in parts for step in part])
-LIMITED = rooms(
+LIMIT_CONFIGS = policy_configs(
     ["grace", "grace_eligibility", "grace_starts_at", "grace_uses_per_turn", "grace_uses_per_hand",
      "budget.per", "budget.seconds", "budget.refill_every_hands", "budget.refill_seconds",
      "all_in_protection.uses", "all_in_protection.not_for_reasons", "buffer_seconds", "buffer_for",
-     "free_check", "min_seconds_after_return", "max_seconds_after_return", "disconnected_before_turn",
-     "away_status", "on_connected_timeout", "advice.after"]
+     "free_check", "min_seconds_after_return", "max_seconds_after_return",
+     "disconnected_before_turn", "away_status", "on_connected_timeout", "advice.after"]
 )  # fmt: skip
-BUDGETED = rooms(
+BUDGET_CONFIGS = policy_configs(
     ["grace", "grace_eligibility", "grace_starts_at", "grace_uses_per_turn", "grace_uses_per_hand",
      "budget.per", "budget.seconds", "budget.refill_every_hands", "budget.refill_seconds",
      "all_in_protection.uses", "buffer_seconds", "buffer_for", "free_check",
      "max_seconds_after_return", "disconnected_before_turn", "advice.after", "advice.advise"]
 )  # fmt: skip
-# A budget that counts from the loss, and hands that earn it again.
-FROM_LOSS: st.SearchStrategy[dict[str, Any]] = st.builds(
-    lambda lasts, needs, budget, every: {
-        "grace": [{"seconds": lasts}],
+# A budget that is charged from the disconnect and may be refilled.
+FROM_DISCONNECT_CONFIGS: st.SearchStrategy[dict[str, Any]] = st.builds(
+    lambda duration, eligibility, budget, every: {
+        "grace": [{"seconds": duration}],
         "grace_starts_at": "disconnect",
-        "grace_eligibility": needs,
+        "grace_eligibility": eligibility,
         "budget": {"seconds": budget, "per": "table", "refill_every_hands": every},
         "buffer_seconds": 0,
     },
@@ -134,286 +163,307 @@ FROM_LOSS: st.SearchStrategy[dict[str, Any]] = st.builds(
 
 
 @dataclass
-class Script:
-    """One player at one table: what he does, as gateways and engines tell it."""
+class EventFactory:
+    """Converts script actions to the events of one player at one table."""
 
-    room: dict[str, Any]
+    config: dict[str, Any]
     turn: int = 0
     hand: int = 1
     ended: list[ModelEvent] = field(default_factory=list)
 
-    def all_told(self, what: str, stamp: int, number: int) -> list[ModelEvent]:
-        """Return what is told where that may be more than one event, or none."""
-        if what == "again":
+    def events(self, action: str, timestamp: int, variant: int) -> list[ModelEvent]:
+        """Return the events for an action, of which there may be none or many."""
+        if action == "duplicate_hands":
             return self.ended[:30]
-        if what not in ("hands", "old"):
-            told = self.told(what, stamp, number)
-            return [] if told is None else [told]
-        first = stamp - MANY if what == "hands" else START - SECOND
+        if action not in ("many_hands", "old_hands"):
+            event = self.event(action, timestamp, variant)
+            return [] if event is None else [event]
+        first = timestamp - HAND_COUNT if action == "many_hands" else START - SECOND
         hands = [
-            ModelEvent("hand.ended", first + of_them, {"hand_id": f"h{self.hand + of_them}"})
-            for of_them in range(MANY)
+            ModelEvent("hand.ended", first + offset, {"hand_id": f"h{self.hand + offset}"})
+            for offset in range(HAND_COUNT)
         ]
-        self.hand += MANY
-        if what == "hands":
+        self.hand += HAND_COUNT
+        if action == "many_hands":
             self.ended += hands
         return hands
 
-    def told(  # noqa: C901, PLR0911, PLR0912 - one case for each event
-        self, what: str, stamp: int, number: int
+    def event(  # noqa: C901, PLR0911, PLR0912 - one case for each event
+        self, action: str, timestamp: int, variant: int
     ) -> ModelEvent | None:
         ids = {"hand_id": f"h{self.hand}", "turn_id": f"u{self.turn}"}
         player = {"player_id": "p"}
-        word = {**player, "session_id": f"s{number % 2}"}
-        reason = {"reason": "closed"} if stamp // SECOND % 3 == 0 else {}
-        match what:
+        session = {**player, "session_id": f"s{variant % 2}"}
+        reason = {"reason": "closed"} if timestamp // SECOND % 3 == 0 else {}
+        match action:
             case "turn":
                 self.turn += 1
                 ids |= {"turn_id": f"u{self.turn}"}
-                data = {**ids, **player, "turn_seconds": 5, "format": "cash", **MONEY[number]}
-                return ModelEvent("turn.started", stamp, data, seat=1)
-            case "hand":
+                data = {**ids, **player, "turn_seconds": 5, "format": "cash", **MONEY[variant]}
+                return ModelEvent("turn.started", timestamp, data, seat=1)
+            case "end_hand":
                 self.hand += 1
-                players = {"players": ["q"]} if number == 0 else {}
-                return ModelEvent("hand.ended", stamp, {"hand_id": ids["hand_id"], **players})
-            case "gone":  # nobody has heard of it
-                word |= {"session_id": f"s{self.turn + 9}"}
-                return ModelEvent("player.disconnected", stamp, word, seat=1, source="/gateway")
-            case "lost":
+                players = {"players": ["q"]} if variant == 0 else {}
+                return ModelEvent("hand.ended", timestamp, {"hand_id": ids["hand_id"], **players})
+            case "disconnect_unknown":  # a session that never connected
+                session |= {"session_id": f"s{self.turn + 9}"}
                 return ModelEvent(
-                    "player.disconnected", stamp, word | reason, seat=1, source="/gateway"
+                    "player.disconnected", timestamp, session, seat=1, source="/gateway"
                 )
-            case "up" | "sole":
-                word |= {"sole": what == "sole"}  # type: ignore[dict-item]
-                return ModelEvent("player.connected", stamp, word, seat=1, source="/gateway")
-            case "acted" | "played":
-                by = "player" if what == "acted" else "decision"
-                return ModelEvent("turn.acted", stamp, {**ids, "by": by}, seat=1)
-            case "off":
-                return ModelEvent("turn.cancelled", stamp, ids, seat=1)
-            case "away" | "back":
-                return ModelEvent(f"player.{what}", stamp, player, seat=1)
-            case "left":
-                return ModelEvent("seat.vacated", stamp, player, seat=1)
-            case "extend":
-                return ModelEvent("turn.extended", stamp, {**ids, "seconds": number + 1}, seat=1)
-            case "reset" if not asks_for_the_loss(self.room):
+            case "disconnect":
                 return ModelEvent(
-                    "gateway.reset", stamp, {"gateway": "/gateway"}, source="/gateway"
+                    "player.disconnected", timestamp, session | reason, seat=1, source="/gateway"
+                )
+            case "connect" | "connect_sole":
+                session |= {"sole": action == "connect_sole"}  # type: ignore[dict-item]
+                return ModelEvent("player.connected", timestamp, session, seat=1, source="/gateway")
+            case "acted" | "applied":
+                by = "player" if action == "acted" else "decision"
+                return ModelEvent("turn.acted", timestamp, {**ids, "by": by}, seat=1)
+            case "cancel":
+                return ModelEvent("turn.cancelled", timestamp, ids, seat=1)
+            case "away" | "back":
+                return ModelEvent(f"player.{action}", timestamp, player, seat=1)
+            case "vacate":
+                return ModelEvent("seat.vacated", timestamp, player, seat=1)
+            case "extend":
+                return ModelEvent(
+                    "turn.extended", timestamp, {**ids, "seconds": variant + 1}, seat=1
+                )
+            case "reset" if not uses_disconnect_details(self.config):
+                return ModelEvent(
+                    "gateway.reset", timestamp, {"gateway": "/gateway"}, source="/gateway"
                 )
             case "closed":
-                return ModelEvent("table.closed", stamp, {}) if number == 0 else None
-            case "protect":
-                return ModelEvent("protection.reset", stamp, player if number % 2 else {})
+                return ModelEvent("table.closed", timestamp, {}) if variant == 0 else None
+            case "reset_protection":
+                return ModelEvent("protection.reset", timestamp, player if variant % 2 else {})
             case "pause" | "resume":
-                return ModelEvent(f"table.{what}d", stamp, {})
+                return ModelEvent(f"table.{action}d", timestamp, {})
         return None
 
 
-@given(course=COURSES, room=LIMITED, lag=st.sampled_from([None, None, 2 * SECOND]))
-def test_what_is_counted_over_turns_is_as_the_documents_say(
-    course: Course, room: dict[str, Any], lag: int | None
-) -> None:
-    world, script = World(lag, room), Script(room)
-    for what, later, late, number in course:
-        last = world.model.steps("t1", 1, world.now)[-1:]
-        end, now = last[0].until if last else None, world.now
-        world.wait(max(now, end or 0) if isinstance(later, str) else now + seconds(later))
-        if what == "restart":
-            world.restart()
+@charged(script=SCRIPTS, config=LIMIT_CONFIGS, lag=st.sampled_from([None, None, 2 * SECOND]))
+def test_limits_match_the_model(script: Script, config: dict[str, Any], lag: int | None) -> None:
+    harness, factory = Harness(lag, config), EventFactory(config)
+    for action, wait, delay, variant in script:
+        last = harness.model.steps("t1", 1, harness.now)[-1:]
+        end, now = last[0].until if last else None, harness.now
+        harness.wait(max(now, end or 0) if isinstance(wait, str) else now + seconds(wait))
+        if action == "restart":
+            harness.restart()
             continue
-        told = script.told(what, world.now - seconds(late), number)
-        if told is not None and not is_left_out(world, told):
-            world.tell(told)
-        world.check()
-    world.end()
+        event = factory.event(action, harness.now - seconds(delay), variant)
+        if event is not None and not is_outside_model(harness, event):
+            harness.send(event)
+        harness.check()
+    harness.finish()
 
 
-# -- Dropping and returning never gets more than the policy says: from what is published alone, and
-# where it counts from the loss, from the words on that
+# -- An independent check of the limits, computed from the published outputs
 
 
 @dataclass
-class Used:
-    """What a turn has given beyond its end, as its changes of state tell it."""
+class TurnUsage:
+    """The grace time that a turn used, according to its state changes."""
 
     hand: str
-    beyond: int = 0
-    """From the turn end, or the end of the buffer, until it was closed, if he was away in it."""
-    times_away: int = 0
-    counts_from: int | None = None
+    disconnects: int = 0
+    grace_start: int | None = None
     ended: int = 0
-    """The turn end."""
-    lost: int | None = None
-    """Where it counts from the loss."""
+    """When the turn time expired."""
+    disconnected_at: int | None = None
+    """Set only if the grace period starts at the disconnect."""
 
 
 @dataclass
 class Ledger:
-    """What has been given since it was last full, or new."""
+    """Adds up what a player was granted, and asserts that it stays within the policy's limits."""
 
-    room: dict[str, Any]
-    heard: Model
-    over: set[str] = field(default_factory=set)
-    given_to: int = 0
-    """Until when the time away is paid for."""
-    turns: dict[str, Used] = field(default_factory=dict)
-    given: int = 0
+    config: dict[str, Any]
+    model: Model
+    ended_hands: set[str] = field(default_factory=set)
+    charged_until: int = 0
+    turns: dict[str, TurnUsage] = field(default_factory=dict)
+    charged: int = 0
     hands: int = 0
     by_hand: Counter[str] = field(default_factory=Counter)
     turns_by_hand: Counter[str] = field(default_factory=Counter)
     protected: int = 0
     advised: Counter[str] = field(default_factory=Counter)
 
-    def see(self, output: Output) -> None:
+    def observe(self, output: Output) -> None:
         if isinstance(output, SeatChanged):
-            self._see_change(output)
+            self._observe_change(output)
         elif isinstance(output, DecisionMade) and output.rule == "grace-used-up":
-            self._see_used_up(output)
+            self._observe_used_up(output)
         elif isinstance(output, DecisionMade) and output.action == "all_in":
             self.protected += 1
-            if output.turn_id not in self.room["engine counts"]:
-                assert self.protected <= self.room["all_in_protection"]["uses"]
+            if output.turn_id not in self.config["turns_with_engine_count"]:
+                assert self.protected <= self.config["all_in_protection"]["uses"]
         elif isinstance(output, SeatAdvice):
             self.advised[output.advice] += 1
             assert self.advised[output.advice] == 1
 
-    def _see_change(self, one: SeatChanged) -> None:
-        used = self.turns.setdefault(one.turn_id, Used(one.hand_id))
-        if one.to == "buffer" and one.from_ in ("acting", "time_bank"):
-            used.counts_from, used.ended = one.until, one.at
-        elif one.to in ("disconnection_grace", "returned"):
-            if used.counts_from is None:
-                used.counts_from = used.ended = one.at
-            if used.lost is None and self.room.get("grace_starts_at") == "disconnect":
-                used.lost = self._lost(one.turn_id, one.at, used.ended)
-            is_shorter = one.until is not None and one.until > one.at
-            used.times_away += (
-                one.to == "disconnection_grace" and one.from_ != one.to and is_shorter
+    def _observe_change(self, change: SeatChanged) -> None:
+        usage = self.turns.setdefault(change.turn_id, TurnUsage(change.hand_id))
+        if change.to == "buffer" and change.from_ in ("acting", "time_bank"):
+            usage.grace_start, usage.ended = change.until, change.at
+        elif change.to in ("disconnection_grace", "returned"):
+            if usage.grace_start is None:
+                usage.grace_start = usage.ended = change.at
+            if usage.disconnected_at is None and self.config.get("grace_starts_at") == "disconnect":
+                usage.disconnected_at = self._disconnect_time(
+                    change.turn_id, change.at, usage.ended
+                )
+            has_time_left = change.until is not None and change.until > change.at
+            usage.disconnects += (
+                change.to == "disconnection_grace" and change.from_ != change.to and has_time_left
             )
-            most = self.room.get("grace_uses_per_turn")
-            assert most is None or used.times_away <= most
-        elif one.from_ in ("disconnection_grace", "returned"):
-            assert used.counts_from is not None
-            if used.lost is not None:
-                self._close_from_loss(used, used.lost, used.counts_from, one.at)
+            limit = self.config.get("grace_uses_per_turn")
+            assert limit is None or usage.disconnects <= limit
+        elif change.from_ in ("disconnection_grace", "returned"):
+            assert usage.grace_start is not None
+            if usage.disconnected_at is not None:
+                self._charge_from_disconnect(
+                    usage, usage.disconnected_at, usage.grace_start, change.at
+                )
             else:
-                self._close(used, max(0, one.at - used.counts_from))
+                self._charge(usage, max(0, change.at - usage.grace_start))
 
-    def _close_from_loss(self, used: Used, lost: int, settled: int, at: int) -> None:
-        """What a turn takes is from the loss on; words are waited for until that is settled."""
-        turn = self._turn(next(name for name, one in self.turns.items() if one is used))
-        start, left = max(lost, self.given_to), self._left(used.hand)
-        assert at <= max(settled, lost + self.heard.room.grace(turn.event.data))
-        assert left is None or at <= max(settled, start + left)
-        self.given_to = max(self.given_to, at)
-        taken = max(0, at - start)
-        self._close(used, taken if left is None else min(taken, left))
+    def _charge_from_disconnect(
+        self, usage: TurnUsage, disconnected_at: int, buffer_end: int, at: int
+    ) -> None:
+        """Charge from the disconnect. The turn may last until `buffer_end` in any case."""
+        turn = self._turn(next(name for name, other in self.turns.items() if other is usage))
+        start, remaining = (
+            max(disconnected_at, self.charged_until),
+            self._remaining_budget(usage.hand),
+        )
+        assert at <= max(buffer_end, disconnected_at + self.model.config.grace(turn.event.data))
+        assert remaining is None or at <= max(buffer_end, start + remaining)
+        self.charged_until = max(self.charged_until, at)
+        cost = max(0, at - start)
+        self._charge(usage, cost if remaining is None else min(cost, remaining))
 
-    def _see_used_up(self, one: DecisionMade) -> None:
-        """Where nothing was left at the turn end the time from the loss until then is gone."""
-        left = self._left(one.hand_id)
-        if left is None or self.room.get("grace_starts_at") != "disconnect":
+    def _observe_used_up(self, decision: DecisionMade) -> None:
+        """Charge a grace period that started at the disconnect and expired before the turn end."""
+        remaining = self._remaining_budget(decision.hand_id)
+        if remaining is None or self.config.get("grace_starts_at") != "disconnect":
             return
-        if self.room.get("grace_uses_per_hand") is not None:
-            return  # it may be for those that none was his
-        lost = self._lost(one.turn_id, one.at, one.at)
-        over = min(one.at, lost + self.heard.room.grace(self._turn(one.turn_id).event.data))
-        taken = min(max(0, over - max(lost, self.given_to)), left)
-        self.given_to = max(self.given_to, over)
-        self.given += taken
-        self.by_hand[one.hand_id] += taken
+        if self.config.get("grace_uses_per_hand") is not None:
+            return  # the per-hand limit may have denied the grace period
+        disconnected_at = self._disconnect_time(decision.turn_id, decision.at, decision.at)
+        grace_end = min(
+            decision.at,
+            disconnected_at + self.model.config.grace(self._turn(decision.turn_id).event.data),
+        )
+        cost = min(max(0, grace_end - max(disconnected_at, self.charged_until)), remaining)
+        self.charged_until = max(self.charged_until, grace_end)
+        self.charged += cost
+        self.by_hand[decision.hand_id] += cost
 
     def _turn(self, turn_id: str) -> Arrival:
-        starts = [h for h in self.heard.history if h.event.type == "turn.started"]
-        return next(h for h in starts if h.event.data["turn_id"] == turn_id)
+        starts = [item for item in self.model.arrivals if item.event.type == "turn.started"]
+        return next(item for item in starts if item.event.data["turn_id"] == turn_id)
 
-    def _lost(self, turn_id: str, at: int, ended: int) -> int:
-        """Return when he was lost, of whom that was known at an instant."""
+    def _disconnect_time(self, turn_id: str, at: int, ended: int) -> int:
+        """Return when the player disconnected, according to the events received by `at`."""
         turn = self._turn(turn_id)
-        known = [h for h in self.heard.history if h.n <= turn.n or h.at <= at]
-        loss = presence.lost(self.heard, turn, known, ended)
-        return turns.begins(self.heard, turn) if loss is None else loss.since
+        known = [item for item in self.model.arrivals if item.index <= turn.index or item.at <= at]
+        session = presence.last_disconnect(self.model, turn, known, ended)
+        return turns.start_time(self.model, turn) if session is None else session.since
 
-    def _left(self, hand: str) -> int | None:
-        """Return the most that can be left of the budget; None where there is none."""
-        if (budget := self.room.get("budget")) is None:
+    def _remaining_budget(self, hand: str) -> int | None:
+        """Return an upper bound on the remaining budget, or None if there is no budget."""
+        if (budget := self.config.get("budget")) is None:
             return None
         full = seconds(budget["seconds"])
         if budget["per"] == "hand":
             return full - self.by_hand[hand]
-        every, each = budget.get("refill_every_hands"), budget.get("refill_seconds")
-        refilled = self.hands // every * (seconds(each) if each else full) if every else 0
-        return full + refilled - self.given
+        every, refill = budget.get("refill_every_hands"), budget.get("refill_seconds")
+        refilled = self.hands // every * (seconds(refill) if refill else full) if every else 0
+        return full + refilled - self.charged
 
-    def _close(self, used: Used, beyond: int) -> None:
-        if not beyond:
+    def _charge(self, usage: TurnUsage, duration: int) -> None:
+        if not duration:
             return
-        self.given += beyond
-        self.by_hand[used.hand] += beyond
-        self.turns_by_hand[used.hand] += 1
-        most = self.room.get("grace_uses_per_hand")
-        assert most is None or self.turns_by_hand[used.hand] <= most
-        left = self._left(used.hand)
-        assert left is None or left >= 0
+        self.charged += duration
+        self.by_hand[usage.hand] += duration
+        self.turns_by_hand[usage.hand] += 1
+        limit = self.config.get("grace_uses_per_hand")
+        assert limit is None or self.turns_by_hand[usage.hand] <= limit
+        remaining = self._remaining_budget(usage.hand)
+        assert remaining is None or remaining >= 0
 
-    def begin(self, told: ModelEvent, at: int) -> None:
-        """Take an event that is about to be told; a hand counts before the turn that it ends."""
-        self.heard.hear(told, at)
-        if told.type == "hand.ended" and told.data["hand_id"] not in self.over:
-            self.over.add(told.data["hand_id"])
-            begun = [h.time for h in self.heard.history if h.event.type == "turn.started"]
-            self.hands += bool(begun) and min(told.stamp, at) > min(begun)
+    def before_event(self, event: ModelEvent, at: int) -> None:
+        """Record an event. An ended hand is counted before the turn that it closes is charged."""
+        self.model.receive(event, at)
+        if event.type == "hand.ended" and event.data["hand_id"] not in self.ended_hands:
+            self.ended_hands.add(event.data["hand_id"])
+            start_times = [
+                item.time for item in self.model.arrivals if item.event.type == "turn.started"
+            ]
+            self.hands += bool(start_times) and min(event.timestamp, at) > min(start_times)
 
-    def hear(self, told: ModelEvent) -> None:
-        """Take what makes something whole again."""
-        if told.type == "protection.reset":
+    def after_event(self, event: ModelEvent) -> None:
+        """Reset the totals that this event clears."""
+        if event.type == "protection.reset":
             self.protected = 0
-        elif told.type == "turn.acted" and told.data["by"] == "player":
+        elif event.type == "turn.acted" and event.data["by"] == "player":
             self.advised.clear()
-        elif told.type == "table.closed":
-            self.protected = self.given = 0
+        elif event.type == "table.closed":
+            self.protected = self.charged = 0
             self.by_hand.clear()
             self.turns_by_hand.clear()
             self.advised.clear()
-        elif told.type == "seat.vacated":
+        elif event.type == "seat.vacated":
             self.advised.clear()
-            if (self.room.get("budget") or {}).get("per") == "session":
-                self.given = 0
+            if (self.config.get("budget") or {}).get("per") == "session":
+                self.charged = 0
 
 
-@example(  # hands that are forgotten by now are told again, and would earn it a second time
-    course=[*BACK, *USED, ("hands", 1, 0, 1), ("again", 1, 0, 1), *BACK, *USED],
-    room={
+@example(  # duplicates of evicted hands must not refill the budget again
+    script=[
+        *RECONNECT,
+        *USE_ALL_GRACE,
+        ("many_hands", 1, 0, 1),
+        ("duplicate_hands", 1, 0, 1),
+        *RECONNECT,
+        *USE_ALL_GRACE,
+    ],
+    config={
         "grace": [{"seconds": 10}],
         "grace_starts_at": "disconnect",
         "budget": {"seconds": 10, "per": "table", "refill_every_hands": 60},
         "buffer_seconds": 0,
     },
 )
-@given(course=LONG_COURSES, room=st.one_of(BUDGETED, FROM_LOSS))
-def test_dropping_and_returning_never_gets_more_than_the_policy_says(
-    course: Course, room: dict[str, Any]
+@charged(script=LONG_SCRIPTS, config=st.one_of(BUDGET_CONFIGS, FROM_DISCONNECT_CONFIGS))
+def test_repeated_disconnects_never_exceed_the_limits(
+    script: Script, config: dict[str, Any]
 ) -> None:
-    policies = policies_of(room)
-    shard, now, script = Shard(policies), START, Script(room)
-    ledger = Ledger({**room, "engine counts": set()}, Model(room=Room(room)))
-    for step, (what, later, late, number) in enumerate(course):
-        next_ = shard.deadlines.next()
-        due = now if next_ is None else max(now, next_[0])
-        now = due if isinstance(later, str) else now + seconds(later)
+    policies = build_policies(config)
+    shard, now, factory = Shard(policies), START, EventFactory(config)
+    ledger = Ledger(
+        {**config, "turns_with_engine_count": set()}, Model(config=PolicyConfig(config))
+    )
+    for step, (action, wait, delay, variant) in enumerate(script):
+        next_deadline = shard.deadlines.next()
+        due = now if next_deadline is None else max(now, next_deadline[0])
+        now = due if isinstance(wait, str) else now + seconds(wait)
         for output in shard.fire(now):
-            ledger.see(output)
-        if what == "restart":
-            shard = restored(shard)
-        if what in ("pause", "resume", "extend", "restart"):
+            ledger.observe(output)
+        if action == "restart":
+            shard = restore_from_snapshot(shard)
+        if action in ("pause", "resume", "extend", "restart"):
             continue
-        for number_, told in enumerate(script.all_told(what, now - seconds(late), number)):
-            if "protection_left" in told.data:
-                ledger.room["engine counts"].add(told.data["turn_id"])
-            ledger.begin(told, now)
-            for output in tell(shard, replace(told, id=f"e{step}-{number_}"), now).outputs:
-                ledger.see(output)
-            ledger.hear(told)
-    for output in shard.fire(FOR_EVER):
-        ledger.see(output)
+        for index, event in enumerate(factory.events(action, now - seconds(delay), variant)):
+            if "protection_left" in event.data:
+                ledger.config["turns_with_engine_count"].add(event.data["turn_id"])
+            ledger.before_event(event, now)
+            for output in apply_event(shard, replace(event, id=f"e{step}-{index}"), now).outputs:
+                ledger.observe(output)
+            ledger.after_event(event)
+    for output in shard.fire(END_OF_TIME):
+        ledger.observe(output)

@@ -10,23 +10,25 @@ from pydantic import ValidationError
 
 from statecharts.base.money import in_big_blinds, is_zero, validate_amount
 from statecharts.messages.payloads import BettingTurn
+from tests.property.harness import POLICIES
 from tests.property.model import SECOND
-from tests.property.world import POLICIES
 
 DIGITS = st.text("0123456789", min_size=1, max_size=20)
 DECIMALS = st.builds(
-    lambda whole, rest: f"{whole}.{rest}" if rest else whole, DIGITS, DIGITS | st.just("")
+    lambda whole, fraction: f"{whole}.{fraction}" if fraction else whole,
+    DIGITS,
+    DIGITS | st.just(""),
 )
-NEARLY = st.sampled_from(
+EDGE_CASES = st.sampled_from(
     ["", ".", "1.", ".5", "+1", "-1", "-0", "1e3", "1,5", " 1", "1 ", "1\n", "٣", "５", "²", "0x1",
      "1_000", "NaN", "Infinity", "1.2.3", "0" * 250 + "1", "0." + "0" * 250 + "1", "9" * 18,
      "9" * 19, "1" + "0" * 17, "1" + "0" * 18, "0." + "9" * 19]
 )  # fmt: skip
-AMOUNTS = st.integers(-2, 10**19) | DECIMALS | NEARLY | st.floats() | st.booleans() | st.none()
+AMOUNTS = st.integers(-2, 10**19) | DECIMALS | EDGE_CASES | st.floats() | st.booleans() | st.none()
 
 
 def is_amount(value: object) -> bool:
-    """Decide by the contract's words, apart from the module: no floats, 18 significant digits."""
+    """Apply the contract independently: not negative, no floats, at most 18 significant digits."""
     if isinstance(value, bool) or not isinstance(value, int | str):
         return False
     if isinstance(value, str) and not re.fullmatch(r"[0-9]+(\.[0-9]+)?", value):
@@ -35,15 +37,15 @@ def is_amount(value: object) -> bool:
 
 
 @given(AMOUNTS | st.text())
-def test_amounts_are_digits_and_18_of_them_count(value: object) -> None:
+def test_amount_validation(value: object) -> None:
     try:
-        taken = validate_amount(value)
+        amount = validate_amount(value)
     except ValueError:
         assert not is_amount(value)
     else:
         assert is_amount(value)
-        assert taken == value
-        assert is_zero(taken) == (Fraction(taken) == 0)
+        assert amount == value
+        assert is_zero(amount) == (Fraction(amount) == 0)
 
 
 MONEY = st.one_of(
@@ -55,37 +57,37 @@ MONEY = st.one_of(
 
 
 @given(MONEY)
-def test_a_betting_turn_is_taken_if_its_money_makes_sense_and_computed_exactly(money: Any) -> None:
-    to_call, contributed, pot, big_blind, sides = money
-    given_ = [to_call, contributed, pot, big_blind, *sides]
-    sensible = (
-        all(map(is_amount, given_))
-        and len({type(amount) for amount in given_ if amount != 0}) <= 1
+def test_betting_turn_amounts_are_validated_and_exact(money: Any) -> None:
+    to_call, contributed, pot, big_blind, side_pots = money
+    values = [to_call, contributed, pot, big_blind, *side_pots]
+    is_valid = (
+        all(map(is_amount, values))
+        and len({type(amount) for amount in values if amount != 0}) <= 1
         and Fraction(big_blind) > 0
-        and Fraction(contributed) <= sum(map(Fraction, [pot, *sides]))
+        and Fraction(contributed) <= sum(map(Fraction, [pot, *side_pots]))
     )
     data = {"hand_id": "h", "turn_id": "t", "player_id": "p", "turn_seconds": 1, "format": "cash",
-            "to_call": to_call, "contributed": contributed, "pots": [pot, *sides],
+            "to_call": to_call, "contributed": contributed, "pots": [pot, *side_pots],
             "big_blind": big_blind}  # fmt: skip
     try:
         turn = BettingTurn.model_validate(data)
     except ValidationError:
-        assert not sensible
+        assert not is_valid
         return
-    assert sensible
+    assert is_valid
     amounts = turn.scaled_amounts()
-    bet, mine, total = amounts.to_call, amounts.contributed, amounts.pot
+    bet, own_chips, total = amounts.to_call, amounts.contributed, amounts.pot
     blind = amounts.big_blind
-    exact = sum(map(Fraction, [pot, *sides]))
-    assert (bet == 0, mine == 0) == (Fraction(to_call) == 0, Fraction(contributed) == 0)
+    exact = sum(map(Fraction, [pot, *side_pots]))
+    assert (bet == 0, own_chips == 0) == (Fraction(to_call) == 0, Fraction(contributed) == 0)
     assert Fraction(total, blind) == exact / Fraction(big_blind)
     grace = POLICIES.default.grace_period(total, blind, 0)
     assert grace == (15 if exact < 5 * Fraction(big_blind) else 25) * SECOND
 
 
 @given(st.integers(1, 10**18), st.integers(-1, 1))
-def test_five_big_blinds_are_five_big_blinds_however_large(blind: int, off: int) -> None:
-    pot = 5 * blind + off
-    assert (in_big_blinds(pot, blind) < 5) == (off < 0)
+def test_grace_threshold_is_exact_for_large_blinds(blind: int, offset: int) -> None:
+    pot = 5 * blind + offset
+    assert (in_big_blinds(pot, blind) < 5) == (offset < 0)
     grace = POLICIES.default.grace_period(pot, blind, 0)
-    assert grace == (15 if off < 0 else 25) * SECOND
+    assert grace == (15 if offset < 0 else 25) * SECOND

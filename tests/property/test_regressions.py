@@ -9,11 +9,11 @@ from actors.policy.scenarios import Scenario
 from statecharts.policies.policy import Policies
 
 FILES = sorted(Path(__file__).parent.glob("regressions/*.yaml"))
-CASES = [(known, case) for known, cases in map(scenarios.load, FILES) for case in cases]
+CASES = [(policies, case) for policies, cases in map(scenarios.load, FILES) for case in cases]
 
 
 @pytest.mark.parametrize(
-    ("known", "case"), [pytest.param(known, case, id=case.name) for known, case in CASES]
+    ("policies", "case"), [pytest.param(policies, case, id=case.name) for policies, case in CASES]
 )
-def test_regression(known: Policies, case: Scenario) -> None:
-    assert scenarios.run_scenario(case, known) == []
+def test_regression(policies: Policies, case: Scenario) -> None:
+    assert scenarios.run_scenario(case, policies) == []

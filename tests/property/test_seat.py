@@ -8,26 +8,26 @@ from hypothesis import given
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, precondition, rule
 
+from tests.property.harness import Harness, check_forecasts, is_outside_model
 from tests.property.model import SECOND, ModelEvent, seconds, turns
-from tests.property.strategies import ROOMS, asks_for_the_loss
-from tests.property.world import World, check_forecasts, is_left_out
+from tests.property.strategies import MODELLED_CONFIGS, uses_disconnect_details
 
 MAX_TURNS = 16
-"""So many turns of a seat are remembered at the least, and so many extensions."""
+"""The number of turns, and of extensions, that a seat is guaranteed to retain."""
 CARDS = ["As", "Kd", "7c"]
 
 SEATS = st.sampled_from([1, 1, 1, 1, 2])
 HANDS = st.sampled_from(["h1", "h1", "h2", "h3"])
 ENGINES = st.sampled_from(["/engine", "/engine", "/engine", "/engine-2"])
-# A session lives on one gateway; which one is the first letter of its name.
+# The first letter of a session id identifies its gateway.
 SESSIONS = st.sampled_from(["a1", "a1", "a2", "b1"])
 GATEWAYS = {"a": "/gateway-a", "b": "/gateway-b"}
 REASONS: list[dict[str, str]] = [{}, {"reason": "closed"}, {"reason": "ping-timeout"}]
 PLAYERS = st.sampled_from(["p", "p", "p", "p", "p", "q"])
 
-# Whole and half seconds, so that stamps, arrivals and deadlines often meet exactly.
-LATER = st.sampled_from([0, 0, 0.5, 1, 1, 2, 3, 4, 5, 15, 20, "deadline", "deadline", "just after"])
-LATE = st.sampled_from([0, 0, 0, 0, 0, 0, 0.5, 1, 1, 2, 3, 5, 10, 30, -1, -5, "turn end"])
+# Whole and half seconds, so that timestamps, arrivals and deadlines often coincide.
+WAITS = st.sampled_from([0, 0, 0.5, 1, 1, 2, 3, 4, 5, 15, 20, "deadline", "deadline", "just after"])
+DELAYS = st.sampled_from([0, 0, 0, 0, 0, 0, 0.5, 1, 1, 2, 3, 5, 10, 30, -1, -5, "turn end"])
 
 # In the last six there is a bet to call with money in the pot, at and around five big blinds.
 AMOUNTS: st.SearchStrategy[dict[str, Any]] = st.sampled_from(
@@ -60,292 +60,321 @@ OPTIONS = st.sampled_from(
 )
 
 
-def _is_discard_of(hand: str, told: ModelEvent) -> bool:
-    return told.data["hand_id"] == hand and "cards" in told.data
+def _is_discard_of(hand: str, event: ModelEvent) -> bool:
+    return event.data["hand_id"] == hand and "cards" in event.data
 
 
-def _counts_by_hand(room: Mapping[str, Any]) -> bool:
-    return bool(room.get("grace_uses_per_hand") or room.get("budget") or room.get("advice"))
+def _counts_by_hand(config: Mapping[str, Any]) -> bool:
+    return bool(config.get("grace_uses_per_hand") or config.get("budget") or config.get("advice"))
 
 
 class SeatMachine(RuleBasedStateMachine):
-    """Everything that gateways and engines can say, late, twice and out of order."""
+    """Sends every event type, including late, duplicate and out-of-order events.
 
-    world: World | None = None
+    Each rule first advances the clock by `wait`, then sends an event dated `delay` seconds ago.
+    """
+
+    _harness: Harness | None = None
 
     @initialize(
-        lag=st.sampled_from([None, None, 2 * SECOND]), room=st.one_of(st.just({}), ROOMS, ROOMS)
+        lag=st.sampled_from([None, None, 2 * SECOND]),
+        config=st.one_of(st.just({}), MODELLED_CONFIGS, MODELLED_CONFIGS),
     )
-    def begin(self, lag: int | None, room: dict[str, Any]) -> None:
-        self.world = World(lag, room)
+    def begin(self, lag: int | None, config: dict[str, Any]) -> None:
+        self._harness = Harness(lag, config)
         self.turns: dict[int, list[ModelEvent]] = {1: [], 2: []}
         self.extensions = {1: 0, 2: 0}
-        # A table's closing tells nothing to a seat that nobody has named yet.
+        # Create both seats, because `table.closed` reaches only seats that exist.
         for seat in self.turns:
             turn = {"hand_id": "h0", "turn_id": f"{seat}-0"}
-            self.world.tell(ModelEvent("turn.acted", self.world.now, turn, seat=seat))
+            self._harness.send(ModelEvent("turn.acted", self._harness.now, turn, seat=seat))
 
     @property
-    def here(self) -> World:
-        assert self.world is not None
-        return self.world
+    def harness(self) -> Harness:
+        assert self._harness is not None
+        return self._harness
 
-    # -- When, and by whose clock
+    # -- Helpers
 
-    def _wait(self, later: float | str) -> None:
-        world = self.here
-        if isinstance(later, str):
-            last = [world.model.steps("t1", seat, world.now)[-1:] for seat in (1, 2)]
-            soonest = min((s.until for one in last for s in one if s.until), default=world.now)
-            world.wait(soonest + (later == "just after"))
+    def _wait(self, wait: float | str) -> None:
+        harness = self.harness
+        if isinstance(wait, str):
+            last = [harness.model.steps("t1", seat, harness.now)[-1:] for seat in (1, 2)]
+            soonest = min(
+                (step.until for steps in last for step in steps if step.until), default=harness.now
+            )
+            harness.wait(soonest + (wait == "just after"))
         else:
-            world.wait(world.now + seconds(later))
+            harness.wait(harness.now + seconds(wait))
 
-    def _stamp(self, late: float | str, seat: int) -> int:
-        if isinstance(late, str):
-            model = self.here.model
+    def _timestamp(self, delay: float | str, seat: int) -> int:
+        if isinstance(delay, str):
+            model = self.harness.model
             ends = [
-                turns.begins(model, turn) + seconds(turn.event.data["turn_seconds"])
-                for turn in turns.opened(model, "t1", seat or 1)
+                turns.start_time(model, turn) + seconds(turn.event.data["turn_seconds"])
+                for turn in turns.opened_turns(model, "t1", seat or 1)
             ]
-            return ends[-1] if ends else self.here.now
-        return self.here.now - seconds(late)
+            return ends[-1] if ends else self.harness.now
+        return self.harness.now - seconds(delay)
 
-    def _say(self, type_: str, late: float | str, source: str, seat: int, **data: Any) -> None:
-        self._tell(ModelEvent(type_, self._stamp(late, seat), data, "t1", seat, source))
+    def _emit(self, type_: str, delay: float | str, source: str, seat: int, **data: Any) -> None:
+        self._send(ModelEvent(type_, self._timestamp(delay, seat), data, "t1", seat, source))
 
-    def _tell(self, told: ModelEvent) -> None:
-        if not is_left_out(self.here, told):
-            self.here.tell(told)
+    def _send(self, event: ModelEvent) -> None:
+        if not is_outside_model(self.harness, event):
+            self.harness.send(event)
 
     # -- Turns
 
-    @rule(later=LATER, late=LATE, seat=SEATS, hand=HANDS, player=PLAYERS, source=ENGINES,
+    @rule(wait=WAITS, delay=DELAYS, seat=SEATS, hand=HANDS, player=PLAYERS, source=ENGINES,
           amounts=AMOUNTS, turn=st.sampled_from([1, 5, 20, 20]), options=OPTIONS)  # fmt: skip
     def turn_started(
-        self, later: Any, late: Any, seat: int, hand: str, player: str, source: str,
+        self, wait: Any, delay: Any, seat: int, hand: str, player: str, source: str,
         amounts: dict[str, Any], turn: int, options: dict[str, Any],
     ) -> None:  # fmt: skip
-        self._start(later, late, seat, source, hand_id=hand, player_id=f"{player}{seat}",
+        self._start(wait, delay, seat, source, hand_id=hand, player_id=f"{player}{seat}",
                     turn_seconds=turn, **{"format": "cash"} | amounts | options)  # fmt: skip
 
-    @rule(later=LATER, late=LATE, seat=SEATS, hand=HANDS, source=ENGINES,
+    @rule(wait=WAITS, delay=DELAYS, seat=SEATS, hand=HANDS, source=ENGINES,
           turn=st.sampled_from([1, 5, 20]), chosen=st.sampled_from([None, *CARDS]))  # fmt: skip
-    def discard_started(self, later: Any, late: Any, seat: int, hand: str, source: str, turn: int,
+    def discard_started(self, wait: Any, delay: Any, seat: int, hand: str, source: str, turn: int,
                         chosen: str | None) -> None:  # fmt: skip
-        # A hand has one discard. The engine may open it anew while it is not decided.
-        self._wait(later)
-        first = {t.data["turn_id"]: t for t in self.turns[seat] if _is_discard_of(hand, t)}
-        steps = self.here.model.steps("t1", seat, self.here.now)
-        decided = any(step.decision for step in steps if step.turn_id in first)
-        if not decided and not any(t.data["chosen"] for t in first.values()):
-            self._start(0, late, seat, source, hand_id=hand, player_id=f"p{seat}",
+        # A hand has one discard, which the engine may restart until it is decided.
+        self._wait(wait)
+        discards = {
+            start.data["turn_id"]: start
+            for start in self.turns[seat]
+            if _is_discard_of(hand, start)
+        }
+        steps = self.harness.model.steps("t1", seat, self.harness.now)
+        decided = any(step.decision for step in steps if step.turn_id in discards)
+        if not decided and not any(start.data["chosen"] for start in discards.values()):
+            self._start(0, delay, seat, source, hand_id=hand, player_id=f"p{seat}",
                         turn_seconds=turn, format="cash", kind="discard", cards=CARDS,
                         chosen=chosen)  # fmt: skip
 
-    @rule(later=LATER, late=LATE, seat=SEATS, hand=HANDS, player=PLAYERS, source=ENGINES,
+    @rule(wait=WAITS, delay=DELAYS, seat=SEATS, hand=HANDS, player=PLAYERS, source=ENGINES,
           turn=st.sampled_from([1, 5, 20]), kind=st.sampled_from(["bring_in", "draw"]),
           options=OPTIONS)  # fmt: skip
-    def plain_turn_started(
-        self, later: Any, late: Any, seat: int, hand: str, player: str, source: str,
+    def bring_in_or_draw_started(
+        self, wait: Any, delay: Any, seat: int, hand: str, player: str, source: str,
         turn: int, kind: str, options: dict[str, Any],
     ) -> None:  # fmt: skip
-        self._start(later, late, seat, source, hand_id=hand, player_id=f"{player}{seat}",
+        self._start(wait, delay, seat, source, hand_id=hand, player_id=f"{player}{seat}",
                     turn_seconds=turn, kind=kind, **{"format": "cash"} | options)  # fmt: skip
 
-    def _start(self, later: Any, late: Any, seat: int, source: str, **data: Any) -> None:
+    def _start(self, wait: Any, delay: Any, seat: int, source: str, **data: Any) -> None:
         if len(self.turns[seat]) >= MAX_TURNS:
             return
-        self._wait(later)
-        if _counts_by_hand(self.here.room):  # of a table's hands one follows the other
-            data["hand_id"] = max([data["hand_id"], *(t.data["hand_id"] for t in self.turns[seat])])
+        self._wait(wait)
+        if _counts_by_hand(self.harness.config):  # hands must then be in order
+            data["hand_id"] = max(
+                [data["hand_id"], *(start.data["hand_id"] for start in self.turns[seat])]
+            )
         turn_id = f"{seat}-{len(self.turns[seat]) + 1}"
-        stamp = self._stamp(late, seat)
-        told = ModelEvent("turn.started", stamp, {"turn_id": turn_id, **data}, "t1", seat, source)
-        self.turns[seat].append(told)
-        self._tell(told)
+        timestamp = self._timestamp(delay, seat)
+        event = ModelEvent(
+            "turn.started", timestamp, {"turn_id": turn_id, **data}, "t1", seat, source
+        )
+        self.turns[seat].append(event)
+        self._send(event)
 
-    @rule(later=LATER, late=LATE, seat=SEATS, back=st.sampled_from([0, 0, 0, 0, -1, 1, 2, 3]),
-          by=st.sampled_from(["player", "player", "decision", "engine", "called off"]),
+    @rule(wait=WAITS, delay=DELAYS, seat=SEATS, age=st.sampled_from([0, 0, 0, 0, -1, 1, 2, 3]),
+          by=st.sampled_from(["player", "player", "decision", "engine", "cancelled"]),
           source=ENGINES)  # fmt: skip
-    def turn_acted(self, later: Any, late: Any, seat: int, back: int, by: str, source: str) -> None:
-        self._wait(later)
-        turn = {"hand_id": "h1", "turn_id": self._turn_id(seat, back)}
-        if by == "called off":
-            self._say("turn.cancelled", late, source, seat, **turn)
+    def turn_acted(self, wait: Any, delay: Any, seat: int, age: int, by: str, source: str) -> None:
+        self._wait(wait)
+        turn = {"hand_id": "h1", "turn_id": self._turn_id(seat, age)}
+        if by == "cancelled":
+            self._emit("turn.cancelled", delay, source, seat, **turn)
         else:
-            self._say("turn.acted", late, source, seat, **turn, by=by)
+            self._emit("turn.acted", delay, source, seat, **turn, by=by)
 
-    def _turn_id(self, seat: int, back: int) -> str:
-        """The present turn, an earlier one, or (-1) one that has not begun."""
-        return f"{seat}-{max(1, len(self.turns[seat]) - back)}"
+    def _turn_id(self, seat: int, age: int) -> str:
+        """Return the id of the current turn (age 0), an earlier one, or the next one (age -1)."""
+        return f"{seat}-{max(1, len(self.turns[seat]) - age)}"
 
-    # -- The clock
+    # -- Extensions and pauses
 
-    @rule(later=LATER, late=LATE, seat=SEATS, back=st.sampled_from([0, 0, 0, -1, 1]),
-          longer=st.sampled_from([1, 5, 30]), source=ENGINES)  # fmt: skip
-    def turn_extended(self, later: Any, late: Any, seat: int, back: int, longer: int,
+    @rule(wait=WAITS, delay=DELAYS, seat=SEATS, age=st.sampled_from([0, 0, 0, -1, 1]),
+          extension=st.sampled_from([1, 5, 30]), source=ENGINES)  # fmt: skip
+    def turn_extended(self, wait: Any, delay: Any, seat: int, age: int, extension: int,
                       source: str) -> None:  # fmt: skip
-        self._wait(later)
+        self._wait(wait)
         self.extensions[seat] += 1
         if self.extensions[seat] <= MAX_TURNS:
-            turn_id = self._turn_id(seat, back)
-            self._say("turn.extended", late, source, seat, turn_id=turn_id, seconds=longer)
+            turn_id = self._turn_id(seat, age)
+            self._emit("turn.extended", delay, source, seat, turn_id=turn_id, seconds=extension)
 
-    @rule(what=st.sampled_from(["table.paused", "table.resumed", "table.resumed"]), later=LATER,
-          late=LATE, source=ENGINES)  # fmt: skip
-    def clock_stopped_or_started(self, what: str, later: Any, late: Any, source: str) -> None:
-        self._wait(later)
-        self._say(what, late, source, 0)
+    @rule(action=st.sampled_from(["table.paused", "table.resumed", "table.resumed"]), wait=WAITS,
+          delay=DELAYS, source=ENGINES)  # fmt: skip
+    def paused_or_resumed(self, action: str, wait: Any, delay: Any, source: str) -> None:
+        self._wait(wait)
+        self._emit(action, delay, source, 0)
 
-    # -- What a player says of himself
+    # -- Player choices
 
-    @precondition(lambda self: self.here.room.get("away_status"))
-    @rule(what=st.sampled_from(["player.away", "player.back"]), later=LATER, late=LATE, seat=SEATS,
-          player=PLAYERS, source=ENGINES)  # fmt: skip
-    def said(self, what: str, later: Any, late: Any, seat: int, player: str, source: str) -> None:
-        self._wait(later)
-        self._say(what, late, source, seat, player_id=f"{player}{seat}")
+    @precondition(lambda self: self.harness.config.get("away_status"))
+    @rule(action=st.sampled_from(["player.away", "player.back"]), wait=WAITS, delay=DELAYS,
+          seat=SEATS, player=PLAYERS, source=ENGINES)  # fmt: skip
+    def away_status_changed(
+        self, action: str, wait: Any, delay: Any, seat: int, player: str, source: str
+    ) -> None:
+        self._wait(wait)
+        self._emit(action, delay, source, seat, player_id=f"{player}{seat}")
 
-    @rule(later=LATER, late=LATE, seat=SEATS, hand=HANDS, source=ENGINES,
+    @rule(wait=WAITS, delay=DELAYS, seat=SEATS, hand=HANDS, source=ENGINES,
           card=st.sampled_from([*CARDS, None, "2h"]))  # fmt: skip
-    def card_chosen(self, later: Any, late: Any, seat: int, hand: str, source: str,
+    def card_chosen(self, wait: Any, delay: Any, seat: int, hand: str, source: str,
                     card: str | None) -> None:  # fmt: skip
-        self._wait(later)
-        self._say("card.chosen", late, source, seat, hand_id=hand, card=card)
+        self._wait(wait)
+        self._emit("card.chosen", delay, source, seat, hand_id=hand, card=card)
 
     # -- Presence
 
-    @rule(later=LATER, late=LATE, seat=SEATS, player=PLAYERS, session=SESSIONS,
+    @rule(wait=WAITS, delay=DELAYS, seat=SEATS, player=PLAYERS, session=SESSIONS,
           sole=st.sampled_from([False, False, True]))  # fmt: skip
-    def connected(self, later: Any, late: Any, seat: int, player: str, session: str,
+    def connected(self, wait: Any, delay: Any, seat: int, player: str, session: str,
                   sole: bool) -> None:  # fmt: skip
-        self._wait(later)
-        self._say("player.connected", late, GATEWAYS[session[0]], seat,
+        self._wait(wait)
+        self._emit("player.connected", delay, GATEWAYS[session[0]], seat,
                   player_id=f"{player}{seat}", session_id=session, sole=sole)  # fmt: skip
 
-    @rule(later=LATER, late=LATE, seat=SEATS, player=PLAYERS, session=SESSIONS)
-    def disconnected(self, later: Any, late: Any, seat: int, player: str, session: str) -> None:
-        self._wait(later)
-        stamp = self._stamp(late, seat)
-        # Losses of one instant have one reason.
-        reason = REASONS[min(stamp, self.here.now) // SECOND % len(REASONS)]
-        word = {"player_id": f"{player}{seat}", "session_id": session, **reason}
-        self._tell(ModelEvent("player.disconnected", stamp, word, "t1", seat, GATEWAYS[session[0]]))
+    @rule(wait=WAITS, delay=DELAYS, seat=SEATS, player=PLAYERS, session=SESSIONS)
+    def disconnected(self, wait: Any, delay: Any, seat: int, player: str, session: str) -> None:
+        self._wait(wait)
+        timestamp = self._timestamp(delay, seat)
+        # Simultaneous disconnects get the same reason, so that their order does not matter.
+        reason = REASONS[min(timestamp, self.harness.now) // SECOND % len(REASONS)]
+        payload = {"player_id": f"{player}{seat}", "session_id": session, **reason}
+        self._send(
+            ModelEvent("player.disconnected", timestamp, payload, "t1", seat, GATEWAYS[session[0]])
+        )
 
-    # -- Ends. One rule for all of them, so that most turns live long enough to be decided.
+    # -- Resets and closures share one rule, so that most turns last long enough to be decided.
 
-    @rule(what=st.sampled_from(["reset", "reset", "hand", "vacated", "closed", "protection"]),
-          later=LATER, late=LATE, seat=SEATS, player=PLAYERS, hand=HANDS, source=ENGINES,
+    @rule(action=st.sampled_from(["reset", "reset", "hand", "vacated", "closed", "protection"]),
+          wait=WAITS, delay=DELAYS, seat=SEATS, player=PLAYERS, hand=HANDS, source=ENGINES,
           players=st.sampled_from([None, ["p1", "q1"], ["p2"]]),
           gateway=st.sampled_from([*GATEWAYS.values()]))  # fmt: skip
-    def ended(self, what: str, later: Any, late: Any, seat: int, player: str, hand: str,
+    def reset_or_closed(self, action: str, wait: Any, delay: Any, seat: int, player: str, hand: str,
               source: str, players: list[str] | None, gateway: str) -> None:  # fmt: skip
-        self._wait(later)
-        if what == "reset":
-            if not asks_for_the_loss(self.here.room):
-                self._say("gateway.reset", late, gateway, 0, gateway=gateway)
-        elif what == "hand":
-            played = {} if players is None else {"players": players}
-            self._say("hand.ended", late, source, 0, hand_id=hand, **played)
-        elif what == "protection":
-            whose = {} if players is None else {"player_id": players[0]}
-            self._say("protection.reset", late, source, 0, **whose)
-        elif what == "vacated":
-            self._say("seat.vacated", late, source, seat, player_id=f"{player}{seat}")
+        self._wait(wait)
+        if action == "reset":
+            if not uses_disconnect_details(self.harness.config):
+                self._emit("gateway.reset", delay, gateway, 0, gateway=gateway)
+        elif action == "hand":
+            participants = {} if players is None else {"players": players}
+            self._emit("hand.ended", delay, source, 0, hand_id=hand, **participants)
+        elif action == "protection":
+            target = {} if players is None else {"player_id": players[0]}
+            self._emit("protection.reset", delay, source, 0, **target)
+        elif action == "vacated":
+            self._emit("seat.vacated", delay, source, seat, player_id=f"{player}{seat}")
         else:
-            self._say("table.closed", late, source, 0)
+            self._emit("table.closed", delay, source, 0)
 
-    # -- Faults of the network, and of ours
+    # -- Duplicates and restarts
 
-    @precondition(lambda self: self.here.told)
-    @rule(later=LATER, which=st.integers(0, 50), renamed=st.booleans())
-    def told_again(self, later: Any, which: int, renamed: bool) -> None:
-        self._wait(later)
-        told, _ = self.here.told[-1 - which % len(self.here.told)]
-        self._tell(replace(told, id="") if renamed else told)
+    @precondition(lambda self: self.harness.sent)
+    @rule(wait=WAITS, age=st.integers(0, 50), new_id=st.booleans())
+    def duplicate(self, wait: Any, age: int, new_id: bool) -> None:
+        self._wait(wait)
+        event, _ = self.harness.sent[-1 - age % len(self.harness.sent)]
+        self._send(replace(event, id="") if new_id else event)
 
-    @rule(later=LATER)
-    def time_passes(self, later: Any) -> None:
-        self._wait(later)
+    @rule(wait=WAITS)
+    def time_passes(self, wait: Any) -> None:
+        self._wait(wait)
 
     @rule()
     def restarted(self) -> None:
-        self.here.restart()
+        self.harness.restart()
 
     @invariant()
-    def the_model_agrees(self) -> None:
-        if self.world is not None:
-            self.world.check()
-            check_forecasts(self.world.shard)
+    def matches_model(self) -> None:
+        if self._harness is not None:
+            self._harness.check()
+            check_forecasts(self._harness.shard)
 
     def teardown(self) -> None:
-        if self.world is not None and not self.world.disagreed:
-            self.world.end()
+        if self._harness is not None and not self._harness.disagreed:
+            self._harness.finish()
 
 
-test_seats_do_what_the_documents_say = SeatMachine.TestCase
+test_seats_match_the_model = SeatMachine.TestCase
 
 
-# One turn, and many words on the player's presence: the buffer, the grace and the returns in it.
+# One turn with many connects and disconnects, to exercise the buffer and the grace period.
 
-WORDS = st.lists(
+PRESENCE_STEPS = st.lists(
     st.tuples(
-        st.sampled_from([0, 0, 0.5, 1, 1, 2, 2, 3, 5, 14, 15]),  # later
-        st.sampled_from([0, 0, 0, 0.5, 1, 1, 1.5, 2, 3, 4, -1]),  # late
-        st.sampled_from(["lost", "lost", "up", "up", "sole", "reset", "restart", "acted"]),
+        st.sampled_from([0, 0, 0.5, 1, 1, 2, 2, 3, 5, 14, 15]),  # wait
+        st.sampled_from([0, 0, 0, 0.5, 1, 1, 1.5, 2, 3, 4, -1]),  # delay
+        st.sampled_from(
+            [
+                "disconnect",
+                "disconnect",
+                "connect",
+                "connect",
+                "connect_sole",
+                "reset",
+                "restart",
+                "acted",
+            ]
+        ),
         st.sampled_from(["a1", "a1", "a2", "b1"]),
     ),
     max_size=14,
 )
 
 
-def _word(what: str, session: str, stamp: int) -> ModelEvent:
+def _make_event(action: str, session: str, timestamp: int) -> ModelEvent:
     gateway = GATEWAYS[session[0]]
-    word = {"player_id": "p1", "session_id": session}
-    match what:
+    payload = {"player_id": "p1", "session_id": session}
+    match action:
         case "acted":
-            return ModelEvent("turn.acted", stamp, {"hand_id": "h1", "turn_id": "1-1"}, seat=1)
+            return ModelEvent("turn.acted", timestamp, {"hand_id": "h1", "turn_id": "1-1"}, seat=1)
         case "reset":
-            return ModelEvent("gateway.reset", stamp, {"gateway": gateway}, source=gateway)
-        case "lost":
-            return ModelEvent("player.disconnected", stamp, word, seat=1, source=gateway)
-    back = {**word, "sole": what == "sole"}
-    return ModelEvent("player.connected", stamp, back, seat=1, source=gateway)
+            return ModelEvent("gateway.reset", timestamp, {"gateway": gateway}, source=gateway)
+        case "disconnect":
+            return ModelEvent("player.disconnected", timestamp, payload, seat=1, source=gateway)
+    connect = {**payload, "sole": action == "connect_sole"}
+    return ModelEvent("player.connected", timestamp, connect, seat=1, source=gateway)
 
 
 @given(
-    words=WORDS,
-    before=st.integers(0, 4),
-    late=st.sampled_from([0, 0, 1]),
+    steps=PRESENCE_STEPS,
+    start_index=st.integers(0, 4),
+    delay=st.sampled_from([0, 0, 1]),
     amounts=AMOUNTS,
-    room=st.one_of(st.just({}), ROOMS),
+    config=st.one_of(st.just({}), MODELLED_CONFIGS),
     bank=st.sampled_from([0, 0, 2]),
-    said=st.sampled_from([{}, {}, {"connected": True}, {"connected": False}]),
+    engine_presence=st.sampled_from([{}, {}, {"connected": True}, {"connected": False}]),
 )
-def test_the_buffer_and_the_grace_are_given_by_the_words_of_presence(
-    words: list[tuple[float, float, str, str]],
-    before: int,
-    late: float,
+def test_buffer_and_grace_match_the_model(
+    steps: list[tuple[float, float, str, str]],
+    start_index: int,
+    delay: float,
     amounts: dict[str, Any],
-    room: dict[str, Any],
+    config: dict[str, Any],
     bank: int,
-    said: dict[str, bool],
+    engine_presence: dict[str, bool],
 ) -> None:
-    world = World(room=room)
+    harness = Harness(config=config)
     data = {"hand_id": "h1", "turn_id": "1-1", "player_id": "p1", "turn_seconds": 2,
-            "format": "cash", "time_bank_seconds": bank, **said, **amounts}  # fmt: skip
-    for number, (later, word_late, what, session) in enumerate(words):
-        if number == before:
-            world.tell(ModelEvent("turn.started", world.now - seconds(late), data, seat=1))
-            world.check()
-        world.wait(world.now + seconds(later))
-        if what == "restart":
-            world.restart()
+            "format": "cash", "time_bank_seconds": bank, **engine_presence, **amounts}  # fmt: skip
+    for number, (wait, event_delay, action, session) in enumerate(steps):
+        if number == start_index:
+            harness.send(ModelEvent("turn.started", harness.now - seconds(delay), data, seat=1))
+            harness.check()
+        harness.wait(harness.now + seconds(wait))
+        if action == "restart":
+            harness.restart()
             continue
-        told = _word(what, session, world.now - seconds(word_late))
-        # An action is for one session in three only, because nothing happens after it.
-        if not is_left_out(world, told) and (what != "acted" or session == "b1"):
-            world.tell(told)
-        world.check()
-    world.end()
+        event = _make_event(action, session, harness.now - seconds(event_delay))
+        # An action ends the turn, so most of them are skipped.
+        if not is_outside_model(harness, event) and (action != "acted" or session == "b1"):
+            harness.send(event)
+        harness.check()
+    harness.finish()

@@ -1,4 +1,4 @@
-"""Many lost at once: nothing is decided earlier for it, and it hangs on nothing but the events."""
+"""Disconnect storms never make a decision earlier, and their detection depends only on events."""
 
 from collections.abc import Iterable
 from typing import Any
@@ -11,41 +11,50 @@ from statecharts.base.states import State
 from statecharts.messages.outputs import ConnectionStorm, DecisionMade, Output
 from statecharts.model.context import Outage
 from statecharts.policies.policy import Policies, Policy
+from tests.property.harness import (
+    END_OF_TIME,
+    START,
+    apply_event,
+    check_forecasts,
+    restore_from_snapshot,
+)
 from tests.property.model import ModelEvent, seconds
-from tests.property.world import FOR_EVER, START, check_forecasts, restored, tell
 
 TABLES = 5
-SETTLE = seconds(3)
+RECOVERY_TIME = seconds(3)
 GATEWAYS = st.sampled_from(["/a", "/a", "/b"])
-FACING = {"to_call": 100, "contributed": 50, "pots": [150], "big_blind": 100}
-# Turns at all tables, which may be over when some of them have another, and players of those lost.
-OVER = st.builds(
+FACING_BET = {"to_call": 100, "contributed": 50, "pots": [150], "big_blind": 100}
+# Every table starts a turn, which may time out. Some then start another, and those players
+# disconnect.
+STORM_AFTER_TIMEOUTS = st.builds(
     lambda number, wait, others, gateway: [
-        *(("turn", table, 0, gateway, FACING) for table in range(1, TABLES + 1)),
-        ("up", 1, wait, gateway, FACING),
-        *(("turn", table, 0, gateway, FACING) for table in range(1, 1 + number)),
-        *(("lost", table, 0.5, gateway, FACING) for table in range(1, 1 + number)),
+        *(("turn", table, 0, gateway, FACING_BET) for table in range(1, TABLES + 1)),
+        ("connect", 1, wait, gateway, FACING_BET),
+        *(("turn", table, 0, gateway, FACING_BET) for table in range(1, 1 + number)),
+        *(("disconnect", table, 0.5, gateway, FACING_BET) for table in range(1, 1 + number)),
         *others,
     ],
     st.integers(1, TABLES),
     st.sampled_from([0, 6, 8]),
     st.lists(st.tuples(st.just("turn"), st.integers(1, TABLES), st.sampled_from([0, 6]), GATEWAYS,
-                       st.just(FACING)), max_size=3),
+                       st.just(FACING_BET)), max_size=3),
     GATEWAYS,
 )  # fmt: skip
-MIXED = st.lists(
+RANDOM_STEPS = st.lists(
     st.tuples(
-        st.sampled_from(["turn", "turn", "lost", "lost", "lost", "up", "reset", "acted"]),
+        st.sampled_from(
+            ["turn", "turn", "disconnect", "disconnect", "disconnect", "connect", "reset", "acted"]
+        ),
         st.integers(1, TABLES),
-        st.sampled_from([0, 0, 0, 0.5, 1, 1, 3, 5]),  # later
+        st.sampled_from([0, 0, 0, 0.5, 1, 1, 3, 5]),  # seconds since the previous step
         GATEWAYS,
-        st.sampled_from([FACING, FACING | {"to_call": 0}, FACING | {"contributed": 0}]),
+        st.sampled_from([FACING_BET, FACING_BET | {"to_call": 0}, FACING_BET | {"contributed": 0}]),
     ),
     min_size=5,
     max_size=40,
 )
-Event = tuple[str, int, float, str, dict[str, Any]]
-EVENTS: st.SearchStrategy[list[Event]] = st.one_of(MIXED, OVER)
+ScriptStep = tuple[str, int, float, str, dict[str, Any]]
+SCRIPTS: st.SearchStrategy[list[ScriptStep]] = st.one_of(RANDOM_STEPS, STORM_AFTER_TIMEOUTS)
 KEYS = st.fixed_dictionaries(
     {"grace": st.sampled_from([[{"seconds": 5}], []])},
     optional={
@@ -59,197 +68,209 @@ KEYS = st.fixed_dictionaries(
 )
 
 
-LEFT_OR_NOT = st.builds(
-    lambda keys, left: keys | left,
+KEYS_WITH_ENGINE_TIMEOUTS = st.builds(
+    lambda keys, extra: keys | extra,
     KEYS,
     st.sampled_from([{}, {"on_connected_timeout": "engine"}]),
 )
 
 
-def _known(keys: dict[str, Any], hold: float) -> Policies:
-    """Two rooms: which of them a shard has heard of first must not matter."""
+def _make_policies(keys: dict[str, Any], hold: float) -> Policies:
+    """Return two policies, to check that the order in which a shard sees them does not matter."""
     storm = {"at_least_players": 2, "within_seconds": 3, "hold_seconds": hold}
-    rest = {} if keys["grace"] else {"buffer_seconds": 0}
-    left_out = () if keys["grace"] else ("budget", "max_seconds_after_return", "buffer_for")
-    given_ = {key: value for key, value in keys.items() if key not in left_out}
-    rooms = [
-        Policy.model_validate({"name": name, "storm": storm, **rest, **given_, **more})
-        for name, more in (("a", {}), ("b", {"away_status": "fold"}))
+    defaults = {} if keys["grace"] else {"buffer_seconds": 0}
+    omitted = () if keys["grace"] else ("budget", "max_seconds_after_return", "buffer_for")
+    selected = {key: value for key, value in keys.items() if key not in omitted}
+    policies = [
+        Policy.model_validate({"name": name, "storm": storm, **defaults, **selected, **extra})
+        for name, extra in (("a", {}), ("b", {"away_status": "fold"}))
     ]
-    return Policies({room.name: room for room in rooms}, "a")
+    return Policies({policy.name: policy for policy in policies}, "a")
 
 
-def _told(events: Iterable[Event]) -> list[tuple[ModelEvent, int]]:
+def _make_events(script: Iterable[ScriptStep]) -> list[tuple[ModelEvent, int]]:
     at, turns = START, dict.fromkeys(range(1, TABLES + 1), 0)
-    told = []
-    for number, (what, table, later, gateway, money) in enumerate(events):
-        at += seconds(later)
-        turns[table] += what == "turn"
+    events = []
+    for number, (action, table, wait, gateway, money) in enumerate(script):
+        at += seconds(wait)
+        turns[table] += action == "turn"
         ids = {"hand_id": f"h{turns[table]}", "turn_id": f"u{turns[table]}"}
-        word = {"player_id": "p", "session_id": gateway}
-        if what == "turn":
+        session = {"player_id": "p", "session_id": gateway}
+        if action == "turn":
             policy = "b" if table % 2 else "a"
             data = {**ids, "player_id": "p", "turn_seconds": 4, "format": "cash", "policy": policy}
-            one = ModelEvent("turn.started", at, data | money, f"t{table}", 1)
-        elif what == "acted":
-            one = ModelEvent("turn.acted", at, ids, f"t{table}", 1)
-        elif what == "reset":
-            one = ModelEvent("gateway.reset", at, {"gateway": gateway}, source=gateway)
+            event = ModelEvent("turn.started", at, data | money, f"t{table}", 1)
+        elif action == "acted":
+            event = ModelEvent("turn.acted", at, ids, f"t{table}", 1)
+        elif action == "reset":
+            event = ModelEvent("gateway.reset", at, {"gateway": gateway}, source=gateway)
         else:
-            name = "player.disconnected" if what == "lost" else "player.connected"
-            one = ModelEvent(name, at, word, f"t{table}", 1, gateway)
-        told.append((ModelEvent(**{**vars(one), "id": f"e{number}"}), at))
-    return told
+            name = "player.disconnected" if action == "disconnect" else "player.connected"
+            event = ModelEvent(name, at, session, f"t{table}", 1, gateway)
+        events.append((ModelEvent(**{**vars(event), "id": f"e{number}"}), at))
+    return events
 
 
-def _play(
-    known: Policies, told: list[tuple[ModelEvent, int]], *,
-    restarts: Iterable[int] = (), again: Iterable[int] = (), is_slow: bool = False,
-    interruption: Outage | None = None,
+def _run(
+    policies: Policies, events: list[tuple[ModelEvent, int]], *,
+    restarts: Iterable[int] = (), duplicates: Iterable[int] = (), is_lazy: bool = False,
+    outage: Outage | None = None,
 ) -> list[Output]:  # fmt: skip
-    """Play events; some come again, the shard is taken over by others, or fires what it must."""
-    shard, outputs = Shard(known), list[Output]()
-    for number, (one, at) in enumerate(told):
-        if interruption and interruption.start <= at:
-            outputs += shard.fire(interruption.start)
-            outputs += shard.apply_outage(interruption, interruption.end - SETTLE)
-            interruption = None
-        if not is_slow:
+    """Run events, optionally with restarts, duplicates, an outage or lazily fired deadlines."""
+    shard, outputs = Shard(policies), list[Output]()
+    for number, (event, at) in enumerate(events):
+        if outage and outage.start <= at:
+            outputs += shard.fire(outage.start)
+            outputs += shard.apply_outage(outage, outage.end - RECOVERY_TIME)
+            outage = None
+        if not is_lazy:
             outputs += shard.fire(at)
-        outputs += tell(shard, one, at).outputs
+        outputs += apply_event(shard, event, at).outputs
         if number in restarts:
-            shard = restored(shard)
-        if number in again:
-            outputs += tell(shard, told[number // 2][0], at).outputs
-    outputs += shard.fire(FOR_EVER)
+            shard = restore_from_snapshot(shard)
+        if number in duplicates:
+            outputs += apply_event(shard, events[number // 2][0], at).outputs
+    outputs += shard.fire(END_OF_TIME)
     assert not shard.internal_errors
     return outputs
 
 
-def _in_order(outputs: list[Output]) -> list[bytes]:
-    """By their instants and subjects; how late a decision was made is another matter."""
-    in_time = [
-        one.model_copy(update={"late_ms": 0}) if isinstance(one, DecisionMade) else one
-        for one in outputs
+def _normalize(outputs: list[Output]) -> list[bytes]:
+    """Sort outputs by time and subject, ignoring how late the decisions were made."""
+    normalized = [
+        output.model_copy(update={"late_ms": 0}) if isinstance(output, DecisionMade) else output
+        for output in outputs
     ]
-    return [one.encode() for one in sorted(in_time, key=lambda one: (one.at, one.subject or ""))]
+    return [
+        output.encode()
+        for output in sorted(normalized, key=lambda output: (output.at, output.subject or ""))
+    ]
 
 
-@given(events=EVENTS, keys=KEYS)
-def test_a_storm_makes_nothing_earlier(events: list[Event], keys: dict[str, Any]) -> None:
-    told = _told(events)
-    without, held = (_play(_known(keys, hold), told) for hold in (0, 20))
-    decided, storms = _decided(without), _storms(held)
-    spared = set[str]()
-    for one in held:
-        if not isinstance(one, DecisionMade):
+@given(script=SCRIPTS, keys=KEYS)
+def test_storm_hold_never_shortens_a_turn(script: list[ScriptStep], keys: dict[str, Any]) -> None:
+    events = _make_events(script)
+    baseline, held = (_run(_make_policies(keys, hold), events) for hold in (0, 20))
+    decided, storms = _decisions(baseline), _storms(held)
+    postponed_tables = set[str]()
+    for output in held:
+        if not isinstance(output, DecisionMade):
             continue
-        other = decided.get((one.table_id, one.turn_id))
-        if one.table_id in spared:
-            continue  # with more of his budget, he may have had a grace since
+        other = decided.get((output.table_id, output.turn_id))
+        if output.table_id in postponed_tables:
+            continue  # the earlier hold may have left the player a different budget
         assert other is not None
-        assert one.at >= other.at
-        if one.at > other.at:
-            spared.add(one.table_id)
+        assert output.at >= other.at
+        if output.at > other.at:
+            postponed_tables.add(output.table_id)
             assert storms
 
 
 @given(
-    events=EVENTS,
-    keys=LEFT_OR_NOT,
+    script=SCRIPTS,
+    keys=KEYS_WITH_ENGINE_TIMEOUTS,
     restarts=st.sets(st.integers(0, 39)),
-    again=st.sets(st.integers(0, 39)),
+    duplicates=st.sets(st.integers(0, 39)),
 )
-def test_a_storm_hangs_on_the_events_alone(
-    events: list[Event], keys: dict[str, Any], restarts: set[int], again: set[int]
+def test_storm_is_independent_of_restarts_and_duplicates(
+    script: list[ScriptStep], keys: dict[str, Any], restarts: set[int], duplicates: set[int]
 ) -> None:
-    told, known = _told(events), _known(keys, 20)
-    expected = _play(known, told)
-    assert _play(known, told, restarts=restarts) == expected
-    assert _play(known, told, again=again) == expected
-    assert _in_order(_play(known, told, is_slow=True)) == _in_order(expected)
+    events, policies = _make_events(script), _make_policies(keys, 20)
+    expected = _run(policies, events)
+    assert _run(policies, events, restarts=restarts) == expected
+    assert _run(policies, events, duplicates=duplicates) == expected
+    assert _normalize(_run(policies, events, is_lazy=True)) == _normalize(expected)
 
 
-def _turn(table: int, later: float = 0) -> Event:
-    return "turn", table, later, "/a", FACING
+def _turn(table: int, wait: float = 0) -> ScriptStep:
+    return "turn", table, wait, "/a", FACING_BET
 
 
-def _lost(table: int, later: float = 0) -> Event:
-    return "lost", table, later, "/a", FACING
+def _disconnect(table: int, wait: float = 0) -> ScriptStep:
+    return "disconnect", table, wait, "/a", FACING_BET
 
 
 BUDGET = {"grace": [{"seconds": 5}], "budget": {"seconds": 8, "per": "table"}}
 
 
-def test_a_loss_in_a_storm_fires_nothing_at_another_table() -> None:
-    shard = Shard(_known({"grace": []}, 0))
-    told = _told([_turn(2), _turn(4), _turn(1, 4), _turn(3), _lost(1, 0.5), _lost(3, 0.5)])
-    outputs = [one for event, at in told for one in tell(shard, event, at).outputs]
+def test_storm_detection_fires_no_deadline_at_other_tables() -> None:
+    shard = Shard(_make_policies({"grace": []}, 0))
+    events = _make_events(
+        [_turn(2), _turn(4), _turn(1, 4), _turn(3), _disconnect(1, 0.5), _disconnect(3, 0.5)]
+    )
+    outputs = [output for event, at in events for output in apply_event(shard, event, at).outputs]
     assert _storms(outputs)
-    assert not _decided(outputs), "a tick may tell that an interruption has moved the deadline"
-    assert len(_decided(shard.fire(FOR_EVER))) == 4
+    assert not _decisions(outputs), "the next tick may report an outage that postpones the deadline"
+    assert len(_decisions(shard.fire(END_OF_TIME))) == 4
 
 
-@example(  # closed while it is held: the grace has been used in full
-    events=[_turn(2), _turn(4), _lost(2, 1.5), _lost(4, 0.5), _turn(2, 17.5)],
+@example(  # a turn that closes during a hold has used its whole grace period
+    script=[_turn(2), _turn(4), _disconnect(2, 1.5), _disconnect(4, 0.5), _turn(2, 17.5)],
     keys=BUDGET,
-    begins=1,
-    lasts=8,
+    outage_start=1,
+    outage_seconds=8,
 )
-@example(  # a grace that he has because an interruption has moved the turn end
-    events=[_turn(2), _lost(2, 6.5), _turn(2, 12)], keys=BUDGET, begins=0, lasts=8
+@example(  # a grace period granted only because an outage postponed the turn end
+    script=[_turn(2), _disconnect(2, 6.5), _turn(2, 12)],
+    keys=BUDGET,
+    outage_start=0,
+    outage_seconds=8,
 )
 @given(
-    events=EVENTS,
+    script=SCRIPTS,
     keys=KEYS,
-    begins=st.sampled_from([0, 1, 3, 4, 5, 8, 10]),
-    lasts=st.sampled_from([4, 8, 20]),
+    outage_start=st.sampled_from([0, 1, 3, 4, 5, 8, 10]),
+    outage_seconds=st.sampled_from([4, 8, 20]),
 )
-def test_a_storm_does_not_hang_on_what_an_interruption_keeps_open(
-    events: list[Event], keys: dict[str, Any], begins: float, lasts: float
+def test_outage_does_not_affect_storm_detection(
+    script: list[ScriptStep], keys: dict[str, Any], outage_start: float, outage_seconds: float
 ) -> None:
-    told, known = _told(events), _known(keys, 20)
-    begin = START + seconds(begins)
-    interruption = Outage(begin, begin + seconds(lasts) + SETTLE)
-    without, interrupted = _play(known, told), _play(known, told, interruption=interruption)
-    assert _storms(interrupted) == _storms(without)
-    decided, unheld = _decided(without), _decided(_play(_known(keys, 0), told))
-    for turn, one in _decided(interrupted).items():
-        # A hold is for who is away; who is back by then has his own time, and never less.
-        least = unheld if one.connected else decided
-        assert turn in least
-        assert one.at >= least[turn].at
+    events, policies = _make_events(script), _make_policies(keys, 20)
+    begin = START + seconds(outage_start)
+    outage = Outage(begin, begin + seconds(outage_seconds) + RECOVERY_TIME)
+    baseline, with_outage = _run(policies, events), _run(policies, events, outage=outage)
+    assert _storms(with_outage) == _storms(baseline)
+    decided, unheld = _decisions(baseline), _decisions(_run(_make_policies(keys, 0), events))
+    for turn, decision in _decisions(with_outage).items():
+        # Holds apply only to disconnected players. The others get at least their normal time.
+        lower_bounds = unheld if decision.connected else decided
+        assert turn in lower_bounds
+        assert decision.at >= lower_bounds[turn].at
 
 
-@given(events=EVENTS, keys=KEYS, hold=st.sampled_from([0, 20]), cut=st.booleans())
+@given(script=SCRIPTS, keys=KEYS, hold=st.sampled_from([0, 20]), has_outage=st.booleans())
 def test_forecasts_allow_for_storms_and_outages(
-    events: list[Event], keys: dict[str, Any], hold: float, cut: bool
+    script: list[ScriptStep], keys: dict[str, Any], hold: float, has_outage: bool
 ) -> None:
-    known = _known(keys, hold)
-    shard = Shard(known)
-    for number, (one, at) in enumerate(_told(events)):
+    policies = _make_policies(keys, hold)
+    shard = Shard(policies)
+    for number, (event, at) in enumerate(_make_events(script)):
         shard.fire(at)
-        tell(shard, one, at)
-        if cut and number == len(events) // 2:
+        apply_event(shard, event, at)
+        if has_outage and number == len(script) // 2:
             shard.apply_outage(Outage(at, at + 6_000_000), at)
         check_forecasts(shard)
 
 
 def test_a_decided_turn_has_no_forecast() -> None:
-    known = _known({"grace": [{"seconds": 5}]}, 0)
-    shard = Shard(known)
-    lost: list[Event] = [("turn", 1, 0, "/a", {"to_call": 1, "contributed": 1, "pots": [9]})]
-    (one, at), *_ = _told([(*lost[0][:4], {**lost[0][4], "big_blind": 1})])
-    tell(shard, one, at)
+    policies = _make_policies({"grace": [{"seconds": 5}]}, 0)
+    shard = Shard(policies)
+    script: list[ScriptStep] = [("turn", 1, 0, "/a", {"to_call": 1, "contributed": 1, "pots": [9]})]
+    (event, at), *_ = _make_events([(*script[0][:4], {**script[0][4], "big_blind": 1})])
+    apply_event(shard, event, at)
     assert check_forecasts(shard) == 1
-    shard.fire(FOR_EVER)
+    shard.fire(END_OF_TIME)
     assert shard.state_counts[State.AUTO_ACTION] == 1
     assert check_forecasts(shard) == 0
 
 
 def _storms(outputs: list[Output]) -> list[ConnectionStorm]:
-    return [one for one in outputs if isinstance(one, ConnectionStorm)]
+    return [output for output in outputs if isinstance(output, ConnectionStorm)]
 
 
-def _decided(outputs: list[Output]) -> dict[tuple[str | None, str], DecisionMade]:
-    return {(one.table_id, one.turn_id): one for one in outputs if isinstance(one, DecisionMade)}
+def _decisions(outputs: list[Output]) -> dict[tuple[str | None, str], DecisionMade]:
+    return {
+        (output.table_id, output.turn_id): output
+        for output in outputs
+        if isinstance(output, DecisionMade)
+    }

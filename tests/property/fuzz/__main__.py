@@ -1,7 +1,7 @@
-"""`python -m tests.property.fuzz decoder|loop`: any messages, for as long as you like.
+"""Fuzz the message decoder (`decoder`) or a complete worker (`loop`).
 
-By chance alone, or guided by what code they reach where atheris is installed (`pip install
-atheris`).  What is found is written to a file, and can be played again.
+Fuzzing is coverage-guided if atheris is installed, and random otherwise. A failing input is saved
+to a file for `--replay`.
 """
 
 from __future__ import annotations
@@ -20,84 +20,93 @@ from pathlib import Path
 from random import Random
 
 from tests.property.fuzz import corpus, decoder
-from tests.property.fuzz.loop import MOST_MESSAGES, PARTED_BY, Houses
+from tests.property.fuzz.loop import MAX_MESSAGES, SEPARATOR, WorkerTarget
 from tests.property.fuzz.mutations import Mutator
 from tests.support.workers import START
 
 Target = Callable[[bytes], Counter[str]]
-TELL_EVERY = 30.0
+REPORT_SECONDS = 30.0
 MAX_DECODE_SECONDS = 0.5
-CHANGED = 0.6
-"""Of the messages of one input for the loop, so many are worse than they were."""
+MUTATION_RATE = 0.6
+"""The fraction of the messages sent to the worker that are mutated."""
 
 
 def main() -> int:
-    """Fuzz as the command line says; 1 if anything is found."""
+    """Run the fuzzer. Return 1 if any input failed."""
     parser = argparse.ArgumentParser(prog="python -m tests.property.fuzz", description=__doc__)
     parser.add_argument("target", choices=["decoder", "loop"])
     parser.add_argument("--minutes", type=float, default=10)
-    parser.add_argument("--seed", type=int, default=None, help="to have the same inputs again")
-    parser.add_argument("--engine", choices=["auto", "own", "atheris"], default="auto")
-    parser.add_argument("--again", type=Path, help="play this file, which an earlier run has left")
-    told = parser.parse_args()
+    parser.add_argument("--seed", type=int, default=None, help="random seed, to repeat a run")
+    parser.add_argument("--engine", choices=["auto", "random", "atheris"], default="auto")
+    parser.add_argument("--replay", type=Path, help="run an input saved by an earlier run")
+    arguments = parser.parse_args()
     with asyncio.Runner() as runner:
-        houses = Houses()
-        target = _decode if told.target == "decoder" else partial(_play, runner, houses)
+        worker_target = WorkerTarget()
+        target = (
+            _decode
+            if arguments.target == "decoder"
+            else partial(_run_worker, runner, worker_target)
+        )
         try:
-            if told.again is not None:
-                print(target(told.again.read_bytes()))  # noqa: T201
+            if arguments.replay is not None:
+                print(target(arguments.replay.read_bytes()))  # noqa: T201
                 return 0
-            engine = told.engine
+            engine = arguments.engine
             if engine == "auto":
-                engine = "atheris" if find_spec("atheris") else "own"
+                engine = "atheris" if find_spec("atheris") else "random"
             if engine == "atheris":
-                from tests.property.fuzz.guided import fuzz  # noqa: PLC0415 - few have atheris
+                from tests.property.fuzz.guided import fuzz  # noqa: PLC0415 - optional dependency
 
-                return fuzz(told.target, target, inputs(told.target, Random(0)), told.minutes)
-            seed = time.time_ns() if told.seed is None else told.seed
-            return by_chance(told.target, target, told.minutes * 60, seed)
+                return fuzz(
+                    arguments.target,
+                    target,
+                    input_generator(arguments.target, Random(0)),
+                    arguments.minutes,
+                )
+            seed = time.time_ns() if arguments.seed is None else arguments.seed
+            return fuzz_randomly(arguments.target, target, arguments.minutes * 60, seed)
         finally:
-            runner.run(houses.close())
+            runner.run(worker_target.close())
 
 
-def inputs(name: str, random: Random) -> Callable[[], bytes]:
-    """Return what makes inputs for a target."""
-    known = corpus.messages(START)
-    every = known + corpus.batches(known)
-    mutator = Mutator(random, every)
+def input_generator(name: str, random: Random) -> Callable[[], bytes]:
+    """Return a function that generates inputs for a target."""
+    messages = corpus.messages(START)
+    seeds = messages + corpus.batches(messages)
+    mutator = Mutator(random, seeds)
     if name == "decoder":
-        return mutator.fresh
+        return mutator.generate
 
-    def several() -> bytes:
-        found = [
-            mutator.fresh() if random.random() < CHANGED else random.choice(every)
-            for _ in range(random.randint(1, MOST_MESSAGES))
+    def generate_sequence() -> bytes:
+        bodies = [
+            mutator.generate() if random.random() < MUTATION_RATE else random.choice(seeds)
+            for _ in range(random.randint(1, MAX_MESSAGES))
         ]
-        return PARTED_BY.join(one.replace(PARTED_BY, b" ") for one in found)
+        return SEPARATOR.join(body.replace(SEPARATOR, b" ") for body in bodies)
 
-    return several
+    return generate_sequence
 
 
-def by_chance(name: str, target: Target, seconds: float, seed: int) -> int:
-    """Make inputs by chance until the time is over."""
-    make, came, found = inputs(name, Random(seed)), Counter[str](), 0
-    began = told = time.monotonic()
+def fuzz_randomly(name: str, target: Target, seconds: float, seed: int) -> int:
+    """Run random inputs for a number of seconds. Return 1 if any failed."""
+    generate, results, failures = input_generator(name, Random(seed)), Counter[str](), 0
+    started_at = reported_at = time.monotonic()
     executions = 0
-    _say(f"{name}, by chance, seed {seed}")
-    while (now := time.monotonic()) < began + seconds:
-        body = make()
+    _report(f"{name}, random mutation, seed {seed}")
+    while (now := time.monotonic()) < started_at + seconds:
+        body = generate()
         executions += 1
         try:
-            came += target(body)
-        except Exception:  # noqa: BLE001 - whatever it is, it has been found
-            found += 1
-            _keep(name, body)
-        if now > told + TELL_EVERY:
-            told = now
-            _say(f"{executions} executions, {found} faults found, {now - began:.0f} s")
-    _say(f"{name}: {executions} executions, {found} faults found, {seconds:.0f} s, seed {seed}")
-    _say(", ".join(f"{what} {count}" for what, count in came.most_common()))
-    return bool(found)
+            results += target(body)
+        except Exception:  # noqa: BLE001 - any exception is a finding
+            failures += 1
+            _save_failure(name, body)
+        if now > reported_at + REPORT_SECONDS:
+            reported_at = now
+            _report(f"{executions} executions, {failures} failures, {now - started_at:.0f} s")
+    _report(f"{name}: {executions} executions, {failures} failures, {seconds:.0f} s, seed {seed}")
+    _report(", ".join(f"{result} {count}" for result, count in results.most_common()))
+    return bool(failures)
 
 
 def _decode(body: bytes) -> Counter[str]:
@@ -105,26 +114,26 @@ def _decode(body: bytes) -> Counter[str]:
     start = time.thread_time()
     result = decoder.check(body)
     if (elapsed := time.thread_time() - start) > MAX_DECODE_SECONDS:
-        raise decoder.FoundError(f"{elapsed:.1f} s of CPU time for {len(body)} bytes")
+        raise decoder.FuzzError(f"{elapsed:.1f} s of CPU time for {len(body)} bytes")
     return Counter([result])
 
 
-def _play(runner: asyncio.Runner, houses: Houses, body: bytes) -> Counter[str]:
+def _run_worker(runner: asyncio.Runner, worker_target: WorkerTarget, body: bytes) -> Counter[str]:
     try:
-        return runner.run(houses.play(body))
+        return runner.run(worker_target.run(body))
     except Exception:
-        houses.forget()  # the next input has a house that nothing is wrong with
+        worker_target.reset()  # give the next input a new worker
         raise
 
 
-def _keep(name: str, body: bytes) -> None:
+def _save_failure(name: str, body: bytes) -> None:
     with tempfile.NamedTemporaryFile(prefix=f"seatwarden-fuzz-{name}-", delete=False) as file:
         file.write(body)
-    _say(f"FOUND, kept in {file.name}:\n{traceback.format_exc(limit=-6)}")
+    _report(f"Failing input saved in {file.name}:\n{traceback.format_exc(limit=-6)}")
 
 
-def _say(what: str) -> None:
-    print(what, flush=True)  # noqa: T201
+def _report(text: str) -> None:
+    print(text, flush=True)  # noqa: T201
 
 
 if __name__ == "__main__":

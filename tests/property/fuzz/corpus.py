@@ -1,4 +1,4 @@
-"""What fuzzing begins with: the messages of all bundled scenarios, and batches of them."""
+"""The seed corpus: the messages of all bundled scenarios, singly and in batches."""
 
 from __future__ import annotations
 
@@ -9,24 +9,24 @@ from actors.policy import scenarios
 from statecharts.base.time import from_seconds
 
 SCENARIOS = Path(__file__).parents[3] / "statecharts" / "policies" / "scenarios"
-IN_A_BATCH = 3
+BATCH_SIZE = 3
 
 
 @cache
 def messages(start: int = scenarios.START) -> list[bytes]:
-    """Return each message of the bundled scenarios once; `start` is when each of them begins."""
-    found: dict[bytes, None] = {}
+    """Return the distinct messages of the bundled scenarios, with each scenario at time `start`."""
+    unique: dict[bytes, None] = {}
     for file in sorted(SCENARIOS.glob("*.yaml")):
         _, cases = scenarios.load(file)
         for case in cases:
             for number, (seconds, name, data) in enumerate(case.events):
-                stamp = start + from_seconds(seconds)
-                # As the player of scenarios writes it, what was left out filled in.
-                found[scenarios.encode_event(str(number), stamp, name, data)] = None  # noqa: SLF001
-    return list(found)
+                timestamp = start + from_seconds(seconds)
+                # This fills in the fields that the scenario omits.
+                unique[scenarios.encode_event(str(number), timestamp, name, data)] = None
+    return list(unique)
 
 
-def batches(of: list[bytes]) -> list[bytes]:
-    """Return batches of such messages."""
-    groups = (of[start : start + IN_A_BATCH] for start in range(0, len(of), IN_A_BATCH))
+def batches(bodies: list[bytes]) -> list[bytes]:
+    """Group messages into batches."""
+    groups = (bodies[start : start + BATCH_SIZE] for start in range(0, len(bodies), BATCH_SIZE))
     return [b"[" + b",".join(group) + b"]" for group in groups]

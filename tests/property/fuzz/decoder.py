@@ -14,102 +14,102 @@ from statecharts.messages.errors import EventRejectedError, RejectionCode
 from statecharts.messages.events import Event, decode
 
 
-class FoundError(AssertionError):
-    """Something that must not be."""
+class FuzzError(AssertionError):
+    """An input violated an invariant."""
 
 
 def check(body: bytes) -> str:
-    """Decode a message, and return what came of it; raises FoundError, or what it has found."""
-    return _of_batch(body) if is_batch(body) else _of_event(body)
+    """Decode a message and return its event type or rejection code. Any exception is a bug."""
+    return _check_batch(body) if is_batch(body) else _check_event(body)
 
 
-def _of_event(body: bytes) -> str:
+def _check_event(body: bytes) -> str:
     try:
         event = decode(body)
-    except EventRejectedError as refusal:
-        return _refused(refusal)
+    except EventRejectedError as error:
+        return _check_rejection(error)
     _check_lossless(event, body)
     return event.name.value
 
 
-def _of_batch(body: bytes) -> str:
+def _check_batch(body: bytes) -> str:
     try:
         batch = Batch(body)
-    except EventRejectedError as refusal:
-        return f"batch {_refused(refusal)}"
+    except EventRejectedError as error:
+        return f"batch {_check_rejection(error)}"
     if not 1 <= len(batch) <= MAX_EVENTS:
-        raise FoundError(f"{len(batch)} events")
-    elements = [batch.element(place) for place in range(len(batch))]
+        raise FuzzError(f"{len(batch)} events")
+    elements = [batch.element(index) for index in range(len(batch))]
     _check_elements(body, elements)
-    for place, element in enumerate(elements):
-        alone = _verdict(lambda element=element: decode(element))
-        together = _verdict(lambda place=place: batch.event(place))
-        if alone != together:
-            raise FoundError(f"alone {alone}, in its batch {together}")
-        if isinstance(together, Event):
-            _check_lossless(together, element)
+    for index, element in enumerate(elements):
+        alone = _decode_or_reject(lambda element=element: decode(element))
+        batched = _decode_or_reject(lambda index=index: batch.event(index))
+        if alone != batched:
+            raise FuzzError(f"alone {alone}, in its batch {batched}")
+        if isinstance(batched, Event):
+            _check_lossless(batched, element)
     return "batch"
 
 
-def _verdict(read: Any) -> Event | RejectionCode:
+def _decode_or_reject(read: Any) -> Event | RejectionCode:
     try:
         event: Event = read()
-    except EventRejectedError as refusal:
-        _refused(refusal)
-        return refusal.code
+    except EventRejectedError as error:
+        _check_rejection(error)
+        return error.code
     return event
 
 
 def _check_elements(body: bytes, elements: list[bytes]) -> None:
-    """What is JSON is cut into what it holds; what is none is cut so that nothing is left out."""
+    """Check that valid JSON is split into its elements, and invalid JSON without losing bytes."""
     try:
-        whole = pydantic_core.from_json(body, allow_inf_nan=False)
+        parsed = pydantic_core.from_json(body, allow_inf_nan=False)
     except ValueError:
-        left = body
+        remaining = body
         for element in elements:
-            at = left.find(element)
-            if not element or at < 0 or left[:at].strip(b" \t\n\r[,"):
-                raise FoundError(f"lost before {element[:40]!r}") from None
-            left = left[at + len(element) :]
-        if left.strip(b" \t\n\r]"):
-            raise FoundError(f"lost at the end: {left[:40]!r}") from None
+            at = remaining.find(element)
+            if not element or at < 0 or remaining[:at].strip(b" \t\n\r[,"):
+                raise FuzzError(f"lost before {element[:40]!r}") from None
+            remaining = remaining[at + len(element) :]
+        if remaining.strip(b" \t\n\r]"):
+            raise FuzzError(f"lost at the end: {remaining[:40]!r}") from None
         return
-    if [pydantic_core.from_json(element) for element in elements] != whole:
-        raise FoundError("the elements are not those of the array")
+    if [pydantic_core.from_json(element) for element in elements] != parsed:
+        raise FuzzError("the elements differ from the JSON array")
 
 
-def _refused(refusal: EventRejectedError) -> str:
-    """Check that whoever has sent it can be told."""
+def _check_rejection(error: EventRejectedError) -> str:
+    """Check that the error yields a valid rejection notice, and return its code."""
     if (
-        refusal.code not in set(RejectionCode)
-        or refusal.code is RejectionCode.FAILED
-        or not refusal.detail
+        error.code not in set(RejectionCode)
+        or error.code is RejectionCode.FAILED
+        or not error.detail
     ):
-        raise FoundError(f"refused with {refusal.code!r}, {refusal.detail!r}")
-    told = json.loads(build_rejection_notice(refusal, 0, "digest").encode())["data"]
-    if (told["code"], told["detail"]) != (refusal.code, refusal.detail):
-        raise FoundError(f"told is {told}")
-    return refusal.code.value
+        raise FuzzError(f"rejected with {error.code!r}, {error.detail!r}")
+    notice = json.loads(build_rejection_notice(error, 0, "digest").encode())["data"]
+    if (notice["code"], notice["detail"]) != (error.code, error.detail):
+        raise FuzzError(f"rejection notice differs: {notice}")
+    return error.code.value
 
 
 def _check_lossless(event: Event, body: bytes) -> None:
-    """Compare an event with what another parser reads."""
-    said = json.loads(body)
-    envelope = (said["id"], said["source"], said["type"])
+    """Compare a decoded event with the result of an independent JSON parser."""
+    original = json.loads(body)
+    envelope = (original["id"], original["source"], original["type"])
     if envelope != (event.id, event.source, f"seatwarden.{event.name}.v1"):
-        raise FoundError(f"{envelope} became {event}")
-    if from_rfc3339(said["time"]) != event.timestamp:
-        raise FoundError(f"{said['time']} became {event.timestamp}")
-    place = event.table_id if event.seat is None else f"{event.table_id}/{event.seat}"
-    if event.table_id and said["subject"] != place:
-        raise FoundError(f"{said['subject']!r} became {place!r}")
-    data = said.get("data") or {}
+        raise FuzzError(f"{envelope} became {event}")
+    if from_rfc3339(original["time"]) != event.timestamp:
+        raise FuzzError(f"{original['time']} became {event.timestamp}")
+    subject = event.table_id if event.seat is None else f"{event.table_id}/{event.seat}"
+    if event.table_id and original["subject"] != subject:
+        raise FuzzError(f"{original['subject']!r} became {subject!r}")
+    data = original.get("data") or {}
     for name in type(event.data).model_fields:
-        if name in data and _plain(data[name]) != (kept := getattr(event.data, name)):
-            raise FoundError(f"{name}: {data[name]!r} became {kept!r}")
+        if name in data and _normalize(data[name]) != (decoded := getattr(event.data, name)):
+            raise FuzzError(f"{name}: {data[name]!r} became {decoded!r}")
     if decode(body) != event:
-        raise FoundError("the same bytes are another event the second time")
+        raise FuzzError("decoding is not deterministic")
 
 
-def _plain(value: Any) -> Any:
+def _normalize(value: Any) -> Any:
     return tuple(value) if isinstance(value, list) else value

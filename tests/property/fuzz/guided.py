@@ -1,4 +1,4 @@
-"""Fuzzing that is guided by what code an input reaches, with atheris (libFuzzer)."""
+"""Coverage-guided fuzzing with atheris (libFuzzer)."""
 
 from __future__ import annotations
 
@@ -19,52 +19,59 @@ from tests.property.fuzz.mutations import Mutator
 from tests.support.workers import START
 
 SEEDS = 150
-LONGEST = 1 << 17
+MAX_INPUT_BYTES = 1 << 17
 PACKAGES = ("statecharts", "actors.worker", "actors.shard")
 
 
 def fuzz(
-    name: str, target: Callable[[bytes], Counter[str]], make: Callable[[], bytes], minutes: float
+    name: str,
+    target: Callable[[bytes], Counter[str]],
+    generate: Callable[[], bytes],
+    minutes: float,
 ) -> int:
-    """Fuzz for so long; 1 if anything is found.  libFuzzer tells how far it is, and ends us."""
-    known = corpus.messages(START)
-    mutator = Mutator(Random(1), known + corpus.batches(known))
+    """Fuzz a target for a number of minutes. Return 1 if any input failed."""
+    messages = corpus.messages(START)
+    mutator = Mutator(Random(1), messages + corpus.batches(messages))
 
-    def one(data: bytes) -> None:
+    def run_input(data: bytes) -> None:
         target(data)
 
-    def changed(data: bytes, most: int, seed: int) -> bytes:
+    def mutate(data: bytes, max_size: int, seed: int) -> bytes:
         random = Random(seed)
         if random.random() < 0.3:
-            return bytes(atheris.Mutate(data, most))
-        return mutator.changed(data)[:most]
+            return bytes(atheris.Mutate(data, max_size))
+        return mutator.mutate(data)[:max_size]
 
     _instrument()
     with tempfile.TemporaryDirectory(prefix=f"seatwarden-fuzz-{name}-") as folder:
         for number in range(SEEDS):
-            (Path(folder) / f"{number}").write_bytes(make())
-        flags = [f"-max_total_time={round(minutes * 60)}", f"-max_len={LONGEST}", "-timeout=20",
-                 f"-artifact_prefix={tempfile.gettempdir()}/seatwarden-fuzz-{name}-"]  # fmt: skip
+            (Path(folder) / f"{number}").write_bytes(generate())
+        flags = [
+            f"-max_total_time={round(minutes * 60)}",
+            f"-max_len={MAX_INPUT_BYTES}",
+            "-timeout=20",
+            f"-artifact_prefix={tempfile.gettempdir()}/seatwarden-fuzz-{name}-",
+        ]
         child = os.fork()
-        if not child:  # it ends the process that it runs in
-            atheris.Setup([sys.argv[0], *flags, folder], one, custom_mutator=changed)
+        if not child:  # libFuzzer exits the process when it finishes
+            atheris.Setup([sys.argv[0], *flags, folder], run_input, custom_mutator=mutate)
             atheris.Fuzz()
         _, status = os.waitpid(child, 0)
     return int(status != 0)
 
 
 def _instrument() -> None:
-    """Have what is fuzzed tell which of its lines are reached."""
+    """Add coverage instrumentation to every function in `PACKAGES`."""
     for package in PACKAGES:
-        found = importlib.import_module(package)
-        for module in pkgutil.walk_packages(found.__path__, f"{package}."):
+        root = importlib.import_module(package)
+        for module in pkgutil.walk_packages(root.__path__, f"{package}."):
             loaded = importlib.import_module(module.name)
-            for thing in vars(loaded).values():
-                if getattr(thing, "__module__", None) != module.name:
+            for member in vars(loaded).values():
+                if getattr(member, "__module__", None) != module.name:
                     continue
-                if isinstance(thing, type):
-                    for inner in vars(thing).values():
-                        if callable(inner) and hasattr(inner, "__code__"):
-                            atheris.instrument_func(inner)
-                elif hasattr(thing, "__code__"):
-                    atheris.instrument_func(thing)
+                if isinstance(member, type):
+                    for method in vars(member).values():
+                        if callable(method) and hasattr(method, "__code__"):
+                            atheris.instrument_func(method)
+                elif hasattr(member, "__code__"):
+                    atheris.instrument_func(member)

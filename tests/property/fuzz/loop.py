@@ -1,7 +1,7 @@
-"""The whole loop under any messages: a worker on the memory transport, in virtual time.
+"""Fuzz target: a worker on the in-memory broker, in virtual time.
 
-Each delivery gets one verdict; nothing is lost, whoever dies meanwhile; the next turn is decided as
-ever.
+Every event must be counted exactly once, the queue must drain even if the worker is killed, and a
+valid turn sent afterwards must be decided normally.
 """
 
 from __future__ import annotations
@@ -21,71 +21,69 @@ from actors.worker.ticks import TICK_TYPE
 from statecharts.base.time import to_rfc3339
 from statecharts.messages.batches import Batch, is_batch
 from statecharts.messages.errors import EventRejectedError, RejectionCode
-from tests.property.fuzz.decoder import FoundError
+from tests.property.fuzz.decoder import FuzzError
 from tests.support.telemetry import counts
 from tests.support.workers import QUEUE, WorkerHarness, settle
 
 USERS = ("engine", "gateway", "stranger")
-PARTED_BY = b"\n"
-MOST_MESSAGES = 8
-PLAYED_BY_ONE = 100
-"""So many inputs a house sees before there is a new one."""
+SEPARATOR = b"\n"
+MAX_MESSAGES = 8
+INPUTS_PER_WORKER = 100
 
 
-class Houses:
-    """Plays inputs, in one house after the other; to be used within one event loop."""
+class WorkerTarget:
+    """Runs inputs against a worker that is replaced periodically. Use it in one event loop."""
 
     def __init__(self) -> None:
-        self._house: WorkerHarness | None = None
+        self._harness: WorkerHarness | None = None
         self._senders: dict[str, Connection] = {}
-        self._played = 0
+        self._inputs_run = 0
 
-    async def play(self, data: bytes) -> Counter[str]:
-        """Have a worker take messages parted by line feeds; returns what came of them.
-
-        Raises FoundError.
-        """
-        house = await self._open()
-        before = len(house.dead_letters())
-        figures, expected, is_exact = house.worker.metrics, 0, True
-        counted = sum(counts(figures.events).values()) - _twice(counts(figures.events))
-        for line in data.split(PARTED_BY)[:MOST_MESSAGES]:
-            chance = crc32(line)
-            await self._send(line, chance)
-            expected += 0 if chance % 16 == 1 else _events_in(line)
-            if chance % 16 == 0:
-                await house.kill()
-                house.start()
-                is_exact = False  # what was not committed counts with the next worker
+    async def run(self, data: bytes) -> Counter[str]:
+        """Publish newline-separated messages, and return the counts of rejections and decisions."""
+        harness = await self._ensure_worker()
+        before = len(harness.dead_letters())
+        metrics, expected, is_exact = harness.worker.metrics, 0, True
+        count_before = sum(counts(metrics.events).values()) - _count_rerouted(
+            counts(metrics.events)
+        )
+        for line in data.split(SEPARATOR)[:MAX_MESSAGES]:
+            checksum = crc32(line)  # a source of randomness that a replay reproduces
+            await self._send(line, checksum)
+            expected += 0 if checksum % 16 == 1 else _count_events(line)
+            if checksum % 16 == 0:
+                await harness.kill()
+                harness.start()
+                is_exact = False  # the next worker counts the uncommitted events
         await settle()
-        if crc32(data) % 8 == 0:  # deadlines pass, with ticks between them
+        if crc32(data) % 8 == 0:  # let deadlines expire
             for _ in range(24):
-                house.clock.advance(900_000)
+                harness.clock.advance(900_000)
                 await settle()
-        await self._check_next(house)
-        told = self._checked(house, before)
-        now = sum(counts(figures.events).values()) - _twice(counts(figures.events))
-        if is_exact and now - counted != expected + 1:  # and the turn of `_check_next`
-            raise FoundError(f"{expected + 1} events, {now - counted} verdicts")
-        return told
+        await self._check_next_turn(harness)
+        results = self._check_outputs(harness, before)
+        count_after = sum(counts(metrics.events).values()) - _count_rerouted(counts(metrics.events))
+        if is_exact and count_after - count_before != expected + 1:  # `_check_next_turn` adds one
+            raise FuzzError(f"{expected + 1} events, {count_after - count_before} results")
+        return results
 
-    async def _send(self, line: bytes, chance: int) -> None:
-        user = USERS[chance // 16 % len(USERS)] if chance // 64 % 4 == 0 else "engine"
-        signed = chance // 256 % 8 != 0
-        key = _key_of(line, chance)
-        message = Message(EVENTS, key, line, user=user if signed else None)
-        if chance % 16 == 1:
+    async def _send(self, line: bytes, checksum: int) -> None:
+        user = USERS[checksum // 16 % len(USERS)] if checksum // 64 % 4 == 0 else "engine"
+        has_user_id = checksum // 256 % 8 != 0
+        key = _choose_routing_key(line, checksum)
+        message = Message(EVENTS, key, line, user=user if has_user_id else None)
+        if checksum % 16 == 1:
             message = Message("", QUEUE, line, kind=TICK_TYPE)
         if await self._senders[user].publish(message) is not PublishResult.CONFIRMED:
-            raise FoundError(f"nobody takes what has the key {key!r}")
+            raise FuzzError(f"publish failed for routing key {key!r}")
 
-    async def _check_next(self, house: WorkerHarness) -> None:
-        """Play a turn at a table of its own: it must be decided, once, as ever."""
-        self._played += 1
-        turn_id = f"next-{self._played}"
+    async def _check_next_turn(self, harness: WorkerHarness) -> None:
+        """Check that a valid turn at a new table is decided exactly once."""
+        self._inputs_run += 1
+        turn_id = f"next-{self._inputs_run}"
         body = {
             "specversion": "1.0", "id": turn_id, "source": "/next",
-            "type": "seatwarden.turn.started.v1", "time": to_rfc3339(house.clock.now()),
+            "type": "seatwarden.turn.started.v1", "time": to_rfc3339(harness.clock.now()),
             "subject": f"{turn_id}/1",
             "data": {
                 "hand_id": "h", "turn_id": turn_id, "player_id": "p", "turn_seconds": 0.5,
@@ -96,72 +94,78 @@ class Houses:
         await self._senders["engine"].publish(message)
         await settle()
         for _ in range(4):
-            house.clock.advance(300_000)
+            harness.clock.advance(300_000)
             await settle()
-        found = [one for one in house.decisions() if one[0] == turn_id]
-        if len(found) != 1 or found[0][1:3] != ("check", "turn-timeout"):
-            raise FoundError(f"the next turn came to {found}")
+        decisions = [decision for decision in harness.decisions() if decision[0] == turn_id]
+        if len(decisions) != 1 or decisions[0][1:3] != ("check", "turn-timeout"):
+            raise FuzzError(f"unexpected decisions for the next turn: {decisions}")
 
-    def _checked(self, house: WorkerHarness, before: int) -> Counter[str]:
-        """See that nothing is left over, and nothing failed; returns what came of it."""
-        left = [one for one in house.broker.messages(QUEUE) if one.kind != TICK_TYPE]
-        if left:
-            raise FoundError(f"{len(left)} messages are left in the queue: {left[0].body[:80]!r}")
-        if errors := house.worker.counts["internal_errors"]:
-            raise FoundError(f"{errors} internal errors")
-        codes = Counter(str(one.headers["code"]) for one in house.dead_letters()[before:])
+    def _check_outputs(self, harness: WorkerHarness, before: int) -> Counter[str]:
+        """Check that the queue is empty, the worker is healthy and rejections were reported."""
+        remaining = [
+            message for message in harness.broker.messages(QUEUE) if message.kind != TICK_TYPE
+        ]
+        if remaining:
+            raise FuzzError(
+                f"{len(remaining)} messages are left in the queue: {remaining[0].body[:80]!r}"
+            )
+        if errors := harness.worker.counts["internal_errors"]:
+            raise FuzzError(f"{errors} internal errors")
+        codes = Counter(str(message.headers["code"]) for message in harness.dead_letters()[before:])
         if RejectionCode.FAILED in codes:
-            raise FoundError("a message was parked")
-        told = Counter(one["code"] for one in house.payloads("event.refused"))
-        made = Counter(decisions=len(house.decisions()) - 1)
-        house.outputs.clear()
-        if told.keys() != codes.keys() or any(told[code] < count for code, count in codes.items()):
-            raise FoundError(f"dead letters {codes}, told {told}")
-        if house.running is None or house.running.done():
-            raise FoundError("the worker has ended")
-        return codes + made
+            raise FuzzError("a message was dead-lettered after an internal error")
+        notices = Counter(message["code"] for message in harness.payloads("event.refused"))
+        decisions = Counter(decisions=len(harness.decisions()) - 1)
+        harness.outputs.clear()
+        if notices.keys() != codes.keys() or any(
+            notices[code] < count for code, count in codes.items()
+        ):
+            raise FuzzError(f"dead letters {codes}, rejection notices {notices}")
+        if harness.running is None or harness.running.done():
+            raise FuzzError("the worker has exited")
+        return codes + decisions
 
-    async def _open(self) -> WorkerHarness:
-        if self._house is not None and self._played % PLAYED_BY_ONE:
-            return self._house
+    async def _ensure_worker(self) -> WorkerHarness:
+        if self._harness is not None and self._inputs_run % INPUTS_PER_WORKER:
+            return self._harness
         await self.close()
-        listed = parse_publishers("engine:turns+sessions,gateway:sessions", "guest")
-        house = self._house = WorkerHarness(Options(publishers=listed), timestamps=True)
-        await house.connect_backend()
+        publishers = parse_publishers("engine:turns+sessions,gateway:sessions", "guest")
+        harness = self._harness = WorkerHarness(Options(publishers=publishers), timestamps=True)
+        await harness.connect_backend()
         for user in USERS:
-            self._senders[user] = await MemoryTransport(house.broker, user=user).connect()
-        house.start()
-        await house.worker.ready.wait()
+            self._senders[user] = await MemoryTransport(harness.broker, user=user).connect()
+        harness.start()
+        await harness.worker.ready.wait()
         await settle()
-        return house
+        return harness
 
-    def forget(self) -> None:
-        """Begin with a new house, whatever the old one does."""
-        if self._house is not None and self._house.running is not None:
-            self._house.running.cancel()
-        self._house = None
+    def reset(self) -> None:
+        """Cancel the worker, so that the next input gets a new one."""
+        if self._harness is not None and self._harness.running is not None:
+            self._harness.running.cancel()
+        self._harness = None
 
     async def close(self) -> None:
-        """Stop what works."""
-        if self._house is not None:
-            await self._house.stop()
-            self._house = None
+        """Stop the worker."""
+        if self._harness is not None:
+            await self._harness.stop()
+            self._harness = None
 
 
-def _key_of(line: bytes, chance: int) -> str:
-    """Return the key that its table asks for, mostly."""
-    if chance // 2048 % 8 == 0:
-        return BROADCAST_KEY if chance // 16384 % 2 else "7.wrong"
+def _choose_routing_key(line: bytes, checksum: int) -> str:
+    """Return the routing key of the message's table, or occasionally a wrong one."""
+    if checksum // 2048 % 8 == 0:
+        return BROADCAST_KEY if checksum // 16384 % 2 else "7.wrong"
     try:
-        said = json.loads(line)
-        subject = (said[0] if isinstance(said, list) else said)["subject"]
+        parsed = json.loads(line)
+        subject = (parsed[0] if isinstance(parsed, list) else parsed)["subject"]
         return routing_key(subject.partition("/")[0])
     except (ValueError, LookupError, TypeError, AttributeError, RecursionError):
         return "0.unreadable"
 
 
-def _events_in(line: bytes) -> int:
-    """Return how many verdicts a message gets: of a batch that can be opened, each event one."""
+def _count_events(line: bytes) -> int:
+    """Return the number of events in a message. An unreadable batch counts as one."""
     if not is_batch(line):
         return 1
     try:
@@ -170,6 +174,6 @@ def _events_in(line: bytes) -> int:
         return 1
 
 
-def _twice(events: Counter[tuple[str, str]]) -> int:
-    """Return how many verdicts were not the last one on their event: it was moved."""
-    return sum(count for (_, taken), count in events.items() if taken == SkipReason.REROUTED)
+def _count_rerouted(events: Counter[tuple[str, str]]) -> int:
+    """Return the number of rerouted events, which are counted again on their second delivery."""
+    return sum(count for (_, result), count in events.items() if result == SkipReason.REROUTED)

@@ -1,4 +1,4 @@
-"""Making messages worse: by their bytes, and by what they say."""
+"""Random mutations of a message's bytes and of its JSON structure."""
 
 from __future__ import annotations
 
@@ -26,37 +26,36 @@ VALUES: tuple[Any, ...] = (
 
 
 class Mutator:
-    """Makes one message of others, by chance."""
+    """Generates messages by mutating and combining those of a corpus."""
 
     def __init__(self, random: Random, corpus: Sequence[bytes]) -> None:
-        """`corpus` is what it takes pieces of."""
         self._random = random
         self._corpus = corpus
 
-    def fresh(self) -> bytes:
-        """Return a message of the corpus, changed a few times."""
-        return self.changed(self._random.choice(self._corpus))
+    def generate(self) -> bytes:
+        """Return a mutated message from the corpus."""
+        return self.mutate(self._random.choice(self._corpus))
 
-    def changed(self, body: bytes) -> bytes:
-        """Return a message that is a little worse."""
+    def mutate(self, body: bytes) -> bytes:
+        """Apply one or more random mutations."""
         for _ in range(self._random.choice((1, 1, 1, 2, 3, 8))):
-            change = self._random.choice(self._CHANGES)
-            body = change(self, body)
+            mutation = self._random.choice(self._MUTATIONS)
+            body = mutation(self, body)
         return body
 
-    # -- By its bytes
+    # -- Byte mutations
 
-    def _flip(self, body: bytes) -> bytes:
+    def _flip_bit(self, body: bytes) -> bytes:
         if not body:
             return b"\x00"
         at = self._random.randrange(len(body))
         return body[:at] + bytes([body[at] ^ 1 << self._random.randrange(8)]) + body[at + 1 :]
 
-    def _cut(self, body: bytes) -> bytes:
+    def _delete_span(self, body: bytes) -> bytes:
         begin, end = self._span(body)
         return body[:begin] + body[end:]
 
-    def _end(self, body: bytes) -> bytes:
+    def _truncate(self, body: bytes) -> bytes:
         return body[: self._span(body)[0]]
 
     def _insert(self, body: bytes) -> bytes:
@@ -76,92 +75,95 @@ class Mutator:
         first, second = (self._random.randint(0, len(body)) for _ in range(2))
         return min(first, second), max(first, second)
 
-    # -- By what it says
+    # -- JSON mutations
 
-    def _say(self, body: bytes) -> bytes:
-        """Put another value into one place."""
-        return self._edited(body, lambda holder, key: _put(holder, key, self._value()))
+    def _replace_value(self, body: bytes) -> bytes:
+        return self._edit_json(body, lambda container, key: _put(container, key, self._value()))
 
-    def _omit(self, body: bytes) -> bytes:
-        return self._edited(body, _drop)
+    def _remove_value(self, body: bytes) -> bytes:
+        return self._edit_json(body, _drop)
 
-    def _add(self, body: bytes) -> bytes:
-        def add(holder: Any, _: Any) -> None:
-            if isinstance(holder, dict):
-                holder[str(self._value())] = self._value()
+    def _add_value(self, body: bytes) -> bytes:
+        def add(container: Any, _: Any) -> None:
+            if isinstance(container, dict):
+                container[str(self._value())] = self._value()
             else:
-                holder.append(self._value())
+                container.append(self._value())
 
-        return self._edited(body, add)
+        return self._edit_json(body, add)
 
-    def _exchange(self, body: bytes) -> bytes:
-        """Put what another message says there into one place."""
-        other = _read(self._random.choice(self._corpus))
-        places = _places(other)
-        if not places:
+    def _copy_value(self, body: bytes) -> bytes:
+        """Replace a value with one from another message."""
+        other = _parse(self._random.choice(self._corpus))
+        locations = _locations(other)
+        if not locations:
             return body
-        holder, key = self._random.choice(places)
-        value = holder[key]
-        return self._edited(body, lambda into, at: _put(into, at, value))
+        container, key = self._random.choice(locations)
+        value = container[key]
+        return self._edit_json(body, lambda into, at: _put(into, at, value))
 
-    def _twice(self, body: bytes) -> bytes:
-        """Name one key twice, which JSON allows."""
+    def _duplicate_key(self, body: bytes) -> bytes:
+        """Repeat a key, which JSON allows."""
         at = body.find(b'"', self._span(body)[0])
         end = body.find(b",", at)
         return body if at < 0 or end < 0 else body[: end + 1] + body[at : end + 1] + body[end + 1 :]
 
-    def _together(self, body: bytes) -> bytes:
-        """Make a batch of it and others."""
-        many = self._random.choice((1, 2, 3, 10, 255, 256))
-        others = [self._random.choice(self._corpus) for _ in range(many)]
-        others.insert(self._random.randint(0, many), body)
+    def _wrap_in_batch(self, body: bytes) -> bytes:
+        count = self._random.choice((1, 2, 3, 10, 255, 256))
+        others = [self._random.choice(self._corpus) for _ in range(count)]
+        others.insert(self._random.randint(0, count), body)
         return b"[" + self._random.choice((b",", b" , ", b",\n", b",,")).join(others) + b"]"
 
-    def _edited(self, body: bytes, change: Callable[[Any, Any], None]) -> bytes:
-        said = _read(body)
-        places = _places(said)
-        if not places:
+    def _edit_json(self, body: bytes, mutation: Callable[[Any, Any], None]) -> bytes:
+        document = _parse(body)
+        locations = _locations(document)
+        if not locations:
             return body
-        change(*self._random.choice(places))
+        mutation(*self._random.choice(locations))
         ascii_only = self._random.random() < 0.5
         try:
-            return json.dumps(said, ensure_ascii=ascii_only).encode("utf-8", "surrogatepass")
+            return json.dumps(document, ensure_ascii=ascii_only).encode("utf-8", "surrogatepass")
         except (ValueError, RecursionError):
             return body
 
     def _value(self) -> Any:
         return self._random.choice(VALUES)
 
-    _CHANGES = (
-        _flip, _cut, _end, _insert, _repeat, _splice, _twice, _together,
-        _say, _say, _say, _say, _omit, _omit, _add, _exchange, _exchange,
+    _MUTATIONS = (
+        _flip_bit, _delete_span, _truncate, _insert, _repeat, _splice, _duplicate_key,
+        _wrap_in_batch, _replace_value, _replace_value, _replace_value, _replace_value,
+        _remove_value, _remove_value, _add_value, _copy_value, _copy_value,
     )  # fmt: skip
 
 
-def _read(body: bytes) -> Any:
+def _parse(body: bytes) -> Any:
     try:
         return json.loads(body)
     except (ValueError, RecursionError):
         return None
 
 
-def _places(said: Any, depth: int = 0) -> list[tuple[Any, Any]]:
-    """Return all places of a value: what holds it, and its key or index there."""
+def _locations(document: Any, depth: int = 0) -> list[tuple[Any, Any]]:
+    """Return the container and the key or index of every nested value."""
     if depth > 20:
         return []
     keys = (
-        list(said) if isinstance(said, dict) else range(len(said)) if isinstance(said, list) else ()
+        list(document)
+        if isinstance(document, dict)
+        else range(len(document))
+        if isinstance(document, list)
+        else ()
     )
-    found: list[tuple[Any, Any]] = []
+    locations: list[tuple[Any, Any]] = []
     for key in keys:
-        found.append((said, key))
-        found += _places(said[key], depth + 1)
-    return found
+        locations.append((document, key))
+        locations += _locations(document[key], depth + 1)
+    return locations
 
 
-def _put(holder: Any, key: Any, value: Any) -> None:
-    holder[key] = value
+def _put(container: Any, key: Any, value: Any) -> None:
+    container[key] = value
 
 
-def _drop(holder: Any, key: Any) -> None:
-    del holder[key]
+def _drop(container: Any, key: Any) -> None:
+    del container[key]

@@ -1,4 +1,4 @@
-"""A little of the fuzzing, the same each time; and that it finds what is there to be found."""
+"""Short deterministic fuzzing runs, and checks that the fuzz targets detect injected bugs."""
 
 from __future__ import annotations
 
@@ -10,84 +10,87 @@ import pytest
 from actors.shard.shard import Shard
 from statecharts.messages import batches, events
 from statecharts.messages.errors import EventRejectedError, RejectionCode
-from tests.property.fuzz.__main__ import inputs
-from tests.property.fuzz.decoder import FoundError, check
-from tests.property.fuzz.loop import Houses
+from tests.property.fuzz.__main__ import input_generator
+from tests.property.fuzz.decoder import FuzzError, check
+from tests.property.fuzz.loop import WorkerTarget
 from tests.support.messages import event
 from tests.support.profiles import LONG
 
-DECODED = 1500 if LONG else 300
-PLAYED = 40
+DECODER_INPUTS = 1500 if LONG else 300
+WORKER_INPUTS = 40
 EVENT = event()
 
 
 @pytest.mark.parametrize("seed", range(2))
-def test_the_decoder_takes_or_refuses_whatever_comes(seed: int) -> None:
-    make = inputs("decoder", Random(seed))
-    came = {check(make()) for _ in range(DECODED)}
-    assert {"turn.started", "batch", "malformed", "invalid", "too-large"} <= came
+def test_decoder_accepts_or_rejects_every_input(seed: int) -> None:
+    generate = input_generator("decoder", Random(seed))
+    results = {check(generate()) for _ in range(DECODER_INPUTS)}
+    assert {"turn.started", "batch", "malformed", "invalid", "too-large"} <= results
 
 
-async def test_the_loop_gives_each_delivery_one_verdict() -> None:
-    make, houses = inputs("loop", Random(1)), Houses()
-    came = sum([await houses.play(make()) for _ in range(PLAYED)], start=await houses.play(b""))
-    await houses.close()
-    assert came[RejectionCode.MALFORMED]
-    assert came[RejectionCode.FORBIDDEN_PUBLISHER]
-    assert came["decisions"]
+async def test_worker_processes_every_event_once() -> None:
+    generate, worker_target = input_generator("loop", Random(1)), WorkerTarget()
+    results = sum(
+        [await worker_target.run(generate()) for _ in range(WORKER_INPUTS)],
+        start=await worker_target.run(b""),
+    )
+    await worker_target.close()
+    assert results[RejectionCode.MALFORMED]
+    assert results[RejectionCode.FORBIDDEN_PUBLISHER]
+    assert results["decisions"]
 
 
-# -- What it would find
+# -- Injected bugs
 
 
-def test_an_error_that_is_no_refusal_is_found(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_detects_unexpected_exception(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(events, "_check_limits", lambda *_: 1 / 0)
     with pytest.raises(ZeroDivisionError):
         check(EVENT)
 
 
-def test_a_refusal_without_a_word_is_found(monkeypatch: pytest.MonkeyPatch) -> None:
-    def refuse(*_: object) -> None:
+def test_detects_rejection_without_detail(monkeypatch: pytest.MonkeyPatch) -> None:
+    def reject(*_: object) -> None:
         raise EventRejectedError(RejectionCode.INVALID, "")
 
-    monkeypatch.setattr(events, "_check_limits", refuse)
-    with pytest.raises(FoundError, match="refused with"):
+    monkeypatch.setattr(events, "_check_limits", reject)
+    with pytest.raises(FuzzError, match="rejected with"):
         check(EVENT)
 
 
-def test_a_value_that_became_another_is_found(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_detects_corrupted_value(monkeypatch: pytest.MonkeyPatch) -> None:
     read = pydantic_core.from_json
 
-    def changed(body: bytes, **how: bool) -> object:
-        said = read(body, **how)
-        return {**said, "data": {"player_id": "p2"}}
+    def corrupt(body: bytes, **options: bool) -> object:
+        document = read(body, **options)
+        return {**document, "data": {"player_id": "p2"}}
 
-    monkeypatch.setattr("pydantic_core.from_json", changed)
-    with pytest.raises(FoundError, match="player_id: 'p1' became 'p2'"):
+    monkeypatch.setattr("pydantic_core.from_json", corrupt)
+    with pytest.raises(FuzzError, match="player_id: 'p1' became 'p2'"):
         check(EVENT)
 
 
-def test_an_event_that_a_batch_loses_is_found(monkeypatch: pytest.MonkeyPatch) -> None:
-    split = batches._split  # noqa: SLF001 - what is broken here
-    monkeypatch.setattr(batches, "_split", lambda *said: [split(*said)[0]] * 2)
-    with pytest.raises(FoundError, match="not those of the array"):
+def test_detects_event_lost_from_batch(monkeypatch: pytest.MonkeyPatch) -> None:
+    split = batches._split  # noqa: SLF001 - the bug is injected here
+    monkeypatch.setattr(batches, "_split", lambda *arguments: [split(*arguments)[0]] * 2)
+    with pytest.raises(FuzzError, match="elements differ"):
         check(b"[" + EVENT + b", " + EVENT.replace(b"e1", b"e2") + b"]")
 
 
-async def test_a_fault_of_the_loop_is_found(monkeypatch: pytest.MonkeyPatch) -> None:
-    houses = Houses()
-    await houses.play(EVENT)
-    with monkeypatch.context() as broken:
-        broken.setattr(Shard, "last_arrival", lambda *_: 1 / 0)
-        with pytest.raises(FoundError):
-            await houses.play(EVENT)
-    await houses.close()
+async def test_detects_internal_error(monkeypatch: pytest.MonkeyPatch) -> None:
+    worker_target = WorkerTarget()
+    await worker_target.run(EVENT)
+    with monkeypatch.context() as patch:
+        patch.setattr(Shard, "last_arrival", lambda *_: 1 / 0)
+        with pytest.raises(FuzzError):
+            await worker_target.run(EVENT)
+    await worker_target.close()
 
 
-async def test_a_verdict_too_many_is_found(monkeypatch: pytest.MonkeyPatch) -> None:
-    houses = Houses()
-    await houses.play(EVENT)
-    monkeypatch.setattr("tests.property.fuzz.loop._events_in", lambda _: 2)
-    with pytest.raises(FoundError, match="3 events, 2 verdicts"):
-        await houses.play(EVENT.replace(b"e1", b"e2"))
-    await houses.close()
+async def test_detects_miscounted_events(monkeypatch: pytest.MonkeyPatch) -> None:
+    worker_target = WorkerTarget()
+    await worker_target.run(EVENT)
+    monkeypatch.setattr("tests.property.fuzz.loop._count_events", lambda _: 2)
+    with pytest.raises(FuzzError, match="3 events, 2 results"):
+        await worker_target.run(EVENT.replace(b"e1", b"e2"))
+    await worker_target.close()

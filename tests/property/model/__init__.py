@@ -17,53 +17,62 @@ from tests.property.model.history import (
     Arrival,
     History,
     ModelEvent,
-    Room,
+    PolicyConfig,
     seconds,
 )
 from tests.property.model.state import Step, discard_end
 
-__all__ = ["MILLISECOND", "SECOND", "Arrival", "Model", "ModelEvent", "Room", "Step", "seconds"]
+__all__ = [
+    "MILLISECOND",
+    "SECOND",
+    "Arrival",
+    "Model",
+    "ModelEvent",
+    "PolicyConfig",
+    "Step",
+    "seconds",
+]
 
-STALE = 600 * SECOND
+STALE_AFTER = 600 * SECOND
 
 
 class Model(History):
     """The events received by one shard, and their expected results."""
 
-    def hear(self, event: ModelEvent, at: int) -> str | None:
+    def receive(self, event: ModelEvent, at: int) -> str | None:
         """Record an event unless it is a duplicate. Return the error code if it is rejected."""
-        code = self._refusal(event, at)
-        known = any(
-            replace(h.event, id=event.id) == event or _same_but_later(h.event, event)
-            for h in self.history
+        code = self._rejection_code(event, at)
+        is_duplicate = any(
+            replace(item.event, id=event.id) == event or _is_older_departure(item.event, event)
+            for item in self.arrivals
         )
-        if code is None and not known:
-            self.history.append(Arrival(len(self.history), at, event))
+        if code is None and not is_duplicate:
+            self.arrivals.append(Arrival(len(self.arrivals), at, event))
         return code
 
-    def steps(self, table: str, seat: int, fired: int) -> list[Step]:
-        """Return every change of a seat, deadlines strictly before ``fired`` included."""
-        return decisions.steps(self, table, seat, fired)
+    def steps(self, table: str, seat: int, until: int) -> list[Step]:
+        """Return a seat's state changes, including the deadlines strictly before `until`."""
+        return decisions.steps(self, table, seat, until)
 
-    def _refusal(self, event: ModelEvent, at: int) -> str | None:
+    def _rejection_code(self, event: ModelEvent, at: int) -> str | None:
         if event.type == "turn.started":
-            if at - event.stamp > STALE:
+            if at - event.timestamp > STALE_AFTER:
                 return "stale"
             if "to_call" in event.data and event.data.get("stack") == 0:
                 return "no-decision-to-make"
         if event.type == "card.chosen" and event.data["card"] is not None:
-            for turn in turns.opened(self, event.table, event.seat):
-                mine = turn.event.data["hand_id"] == event.data["hand_id"]
+            for turn in turns.opened_turns(self, event.table, event.seat):
+                same_hand = turn.event.data["hand_id"] == event.data["hand_id"]
                 discard = turn.event.data.get("kind") == "discard"
                 undecided = at <= discard_end(self, turn)
-                if mine and discard and undecided and turns.closing(self, turn) is None:
+                if same_hand and discard and undecided and turns.closing_event(self, turn) is None:
                     return (
                         None if event.data["card"] in turn.event.data["cards"] else "unknown-card"
                     )
         return None
 
 
-def _same_but_later(known: ModelEvent, event: ModelEvent) -> bool:
+def _is_older_departure(known: ModelEvent, event: ModelEvent) -> bool:
     """Return whether the same departure is already known with a later timestamp."""
-    older = event.type in turns.ENDS and event.stamp < known.stamp
-    return older and replace(known, id=event.id, stamp=event.stamp) == event
+    older = event.type in turns.DEPARTURE_TYPES and event.timestamp < known.timestamp
+    return older and replace(known, id=event.id, timestamp=event.timestamp) == event

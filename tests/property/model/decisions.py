@@ -13,307 +13,328 @@ from tests.property.model.history import (
     seconds,
 )
 from tests.property.model.state import (
-    Entry,
+    LedgerEntry,
     Step,
     TurnRun,
-    account_of,
     chosen_card,
+    compute_account,
     is_left_to_engine,
     start_run,
 )
 
-PLAIN = {"bring_in": ("post", "bring-in-posted"), "draw": ("stand_pat", "stood-pat")}
+FORCED_ACTIONS = {"bring_in": ("post", "bring-in-posted"), "draw": ("stand_pat", "stood-pat")}
 
 
-def steps(past: History, table: str, seat: int, fired: int) -> list[Step]:
-    """Return every change of this seat, deadlines strictly before ``fired`` included."""
-    found: list[Step] = []
-    ledger: list[Entry] = []
-    for turn in turns.opened(past, table, seat):
-        end = turns.closing(past, turn)
-        run = start_run(past, turn, end)
-        run.limit = fired if end is None else min(end.at, fired)
+def steps(history: History, table: str, seat: int, until: int) -> list[Step]:
+    """Return a seat's state changes, including the deadlines strictly before `until`."""
+    changes: list[Step] = []
+    ledger: list[LedgerEntry] = []
+    for turn in turns.opened_turns(history, table, seat):
+        end = turns.closing_event(history, turn)
+        run = start_run(history, turn, end)
+        run.limit = until if end is None else min(end.at, until)
         run.ledger = ledger
-        found += _play_turn(run)
+        changes += _replay_turn(run)
         if end is None or run.state == "idle":
             continue
-        left = None if run.state == "auto_action" else run.bank_used(end.at)
+        bank_used = None if run.state == "auto_action" else run.bank_used(end.at)
         if end.event.type == "turn.acted" and end.event.data.get("by", "player") == "player":
-            ledger.append(Entry((end.n, 1), "acted", run.player, run.hand))
-        if left is not None:
-            ledger.extend(run.charge((end.n, 1), end.at))
-        found.append(Step(end.at, run.name, "idle", bank_used=left, heard=end.n))
-    return found
+            ledger.append(LedgerEntry((end.index, 1), "acted", run.player, run.hand))
+        if bank_used is not None:
+            ledger.extend(run.charge((end.index, 1), end.at))
+        changes.append(
+            Step(end.at, run.turn_id, "idle", bank_used=bank_used, event_index=end.index)
+        )
+    return changes
 
 
-def _play_turn(c: TurnRun) -> Iterator[Step]:
-    d = c.turn.event.data
-    kind = d.get("kind", "betting")
-    yield c.step(c.turn.at, c.turn)
-    if (at := (yield from _waited(c))) is None:
+def _replay_turn(run: TurnRun) -> Iterator[Step]:
+    payload = run.turn.event.data
+    kind = payload.get("kind", "betting")
+    yield run.step(run.turn.at, run.turn)
+    if (at := (yield from _run_to_deadline(run))) is None:
         return
     if kind == "discard":
-        is_left = is_left_to_engine(c.past, c.turn)
-        yield left_to_engine(c, at) if is_left else discarded(c, at)
+        engine_decides = is_left_to_engine(run.history, run.turn)
+        yield leave_to_engine(run, at) if engine_decides else decide_discard(run, at)
         return
-    away = not presence.connected(c.past, c.turn, c.known(at), at)
-    if c.bank and (not away or c.room.bank_runs_while_away(d)):
-        c.state, c.banked, c.end = "time_bank", c.end, c.end + c.bank
-        yield c.step(at)
-        if (at := (yield from _waited(c))) is None:
+    disconnected = not presence.connected(run.history, run.turn, run.known(at), at)
+    if run.bank and (not disconnected or run.config.bank_runs_while_disconnected(payload)):
+        run.state, run.bank_start, run.end = "time_bank", run.end, run.end + run.bank
+        yield run.step(at)
+        if (at := (yield from _run_to_deadline(run))) is None:
             return
-        away = not presence.connected(c.past, c.turn, c.known(at), at)
+        disconnected = not presence.connected(run.history, run.turn, run.known(at), at)
     if kind != "betting":
-        is_left = not away and c.room["on_connected_timeout"] == "engine"
-        yield left_to_engine(c, at) if is_left else plain(c, at)
+        engine_decides = not disconnected and run.config["on_connected_timeout"] == "engine"
+        yield leave_to_engine(run, at) if engine_decides else decide_forced_action(run, at)
         return
-    follows = c.room.grace_follows(d)
-    waits = seconds(c.room["buffer_seconds"]) > 0 and c.room["buffer_for"] == "everyone"
-    if not away and not (follows and waits):
-        yield silent(c, at, left=True)
-    elif away and not (follows and not was_away_before(c, at)):
-        yield decided(c, at, *at_once(c, at))
-    elif away and is_used_up(c, at):
-        c.ledger += used_up(c, at)
-        yield grace_over(c, at, "grace-used-up")
+    qualifies = run.config.qualifies_for_grace(payload)
+    has_buffer = (
+        seconds(run.config["buffer_seconds"]) > 0 and run.config["buffer_for"] == "everyone"
+    )
+    if not disconnected and not (qualifies and has_buffer):
+        yield time_out_connected(run, at, may_defer=True)
+    elif disconnected and not (qualifies and not forfeits_grace(run, at)):
+        yield decide(run, at, *action_without_grace(run, at))
+    elif disconnected and is_used_up(run, at):
+        run.ledger += charge_used_up(run, at)
+        yield decide_after_grace(run, at, "grace-used-up")
     else:
-        yield from _after_turn_end(c, at)
+        yield from _after_turn_end(run, at)
 
 
-def _waited(c: TurnRun) -> Generator[Step, None, int | None]:
-    """Run to the end of a state; return when it is over, None if something else ended it."""
-    while (h := c.next()) is not None:
-        yield from c.take(h)
-    at = c.until()
-    if at is None or at >= c.limit:
+def _run_to_deadline(run: TurnRun) -> Generator[Step, None, int | None]:
+    """Replay events up to the state's deadline. Return it, or None if it does not expire."""
+    while (item := run.pop_event()) is not None:
+        yield from run.apply(item)
+    at = run.until()
+    if at is None or at >= run.limit:
         return None
-    if c.answer is None:
+    if run.away_action_at is None:
         return at
-    yield answered(c, at)
+    yield decide_marked_away(run, at)
     return None
 
 
 def _after_turn_end(  # noqa: C901, PLR0912 - one branch per transition
-    c: TurnRun, at: int
+    run: TurnRun, at: int
 ) -> Iterator[Step]:
     """Run the buffer and, for a disconnected player, the grace period."""
-    turn_end, has_returned, times_away = at, False, 0
-    c.settled = c.end + seconds(c.room["buffer_seconds"])
-    c.last = c.settled + _length(c, at)
-    c.state = "buffer" if c.settled > c.end else "disconnection_grace"
-    if c.state != "buffer":
-        _begin(c, at, turn_end)
-        times_away = 1
-    c.end = c.settled if c.state == "buffer" else c.last
-    yield c.step(at)
+    turn_end, has_returned, disconnects = at, False, 0
+    run.buffer_end = run.end + seconds(run.config["buffer_seconds"])
+    run.grace_end = run.buffer_end + _grace_duration(run, at)
+    run.state = "buffer" if run.buffer_end > run.end else "disconnection_grace"
+    if run.state != "buffer":
+        _start_grace(run, at, turn_end)
+        disconnects = 1
+    run.end = run.buffer_end if run.state == "buffer" else run.grace_end
+    yield run.step(at)
     while True:
-        while (h := c.next()) is not None:
-            yield from c.take(h)
-            if h.event.type == "table.resumed":
+        while (item := run.pop_event()) is not None:
+            yield from run.apply(item)
+            if item.event.type == "table.resumed":
                 continue
-            new = _where(c, h, turn_end)
-            if new == c.state:
+            new_state = _state_after(run, item, turn_end)
+            if new_state == run.state:
                 continue
-            if new != "buffer":
-                _begin(c, h.at, turn_end)
-            if new == "returned" and not has_returned:
-                c.last, has_returned = c.room.after_return(c.clock(h.at), c.last), True
-            if new == "disconnection_grace":
-                most = c.room["grace_uses_per_turn"]
-                if most is not None and times_away >= most:
-                    c.last = c.clock(h.at)
-                times_away += 1
-            c.state, c.end = new, c.settled if new == "buffer" else c.last
-            yield c.step(h.at, h)
-        over = c.until()
-        if over is None or over >= c.limit:
+            if new_state != "buffer":
+                _start_grace(run, item.at, turn_end)
+            if new_state == "returned" and not has_returned:
+                run.grace_end, has_returned = (
+                    run.config.deadline_after_reconnect(run.clock(item.at), run.grace_end),
+                    True,
+                )
+            if new_state == "disconnection_grace":
+                limit = run.config["grace_uses_per_turn"]
+                if limit is not None and disconnects >= limit:
+                    run.grace_end = run.clock(item.at)
+                disconnects += 1
+            run.state, run.end = (
+                new_state,
+                run.buffer_end if new_state == "buffer" else run.grace_end,
+            )
+            yield run.step(item.at, item)
+        deadline = run.until()
+        if deadline is None or deadline >= run.limit:
             return
-        if c.answer is not None:
-            yield answered(c, over)
-        elif c.state == "returned":
-            yield silent(c, over, left=False)
-        elif c.state == "disconnection_grace":
-            yield grace_over(c, over, "grace-expired")
-        elif presence.connected(c.past, c.turn, c.known(over), turn_end):
-            yield silent(c, over, left=True)
+        if run.away_action_at is not None:
+            yield decide_marked_away(run, deadline)
+        elif run.state == "returned":
+            yield time_out_connected(run, deadline, may_defer=False)
+        elif run.state == "disconnection_grace":
+            yield decide_after_grace(run, deadline, "grace-expired")
+        elif presence.connected(run.history, run.turn, run.known(deadline), turn_end):
+            yield time_out_connected(run, deadline, may_defer=True)
         else:
-            _begin(c, over, turn_end)
-            c.state, c.end, times_away = "disconnection_grace", c.last, 1
-            yield c.step(over)
+            _start_grace(run, deadline, turn_end)
+            run.state, run.end, disconnects = "disconnection_grace", run.grace_end, 1
+            yield run.step(deadline)
             continue
         return
 
 
-def _where(c: TurnRun, h: Arrival, turn_end: int) -> str:
+def _state_after(run: TurnRun, item: Arrival, turn_end: int) -> str:
     """Return the state after an event that arrives once the turn time has expired."""
-    reports = c.mine[: c.mine.index(h) + 1]
-    if c.clock(h.at) <= c.settled and presence.connected(c.past, c.turn, reports, turn_end):
+    reports = run.events[: run.events.index(item) + 1]
+    if run.clock(item.at) <= run.buffer_end and presence.connected(
+        run.history, run.turn, reports, turn_end
+    ):
         return "buffer"
-    if presence.connected(c.past, c.turn, reports):
+    if presence.connected(run.history, run.turn, reports):
         return "returned"
-    return "buffer" if c.state == "buffer" else "disconnection_grace"
+    return "buffer" if run.state == "buffer" else "disconnection_grace"
 
 
-def _length(c: TurnRun, at: int) -> int:
-    """Return how long the grace is that counts from the turn end."""
-    account = account_of(c, c.known(at)[-1].n)
-    ladder, most = c.room.grace(c.turn.event.data), c.room["grace_uses_per_hand"]
-    if most is not None and account.turns_in_hand[c.hand] >= most:
+def _grace_duration(run: TurnRun, at: int) -> int:
+    """Return the length of a grace period that starts at the turn end."""
+    account = compute_account(run, run.known(at)[-1].index)
+    duration, limit = run.config.grace(run.turn.event.data), run.config["grace_uses_per_hand"]
+    if limit is not None and account.turns_in_hand[run.hand] >= limit:
         return 0
-    return ladder if c.room["budget"] is None else min(
-        ladder, account.budget_left(c.hand)
+    return duration if run.config["budget"] is None else min(
+        duration, account.budget_left(run.hand)
     )  # fmt: skip
 
 
-def _from_loss(c: TurnRun, reports: list[Arrival], turn_end: int) -> tuple[int, int]:
-    """Return from when and until when a grace lasts that counts from the loss."""
-    lost = presence.lost(c.past, c.turn, reports, turn_end)
-    loss = turns.begins(c.past, c.turn) if lost is None else lost.since
-    account = account_of(c, reports[-1].n)
-    start = c.clock_at(max(loss, account.charged_to))
-    end = c.clock_at(loss) + c.room.grace(c.turn.event.data)
-    if c.room["budget"] is not None:
-        end = min(end, start + account.budget_left(c.hand))
+def _grace_from_disconnect(run: TurnRun, reports: list[Arrival], turn_end: int) -> tuple[int, int]:
+    """Return the charged start and the end of a grace period that starts at the disconnect."""
+    disconnect = presence.last_disconnect(run.history, run.turn, reports, turn_end)
+    disconnected_at = (
+        turns.start_time(run.history, run.turn) if disconnect is None else disconnect.since
+    )
+    account = compute_account(run, reports[-1].index)
+    start = run.clock_at(max(disconnected_at, account.charged_until))
+    end = run.clock_at(disconnected_at) + run.config.grace(run.turn.event.data)
+    if run.config["budget"] is not None:
+        end = min(end, start + account.budget_left(run.hand))
     return start, end
 
 
-def _begin(c: TurnRun, at: int, turn_end: int) -> None:
+def _start_grace(run: TurnRun, at: int, turn_end: int) -> None:
     """Start the grace period unless it has already started."""
-    if c.charged_from is not None:
+    if run.charged_from is not None:
         return
-    c.charged_from = c.settled
-    if c.room["grace_starts_at"] == "disconnect":
-        start, end = _from_loss(c, c.known(at), turn_end)
-        c.charged_from, c.last = start, max(end, c.clock(at))
+    run.charged_from = run.buffer_end
+    if run.config["grace_starts_at"] == "disconnect":
+        start, end = _grace_from_disconnect(run, run.known(at), turn_end)
+        run.charged_from, run.grace_end = start, max(end, run.clock(at))
 
 
-def is_used_up(c: TurnRun, at: int) -> bool:
-    """Whether nothing of the grace is left at the turn end."""
-    account = account_of(c, c.known(at)[-1].n)
-    most = c.room["grace_uses_per_hand"]
-    if most is not None and account.turns_in_hand[c.hand] >= most:
+def is_used_up(run: TurnRun, at: int) -> bool:
+    """Whether no grace time is left at the turn end."""
+    account = compute_account(run, run.known(at)[-1].index)
+    limit = run.config["grace_uses_per_hand"]
+    if limit is not None and account.turns_in_hand[run.hand] >= limit:
         return True
-    if c.room["grace_starts_at"] == "disconnect":
-        return _from_loss(c, c.known(at), at)[1] <= at
-    return c.room["budget"] is not None and not account.budget_left(c.hand)
+    if run.config["grace_starts_at"] == "disconnect":
+        return _grace_from_disconnect(run, run.known(at), at)[1] <= at
+    return run.config["budget"] is not None and not account.budget_left(run.hand)
 
 
-def used_up(c: TurnRun, at: int) -> list[Entry]:
+def charge_used_up(run: TurnRun, at: int) -> list[LedgerEntry]:
     """Return the charge for a grace period that expired before the turn end."""
-    if c.room["grace_starts_at"] != "disconnect":
+    if run.config["grace_starts_at"] != "disconnect":
         return []
-    account = account_of(c, c.known(at)[-1].n)
-    most = c.room["grace_uses_per_hand"]
-    if most is not None and account.turns_in_hand[c.hand] >= most:
-        return []  # none was his
-    c.charged_from, c.last = _from_loss(c, c.known(at), at)
-    taken = [replace(one, what="time lost") for one in c.charge((c.known(at)[-1].n, 3), at)]
-    c.charged_from = None
-    return taken
+    account = compute_account(run, run.known(at)[-1].index)
+    limit = run.config["grace_uses_per_hand"]
+    if limit is not None and account.turns_in_hand[run.hand] >= limit:
+        return []  # the player had no grace period
+    run.charged_from, run.grace_end = _grace_from_disconnect(run, run.known(at), at)
+    entries = [
+        replace(entry, kind="grace before turn end")
+        for entry in run.charge((run.known(at)[-1].index, 3), at)
+    ]
+    run.charged_from = None
+    return entries
 
 
-def was_away_before(c: TurnRun, at: int) -> bool:
+def forfeits_grace(run: TurnRun, at: int) -> bool:
     """Whether disconnecting before the turn forfeits the grace period."""
-    known = c.known(at)
-    back = [one.since for one in presence.sessions(c.past, c.turn, known) if one.is_live]
-    lost = presence.lost(c.past, c.turn, known)
-    latest = max([*back, *([lost.since] if lost else [])], default=0)
-    is_since = latest > turns.begins(c.past, c.turn)
-    return c.room["disconnected_before_turn"] == "no_grace" and not is_since
+    known = run.known(at)
+    connect_times = [
+        session.since
+        for session in presence.sessions(run.history, run.turn, known)
+        if session.is_live
+    ]
+    disconnect = presence.last_disconnect(run.history, run.turn, known)
+    latest = max([*connect_times, *([disconnect.since] if disconnect else [])], default=0)
+    changed_during_turn = latest > turns.start_time(run.history, run.turn)
+    return run.config["disconnected_before_turn"] == "no_grace" and not changed_during_turn
 
 
-def decided(
-    c: TurnRun, at: int, what: str, rule: str,
+def decide(
+    run: TurnRun, at: int, action: str, rule: str,
     card: str | None = None,
 ) -> Step:  # fmt: skip
-    """Return a decision, and enter in the account what goes with it."""
-    known = c.known(at)
-    order = (known[-1].n, 3)
-    connected, used = presence.connected(c.past, c.turn, known), c.bank_used(at)
-    c.state = "auto_action"
-    c.ledger += c.charge(order, at)
-    if what == "all_in":
-        c.ledger.append(Entry(order, "all in", c.player, c.hand, end=at))
+    """Return a decision and record its charges in the ledger."""
+    known = run.known(at)
+    order = (known[-1].index, 3)
+    connected, used = presence.connected(run.history, run.turn, known), run.bank_used(at)
+    run.state = "auto_action"
+    run.ledger += run.charge(order, at)
+    if action == "all_in":
+        run.ledger.append(LedgerEntry(order, "all in", run.player, run.hand, end=at))
     advice: tuple[tuple[str, int, int], ...] = ()
     if not connected or rule == "away-status":
-        account = account_of(c, order[0])
-        advice = tuple(account.advise(c.hand))
-        c.ledger.append(Entry(order, "decided", c.player, c.hand))
-    return Step(at, c.name, "auto_action", None, (what, rule, card), connected, used, advice)
+        account = compute_account(run, order[0])
+        advice = tuple(account.advise(run.hand))
+        run.ledger.append(LedgerEntry(order, "decided", run.player, run.hand))
+    return Step(at, run.turn_id, "auto_action", None, (action, rule, card), connected, used, advice)
 
 
-def left_to_engine(c: TurnRun, at: int) -> Step:
-    """Nothing is decided: the turn is the engine's."""
-    used, c.state = c.bank_used(at), "idle"
-    return Step(at, c.name, "idle", bank_used=used)
+def leave_to_engine(run: TurnRun, at: int) -> Step:
+    """Close the turn without a decision."""
+    used, run.state = run.bank_used(at), "idle"
+    return Step(at, run.turn_id, "idle", bank_used=used)
 
 
-def discarded(c: TurnRun, at: int) -> Step:
-    """Return which card is discarded."""
-    chosen = chosen_card(c.past, c.turn, c.known(at))
+def decide_discard(run: TurnRun, at: int) -> Step:
+    """Return the decision for a discard."""
+    chosen = chosen_card(run.history, run.turn, run.known(at))
     if chosen is None:
-        return decided(c, at, "discard", "rightmost-card", c.turn.event.data["cards"][-1])
-    return decided(c, at, "discard", "chosen-card", chosen)
+        return decide(run, at, "discard", "rightmost-card", run.turn.event.data["cards"][-1])
+    return decide(run, at, "discard", "chosen-card", chosen)
 
 
-def plain(c: TurnRun, at: int) -> Step:
+def decide_forced_action(run: TurnRun, at: int) -> Step:
     """Return the decision for a bring-in or a draw."""
-    return decided(c, at, *PLAIN[c.turn.event.data["kind"]])
+    return decide(run, at, *FORCED_ACTIONS[run.turn.event.data["kind"]])
 
 
-def answered(c: TurnRun, at: int) -> Step:
+def decide_marked_away(run: TurnRun, at: int) -> Step:
     """Return the decision for a player who is marked away."""
-    d = c.turn.event.data
-    kind = d.get("kind", "betting")
+    payload = run.turn.event.data
+    kind = payload.get("kind", "betting")
     if kind == "discard":
-        return discarded(c, at)
+        return decide_discard(run, at)
     if kind != "betting":
-        return plain(c, at)
-    checks = not money(d["to_call"]) and c.room["away_status"] == "check_else_fold"
-    return decided(c, at, "check" if checks else "fold", "away-status")
+        return decide_forced_action(run, at)
+    may_check = not money(payload["to_call"]) and run.config["away_status"] == "check_else_fold"
+    return decide(run, at, "check" if may_check else "fold", "away-status")
 
 
-def silent(c: TurnRun, at: int, *, left: bool) -> Step:
-    """Time out a connected player. With `left`, the policy may defer to the engine."""
-    if left and c.room["on_connected_timeout"] == "engine":
-        return left_to_engine(c, at)
-    what = "fold" if money(c.turn.event.data["to_call"]) else "check"
-    return decided(c, at, what, "turn-timeout")
+def time_out_connected(run: TurnRun, at: int, *, may_defer: bool) -> Step:
+    """Time out a connected player. With `may_defer`, the policy can leave it to the engine."""
+    if may_defer and run.config["on_connected_timeout"] == "engine":
+        return leave_to_engine(run, at)
+    action = "fold" if money(run.turn.event.data["to_call"]) else "check"
+    return decide(run, at, action, "turn-timeout")
 
 
-def at_once(c: TurnRun, at: int) -> tuple[str, str]:
+def action_without_grace(run: TurnRun, at: int) -> tuple[str, str]:
     """Return the action and rule for a disconnected player with no grace period."""
-    d = c.turn.event.data
-    if not money(d["to_call"]):
-        takes = c.room["free_check"] != "never"
-        return ("check", "check-available") if takes else ("fold", "no-free-check")
-    if c.room.grace_follows(d):
+    payload = run.turn.event.data
+    if not money(payload["to_call"]):
+        may_check = run.config["free_check"] != "never"
+        return ("check", "check-available") if may_check else ("fold", "no-free-check")
+    if run.config.qualifies_for_grace(payload):
         return "fold", "away-before-turn"
-    if c.room["grace"]:
+    if run.config["grace"]:
         return "fold", "nothing-in-pot"
-    is_protected = _is_protected(c, at)
+    is_protected = _is_protected(run, at)
     return ("all_in", "all-in-protected") if is_protected else ("fold", "no-grace")
 
 
-def grace_over(c: TurnRun, at: int, rule: str) -> Step:
+def decide_after_grace(run: TurnRun, at: int, rule: str) -> Step:
     """Return the decision after an expired or exhausted grace period."""
-    what = ("check", "check-after-grace")
-    if money(c.turn.event.data["to_call"]):
-        is_protected = _is_protected(c, at)
-        what = ("all_in", "all-in-protected") if is_protected else ("fold", rule)
-    elif c.room["free_check"] == "never":
-        what = ("fold", "no-free-check")
-    return decided(c, at, *what)
+    decision = ("check", "check-after-grace")
+    if money(run.turn.event.data["to_call"]):
+        is_protected = _is_protected(run, at)
+        decision = ("all_in", "all-in-protected") if is_protected else ("fold", rule)
+    elif run.config["free_check"] == "never":
+        decision = ("fold", "no-free-check")
+    return decide(run, at, *decision)
 
 
-def _is_protected(c: TurnRun, at: int) -> bool:
+def _is_protected(run: TurnRun, at: int) -> bool:
     """Whether all-in protection applies."""
-    d, protection = c.turn.event.data, c.room["all_in_protection"]
-    if protection is None or not c.room.mine(d):
+    payload, protection = run.turn.event.data, run.config["all_in_protection"]
+    if protection is None or not run.config.contribution(payload):
         return False
-    known = c.known(at)
-    lost = presence.lost(c.past, c.turn, known)
-    if lost is not None and lost.reason in protection.get("not_for_reasons", ()):
+    known = run.known(at)
+    disconnect = presence.last_disconnect(run.history, run.turn, known)
+    if disconnect is not None and disconnect.reason in protection.get("not_for_reasons", ()):
         return False
-    used = len(account_of(c, known[-1].n).protected)
-    return bool(d.get("protection_left", protection["uses"] - used) > 0)
+    used = len(compute_account(run, known[-1].index).protected)
+    return bool(payload.get("protection_left", protection["uses"] - used) > 0)

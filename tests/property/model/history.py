@@ -48,7 +48,7 @@ ADDA52: Mapping[str, Any] = {
 
 
 @dataclass(frozen=True)
-class Room:
+class PolicyConfig:
     """The raw keys of a policy file, with defaults."""
 
     file: Mapping[str, Any] = field(default_factory=dict)
@@ -56,53 +56,55 @@ class Room:
     def __getitem__(self, key: str) -> Any:
         return self.file.get(key, ADDA52[key])
 
-    def covers(self, d: Mapping[str, Any]) -> bool:
+    def covers(self, payload: Mapping[str, Any]) -> bool:
         kinds = {"bring_in": "covers_bring_ins", "draw": "covers_draws"}
-        kind = kinds.get(d.get("kind", "betting"))
-        return d["format"] in self["covers_formats"] and (kind is None or self[kind])
+        kind = kinds.get(payload.get("kind", "betting"))
+        return payload["format"] in self["covers_formats"] and (kind is None or self[kind])
 
-    def mine(self, d: Mapping[str, Any]) -> Fraction:
+    def contribution(self, payload: Mapping[str, Any]) -> Fraction:
         """Return the player's contribution to the pot, as the policy counts it."""
-        if self["grace_eligibility"] == "voluntary_chip" and "contributed_voluntarily" in d:
-            return money(d["contributed_voluntarily"])
-        return money(d.get("contributed", 0))
+        if self["grace_eligibility"] == "voluntary_chip" and "contributed_voluntarily" in payload:
+            return money(payload["contributed_voluntarily"])
+        return money(payload.get("contributed", 0))
 
-    def grace_follows(self, d: Mapping[str, Any]) -> bool:
+    def qualifies_for_grace(self, payload: Mapping[str, Any]) -> bool:
         """Whether a player who is disconnected at the turn end gets a grace period."""
-        if not self["grace"] or d.get("kind", "betting") != "betting":
+        if not self["grace"] or payload.get("kind", "betting") != "betting":
             return False
-        if self["grace_eligibility"] != "nothing" and not self.mine(d):
+        if self["grace_eligibility"] != "nothing" and not self.contribution(payload):
             return False
-        return money(d["to_call"]) > 0 or self["free_check"] != "at_turn_end"
+        return money(payload["to_call"]) > 0 or self["free_check"] != "at_turn_end"
 
-    def bank_runs_while_away(self, d: Mapping[str, Any]) -> bool:
+    def bank_runs_while_disconnected(self, payload: Mapping[str, Any]) -> bool:
         match self["time_bank_while_disconnected"]:
             case "always":
                 return True
             case "if_grace_eligible":
-                return self.grace_follows(d)
+                return self.qualifies_for_grace(payload)
             case "with_money_in_pot":
-                return self.mine(d) > 0
+                return self.contribution(payload) > 0
         return False
 
-    def grace(self, d: Mapping[str, Any]) -> int:
-        """Return the extra time: that of the first step into which the pot fits."""
-        pots = [money(p) for p in d["pots"]]
+    def grace(self, payload: Mapping[str, Any]) -> int:
+        """Return the grace period of the first tier that the pot fits."""
+        pots = [money(amount) for amount in payload["pots"]]
         pot = sum(pots, Fraction(0)) if self["grace_pot_basis"] == "total" else pots[0]
-        size = pot / money(d["big_blind"])
-        for step in self["grace"]:
-            below, most = step.get("pot_below_big_blinds"), step.get("pot_at_most_big_blinds")
-            if (below is None or size < below) and (most is None or size <= most):
-                if "seconds" in step:
-                    return seconds(step["seconds"])
-                return round(seconds(d["turn_seconds"]) * Fraction(str(step["turn_time_factor"])))
+        size = pot / money(payload["big_blind"])
+        for tier in self["grace"]:
+            below, maximum = tier.get("pot_below_big_blinds"), tier.get("pot_at_most_big_blinds")
+            if (below is None or size < below) and (maximum is None or size <= maximum):
+                if "seconds" in tier:
+                    return seconds(tier["seconds"])
+                return round(
+                    seconds(payload["turn_seconds"]) * Fraction(str(tier["turn_time_factor"]))
+                )
         raise AssertionError
 
-    def after_return(self, at: int, last: int) -> int:
+    def deadline_after_reconnect(self, at: int, deadline: int) -> int:
         """Return the deadline after the first reconnect."""
-        least, most = self["min_seconds_after_return"], self["max_seconds_after_return"]
-        last = max(last, at + seconds(least)) if least else last
-        return last if most is None else min(last, at + seconds(most))
+        minimum, maximum = self["min_seconds_after_return"], self["max_seconds_after_return"]
+        deadline = max(deadline, at + seconds(minimum)) if minimum else deadline
+        return deadline if maximum is None else min(deadline, at + seconds(maximum))
 
 
 @dataclass(frozen=True)
@@ -110,7 +112,7 @@ class ModelEvent:
     """An event, timestamped by its sender."""
 
     type: str
-    stamp: int
+    timestamp: int
     data: Mapping[str, Any]
     table: str = "t1"
     seat: int = 0  # 0: the whole table, or every table
@@ -122,14 +124,14 @@ class ModelEvent:
 class Arrival:
     """An event with its position in the history and its arrival time."""
 
-    n: int
+    index: int
     at: int
     event: ModelEvent
 
     @property
     def time(self) -> int:
-        """Its reference time: what the sender says, but never later than the arrival."""
-        return min(self.event.stamp, self.at)
+        """The effective time: the sender's timestamp, capped at the arrival time."""
+        return min(self.event.timestamp, self.at)
 
 
 @dataclass
@@ -137,5 +139,5 @@ class History:
     """Every event accepted so far."""
 
     max_clock_lag: int | None = None
-    room: Room = field(default_factory=Room)
-    history: list[Arrival] = field(default_factory=list)
+    config: PolicyConfig = field(default_factory=PolicyConfig)
+    arrivals: list[Arrival] = field(default_factory=list)

@@ -11,7 +11,7 @@ from tests.property.model.history import (
     MILLISECOND,
     Arrival,
     History,
-    Room,
+    PolicyConfig,
     seconds,
 )
 
@@ -27,52 +27,52 @@ class Step:
     decision: tuple[str, str, str | None] | None = None  # action, rule, card
     connected: bool | None = None  # on a decision
     bank_used: int | None = None  # on the step that closes a turn
-    advice: tuple[tuple[str, int, int], ...] = ()  # on a decision: what, after how many of them
-    heard: int | None = None  # the event that caused it; None: a deadline
+    advice: tuple[tuple[str, int, int], ...] = ()  # on a decision: advice, decisions, hands
+    event_index: int | None = None  # the event that caused it, or None for a deadline
 
 
 @dataclass(frozen=True)
-class Entry:
+class LedgerEntry:
     """A ledger entry in a player's account."""
 
-    order: tuple[int, int]  # after which event, and how soon after it
-    what: str  # "time", "time lost", "all in", "decided", "acted"
+    order: tuple[int, int]  # the index of the preceding event, and a tie-breaker
+    kind: str  # "grace", "grace before turn end", "all in", "decided", "acted"
     player: str
     hand: str
     cost: int = 0
-    end: int = 0  # until when the time was, or when the protection was used
-    begun: int = 0  # when the turn had begun
+    end: int = 0  # when the grace time ended, or when the protection was used
+    turn_start: int = 0
 
 
 @dataclass
 class TurnRun:
     """One turn being replayed, on a clock that stops while the table is paused."""
 
-    past: History
+    history: History
     turn: Arrival
-    mine: list[Arrival]  # all that is heard until it is closed
-    rest: list[Arrival]  # of them, what is still to come
+    events: list[Arrival]  # all events received before the turn closed
+    pending: list[Arrival]  # those not yet replayed
     state: str
-    limit: int = 0  # deadlines from then on do not come
-    end: int = 0  # of the state, by its clock
+    limit: int = 0  # only deadlines before this time fire
+    end: int = 0  # the current state's deadline on the turn's clock
     bank: int = 0
-    banked: int | None = None  # from when the bank runs
-    answer: int | None = None  # when it is answered for one who says that he is away
-    standing: int | None = None  # since when the clock stands still
-    stood: int = 0  # how long it has, before
-    pauses: list[tuple[int, int]] = field(default_factory=list)  # and when
-    before: list[tuple[int, int]] = field(default_factory=list)  # when the table has, before it
-    settled: int = 0  # the end of the buffer, and of the grace
-    last: int = 0
+    bank_start: int | None = None
+    away_action_at: int | None = None  # the deadline for a player who is marked away
+    paused_at: int | None = None
+    paused_total: int = 0  # the total length of `pauses`
+    pauses: list[tuple[int, int]] = field(default_factory=list)  # completed during the turn
+    earlier_pauses: list[tuple[int, int]] = field(default_factory=list)  # before the turn
+    buffer_end: int = 0
+    grace_end: int = 0
     charged_from: int | None = None
-    ledger: list[Entry] = field(default_factory=list)  # what his turns have left until now
+    ledger: list[LedgerEntry] = field(default_factory=list)  # shared by the seat's turns
 
     @property
-    def room(self) -> Room:
-        return self.past.room
+    def config(self) -> PolicyConfig:
+        return self.history.config
 
     @property
-    def name(self) -> str:
+    def turn_id(self) -> str:
         return str(self.turn.event.data["turn_id"])
 
     @property
@@ -84,88 +84,103 @@ class TurnRun:
         return str(self.turn.event.data["hand_id"])
 
     def clock(self, instant: int) -> int:
-        """Return what the clock shows at an instant since it was last stopped or started."""
-        return (instant if self.standing is None else min(instant, self.standing)) - self.stood
+        """Convert a time since the last pause or resume to the turn's clock."""
+        return (
+            instant if self.paused_at is None else min(instant, self.paused_at)
+        ) - self.paused_total
 
     def clock_at(self, instant: int) -> int:
-        """Return what the clock has shown at an instant, or would have before the turn."""
-        if self.standing is not None:
-            instant = min(instant, self.standing)
-        still = sum(max(0, min(end, instant) - start) for start, end in self.pauses)
+        """Convert any past time to the turn's clock, even one before the turn."""
+        if self.paused_at is not None:
+            instant = min(instant, self.paused_at)
+        paused = sum(max(0, min(end, instant) - start) for start, end in self.pauses)
         return (
-            instant - still + sum(max(0, end - max(start, instant)) for start, end in self.before)
+            instant
+            - paused
+            + sum(max(0, end - max(start, instant)) for start, end in self.earlier_pauses)
         )
 
     def until(self) -> int | None:
-        """Return when the state is over; None while the clock stands still."""
-        if self.standing is not None:
+        """Return the current deadline, or None while the table is paused."""
+        if self.paused_at is not None:
             return None
-        return (self.end if self.answer is None else self.answer) + self.stood
+        return (
+            self.end if self.away_action_at is None else self.away_action_at
+        ) + self.paused_total
 
     def known(self, at: int) -> list[Arrival]:
-        return [h for h in self.mine if h.n <= self.turn.n or h.at <= at]
+        return [item for item in self.events if item.index <= self.turn.index or item.at <= at]
 
-    def next(self) -> Arrival | None:
+    def pop_event(self) -> Arrival | None:
         """Pop the next event if it arrives by the current deadline."""
         until = self.until()
-        if self.rest and (until is None or self.rest[0].at <= until):
-            return self.rest.pop(0)
+        if self.pending and (until is None or self.pending[0].at <= until):
+            return self.pending.pop(0)
         return None
 
-    def step(self, at: int, heard: Arrival | None = None) -> Step:
-        n = None if heard is None else heard.n
-        return Step(at, self.name, self.state, self.until(), heard=n)
+    def step(self, at: int, cause: Arrival | None = None) -> Step:
+        index = None if cause is None else cause.index
+        return Step(at, self.turn_id, self.state, self.until(), event_index=index)
 
-    def take(self, h: Arrival) -> Iterator[Step]:
-        """Stop the clock or start it, or move the end."""
-        past, turn = self.past, self.turn
-        known = self.mine[: self.mine.index(h) + 1]
+    def apply(self, item: Arrival) -> Iterator[Step]:
+        """Apply a pause, a resume, an extension or a change of away status."""
+        history, turn = self.history, self.turn
+        known = self.events[: self.events.index(item) + 1]
         paused = turns.paused_since(turn, known)
-        away = presence.is_marked_away(past, turn, known)
-        if paused is not None and self.standing is None:
-            self.standing = max(paused, turns.begins(past, turn))
-        elif paused is None and self.standing is not None:
-            self.pauses.append((self.standing, max(self.standing, h.at)))
-            self.stood += max(0, h.at - self.standing)
-            self.standing = None
-        elif turns.extends(h, turn) and self.state in ("acting", "time_bank", "discarding"):
-            self.end += seconds(h.event.data["seconds"])
+        away = presence.is_marked_away(history, turn, known)
+        if paused is not None and self.paused_at is None:
+            self.paused_at = max(paused, turns.start_time(history, turn))
+        elif paused is None and self.paused_at is not None:
+            self.pauses.append((self.paused_at, max(self.paused_at, item.at)))
+            self.paused_total += max(0, item.at - self.paused_at)
+            self.paused_at = None
+        elif turns.extends(item, turn) and self.state in ("acting", "time_bank", "discarding"):
+            self.end += seconds(item.event.data["seconds"])
             if self.state == "time_bank":
-                self.bank += seconds(h.event.data["seconds"])
-        elif away == (self.answer is None):
-            self.answer = self.clock(h.at) if away else None
+                self.bank += seconds(item.event.data["seconds"])
+        elif away == (self.away_action_at is None):
+            self.away_action_at = self.clock(item.at) if away else None
         else:
             return
-        yield self.step(h.at, h)
+        yield self.step(item.at, item)
 
     def bank_used(self, at: int) -> int:
-        """Return how much of the time bank has run by then, in whole milliseconds."""
-        ran = 0 if self.banked is None else max(0, self.clock(at) - self.banked)
-        return min(self.bank, ran) // MILLISECOND * MILLISECOND
+        """Return the time bank used so far, rounded down to a whole millisecond."""
+        elapsed = 0 if self.bank_start is None else max(0, self.clock(at) - self.bank_start)
+        return min(self.bank, elapsed) // MILLISECOND * MILLISECOND
 
-    def charge(self, order: tuple[int, int], until: int) -> list[Entry]:
+    def charge(self, order: tuple[int, int], until: int) -> list[LedgerEntry]:
         """Return the ledger entry for the grace time used, if any."""
         if self.charged_from is None:
             return []
-        end = min(self.clock(until), self.last)
-        cost, real = max(0, end - self.charged_from), min(until, self.last + self.stood)
-        return [Entry(order, "time", self.player, self.hand, cost, real, self.turn.time)]
+        end = min(self.clock(until), self.grace_end)
+        cost, wall_clock_end = (
+            max(0, end - self.charged_from),
+            min(until, self.grace_end + self.paused_total),
+        )
+        return [
+            LedgerEntry(
+                order, "grace", self.player, self.hand, cost, wall_clock_end, self.turn.time
+            )
+        ]
 
 
-def start_run(past: History, turn: Arrival, closed: Arrival | None) -> TurnRun:
+def start_run(history: History, turn: Arrival, closed: Arrival | None) -> TurnRun:
     """Return a turn in its initial state."""
-    mine = [h for h in past.history if closed is None or h.n < closed.n]
-    d = turn.event.data
-    begins, known = turns.begins(past, turn), mine[: turn.n + 1]
-    state = "discarding" if d.get("kind") == "discard" else "acting"
-    longer = sum(seconds(h.event.data["seconds"]) for h in known if turns.extends(h, turn))
-    run = TurnRun(past, turn, mine, mine[turn.n + 1 :], state)
-    run.end = begins + seconds(d["turn_seconds"]) + longer
-    run.bank = seconds(d.get("time_bank_seconds", 0))
+    events = [item for item in history.arrivals if closed is None or item.index < closed.index]
+    payload = turn.event.data
+    start, known = turns.start_time(history, turn), events[: turn.index + 1]
+    state = "discarding" if payload.get("kind") == "discard" else "acting"
+    extensions = sum(
+        seconds(item.event.data["seconds"]) for item in known if turns.extends(item, turn)
+    )
+    run = TurnRun(history, turn, events, events[turn.index + 1 :], state)
+    run.end = start + seconds(payload["turn_seconds"]) + extensions
+    run.bank = seconds(payload.get("time_bank_seconds", 0))
     paused = turns.paused_since(turn, known)
-    run.standing = None if paused is None else max(paused, begins)
-    run.before = turns.stood(turn, known, run.standing)
-    run.answer = begins if presence.is_marked_away(past, turn, known) else None
+    run.paused_at = None if paused is None else max(paused, start)
+    run.earlier_pauses = turns.earlier_pauses(turn, known, run.paused_at)
+    run.away_action_at = start if presence.is_marked_away(history, turn, known) else None
     return run
 
 
@@ -173,31 +188,31 @@ def start_run(past: History, turn: Arrival, closed: Arrival | None) -> TurnRun:
 class Account:
     """A player's running totals at a table."""
 
-    room: Room
+    config: PolicyConfig
     spent: int = 0
-    hands: int = 0  # that have ended since the budget was full, or refilled
-    hands_from: int = 0  # hands that ended until then are of the time before
-    charged_to: int = 0
+    hands: int = 0  # hands that count towards the next refill
+    hands_from: int = 0  # only hands that end after this time count
+    charged_until: int = 0
     in_hand: Counter[str] = field(default_factory=Counter)
     turns_in_hand: Counter[str] = field(default_factory=Counter)
     protected: list[int] = field(default_factory=list)
-    decided: list[str] = field(default_factory=list)  # the hands of the decisions
+    decided: list[str] = field(default_factory=list)  # the hand id of each decision
     advised: set[int] = field(default_factory=set)
 
-    def enter(self, entry: Entry) -> None:
-        """Count what a turn has left."""
-        match entry.what:
-            case "time" | "time lost":
-                self.turns_in_hand[entry.hand] += entry.what == "time"
+    def add(self, entry: LedgerEntry) -> None:
+        """Add a ledger entry to the totals."""
+        match entry.kind:
+            case "grace" | "grace before turn end":
+                self.turns_in_hand[entry.hand] += entry.kind == "grace"
                 if not self.spent:
-                    self.hands_from = entry.begun
-                if (budget := self.room["budget"]) is not None:
+                    self.hands_from = entry.turn_start
+                if (budget := self.config["budget"]) is not None:
                     cost = min(entry.cost, self.budget_left(entry.hand))
                     if budget["per"] == "hand":
                         self.in_hand[entry.hand] += cost
                     else:
                         self.spent += cost
-                    self.charged_to = max(self.charged_to, entry.end)
+                    self.charged_until = max(self.charged_until, entry.end)
             case "all in":
                 self.protected.append(entry.end)
             case "decided":
@@ -206,143 +221,154 @@ class Account:
                 self.decided, self.advised = [], set()
 
     def budget_left(self, hand: str) -> int:
-        budget = self.room["budget"]
+        budget = self.config["budget"]
         spent = self.in_hand[hand] if budget["per"] == "hand" else self.spent
         return max(0, seconds(budget["seconds"]) - spent)
 
-    def hand_over(self) -> None:
-        budget = self.room["budget"]
+    def end_hand(self) -> None:
+        budget = self.config["budget"]
         if budget is None or not budget.get("refill_every_hands") or not self.spent:
             return
         self.hands += 1
         if self.hands == budget["refill_every_hands"]:
-            more = budget.get("refill_seconds") or budget["seconds"]
-            self.spent, self.hands = max(0, self.spent - seconds(more)), 0
+            refill = budget.get("refill_seconds") or budget["seconds"]
+            self.spent, self.hands = max(0, self.spent - seconds(refill)), 0
 
     def advise(self, hand: str) -> list[tuple[str, int, int]]:
         """Count a decision, and return the advice that is due with it."""
         self.decided.append(hand)
         decisions, hands = len(self.decided), len({*self.decided})
-        given = []
-        for number, one in enumerate(self.room["advice"]):
-            after = one.get("after_decisions")
-            reached = hands >= one["after_hands"] if after is None else decisions >= after
+        due = []
+        for number, advice in enumerate(self.config["advice"]):
+            after = advice.get("after_decisions")
+            reached = hands >= advice["after_hands"] if after is None else decisions >= after
             if reached and number not in self.advised:
                 self.advised.add(number)
-                given.append((one["advise"], decisions, hands))
-        return given
+                due.append((advice["advise"], decisions, hands))
+        return due
 
 
-def account_of(  # noqa: C901 - one branch for each thing that is counted
-    c: TurnRun, n: int
+def compute_account(  # noqa: C901 - one branch per event type
+    run: TurnRun, index: int
 ) -> Account:
-    """Return the account of the player on turn after the n-th event."""
-    order: list[tuple[tuple[int, int], Arrival | Entry]] = [
-        ((h.n, 2 if h.event.type in turns.ENDS else 0), h)
-        for h in c.past.history[: n + 1]
-        if h.event.table == c.turn.event.table
+    """Return the acting player's account after the event with this index."""
+    records: list[tuple[tuple[int, int], Arrival | LedgerEntry]] = [
+        ((item.index, 2 if item.event.type in turns.DEPARTURE_TYPES else 0), item)
+        for item in run.history.arrivals[: index + 1]
+        if item.event.table == run.turn.event.table
     ]
-    order += [(entry.order, entry) for entry in c.ledger if entry.player == c.player]
-    account, over, resets = Account(c.room), set[str](), dict[tuple[str | None, str], int]()
-    for _, thing in sorted(order, key=lambda pair: pair[0]):
-        if isinstance(thing, Entry):
-            account.enter(thing)
+    records += [(entry.order, entry) for entry in run.ledger if entry.player == run.player]
+    account, ended_hands, resets = (
+        Account(run.config),
+        set[str](),
+        dict[tuple[str | None, str], int](),
+    )
+    for _, record in sorted(records, key=lambda pair: pair[0]):
+        if isinstance(record, LedgerEntry):
+            account.add(record)
             continue
-        d = thing.event.data
-        if thing.event.type == "hand.ended" and d["hand_id"] not in over:
-            over.add(d["hand_id"])
-            if c.player in d.get("players", [c.player]) and thing.time > account.hands_from:
-                account.hand_over()
-        elif thing.event.type == "protection.reset":
-            whose = (d.get("player_id"), thing.event.source)
-            if resets.get(whose, thing.event.stamp - 1) < thing.event.stamp:
-                resets[whose] = thing.event.stamp
-                if whose[0] in (None, c.player):
-                    account.protected = [at for at in account.protected if at >= thing.time]
-        elif thing.event.type == "table.closed":
-            account = Account(c.room)
-        elif turns.empties(thing.event, c.turn.event) and not turns.is_outdated(
-            c.past, thing, c.turn
+        payload = record.event.data
+        if record.event.type == "hand.ended" and payload["hand_id"] not in ended_hands:
+            ended_hands.add(payload["hand_id"])
+            if (
+                run.player in payload.get("players", [run.player])
+                and record.time > account.hands_from
+            ):
+                account.end_hand()
+        elif record.event.type == "protection.reset":
+            key = (payload.get("player_id"), record.event.source)
+            if resets.get(key, record.event.timestamp - 1) < record.event.timestamp:
+                resets[key] = record.event.timestamp
+                if key[0] in (None, run.player):
+                    account.protected = [at for at in account.protected if at >= record.time]
+        elif record.event.type == "table.closed":
+            account = Account(run.config)
+        elif turns.vacates_seat(record.event, run.turn.event) and not turns.is_outdated(
+            run.history, record, run.turn
         ):
             account.decided, account.advised = [], set()
-            if (c.room["budget"] or {}).get("per") == "session":
+            if (run.config["budget"] or {}).get("per") == "session":
                 account.spent = account.hands = 0
     return account
 
 
-def chosen_card(past: History, turn: Arrival, known: list[Arrival]) -> str | None:
-    """Return the last choice to arrive that its own source had not taken back before."""
+def chosen_card(history: History, turn: Arrival, known: list[Arrival]) -> str | None:
+    """Return the latest choice to arrive, ignoring any that its source had already superseded."""
     card: str | None = None
     latest: dict[str, int] = {}
-    for h in known:
-        if not _is_choice(h, turn) or _is_too_late(past, h) or _is_gone(past, h, turn):
+    for item in known:
+        if (
+            not _is_choice(item, turn)
+            or _is_too_late(history, item)
+            or _has_left(history, item, turn)
+        ):
             continue
-        if latest.get(h.event.source, h.event.stamp) > h.event.stamp:
+        if latest.get(item.event.source, item.event.timestamp) > item.event.timestamp:
             continue
-        latest[h.event.source] = h.event.stamp
-        card = h.event.data["chosen" if h.n == turn.n else "card"]
+        latest[item.event.source] = item.event.timestamp
+        card = item.event.data["chosen" if item.index == turn.index else "card"]
     return card
 
 
-def _is_choice(h: Arrival, turn: Arrival) -> bool:
-    """Whether this is a choice for this discard, or taking one back."""
-    event, begun = h.event, turn.event
-    if h.n == turn.n:
+def _is_choice(item: Arrival, turn: Arrival) -> bool:
+    """Whether the event sets or clears the choice for this discard."""
+    event, start = item.event, turn.event
+    if item.index == turn.index:
         return event.data.get("chosen") is not None
     return (
         event.type == "card.chosen"
-        and (event.table, event.seat) == (begun.table, begun.seat)
-        and event.data["hand_id"] == begun.data["hand_id"]
-        and event.data["card"] in (None, *begun.data["cards"])
+        and (event.table, event.seat) == (start.table, start.seat)
+        and event.data["hand_id"] == start.data["hand_id"]
+        and event.data["card"] in (None, *start.data["cards"])
     )
 
 
-def _is_gone(past: History, choice: Arrival, turn: Arrival) -> bool:
+def _has_left(history: History, choice: Arrival, turn: Arrival) -> bool:
     """Whether the player who made this choice left before the turn."""
-    here = (turn.event.table, turn.event.seat)
-    return choice.n < turn.n and any(
-        h.time >= choice.time
+    seat = (turn.event.table, turn.event.seat)
+    return choice.index < turn.index and any(
+        item.time >= choice.time
         and (
-            (h.event.type == "seat.vacated" and (h.event.table, h.event.seat) == here)
-            or (h.event.type == "table.closed" and h.event.table == here[0])
+            (item.event.type == "seat.vacated" and (item.event.table, item.event.seat) == seat)
+            or (item.event.type == "table.closed" and item.event.table == seat[0])
         )
-        and not turns.is_outdated(past, h, turn)
-        for h in past.history[: turn.n]
+        and not turns.is_outdated(history, item, turn)
+        for item in history.arrivals[: turn.index]
     )
 
 
-def _is_too_late(past: History, choice: Arrival) -> bool:
-    """Whether it arrived when a discard of that hand was decided and not yet closed."""
+def _is_too_late(history: History, choice: Arrival) -> bool:
+    """Whether the choice arrived after its discard was decided and before it was closed."""
     event = choice.event
     if event.type != "card.chosen":
         return False
-    for turn in turns.opened(past, event.table, event.seat):
-        end, data = turns.closing(past, turn), turn.event.data
-        its = data.get("kind") == "discard" and data["hand_id"] == event.data["hand_id"]
-        stands = turn.n < choice.n and (end is None or end.n > choice.n)
-        if is_left_to_engine(past, turn):
+    for turn in turns.opened_turns(history, event.table, event.seat):
+        end, data = turns.closing_event(history, turn), turn.event.data
+        same_hand = data.get("kind") == "discard" and data["hand_id"] == event.data["hand_id"]
+        is_current = turn.index < choice.index and (end is None or end.index > choice.index)
+        if is_left_to_engine(history, turn):
             continue
-        if its and stands and choice.at > discard_end(past, turn):
+        if same_hand and is_current and choice.at > discard_end(history, turn):
             return True
     return False
 
 
-def discard_end(past: History, turn: Arrival) -> float:
-    """Return when the time of a discard is over; for ever, if its clock stands still."""
-    run = start_run(past, turn, turns.closing(past, turn))
-    while (h := run.next()) is not None:
-        for _ in run.take(h):
+def discard_end(history: History, turn: Arrival) -> float:
+    """Return a discard's deadline, or infinity while the table is paused."""
+    run = start_run(history, turn, turns.closing_event(history, turn))
+    while (item := run.pop_event()) is not None:
+        for _ in run.apply(item):
             pass
-    over = run.until()
-    return float("inf") if over is None else over
+    deadline = run.until()
+    return float("inf") if deadline is None else deadline
 
 
-def is_left_to_engine(past: History, discard: Arrival) -> bool:
-    """Whether a discard whose player was connected at its end is the engine's."""
-    if past.room["on_connected_timeout"] != "engine":
+def is_left_to_engine(history: History, discard: Arrival) -> bool:
+    """Whether the player was connected at the deadline and the policy defers to the engine."""
+    if history.config["on_connected_timeout"] != "engine":
         return False
-    end = discard_end(past, discard)
+    end = discard_end(history, discard)
     if end == float("inf"):
         return False
-    known = [h for h in past.history if h.n <= discard.n or h.at <= end]
-    return presence.connected(past, discard, known, int(end))
+    known = [item for item in history.arrivals if item.index <= discard.index or item.at <= end]
+    return presence.connected(history, discard, known, int(end))

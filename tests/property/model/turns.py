@@ -10,98 +10,103 @@ from tests.property.model.history import (
     ModelEvent,
 )
 
-ENDS = ("seat.vacated", "table.closed")
-"""After these a seat, or all of a table, is forgotten."""
+DEPARTURE_TYPES = ("seat.vacated", "table.closed")
+"""The events that clear the state of a seat or of a whole table."""
 
 
-def begins(past: History, turn: Arrival) -> int:
-    """The instant from which a turn's deadline counts."""
-    lag = past.max_clock_lag
+def start_time(history: History, turn: Arrival) -> int:
+    """Return the time at which a turn's timer starts."""
+    lag = history.max_clock_lag
     return turn.time if lag is None else max(turn.time, turn.at - lag)
 
 
-def _starts(past: History, table: str, seat: int) -> Iterator[Arrival]:
-    for h in past.history:
-        if h.event.type == "turn.started" and (h.event.table, h.event.seat) == (table, seat):
-            yield h
+def _starts(history: History, table: str, seat: int) -> Iterator[Arrival]:
+    for item in history.arrivals:
+        if item.event.type == "turn.started" and (item.event.table, item.event.seat) == (
+            table,
+            seat,
+        ):
+            yield item
 
 
-def new_starts(past: History, table: str, seat: int) -> list[Arrival]:
-    """Return the starts that are neither overtaken, nor repeated, nor out of date."""
-    found: list[Arrival] = []
-    for turn in _starts(past, table, seat):
-        overtaken = any(ends_turn(h, turn) for h in past.history[: turn.n])
-        if found and found[-1].event.source != turn.event.source:  # others have had turns since
-            overtaken |= any(_is_as_old(turn, earlier) for earlier in found)
-        if not overtaken and all(_follows(turn, earlier) for earlier in found):
-            found.append(turn)
-    return found
+def new_starts(history: History, table: str, seat: int) -> list[Arrival]:
+    """Return the turn starts, except duplicates and those already closed or superseded."""
+    accepted: list[Arrival] = []
+    for turn in _starts(history, table, seat):
+        is_obsolete = any(ends_turn(item, turn) for item in history.arrivals[: turn.index])
+        if accepted and accepted[-1].event.source != turn.event.source:  # the source has changed
+            is_obsolete |= any(_has_same_timestamp(turn, earlier) for earlier in accepted)
+        if not is_obsolete and all(_follows(turn, earlier) for earlier in accepted):
+            accepted.append(turn)
+    return accepted
 
 
 def _follows(turn: Arrival, earlier: Arrival) -> bool:
-    """Whether this is another turn, and not one that its own clock puts before that one."""
-    one, other = turn.event, earlier.event
-    older = one.source == other.source and one.stamp < other.stamp
-    return one.data["turn_id"] != other.data["turn_id"] and not older
+    """Whether this is a different turn that the same source has not dated earlier."""
+    event, other = turn.event, earlier.event
+    older = event.source == other.source and event.timestamp < other.timestamp
+    return event.data["turn_id"] != other.data["turn_id"] and not older
 
 
-def _is_as_old(turn: Arrival, earlier: Arrival) -> bool:
-    one, other = turn.event, earlier.event
-    return one.source == other.source and one.stamp == other.stamp
+def _has_same_timestamp(turn: Arrival, earlier: Arrival) -> bool:
+    event, other = turn.event, earlier.event
+    return event.source == other.source and event.timestamp == other.timestamp
 
 
-def opened(past: History, table: str, seat: int) -> list[Arrival]:
+def opened_turns(history: History, table: str, seat: int) -> list[Arrival]:
     """Return the starts that have opened a turn."""
-    starts = new_starts(past, table, seat)
-    return [turn for turn in starts if past.room.covers(turn.event.data)]
+    starts = new_starts(history, table, seat)
+    return [turn for turn in starts if history.config.covers(turn.event.data)]
 
 
-def closing(past: History, turn: Arrival) -> Arrival | None:
+def closing_event(history: History, turn: Arrival) -> Arrival | None:
     """Return the first event that closes this turn."""
-    starts = {h.n for h in new_starts(past, turn.event.table, turn.event.seat)}
-    later = past.history[turn.n + 1 :]
-    return next((h for h in later if h.n in starts or ends_turn(h, turn)), None)
+    starts = {item.index for item in new_starts(history, turn.event.table, turn.event.seat)}
+    later = history.arrivals[turn.index + 1 :]
+    return next((item for item in later if item.index in starts or ends_turn(item, turn)), None)
 
 
-def ends_turn(h: Arrival, turn: Arrival) -> bool:
+def ends_turn(item: Arrival, turn: Arrival) -> bool:
     """Whether an event ends this turn, even if it arrived before the turn's start."""
-    event, begun = h.event, turn.event
-    if event.type == "gateway.reset" or event.table != begun.table:
+    event, start = item.event, turn.event
+    if event.type == "gateway.reset" or event.table != start.table:
         return False
     if event.type in ("turn.acted", "turn.cancelled"):
-        return event.seat == begun.seat and event.data["turn_id"] == begun.data["turn_id"]
+        return event.seat == start.seat and event.data["turn_id"] == start.data["turn_id"]
     if event.type == "hand.ended":
-        return bool(event.data["hand_id"] == begun.data["hand_id"])
-    if not empties(event, begun):
+        return bool(event.data["hand_id"] == start.data["hand_id"])
+    if not vacates_seat(event, start):
         return False
-    # One clock says which was first; of two, or at equal times, the order of arrival does.
-    if event.source == begun.source and event.stamp != begun.stamp:
-        return event.stamp > begun.stamp
-    return h.n > turn.n
+    # Compare timestamps from the same source. Otherwise, or on a tie, use the arrival order.
+    if event.source == start.source and event.timestamp != start.timestamp:
+        return event.timestamp > start.timestamp
+    return item.index > turn.index
 
 
-def empties(event: ModelEvent, begun: ModelEvent) -> bool:
-    """Whether this player's seat, or the whole table, is forgotten."""
-    here = (event.seat, event.data.get("player_id")) == (begun.seat, begun.data["player_id"])
-    return event.table == begun.table and (
-        event.type == "table.closed" or (event.type == "seat.vacated" and here)
+def vacates_seat(event: ModelEvent, start: ModelEvent) -> bool:
+    """Whether the event removes this turn's player or closes their table."""
+    same_player = (event.seat, event.data.get("player_id")) == (start.seat, start.data["player_id"])
+    return event.table == start.table and (
+        event.type == "table.closed" or (event.type == "seat.vacated" and same_player)
     )
 
 
-def is_outdated(past: History, h: Arrival, turn: Arrival) -> bool:
+def is_outdated(history: History, item: Arrival, turn: Arrival) -> bool:
     """Whether a departure is dated before a turn start already received from its source."""
     return any(
-        start.n < h.n and start.event.source == h.event.source and start.event.stamp > h.event.stamp
-        for start in new_starts(past, turn.event.table, turn.event.seat)
+        start.index < item.index
+        and start.event.source == item.event.source
+        and start.event.timestamp > item.event.timestamp
+        for start in new_starts(history, turn.event.table, turn.event.seat)
     )
 
 
-def extends(h: Arrival, turn: Arrival) -> bool:
-    event, begun = h.event, turn.event
+def extends(item: Arrival, turn: Arrival) -> bool:
+    event, start = item.event, turn.event
     return (
         event.type == "turn.extended"
-        and (event.table, event.seat) == (begun.table, begun.seat)
-        and event.data["turn_id"] == begun.data["turn_id"]
+        and (event.table, event.seat) == (start.table, start.seat)
+        and event.data["turn_id"] == start.data["turn_id"]
     )
 
 
@@ -109,29 +114,31 @@ def paused_since(turn: Arrival, known: list[Arrival]) -> int | None:
     """Return when the current table pause began, or None."""
     latest: dict[str, tuple[int, bool]] = {}
     paused: int | None = None
-    for h in known:
-        event = h.event
+    for item in known:
+        event = item.event
         if event.table != turn.event.table:
             continue
         if event.type == "table.closed":
             paused = None
         elif event.type in ("table.paused", "table.resumed"):
-            report = (event.stamp, event.type == "table.resumed")
+            report = (event.timestamp, event.type == "table.resumed")
             if report > latest.get(event.source, (report[0] - 1, False)):
                 latest[event.source] = report
-                paused = None if report[1] else h.time
+                paused = None if report[1] else item.time
     return paused
 
 
-def stood(turn: Arrival, known: list[Arrival], standing: int | None) -> list[tuple[int, int]]:
+def earlier_pauses(
+    turn: Arrival, known: list[Arrival], paused_at: int | None
+) -> list[tuple[int, int]]:
     """Return the table's pauses before the turn."""
-    found: list[tuple[int, int]] = []
+    pauses: list[tuple[int, int]] = []
     start: int | None = None
-    for number, h in enumerate(known):
+    for number, item in enumerate(known):
         paused = paused_since(turn, known[: number + 1])
         if start is None and paused is not None:
-            start = max(paused, found[-1][1] if found else 0)
+            start = max(paused, pauses[-1][1] if pauses else 0)
         elif start is not None and paused is None:
-            found.append((start, max(start, h.at)))
+            pauses.append((start, max(start, item.at)))
             start = None
-    return found if start is None or standing is None else [*found, (start, standing)]
+    return pauses if start is None or paused_at is None else [*pauses, (start, paused_at)]
