@@ -17,10 +17,10 @@ _EXCEPTIONAL_IDS = frozenset(entry.id for entry in (*OUTAGES, *INVALID_EVENTS, *
 def reachable_entries(policy: Policy | None) -> list[TableEntry]:
     """Return the entries that the policy enables and whose source state it can reach.
 
-    Conditions are considered one at a time, so the result may include an entry whose conditions
-    never hold together. It never omits an entry that can match.
+    Most conditions are considered one at a time, so the result may include an entry whose
+    conditions never hold together. It never omits an entry that can match.
     """
-    enabled = [entry for entry in TABLE if policy is None or entry.is_enabled(policy)]
+    enabled = [entry for entry in TABLE if policy is None or _is_enabled(entry, policy)]
     states = reachable_states(enabled)
     return [entry for entry in enabled if entry.source in states]
 
@@ -77,6 +77,15 @@ def simplify_guard(
         if condition not in keep and all(_are_disjoint(shorter, other) for other in alternatives):
             guard = shorter
     return guard
+
+
+def _is_enabled(entry: TableEntry, policy: Policy) -> bool:
+    """Extend `TableEntry.is_enabled` with a rule that involves two conditions."""
+    every_bet_gets_buffer = (
+        policy.buffer and policy.buffer_for == "everyone" and policy.grace_eligibility == "nothing"
+    )
+    bet_skips_buffer = {(Bet.FACING,), (ConnectedBuffer.SKIPPED,)} <= set(entry.guard.values())
+    return entry.is_enabled(policy) and not (every_bet_gets_buffer and bet_skips_buffer)
 
 
 def _specialize_guard(entry: TableEntry, policy: Policy | None) -> Guard:

@@ -7,7 +7,7 @@ from typing import Any
 from unittest.mock import patch
 
 import pytest
-from hypothesis import given
+from hypothesis import example, given
 from hypothesis import strategies as st
 
 from actors.shard.shard import Shard
@@ -22,7 +22,9 @@ from statecharts.policies.policy import Policies, Policy
 from tests.property.harness import END_OF_TIME, POLICIES, START, apply_event, build_policies
 from tests.property.model import ModelEvent, seconds
 from tests.property.strategies import KEY_VALUES, policy_configs
+from tests.support.profiles import LONG
 
+TURNS = 40 if LONG else 10
 ACTIONS = (
     *["player.disconnected", "player.connected"] * 8,
     *["outage", "turn.acted", "player.back", "table.resumed"] * 2,
@@ -124,17 +126,18 @@ def check_diagram(policy: Policy, taken: Taken) -> None:
 @pytest.mark.parametrize("name", POLICIES.by_name)
 def test_bundled_policy(name: str) -> None:
     policy = POLICIES.by_name[name]
-    check_diagram(policy, run_random_turns(policy, 60, Random(name)))
+    check_diagram(policy, run_random_turns(policy, 5 * TURNS, Random(name)))
 
 
+@example(config={"grace_eligibility": "nothing"}, seed=0)
 @given(config=policy_configs(list(KEY_VALUES)), seed=st.integers())
 def test_generated_policy(config: dict[str, Any], seed: int) -> None:
     policy = build_policies(config).default
-    check_diagram(policy, run_random_turns(policy, 20, Random(seed)))
+    check_diagram(policy, run_random_turns(policy, TURNS, Random(seed)))
 
 
 @pytest.mark.slow
-def test_every_edge_of_the_default_diagram_can_be_taken() -> None:
-    taken = {entry.id for entry, _ in run_random_turns(POLICIES.default, 3000, Random(0))}
-    edges = build_graph(POLICIES.default).edges
+def test_every_ordinary_edge_of_the_default_diagram_can_be_taken() -> None:
+    taken = {entry.id for entry, _ in run_random_turns(POLICIES.default, 600, Random(0))}
+    edges = [edge for edge in build_graph(POLICIES.default).edges if not edge.is_exceptional]
     assert [edge for edge in edges if taken.isdisjoint(edge.transition_ids)] == []

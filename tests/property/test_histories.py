@@ -5,11 +5,11 @@ from __future__ import annotations
 import json
 from typing import Any
 
-from actors.shard.arrivals import MAX_ENTRIES
 from hypothesis import given
 from hypothesis import strategies as st
 
 from actors.audit.formatting import format_turn
+from actors.shard.history import MAX_ENTRIES
 from actors.shard.shard import Shard
 from actors.shard.timeline import Timeline
 from statecharts.base.states import OPEN_STATES, State
@@ -63,8 +63,8 @@ def test_recording_histories_does_not_change_outputs(
         successor = restore_copy(successor)
         for seat in recording.snapshot().seats.values():
             assert seat is not None
-            assert (seat.arrivals is None) == (seat.value.turn is None)
-            assert seat.arrivals is not None or seat.value.state not in OPEN_STATES
+            assert (seat.history is None) == (seat.value.turn is None)
+            assert seat.history is not None or seat.value.state not in OPEN_STATES
     final_outputs = plain.fire(END_OF_TIME)
     assert recording.fire(END_OF_TIME) == successor.fire(END_OF_TIME) == final_outputs
     closed_turns += sum(
@@ -78,5 +78,5 @@ def test_recording_histories_does_not_change_outputs(
     assert len(timelines) >= closed_turns + uncovered
     assert len({timeline.id for timeline in timelines}) == len(timelines)
     for timeline in timelines:
-        assert len(timeline.arrivals.entries) <= MAX_ENTRIES
+        assert len(timeline.history.entries) <= MAX_ENTRIES
         assert [*format_turn(json.loads(json.dumps(timeline.as_json())))]

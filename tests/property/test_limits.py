@@ -4,7 +4,7 @@ from collections import Counter
 from dataclasses import dataclass, field, replace
 from typing import Any
 
-from hypothesis import charged, example
+from hypothesis import example, given
 from hypothesis import strategies as st
 
 from actors.shard.shard import Shard
@@ -243,7 +243,7 @@ class EventFactory:
         return None
 
 
-@charged(script=SCRIPTS, config=LIMIT_CONFIGS, lag=st.sampled_from([None, None, 2 * SECOND]))
+@given(script=SCRIPTS, config=LIMIT_CONFIGS, lag=st.sampled_from([None, None, 2 * SECOND]))
 def test_limits_match_the_model(script: Script, config: dict[str, Any], lag: int | None) -> None:
     harness, factory = Harness(lag, config), EventFactory(config)
     for action, wait, delay, variant in script:
@@ -439,7 +439,7 @@ class Ledger:
         "buffer_seconds": 0,
     },
 )
-@charged(script=LONG_SCRIPTS, config=st.one_of(BUDGET_CONFIGS, FROM_DISCONNECT_CONFIGS))
+@given(script=LONG_SCRIPTS, config=st.one_of(BUDGET_CONFIGS, FROM_DISCONNECT_CONFIGS))
 def test_repeated_disconnects_never_exceed_the_limits(
     script: Script, config: dict[str, Any]
 ) -> None:

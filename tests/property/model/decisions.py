@@ -121,19 +121,16 @@ def _after_turn_end(  # noqa: C901, PLR0912 - one branch per transition
             if new_state != "buffer":
                 _start_grace(run, item.at, turn_end)
             if new_state == "returned" and not has_returned:
-                run.grace_end, has_returned = (
-                    run.config.deadline_after_reconnect(run.clock(item.at), run.grace_end),
-                    True,
-                )
+                now = run.clock(item.at)
+                run.grace_end = run.config.deadline_after_reconnect(now, run.grace_end)
+                has_returned = True
             if new_state == "disconnection_grace":
                 limit = run.config["grace_uses_per_turn"]
                 if limit is not None and disconnects >= limit:
                     run.grace_end = run.clock(item.at)
                 disconnects += 1
-            run.state, run.end = (
-                new_state,
-                run.buffer_end if new_state == "buffer" else run.grace_end,
-            )
+            run.state = new_state
+            run.end = run.buffer_end if new_state == "buffer" else run.grace_end
             yield run.step(item.at, item)
         deadline = run.until()
         if deadline is None or deadline >= run.limit:
