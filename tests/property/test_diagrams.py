@@ -2,6 +2,7 @@
 
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
+from pathlib import Path
 from random import Random
 from typing import Any
 from unittest.mock import patch
@@ -10,6 +11,7 @@ import pytest
 from hypothesis import example, given
 from hypothesis import strategies as st
 
+from actors.policy import scenarios
 from actors.shard.shard import Shard
 from statecharts import machine
 from statecharts.base.states import Trigger
@@ -19,12 +21,21 @@ from statecharts.model.context import Outage
 from statecharts.model.seat import Seat, Turn
 from statecharts.model.transitions import TableEntry, Transition
 from statecharts.policies.policy import Policies, Policy
+from tests.property.fuzz.corpus import SCENARIOS
 from tests.property.harness import END_OF_TIME, POLICIES, START, apply_event, build_policies
 from tests.property.model import ModelEvent, seconds
 from tests.property.strategies import KEY_VALUES, policy_configs
 from tests.support.profiles import LONG
 
+SCENARIO_FILES = sorted(
+    [*SCENARIOS.glob("*.yaml"), *Path(__file__).parent.glob("regressions/*.yaml")]
+)
 TURNS = 40 if LONG else 10
+OPENINGS = (
+    ("turn.started",),
+    ("table.resumed", "turn.started", "player.disconnected"),
+    ("player.back", "turn.started", "player.disconnected", "player.connected"),
+)
 ACTIONS = (
     *["player.disconnected", "player.connected"] * 8,
     *["outage", "turn.acted", "player.back", "table.resumed"] * 2,
@@ -68,7 +79,7 @@ def run_random_turns(policy: Policy, turns: int, rng: Random) -> Taken:
     with record_entries() as taken:
         for turn in range(turns):
             payload = make_payload(policy, turn, rng)
-            for action in ("turn.started", *rng.choices(ACTIONS, k=rng.randrange(7))):
+            for action in (*rng.choice(OPENINGS), *rng.choices(ACTIONS, k=rng.randrange(5))):
                 shard.fire(now)
                 timestamp = now - seconds(rng.choice([0, 0, 0, 2, 5]))
                 if action == "outage":
@@ -134,6 +145,20 @@ def test_bundled_policy(name: str) -> None:
 def test_generated_policy(config: dict[str, Any], seed: int) -> None:
     policy = build_policies(config).default
     check_diagram(policy, run_random_turns(policy, TURNS, Random(seed)))
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("file", SCENARIO_FILES, ids=lambda file: file.stem)
+def test_scenario_file(file: Path) -> None:
+    """Scenarios reach transitions that random turns rarely do."""
+    policies, cases = scenarios.load(file)
+    with record_entries() as taken:
+        for case in cases:
+            scenarios.run_scenario(case, policies)
+    for policy in {turn.policy for _, turn in taken if turn}:
+        check_diagram(
+            policy, [(entry, turn) for entry, turn in taken if turn and turn.policy == policy]
+        )
 
 
 @pytest.mark.slow

@@ -45,10 +45,10 @@ async def test_only_the_default_diagram_is_available_without_graphviz(console: C
 
 @pytest.mark.usefixtures("_serve_dot_source")
 async def test_policy_in_use_is_read_from_the_journal(
-    house: WorkerHarness, console: Client
+    harness: WorkerHarness, console: Client
 ) -> None:
     console.monitor.policies = Policies({"relax": POLICIES.by_name["relax"]}, "relax")
-    await house.start_turn("u1", "t1/1")
+    await harness.start_turn("u1", "t1/1")
     await console.wait_for(lambda _: len(diagrams.list_policies(console.monitor)) > 1)
     most_used, *_ = (await console.get("/api/diagrams")).json["policies"]
     assert "Policy adda52" in await fetch(console, most_used["digest"])
