@@ -148,7 +148,7 @@ def test_generated_policy(config: dict[str, Any], seed: int) -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("file", SCENARIO_FILES, ids=lambda file: file.stem)
+@pytest.mark.parametrize("file", SCENARIO_FILES, ids=lambda file: f"{file.parent.name}/{file.stem}")
 def test_scenario_file(file: Path) -> None:
     """Scenarios reach transitions that random turns rarely do."""
     policies, cases = scenarios.load(file)
