@@ -242,14 +242,14 @@ async def test_redrive_requires_relays_permission() -> None:
 async def test_resharding_keeps_publisher(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(resharding, "WATCH_SECONDS", 0.1)
     forbidden = turn_started("u3", "t3/1")
-    drain = Resharder._work_off  # noqa: SLF001 - publish right after this step
+    drain = Resharder._drain  # noqa: SLF001 - publish right after this step
 
     async def drain_then_publish(self: Resharder, *arguments: Any) -> None:
         await drain(self, *arguments)
         await publish_as(harness, "engine", turn_started("u2", "t2/5"), routing_key("t2"))
         await publish_as(harness, "gateway", forbidden, routing_key("t3"))
 
-    monkeypatch.setattr(Resharder, "_work_off", drain_then_publish)
+    monkeypatch.setattr(Resharder, "_drain", drain_then_publish)
     async with running_worker(OPTIONS) as harness:
         await publish_as(harness, "engine", turn_started())
         await harness.advance(1)
