@@ -67,6 +67,7 @@ def make_payload(policy: Policy, turn: int, rng: Random) -> dict[str, Any]:
         "format": policy.covers_formats[0], "turn_seconds": 4, "pots": [450], "big_blind": 100,
         "cards": ["As", "Kd", "7c"], "card": "As", "seconds": 2, "gateway": "/engine",
         "kind": rng.choice(["betting"] * 9 + ["discard", "bring_in", "draw"]),
+        "chosen": rng.choice([None, "Kd"]),
         "to_call": rng.choice([0, 100, 100]),
         "contributed": rng.choice([0, 50, 50]),
         "time_bank_seconds": rng.choice([0, 0, 2]),
