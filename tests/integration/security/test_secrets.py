@@ -202,7 +202,7 @@ CRASHES = {
     "in-the-library": "import aiormq.connection as m\nm.Connection.connect = broken",
     "in-a-task": "import actors.worker.lease as m\nm.Lease._process_next_batch = broken",
     "with-its-locals": "import actors.cli.run as m\nm.serve = broken",
-    "in-the-settings": "import actors.broker.tls as m\nm._load = lambda context, files: 1 / 0",
+    "in-tls-setup": "import actors.broker.tls as m\nm._load_client_certificate = lambda *_: 1 / 0",
 }
 NON_FATAL_CRASH = "in-a-task"
 """This crash ends a lease but not the worker."""

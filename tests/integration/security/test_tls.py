@@ -204,4 +204,4 @@ async def test_tls_to_a_plain_port(tls_broker: TlsBroker) -> None:
 
 async def test_plain_amqp_to_a_tls_port(tls_broker: TlsBroker) -> None:
     error = await connect_error(f"amqp://guest:guest@localhost:{tls_broker.port}/")
-    assert "is that a RabbitMQ?" in error
+    assert "AMQP port" in error

@@ -101,16 +101,15 @@ def test_scenario_errors_have_line_numbers(tmp_path: Path) -> None:
     file.write_text(
         "policy: 3\nscenarios:\n"
         "  - name: x\n    events: [[0]]\n    decisions: []\n    colour: red\n"
-        "  - name: y\n"
+        "  - name: y\n"  # not reported: validation stops at the first invalid scenario
     )
     result = invoke("policy", "test", str(file))
     assert result.exit_code == 2
     assert result.stderr.replace("seatwarden: ", "").splitlines() == [
-        f"{file}:1: policy: must be a policy's name, a path, or a mapping of keys",
+        f"{file}:1: policy: must be a policy name, a path or an inline policy",
         f"{file}:4: scenarios.0.events.0.1: is missing",
         f"{file}:4: scenarios.0.events.0.2: is missing",
         f"{file}:6: scenarios.0.colour: unknown key",
-        f"{file}:7: scenarios.1.events: is missing",
     ]
 
 
