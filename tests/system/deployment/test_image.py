@@ -47,7 +47,7 @@ def installed(tmp_path_factory: pytest.TempPathFactory) -> Path:
 
 def test_installed_command_runs(installed: Path) -> None:
     assert "seatwarden 0." in run_tool(installed / "seatwarden", "--version", cwd=installed)
-    assert "Run the service" in run_tool(installed / "seatwarden", "--help", cwd=installed)
+    assert "doctor" in run_tool(installed / "seatwarden", "--help", cwd=installed)
     assert "adda52" in run_tool(installed / "seatwarden", "policy", "list", cwd=installed)
 
 
