@@ -11,6 +11,6 @@ from tests.system.chaos.harness import Harness
 
 @pytest.fixture
 async def harness(broker: Broker, tmp_path: Path) -> AsyncIterator[Harness]:
-    """A harness on the shared node."""
+    """Provide a harness on the shared node."""
     async with Harness([broker.node], [broker.url], tmp_path) as harness:
         yield harness

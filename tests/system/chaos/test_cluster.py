@@ -20,7 +20,7 @@ def cluster(installation: Installation) -> Iterator[Cluster]:
 
 @pytest.fixture
 async def harness(cluster: Cluster, tmp_path: Path) -> AsyncIterator[Harness]:
-    """A harness with one worker on each node. The backend starts on the first node."""
+    """Provide a harness with one worker on each node. The backend starts on the first node."""
     async with Harness(cluster.nodes, [node.url for node in cluster.nodes], tmp_path) as harness:
         for url in harness.urls:
             await harness.start_worker(url)

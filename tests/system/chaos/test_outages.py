@@ -24,7 +24,7 @@ RECOVERY_TIME = 3 * SECOND  # the default of `outage_threshold_seconds`
 
 @pytest.fixture
 async def own_harness(own_node: Node, tmp_path: Path) -> AsyncIterator[Harness]:
-    """A harness with two workers, on a node that the test may stop."""
+    """Provide a harness with two workers, on a node that the test may stop."""
     async with Harness([own_node], [own_node.url], tmp_path) as harness:
         await harness.start_worker()
         await harness.start_worker()
