@@ -3,6 +3,8 @@
 One machine serves all seats. Its model is a `Step`, which holds a copy of the seat, so an
 exception in a guard or an effect leaves the caller's seat unchanged. There is no clock or I/O:
 times are arguments, in microseconds since the Unix epoch.
+
+A storm hold postpones a decision when many players disconnect at once.
 """
 
 from __future__ import annotations

@@ -1,4 +1,7 @@
-"""Diagnostic checks of the broker, topology, workers and recent decisions."""
+"""Diagnostic checks of the broker, topology, workers and recent decisions.
+
+A tick is a timer message that a worker sends through a shard's queue.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,7 @@
-"""Read each shard's owner, backlog and lag from the broker."""
+"""Read each shard's owner, backlog and lag from the broker.
+
+A tick is a timer message that a worker sends through a shard's queue.
+"""
 
 from __future__ import annotations
 

@@ -2,6 +2,8 @@
 
 Deadlines are compared with an event's arrival time. Where the producer's timestamp differs, both
 are given, because most complaints concern that gap.
+
+A storm hold postpones a decision when many players disconnect at once.
 """
 
 from __future__ import annotations

@@ -137,7 +137,7 @@ class AuditScan:
                 self._endings[_turn_key(record)] = ending
 
     def decisions(self) -> list[Decision]:
-        """Return the decisions in order of their deadlines, each once."""
+        """Return the decisions in deadline order, without duplicates."""
         found = [Decision(event, self._endings.get(turn)) for turn, event in self._events.items()]
         return sorted(found, key=lambda decision: from_rfc3339(decision.event["data"]["deadline"]))
 

@@ -1,4 +1,7 @@
-"""JSON views of the service's current state, for the Overview and Statechart pages."""
+"""JSON views of the service's current state, for the Overview and Statechart pages.
+
+A storm hold postpones a decision when many players disconnect at once.
+"""
 
 from __future__ import annotations
 

@@ -30,7 +30,7 @@ from statecharts.base.time import MILLISECOND, SECOND, from_rfc3339
 from statecharts.policies.policy import Policies
 
 START = from_rfc3339("2026-01-01T20:00:00Z")
-"""When an accelerated run begins, so that a seed always gives the same events."""
+"""A fixed start time for accelerated runs, so that a seed always gives the same events."""
 TABLES = 6
 LAST_START = 260 * SECOND
 """In the default run no hand starts later than this into the run, which keeps it short."""

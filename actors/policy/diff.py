@@ -81,7 +81,7 @@ def diff_policies(a: Policy, b: Policy) -> Iterator[Difference]:
 
 
 def _affected_rules(key: str, a: Policy, b: Policy) -> tuple[Rule, ...]:
-    """Return the rules whose decisions may change with a key."""
+    """Return the rules whose decisions a policy key can affect."""
     rules = KEY_IMPACT[key][1]
     if key == "grace" and a.grace and b.grace:  # Only the length of the grace period differs.
         return tuple(rule for rule in rules if rule not in _WITHOUT_GRACE)

@@ -122,7 +122,7 @@ class TurnHistory(NamedTuple):
     hand_id: str
     player_id: str
     policy: tuple[str, str]
-    """Name and digest."""
+    """The policy's name and digest."""
     sessions: tuple[InitialSession, ...] = ()
     entries: tuple[Entry, ...] = ()
     omitted: int = 0

@@ -1,4 +1,7 @@
-"""The actor that owns one seat. The shard's queue is its mailbox."""
+"""The actor that owns one seat. The shard's queue is its mailbox.
+
+A storm is many players disconnecting at once.
+"""
 
 from __future__ import annotations
 

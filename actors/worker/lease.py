@@ -3,6 +3,8 @@
 The loop processes a batch of deliveries in order and writes the result as one journal record. Only
 after reading that record back does it acknowledge the deliveries and publish their outputs. No
 state outlives the lease: the next owner restores the shard from the journal.
+
+A tick is a timer message that a worker sends through a shard's queue.
 """
 
 from __future__ import annotations
@@ -215,14 +217,14 @@ class Lease:
         events_per_tick = max(1, self._context.options.prefetch // 4)
         while not release.is_set():
             now = clock.now()
-            soonest = deadlines.next()
-            due = ticker.due(soonest[0] if soonest else None)
+            earliest = deadlines.next()
+            due = ticker.due(earliest[0] if earliest else None)
             if self._events_since_tick >= events_per_tick and not ticker.has_in_flight:
                 due = now
             if now >= due and self._send_tick(tasks, now):
                 continue
-            await clock.wait(mailbox.woken, due if now < due else None)
-            mailbox.woken.clear()
+            await clock.wait(mailbox.wakeup, due if now < due else None)
+            mailbox.wakeup.clear()
             if mailbox and (now := clock.now()) < batcher.next_start:
                 await clock.wait(
                     mailbox.has_tick,
@@ -237,7 +239,7 @@ class Lease:
                 if ticker.has_returned:
                     on_live()
             if mailbox:
-                mailbox.woken.set()
+                mailbox.wakeup.set()
 
     async def _process_next_batch(self) -> None:
         """Process the next batch, first journaling any attempt at a suspected poison message."""
@@ -371,7 +373,7 @@ class Lease:
 
     def _on_tick_published(self, task: asyncio.Task[PublishResult]) -> None:
         self._ticks.discard(task)
-        self._mailbox.woken.set()
+        self._mailbox.wakeup.set()
 
     async def _keep_ticking(self, tasks: asyncio.TaskGroup) -> None:
         """Send periodic ticks while the commit loop is busy, so load is not taken for an outage."""
@@ -386,4 +388,4 @@ class Lease:
 
     async def _wake_on(self, release: asyncio.Event) -> None:
         await release.wait()
-        self._mailbox.woken.set()
+        self._mailbox.wakeup.set()

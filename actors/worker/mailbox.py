@@ -1,4 +1,7 @@
-"""A shard's buffer of unprocessed deliveries, and the rules for draining it in commit batches."""
+"""A shard's buffer of unprocessed deliveries, and the rules for draining it in commit batches.
+
+A tick is a timer message that a worker sends through a shard's queue.
+"""
 
 from __future__ import annotations
 
@@ -66,13 +69,13 @@ class Received(NamedTuple):
 class Mailbox:
     """Unprocessed deliveries in queue order."""
 
-    def __init__(self, clock: Clock, pulse: StallDetector) -> None:
-        self.woken = asyncio.Event()
+    def __init__(self, clock: Clock, stall_detector: StallDetector) -> None:
+        self.wakeup = asyncio.Event()
         """Set on every delivery and cleared by the consumer."""
         self.has_tick = asyncio.Event()
         """Set when a tick arrives. Ticks fire deadlines, so they do not wait for a batch."""
         self._clock = clock
-        self._pulse = pulse
+        self._stall_detector = stall_detector
         self._received: deque[Received] = deque()
 
     def __len__(self) -> int:
@@ -80,8 +83,8 @@ class Mailbox:
 
     def put(self, delivery: Delivery) -> None:
         """Append a delivery."""
-        self._received.append(Received(self._clock.now(), self._pulse.beat(), delivery))
-        self.woken.set()
+        self._received.append(Received(self._clock.now(), self._stall_detector.beat(), delivery))
+        self.wakeup.set()
         if is_tick(delivery):
             self.has_tick.set()
 

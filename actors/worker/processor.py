@@ -2,6 +2,8 @@
 
 This module does no broker I/O. Its results depend only on the deliveries, their order and the times
 passed in, which are in microseconds since the epoch.
+
+A tick is a timer message that a worker sends through a shard's queue.
 """
 
 from __future__ import annotations

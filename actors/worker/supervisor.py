@@ -164,20 +164,20 @@ class ShardSupervisor:
     async def _subscribe(self) -> float:
         """Subscribe and hold at most one lease. Return the seconds to wait before resubscribing."""
         mailbox = self._mailbox = Mailbox(self._context.clock, self._context.stall_detector)
-        woken = mailbox.woken
+        wakeup = mailbox.wakeup
         consumer = await self._context.connection.consume(
             self._queue, mailbox.put, prefetch=self._context.options.prefetch
         )
         try:
             wait = FIRST_PROBE_SECONDS
-            while not woken.is_set() and not self._release.is_set():
+            while not wakeup.is_set() and not self._release.is_set():
                 # Not awaited: the probe may be delivered before it is confirmed.
                 publish = asyncio.ensure_future(
                     self._context.connection.publish(probe_message(self._queue))
                 )
                 publish.add_done_callback(_discard_result)
-                await _wait_for_either(woken, self._release, wait)
-                if not woken.is_set():
+                await _wait_for_either(wakeup, self._release, wait)
+                if not wakeup.is_set():
                     if self._journal_unreadable and await is_readable(
                         self._context.connection, self._journal
                     ):

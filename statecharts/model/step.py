@@ -1,4 +1,7 @@
-"""The working state of one statechart step. Times are microseconds since the Unix epoch."""
+"""The working state of one statechart step. Times are microseconds since the Unix epoch.
+
+A storm hold postpones a decision when many players disconnect at once.
+"""
 
 from __future__ import annotations
 

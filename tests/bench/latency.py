@@ -1,4 +1,7 @@
-"""Decision latency while events are published in real time: steady load, storm and overload."""
+"""Decision latency while events are published in real time: steady load, storm and overload.
+
+A storm is many players disconnecting at once.
+"""
 
 import time
 from concurrent.futures import ThreadPoolExecutor

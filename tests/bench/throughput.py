@@ -2,6 +2,8 @@
 
 The backlog lies in the past and contains a tick for every second, as it would behind a slow
 worker. Deadlines therefore fire in order, and the worker detects no outage within it.
+
+A tick is a timer message that a worker sends through a shard's queue.
 """
 
 import asyncio

@@ -1,4 +1,7 @@
-"""Batching events in any way gives the same results as sending them one by one."""
+"""Batching events in any way gives the same results as sending them one by one.
+
+A tick is a timer message that a worker sends through a shard's queue.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,7 @@
-"""Every transition taken under a policy is in that policy's diagram, with a true label."""
+"""Every transition taken under a policy is in that policy's diagram, with a true label.
+
+A storm is many players disconnecting at once.
+"""
 
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager

@@ -1,6 +1,8 @@
 """A generated policy is either rejected with an error that names the key, or runs correctly.
 
 The policies cover every pair of values of any two keys, plus 1,000 random combinations.
+
+A storm is many players disconnecting at once.
 """
 
 from __future__ import annotations

@@ -29,7 +29,7 @@ PLAYERS = st.sampled_from(["p", "p", "p", "p", "p", "q"])
 WAITS = st.sampled_from([0, 0, 0.5, 1, 1, 2, 3, 4, 5, 15, 20, "deadline", "deadline", "just after"])
 DELAYS = st.sampled_from([0, 0, 0, 0, 0, 0, 0.5, 1, 1, 2, 3, 5, 10, 30, -1, -5, "turn end"])
 
-# In the last six there is a bet to call with money in the pot, at and around five big blinds.
+# In the last six, the player has contributed and faces a bet, with a pot near five big blinds.
 AMOUNTS: st.SearchStrategy[dict[str, Any]] = st.sampled_from(
     [
         {"to_call": 0, "contributed": 50, "pots": [150], "big_blind": 100},
@@ -100,10 +100,10 @@ class SeatMachine(RuleBasedStateMachine):
         harness = self.harness
         if isinstance(wait, str):
             last = [harness.model.steps("t1", seat, harness.now)[-1:] for seat in (1, 2)]
-            soonest = min(
+            earliest = min(
                 (step.until for steps in last for step in steps if step.until), default=harness.now
             )
-            harness.wait(soonest + (wait == "just after"))
+            harness.wait(earliest + (wait == "just after"))
         else:
             harness.wait(harness.now + seconds(wait))
 

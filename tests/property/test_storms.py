@@ -230,10 +230,10 @@ def test_outage_does_not_affect_storm_detection(
     outage = Outage(begin, begin + seconds(outage_seconds) + RECOVERY_TIME)
     baseline, with_outage = _run(policies, events), _run(policies, events, outage=outage)
     assert _storms(with_outage) == _storms(baseline)
-    decided, unheld = _decisions(baseline), _decisions(_run(_make_policies(keys, 0), events))
+    decided, without_hold = _decisions(baseline), _decisions(_run(_make_policies(keys, 0), events))
     for turn, decision in _decisions(with_outage).items():
         # Holds apply only to disconnected players. The others get at least their normal time.
-        lower_bounds = unheld if decision.connected else decided
+        lower_bounds = without_hold if decision.connected else decided
         assert turn in lower_bounds
         assert decision.at >= lower_bounds[turn].at
 

@@ -25,7 +25,7 @@ from tests.simulation.loop import process_context
 
 
 class SimPipe(Pipe):
-    """A pipe that belongs to a process, and can stall as a network does."""
+    """A pipe that belongs to a process, and can simulate a network stall."""
 
     def __init__(self, latency: Callable[[], float] | None, context: Context) -> None:
         super().__init__(latency)
@@ -106,7 +106,7 @@ class SimBroker(MemoryBroker):
         deliver: Callable[[Delivery], None],
         since: StreamPosition | None,
     ) -> Consumer | None:
-        # Order holds within a channel only: a confirm may overtake what a reader is yet to see.
+        # Order holds within a channel only: a confirm may overtake a pending stream delivery.
         channel = SimPipe(self._lag, process_context(""))
         if since is not None:
             self.readers[connection].append(channel)

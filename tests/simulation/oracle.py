@@ -2,6 +2,9 @@
 
 Expected outputs come from `Replay`, which applies each queue's messages in order, using the broker
 timestamps as arrival times.
+
+A tick is a timer message that a worker sends through a shard's queue. A storm hold postpones a
+decision when many players disconnect at once.
 """
 
 from __future__ import annotations

@@ -1,4 +1,7 @@
-"""The reference model: a shard that processes a queue's messages without a broker or faults."""
+"""The reference model: a shard that processes a queue's messages without a broker or faults.
+
+A tick is a timer message that a worker sends through a shard's queue.
+"""
 
 from __future__ import annotations
 

@@ -258,7 +258,7 @@ class World:
             self.problems.append(f"error in the simulation: {error!r}")
 
     async def backend(self) -> MemoryConnection:
-        """Return the backend's connection, a new one if it is lost."""
+        """Return the backend's connection, reconnecting if necessary."""
         if self._connecting is not None and self._connecting.done():
             connecting = self._connecting
             if connecting.exception() or connecting.result().lost.done():

@@ -142,7 +142,7 @@ def play(*events: TimedEvent) -> ShardDriver:
     return ShardDriver().send(*events).finish()
 
 
-def play_under(keys: dict[str, Any], *events: TimedEvent) -> ShardDriver:
+def play_with_policy(keys: dict[str, Any], *events: TimedEvent) -> ShardDriver:
     """Run `play` under a custom policy: a 25 s grace period, overridden by `keys`."""
     policy = Policy.model_validate({"name": "custom", "grace": [{"seconds": 25}], **keys})
     available = Policies({policy.name: policy}, policy.name)

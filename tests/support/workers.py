@@ -1,4 +1,7 @@
-"""A worker on the in-memory broker in virtual time, with a fake game backend."""
+"""A worker on the in-memory broker in virtual time, with a fake game backend.
+
+A tick is a timer message that a worker sends through a shard's queue.
+"""
 
 from __future__ import annotations
 

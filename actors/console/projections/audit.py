@@ -1,4 +1,7 @@
-"""Statistics of the last hour, built from the audit stream. Times are in microseconds."""
+"""Statistics of the last hour, built from the audit stream. Times are in microseconds.
+
+A storm is many players disconnecting at once.
+"""
 
 from __future__ import annotations
 

@@ -2,6 +2,8 @@
 
 Records are fenced by the same rule as in a worker: whatever a former owner writes after its
 successor's marker is ignored.
+
+A marker is the journal message with which a new owner starts an epoch and fences earlier owners.
 """
 
 from __future__ import annotations

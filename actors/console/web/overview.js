@@ -1,4 +1,4 @@
-/* The Overview page: status figures, waiting players, decisions, shards, outages and storms. */
+/* The Overview page: status, waiting players, decisions, shards, outages and mass disconnects. */
 
 import { DataTable, renderId, renderState, showStats } from "./components.js";
 import { DecisionsChart } from "./decisions.js";

@@ -13,6 +13,7 @@ const CHARACTER_WIDTH = 7; // An estimate, which avoids measuring text.
 const MAX_LABEL_LENGTH = 24;
 const MIN_TICK_SPACING = 70;
 const TICK_SECONDS = [0.1, 0.2, 0.5, 1, 2, 5, 10, 20, 30, 60, 120, 300, 600];
+// A storm hold postpones a decision when many players disconnect at once.
 const STORM_HOLD_TRANSITION = /^storm-hold-/;
 
 /** Return the timestamp of a history entry. For an event this is its arrival time. */

@@ -1,4 +1,5 @@
 # The engine handles timeouts of connected players; seatwarden handles disconnected players.
+# Rows start with a time in seconds. See statecharts/policies/README.md for the format.
 policy:
   name: engine
   grace: [{seconds: 15}]

@@ -1,4 +1,5 @@
 # Grace budgets, use limits, away status and seat advice, under a fictional policy.
+# Rows start with a time in seconds. See statecharts/policies/README.md for the format.
 policy:
   name: limits
   grace: [{seconds: 30}]

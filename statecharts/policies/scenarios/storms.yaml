@@ -1,4 +1,5 @@
 # Disconnect storms (mass disconnects), under a fictional policy with a threshold of two players.
+# Rows start with a time in seconds. See statecharts/policies/README.md for the format.
 policy:
   name: storms
   grace: [{seconds: 15}]

@@ -17,7 +17,7 @@ def seconds(value: float) -> int:
 
 
 def money(value: int | str) -> Fraction:
-    """Return an amount, exactly."""
+    """Convert an amount without rounding."""
     return Fraction(value)
 
 

@@ -235,7 +235,7 @@ class Account:
             self.spent, self.hands = max(0, self.spent - seconds(refill)), 0
 
     def advise(self, hand: str) -> list[tuple[str, int, int]]:
-        """Count a decision, and return the advice that is due with it."""
+        """Count a decision, and return any seat advice that it triggers."""
         self.decided.append(hand)
         decisions, hands = len(self.decided), len({*self.decided})
         due = []

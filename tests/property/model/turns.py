@@ -54,7 +54,7 @@ def _has_same_timestamp(turn: Arrival, earlier: Arrival) -> bool:
 
 
 def opened_turns(history: History, table: str, seat: int) -> list[Arrival]:
-    """Return the starts that have opened a turn."""
+    """Return the `turn.started` events that opened a turn."""
     starts = new_starts(history, table, seat)
     return [turn for turn in starts if history.config.covers(turn.event.data)]
 

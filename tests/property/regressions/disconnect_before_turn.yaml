@@ -1,4 +1,5 @@
 # A player disconnects before the turn, and the disconnect is reported again during it.
+# Rows start with a time in seconds. See statecharts/policies/README.md for the format.
 policy:
   name: away-before
   grace: [{seconds: 120}]

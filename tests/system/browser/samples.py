@@ -1,4 +1,7 @@
-"""Sample API data for the stub server."""
+"""Sample API data for the stub server.
+
+A storm is many players disconnecting at once.
+"""
 
 from __future__ import annotations
 

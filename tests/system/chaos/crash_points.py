@@ -3,6 +3,9 @@
 Usage: python -m tests.system.chaos.crash_points WHEN KIND NUMBER run [OPTIONS]
 
 The transport is wrapped, so the service itself contains no fault injection.
+
+A tick is a timer message that a worker sends through a shard's queue. A marker is the journal
+message with which a new owner starts an epoch and fences earlier owners.
 """
 
 import os
@@ -40,7 +43,7 @@ class _Injector:
 
     async def intercept(self, kinds: set[str], call: Awaitable[T]) -> T:
         is_target = False
-        if self._point.kind in kinds:  # others may begin before this one is done
+        if self._point.kind in kinds:  # Count before awaiting, because calls can overlap.
             self._left -= 1
             is_target = self._left == 0
         if is_target and self._point.when == "before":

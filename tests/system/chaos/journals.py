@@ -1,4 +1,7 @@
-"""Read the journals after a test, to recover ownership, outages and arrival times."""
+"""Read the journals after a test, to recover ownership, outages and arrival times.
+
+A tick is a timer message that a worker sends through a shard's queue.
+"""
 
 from collections import defaultdict
 from collections.abc import Iterator, Sequence

@@ -3,6 +3,8 @@
 The events are replayed through a shard in virtual time, with and without the journaled outages.
 With broker timestamps there is one correct result. Without them, an event arrived at some point
 between its own time and its receipt by the backend, and any result in that range is accepted.
+
+A tick is a timer message that a worker sends through a shard's queue.
 """
 
 import json

@@ -20,7 +20,7 @@ from tests.support.histories import (
     TimedEvent,
     entries_of,
     play,
-    play_under,
+    play_with_policy,
 )
 
 STARTED = TimedEvent("turn.started", 0, FREE_CHECK)
@@ -175,20 +175,20 @@ STORM = (
 
 
 def test_storm_extends_grace_period() -> None:
-    text = explain(play_under(HOLD, *STORM))
+    text = explain(play_with_policy(HOLD, *STORM))
     assert text.startswith("Folded at 20:15:48.500")
     assert "grace period was extended by 500 ms, from 20:15:48.000 to 20:15:48.500" in text
 
 
 def test_storm_without_grace_period() -> None:
-    text = explain(play_under({**HOLD, "grace": []}, *STORM))
+    text = explain(play_with_policy({**HOLD, "grace": []}, *STORM))
     assert text.startswith("Folded at 20:15:48.500")
     assert "28.5 s, from 20:15:20.000 to 20:15:48.500" in text
     assert "grace" not in text
 
 
 def test_action_during_storm_hold() -> None:
-    text = explain(play_under(HOLD, *STORM, TimedEvent("turn.acted", 48.2, RAISE)))
+    text = explain(play_with_policy(HOLD, *STORM, TimedEvent("turn.acted", 48.2, RAISE)))
     assert "in time (raise) at 20:15:48.200" in text
     assert "from 20:15:48.000" in text
 

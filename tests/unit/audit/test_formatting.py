@@ -25,9 +25,10 @@ from tests.support.histories import (
     TimedEvent,
     entries_of,
     play,
-    play_under,
+    play_with_policy,
 )
 
+# References to a poker room's published rules, such as "I.ii.B", or to assumptions about them.
 CITATION = re.compile(r"\bI\.i|\b[TD]\d|\bassumption")
 
 
@@ -97,7 +98,7 @@ def test_dropped_entries_are_counted() -> None:
 
 def test_clauses_are_cited_only_for_the_published_policy() -> None:
     assert "clause I.ii.B" in render(play(*FOLDED))
-    assert not CITATION.search(render(play_under({}, *FOLDED), verbose=True))
+    assert not CITATION.search(render(play_with_policy({}, *FOLDED), verbose=True))
     assert not [entry.id for entry in TABLE if CITATION.search(entry.description)]
 
 
@@ -112,7 +113,7 @@ def test_reply_names_the_action_taken(rule: Rule, to_call: int, action: Action) 
     if rule is Rule.AWAY_STATUS:
         events.insert(0, TimedEvent("player.away", -1, {"player_id": "p9"}))
     reply = explain_to_player(rule, action)
-    assert reply in render(play_under({"away_status": "check_else_fold"}, *events))
+    assert reply in render(play_with_policy({"away_status": "check_else_fold"}, *events))
     assert ("fold" in reply) == (action is Action.FOLD)
 
 

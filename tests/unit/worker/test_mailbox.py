@@ -1,4 +1,7 @@
-"""Commit batching and stall detection."""
+"""Commit batching and stall detection.
+
+A tick is a timer message that a worker sends through a shard's queue.
+"""
 
 from __future__ import annotations
 

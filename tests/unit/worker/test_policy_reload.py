@@ -46,7 +46,7 @@ DISCONNECT = {"player_id": "p1", "session_id": "s1"}
 
 
 def decided(harness: WorkerHarness) -> dict[str, tuple[float, str]]:
-    """Return for each turn when it was decided, in seconds, and the digest of its policy."""
+    """Return each turn's decision time in seconds and its policy digest."""
     digests = {
         payload["turn_id"]: payload["policy"]["digest"]
         for payload in harness.payloads("decision.made")
