@@ -1,4 +1,7 @@
-"""Effects that postpone deadlines (extensions, pauses, outages), and timer arithmetic."""
+"""Effects that postpone deadlines (extensions, pauses, outages), and timer arithmetic.
+
+The buffer is a short wait for delayed events before the grace period.
+"""
 
 from __future__ import annotations
 

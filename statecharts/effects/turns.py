@@ -1,4 +1,7 @@
-"""Effects that open and close turns, and record card choices, away status and departures."""
+"""Effects that open and close turns, and record card choices, away status and departures.
+
+An account tracks a player's use of grace time and other limits at a table.
+"""
 
 from __future__ import annotations
 

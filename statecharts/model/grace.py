@@ -1,4 +1,7 @@
-"""Grace period eligibility and duration. Times and durations are in microseconds."""
+"""Grace period eligibility and duration. Times and durations are in microseconds.
+
+An account tracks a player's use of grace time and other limits at a table.
+"""
 
 from __future__ import annotations
 

@@ -6,6 +6,8 @@ their sessions is live.
 Within a session the event with the latest timestamp wins, and a connect wins a tie. Different
 sessions may use different clocks, so they are compared by effective time (the timestamp, capped
 at the arrival time). Ids are stored as digests, and times are microseconds since the Unix epoch.
+
+The buffer is a short wait for delayed events before the grace period.
 """
 
 from __future__ import annotations

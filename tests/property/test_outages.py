@@ -1,4 +1,7 @@
-"""An outage of the service or the broker can give a player more time, but never less."""
+"""An outage of the service or the broker can give a player more time, but never less.
+
+The buffer is a short wait for delayed events before the grace period.
+"""
 
 from typing import Any
 

@@ -1,4 +1,7 @@
-"""Drive seats with random events and compare them with the reference model after each one."""
+"""Drive seats with random events and compare them with the reference model after each one.
+
+The buffer is a short wait for delayed events before the grace period.
+"""
 
 from collections.abc import Mapping
 from dataclasses import replace

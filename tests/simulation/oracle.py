@@ -145,7 +145,7 @@ class Oracle:
     def _read_journal(self, journal: str) -> JournalHistory:
         stream = self._world.broker._directory[journal]
         assert isinstance(stream, Stream)
-        fence, history = FencingFilter(proven=True), JournalHistory()
+        fence, history = FencingFilter(known_committed=True), JournalHistory()
         part = self._world.plan.sizes.get(
             "actors.worker.journal.records.MAX_PART_BYTES", records.MAX_PART_BYTES
         )

@@ -1,4 +1,7 @@
-"""Generates a simulation plan from a seed: the configuration, the messages and the faults."""
+"""Generates a simulation plan from a seed: the configuration, the messages and the faults.
+
+The buffer is a short wait for delayed events before the grace period.
+"""
 
 from __future__ import annotations
 

@@ -2,6 +2,8 @@
 
 Changing what these classes generate makes benchmark results incomparable with earlier ones.
 Timestamps are microseconds since the epoch and durations are seconds.
+
+The buffer is a short wait for delayed events before the grace period.
 """
 
 import json

@@ -195,7 +195,7 @@ class JournalFollower:
         since = records.parse(record.body)["restore_offset"]
         if since is None or since >= record.first:
             return state
-        fence, oldest = FencingFilter(proven=True), None
+        fence, oldest = FencingFilter(known_committed=True), None
         async with read_stream(connection, self._stream, since, prefetch=PREFETCH) as reader:
             while (delivery := await reader.next()) and (delivery.offset or 0) < record.first:
                 oldest = delivery.offset if oldest is None else oldest

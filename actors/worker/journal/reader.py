@@ -54,17 +54,17 @@ class FencingFilter:
     committing the previous one.
 
     Args:
-        proven: Whether the first record is already known to be committed.
+        known_committed: Whether the first record is already known to be committed.
     """
 
-    def __init__(self, *, proven: bool = False) -> None:
+    def __init__(self, *, known_committed: bool = False) -> None:
         self._epoch = -1
         self._since: int | None = None
         """The first offset read. An unseen marker can only precede it."""
         self._next = 0
-        self._proven = proven
+        self._known_committed = known_committed
         self._parts: list[Delivery] = []
-        self._unproven: list[CommittedRecord] = []
+        self._held_back: list[CommittedRecord] = []
         """Complete records that are not yet known to be committed."""
 
     def feed(self, delivery: Delivery) -> list[CommittedRecord]:
@@ -72,7 +72,7 @@ class FencingFilter:
         if delivery.kind == MARKER:
             self._since = self._since or 0
             self._start_epoch(delivery.offset or 0, 1)
-            self._proven = True
+            self._known_committed = True
             return []
         header = records.read_header(delivery)
         if self._since is None:
@@ -84,7 +84,7 @@ class FencingFilter:
                 return []  # There is no marker at that offset, so no owner wrote this.
             self._start_epoch(header.epoch, header.number)
         elif header.number == self._next and header.part == 0:
-            self._proven = True
+            self._known_committed = True
         if header.number != self._next:
             return []
         self._next += 1
@@ -92,18 +92,18 @@ class FencingFilter:
 
     def _start_epoch(self, epoch: int, number: int) -> None:
         self._epoch, self._next = epoch, number
-        self._parts, self._unproven = [], []
+        self._parts, self._held_back = [], []
 
     def _add_part(self, header: PartHeader, delivery: Delivery) -> list[CommittedRecord]:
         if header.part == len(self._parts):  # Otherwise reading began within this record.
             self._parts.append(delivery)
         if not header.more:
             if self._parts and header.part == len(self._parts) - 1:
-                self._unproven.append(_assemble(header, self._parts))
+                self._held_back.append(_assemble(header, self._parts))
             self._parts = []
         committed: list[CommittedRecord] = []
-        if self._proven:
-            committed, self._unproven = self._unproven, []
+        if self._known_committed:
+            committed, self._held_back = self._held_back, []
         return committed
 
 
@@ -198,7 +198,7 @@ async def _restore(
     newest = records.parse(last.body)
     since = newest["restore_offset"]
     if since is not None and since < last.first:
-        fence = FencingFilter(proven=True)
+        fence = FencingFilter(known_committed=True)
         async with streams.read_range(connection, stream, since, last.first) as deliveries:
             oldest = None
             async for delivery in deliveries:

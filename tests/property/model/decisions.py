@@ -1,4 +1,7 @@
-"""Replay each turn through its time bank, buffer and grace period to the expected decision."""
+"""Replay each turn through its time bank, buffer and grace period to the expected decision.
+
+The buffer is a short wait for delayed events before the grace period.
+"""
 
 from __future__ import annotations
 

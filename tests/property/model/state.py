@@ -1,4 +1,7 @@
-"""State derived from the history: a turn's timer, the player's account and the chosen card."""
+"""State derived from the history: a turn's timer, the player's account and the chosen card.
+
+An account tracks a player's use of grace time and other limits at a table.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,7 @@
-"""Replaying recorded events under two policies, and `seatwarden policy compare`."""
+"""Replaying recorded events under two policies, and `seatwarden policy compare`.
+
+The buffer is a short wait for delayed events before the grace period.
+"""
 
 from __future__ import annotations
 

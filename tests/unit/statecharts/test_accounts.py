@@ -1,4 +1,7 @@
-"""Storing players' accounts at a table."""
+"""Storing players' accounts at a table.
+
+An account tracks a player's use of grace time and other limits at a table.
+"""
 
 from statecharts.model import accounts
 from statecharts.model.accounts import MAX_ACCOUNTS, Account

@@ -1,4 +1,7 @@
-"""The journal: committing, fencing and restoring."""
+"""The journal: committing, fencing and restoring.
+
+A marker is the journal message with which a new owner starts an epoch and fences earlier owners.
+"""
 
 from __future__ import annotations
 
@@ -271,8 +274,8 @@ def stream(*items: str | tuple[int, int, int, int]) -> list[Delivery]:
     return deliveries
 
 
-def committed_offsets(deliveries: list[Delivery], *, proven: bool) -> list[int]:
-    fence = FencingFilter(proven=proven)
+def committed_offsets(deliveries: list[Delivery], *, known_committed: bool) -> list[int]:
+    fence = FencingFilter(known_committed=known_committed)
     return [record.last for delivery in deliveries for record in fence.feed(delivery)]
 
 
@@ -281,30 +284,32 @@ def test_only_consecutive_parts_of_newest_epoch_are_committed() -> None:
         MARKER, (0, 1, 0, 0), (0, 3, 0, 0), "seatwarden.end-marker", (0, 2, 0, 0),
         MARKER, (0, 3, 0, 0), (5, 1, 0, 0), (0, 4, 0, 0), (5, 2, 0, 0),
     )  # fmt: skip
-    assert committed_offsets(deliveries, proven=True) == [1, 4, 7, 9]
+    assert committed_offsets(deliveries, known_committed=True) == [1, 4, 7, 9]
 
 
 def test_partial_read_holds_record_until_next_begins() -> None:
     whole = stream(MARKER, (0, 1, 0, 0), (0, 2, 0, 0), (0, 3, 0, 0))
-    assert committed_offsets(whole[1:], proven=False) == [1, 2, 3]
-    assert committed_offsets(whole[3:], proven=False) == [], "an unread marker may precede it"
-    assert committed_offsets(whole[3:], proven=True) == [3]
+    assert committed_offsets(whole[1:], known_committed=False) == [1, 2, 3]
+    assert committed_offsets(whole[3:], known_committed=False) == [], (
+        "an unread marker may precede it"
+    )
+    assert committed_offsets(whole[3:], known_committed=True) == [3]
 
 
 def test_parts_of_one_record_do_not_prove_its_commit() -> None:
     fenced = stream(MARKER, MARKER, (0, 8, 0, 1), (0, 9, 1, 1), (0, 10, 2, 0))
-    assert committed_offsets(fenced, proven=True) == []
-    assert committed_offsets(fenced[2:], proven=False) == []
+    assert committed_offsets(fenced, known_committed=True) == []
+    assert committed_offsets(fenced[2:], known_committed=False) == []
 
 
 def test_partly_read_record_is_skipped() -> None:
     deliveries = stream(MARKER, (0, 1, 0, 1), (0, 2, 1, 0), (0, 3, 0, 0), (0, 4, 0, 0))
-    assert committed_offsets(deliveries[2:], proven=False) == [3, 4]
+    assert committed_offsets(deliveries[2:], known_committed=False) == [3, 4]
 
 
 def test_incomplete_record_is_not_committed() -> None:
     deliveries = stream(MARKER, (0, 1, 0, 0), (0, 2, 0, 1), MARKER, (3, 1, 0, 0))
-    assert committed_offsets(deliveries, proven=True) == [1, 4]
+    assert committed_offsets(deliveries, known_committed=True) == [1, 4]
 
 
 def test_garbage_collection_resumes_after_last_pause() -> None:

@@ -1,4 +1,7 @@
-"""Open turns keep their policy across reloads, failovers and resharding."""
+"""Open turns keep their policy across reloads, failovers and resharding.
+
+The buffer is a short wait for delayed events before the grace period.
+"""
 
 from __future__ import annotations
 
