@@ -17,8 +17,8 @@ class Clock(Protocol):
     def now(self) -> int:
         """Return the current time. It never decreases."""
 
-    async def wait(self, woken: asyncio.Event, until: int | None) -> None:
-        """Wait until `woken` is set or the time `until` is reached. None means no time limit."""
+    async def wait(self, wakeup: asyncio.Event, until: int | None) -> None:
+        """Wait until `wakeup` is set or the time `until` is reached. None means no time limit."""
 
 
 class SystemClock:
@@ -33,14 +33,14 @@ class SystemClock:
         elapsed_ns = time.monotonic_ns() - self._monotonic_start
         return self._wall_start + int(elapsed_ns * self._speed) // 1_000
 
-    async def wait(self, woken: asyncio.Event, until: int | None) -> None:
+    async def wait(self, wakeup: asyncio.Event, until: int | None) -> None:
         if until is None:
-            await woken.wait()
+            await wakeup.wait()
             return
         seconds = (until - self.now()) / self._speed / 1_000_000
         try:
             async with asyncio.timeout(max(0.0, seconds)):
-                await woken.wait()
+                await wakeup.wait()
         except TimeoutError:
             return
 
@@ -61,9 +61,9 @@ class VirtualClock:
         self._moved.set()
         self._moved = asyncio.Event()
 
-    async def wait(self, woken: asyncio.Event, until: int | None) -> None:
-        while not woken.is_set() and (until is None or self._now < until):
-            waits = [asyncio.ensure_future(event.wait()) for event in (woken, self._moved)]
+    async def wait(self, wakeup: asyncio.Event, until: int | None) -> None:
+        while not wakeup.is_set() and (until is None or self._now < until):
+            waits = [asyncio.ensure_future(event.wait()) for event in (wakeup, self._moved)]
             try:
                 await asyncio.wait(waits, return_when=asyncio.FIRST_COMPLETED)
             finally:

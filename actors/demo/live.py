@@ -83,12 +83,12 @@ class ScaledClock:
         self._now = advanced if self._hold is None else max(self._now, min(advanced, self._hold))
         return self._now
 
-    async def wait(self, woken: asyncio.Event, until: int | None) -> None:
-        while not woken.is_set() and (until is None or self.now() < until):
+    async def wait(self, wakeup: asyncio.Event, until: int | None) -> None:
+        while not wakeup.is_set() and (until is None or self.now() < until):
             step = _MAX_STEP // 2 if until is None else min(_MAX_STEP // 2, until - self._now)
             try:
                 async with asyncio.timeout(step / SECOND / self.speed):
-                    await woken.wait()
+                    await wakeup.wait()
             except TimeoutError:
                 continue
 
@@ -145,14 +145,14 @@ class LiveRun:
         self._listeners = listeners
         self._hold = hold
         self._inbox: deque[Delivery] = deque()
-        self._woken = asyncio.Event()
+        self._wakeup = asyncio.Event()
 
     async def run(self) -> None:
         """Play until every table has closed.
 
         Raises:
             NoWorkerError: If the service is not running on this broker.
-            ConnectionLost: If the connection closes.
+            ConnectionLostError: If the connection closes.
         """
         queue = f"seatwarden.demo.{uuid4()}"
         topology = Topology(
@@ -165,11 +165,11 @@ class LiveRun:
         if workers is not None and not workers.consumers:
             raise NoWorkerError("no worker is running: start `seatwarden run` on this broker first")
         consumer = await self._connection.consume(queue, self._enqueue, prefetch=PREFETCH)
-        self._connection.lost.add_done_callback(lambda _: self._woken.set())
+        self._connection.lost.add_done_callback(lambda _: self._wakeup.set())
         while (at := self._engine.next_time()) is not None:
             self._hold(at)
-            await self._clock.wait(self._woken, at)
-            self._woken.clear()
+            await self._clock.wait(self._wakeup, at)
+            self._wakeup.clear()
             if self._connection.lost.done():
                 raise ConnectionLostError(self._connection.lost.result())
             if last := self._process_inbox():
@@ -212,7 +212,7 @@ class LiveRun:
 
     def _enqueue(self, delivery: Delivery) -> None:
         self._inbox.append(delivery)
-        self._woken.set()
+        self._wakeup.set()
 
 
 @dataclass(frozen=True, slots=True)

@@ -1,4 +1,7 @@
-"""Validate a policy file and report all of its errors with their line numbers."""
+"""Validate a policy file and report all of its errors with their line numbers.
+
+A policy's `assumed` list names the keys whose values the poker room has not published.
+"""
 
 from __future__ import annotations
 

@@ -81,6 +81,7 @@ class DecisionEntry(NamedTuple):
     card: str | None
     rule: str
     basis: str
+    """`text` if the poker room published the rule, or `ours` if it is an assumption."""
     connected: bool
     budget_left_ms: int | None = None
     protection_left: int | None = None
@@ -113,6 +114,7 @@ class InitialSession(NamedTuple):
     timestamp: int
     since: int
     status: int
+    """A `SessionStatus` value."""
 
 
 class TurnHistory(NamedTuple):

@@ -1,4 +1,7 @@
-"""Append to a turn's history after each step. Decisions never depend on a history."""
+"""Append to a turn's history after each step. Decisions never depend on a history.
+
+An event's effective time is its own time, capped at its arrival time.
+"""
 
 from __future__ import annotations
 

@@ -4,6 +4,9 @@ This module does no broker I/O. Its results depend only on the deliveries, their
 passed in, which are in microseconds since the epoch.
 
 A tick is a timer message that a worker sends through a shard's queue.
+
+A probe is an empty message that a standby worker sends to find out whether it has become the active
+consumer.
 """
 
 from __future__ import annotations
@@ -105,8 +108,8 @@ class DeliveryProcessor:
             self.last_heartbeat = arrival
         since = self.last_heartbeat
         last_outage_end = max((outage.end for outage in self.shard.outages), default=0)
-        if self.arrivals.has_stepped_back:
-            self.arrivals.has_stepped_back = False
+        if self.arrivals.clock_moved_backwards:
+            self.arrivals.clock_moved_backwards = False
             self._log.error("clock_stepped_back", hint="check NTP on all workers and the broker")
             self.last_heartbeat = min(since, arrival)
             since = min(since, arrival - self._outage_threshold)

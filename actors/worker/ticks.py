@@ -154,9 +154,9 @@ class ArrivalTracker:
         self._trust_broker_timestamps = trust_broker_timestamps
         self.watermark = watermark
         """The watermark: the lower bound for subsequent arrival times."""
-        self.has_stepped_back = watermark > now + MAX_CLOCK_SKEW
+        self.clock_moved_backwards = watermark > now + MAX_CLOCK_SKEW
         """Set when a clock error resets the watermark. The caller clears it."""
-        if self.has_stepped_back:
+        if self.clock_moved_backwards:
             self.watermark = now
         self._ticks_behind = 0
         self.rejected_timestamps = 0
@@ -202,7 +202,7 @@ class ArrivalTracker:
                 self._ticks_behind + 1 if time < self.watermark - MAX_CLOCK_SKEW else 0
             )
         if self._ticks_behind >= STEP_BACK_TICKS:
-            self.watermark, self._ticks_behind, self.has_stepped_back = time, 0, True
+            self.watermark, self._ticks_behind, self.clock_moved_backwards = time, 0, True
         return self._advance(min(sent, now) if timestamp is None else timestamp)
 
     def event_arrival(

@@ -1,4 +1,7 @@
-"""The text of a diagram, with a policy's own conditions, durations and thresholds."""
+"""The text of a diagram, with a policy's own conditions, durations and thresholds.
+
+The buffer is a short wait for delayed events before the grace period.
+"""
 
 from __future__ import annotations
 

@@ -4,6 +4,8 @@ They also charge the grace time and protection used to the player's account.
 
 The buffer is a short wait for delayed events before the grace period. An account tracks a player's
 use of grace time and other limits at a table.
+
+`end_snapshots` record the player's sessions when the turn time ran out.
 """
 
 from __future__ import annotations
@@ -32,6 +34,7 @@ def start_time_bank(step: Step, _transition: Transition) -> None:
     """Start the time bank."""
     bank_end = step.at + step.turn.bank
     deadline = schedule(step, bank_end)
+    # `bank_credit` is time added by outages and pauses, which is not charged to the time bank.
     turn = step.turn._replace(
         bank_started=step.at, bank_credit=deadline - bank_end, deadline=deadline
     )

@@ -1,6 +1,9 @@
 """Effects that open and close turns, and record card choices, away status and departures.
 
 An account tracks a player's use of grace time and other limits at a table.
+
+An event's effective time is its own time, capped at its arrival time. `end_snapshots` record the
+player's sessions when the turn time ran out.
 """
 
 from __future__ import annotations
@@ -85,7 +88,7 @@ def open_turn(step: Step, _transition: Transition) -> None:
 
 
 def publish_uncovered(step: Step, _transition: Transition) -> None:
-    """Publish `turn.uncovered`, at most once per hand."""
+    """Notify the engine that the policy does not cover this turn, at most once per hand."""
     start = step.payload(TurnStarted)
     _record_start(step)
     step.seat.remember_closed(start.turn_id)

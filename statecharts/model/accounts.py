@@ -1,4 +1,7 @@
-"""Per-player usage at a table: grace time, all-in protection and automatic decisions."""
+"""Per-player usage at a table: grace time, all-in protection and automatic decisions.
+
+An event's effective time is its own time, capped at its arrival time.
+"""
 
 from __future__ import annotations
 

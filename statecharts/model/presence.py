@@ -8,6 +8,8 @@ sessions may use different clocks, so they are compared by effective time (the t
 at the arrival time). Ids are stored as digests, and times are microseconds since the Unix epoch.
 
 The buffer is a short wait for delayed events before the grace period.
+
+An event's effective time is its own time, capped at its arrival time.
 """
 
 from __future__ import annotations

@@ -2,6 +2,8 @@
 
 Only a step modifies a seat, and it works on a copy. Times are microseconds since the Unix epoch.
 Ids that are never published are stored as digests.
+
+An event's effective time is its own time, capped at its arrival time.
 """
 
 from __future__ import annotations

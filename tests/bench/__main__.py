@@ -16,7 +16,7 @@ from rich.console import Console
 from tests.bench import baselines, latency, shard, throughput
 from tests.bench.report import BenchmarkError, Result, summarize
 from tests.support.rabbitmq.nodes import BrokerMissingError, Node, find, running
-from tests.support.workload import Mix, Storm
+from tests.support.workload import MixedWorkload, Storm
 
 EXECUTABLE = Path(sys.executable).with_name("seatwarden")
 OVERLOAD_FACTOR = 1.5
@@ -27,25 +27,26 @@ class Size:
     """The amount of work in a run."""
 
     rounds: int
-    backlog: Mix
-    steady: Mix
+    backlog: MixedWorkload
+    steady: MixedWorkload
     storm: Storm
+    """A workload in which many players disconnect at once."""
     overload_seconds: float
     seats: int
 
 
 FULL = Size(
     rounds=3,
-    backlog=Mix(turns=10_000, seconds=60),
-    steady=Mix.at_rate(700, seconds=20),
+    backlog=MixedWorkload(turns=10_000, seconds=60),
+    steady=MixedWorkload.at_rate(700, seconds=20),
     storm=Storm(tables=5000),
     overload_seconds=15,
     seats=200_000,
 )
 QUICK = Size(
     rounds=1,
-    backlog=Mix(turns=300, seconds=5, timeout_share=0.1),
-    steady=Mix.at_rate(100, seconds=1),
+    backlog=MixedWorkload(turns=300, seconds=5, timeout_share=0.1),
+    steady=MixedWorkload.at_rate(100, seconds=1),
     storm=Storm(tables=20, seconds=0.5),
     overload_seconds=1,
     seats=2000,
@@ -89,7 +90,10 @@ class Benchmark:
     def overload(self) -> list[Result]:
         capacity, *_ = throughput.measure(self.node, EXECUTABLE, self.size.backlog)
         load = Result("offered load", OVERLOAD_FACTOR * capacity.value, "events/s")
-        return [load, *self._real_time(Mix.at_rate(load.value, self.size.overload_seconds))]
+        return [
+            load,
+            *self._real_time(MixedWorkload.at_rate(load.value, self.size.overload_seconds)),
+        ]
 
     def cpu(self) -> list[Result]:
         return shard.cpu(self.size.backlog)
@@ -97,7 +101,7 @@ class Benchmark:
     def memory(self) -> list[Result]:
         return shard.memory(self.size.seats, self.size.backlog.turns)
 
-    def _real_time(self, workload: Mix | Storm) -> list[Result]:
+    def _real_time(self, workload: MixedWorkload | Storm) -> list[Result]:
         return self._compare(lambda executable: latency.measure(self.node, executable, workload))
 
     def _compare(self, measure: Callable[[Path], list[Result]]) -> list[Result]:

@@ -17,7 +17,7 @@ from statecharts.base.time import MILLISECOND, SECOND
 from statecharts.messages.events import decode
 from tests.bench import baselines, harness
 from tests.bench.report import BenchmarkError, Result
-from tests.support.workload import MONEY_IN_POT, SEATS_PER_TABLE, Mix, TimedEvent, Turn
+from tests.support.workload import MONEY_IN_POT, SEATS_PER_TABLE, MixedWorkload, TimedEvent, Turn
 
 START = 1_767_225_600 * SECOND
 COMMIT_BATCH_SIZE = 256
@@ -58,7 +58,7 @@ class Pipeline:
         self.seconds[name] += time.process_time() - start
 
 
-def cpu(mix: Mix) -> list[Result]:
+def cpu(mix: MixedWorkload) -> list[Result]:
     """Measure the CPU time of each stage, relative to a bare `transitions` trigger."""
     trigger, pipeline, events = baselines.trigger_cost(), Pipeline(), mix.events(START)
     pipeline.process(events)

@@ -9,18 +9,18 @@ from pathlib import Path
 import pytest
 
 from tests.bench.harness import simulated_decisions, wrong_turns
-from tests.support.workload import Mix, Storm
+from tests.support.workload import MixedWorkload, Storm
 
 START = 10**15
 
 
 def test_workload_is_unchanged() -> None:
-    bodies = b"".join(sorted(event.body for event in Mix(2500, 60).events(START)))
+    bodies = b"".join(sorted(event.body for event in MixedWorkload(2500, 60).events(START)))
     assert md5(bodies, usedforsecurity=False).hexdigest() == "f43dcb032bcab7df9eeffa3a2911008d"
 
 
-@pytest.mark.parametrize("workload", [Mix(20, 20, timeout_share=1), Storm(20)])
-def test_every_timeout_gets_a_decision(workload: Mix | Storm) -> None:
+@pytest.mark.parametrize("workload", [MixedWorkload(20, 20, timeout_share=1), Storm(20)])
+def test_every_timeout_gets_a_decision(workload: MixedWorkload | Storm) -> None:
     assert len(simulated_decisions(workload.events(START))) == 20
 
 

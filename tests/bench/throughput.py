@@ -23,7 +23,7 @@ from statecharts.base.time import SECOND, from_seconds
 from tests.bench import harness
 from tests.bench.report import BenchmarkError, Result
 from tests.support.rabbitmq.nodes import Node
-from tests.support.workload import Mix, TimedEvent
+from tests.support.workload import MixedWorkload, TimedEvent
 
 CLIENT_MODELS: dict[str, type[client.InputEvent]] = {
     "seatwarden.turn.started.v1": client.BettingTurn,
@@ -33,7 +33,9 @@ CLIENT_MODELS: dict[str, type[client.InputEvent]] = {
 }
 
 
-def measure(node: Node, executable: Path, mix: Mix, *, batch: bool = False) -> list[Result]:
+def measure(
+    node: Node, executable: Path, mix: MixedWorkload, *, batch: bool = False
+) -> list[Result]:
     """Return the drain rate, followed by the CPU time and journal size per event."""
     with harness.service_vhost(node, executable) as url:
         end = from_seconds(time.time())

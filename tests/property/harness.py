@@ -192,8 +192,8 @@ def is_outside_model(harness: Harness, event: ModelEvent) -> bool:
     One case is a turn start that arrives after its own deadline. The service keeps only the latest
     state of each session, so it cannot always reconstruct presence at that deadline.
 
-    The other is an action outside an open turn under a policy with advice, which
-    `regressions/event_order.yaml` covers.
+    The other is an action outside an open turn under a policy that advises sitting players out,
+    which `regressions/event_order.yaml` covers.
     """
     if event.type == "turn.acted":
         return _is_action_outside_turn(harness, event)

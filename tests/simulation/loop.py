@@ -214,12 +214,12 @@ class LoopClock(Clock):
     def now(self) -> int:
         return self._base + self._loop._micros
 
-    async def wait(self, woken: asyncio.Event, until: int | None) -> None:
+    async def wait(self, wakeup: asyncio.Event, until: int | None) -> None:
         if until is None:
-            await woken.wait()
+            await wakeup.wait()
             return
         try:
             async with asyncio.timeout(max(0.0, (until - self.now()) / MICROS_PER_SECOND)):
-                await woken.wait()
+                await wakeup.wait()
         except TimeoutError:
             return

@@ -101,7 +101,7 @@ class Turn:
 
 
 @dataclass(frozen=True)
-class Mix:
+class MixedWorkload:
     """Ordinary play: most players act, some reconnect first and a few time out.
 
     Attributes:
@@ -122,7 +122,7 @@ class Mix:
     table_interval: float = 12.0
 
     @classmethod
-    def at_rate(cls, events_per_second: float, seconds: float) -> "Mix":
+    def at_rate(cls, events_per_second: float, seconds: float) -> "MixedWorkload":
         """Return a mix of short turns with enough decisions to measure their latency."""
         events_per_turn = 2.17
         return cls(

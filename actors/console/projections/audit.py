@@ -258,7 +258,7 @@ class AuditFollower:
         """Follow the stream until cancelled, retrying if it is unreadable.
 
         Raises:
-            ConnectionLost: If the connection closes.
+            ConnectionLostError: If the connection closes.
         """
         while True:
             try:

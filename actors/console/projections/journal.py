@@ -132,7 +132,7 @@ class JournalFollower:
         """Follow the journal until cancelled, retrying if it is unreadable.
 
         Raises:
-            ConnectionLost: If the connection closes.
+            ConnectionLostError: If the connection closes.
         """
         while True:
             try:

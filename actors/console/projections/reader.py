@@ -58,7 +58,7 @@ class StreamReader:
         """Return the next message, or None if none arrives within `idle_seconds`.
 
         Raises:
-            ConnectionLost: If the connection closes.
+            ConnectionLostError: If the connection closes.
         """
         delivery = await self._receive(idle_seconds)
         if delivery is not None and delivery.tag % self._ack_interval == 0:

@@ -1,4 +1,8 @@
-"""Checks that relate several messages. There is no I/O here; times are in microseconds."""
+"""Checks that relate several messages. There is no I/O here; times are in microseconds.
+
+A probe is an empty message that a standby worker sends to find out whether it has become the active
+consumer.
+"""
 
 from __future__ import annotations
 

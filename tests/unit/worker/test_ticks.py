@@ -1,4 +1,7 @@
-"""Arrival times and ticks."""
+"""Arrival times and ticks.
+
+A tick is a timer message that a worker sends through a shard's queue.
+"""
 
 from __future__ import annotations
 
@@ -90,7 +93,7 @@ def test_future_broker_timestamp_is_rejected() -> None:
 
 def test_future_watermark_is_reset_on_restore() -> None:
     arrivals = ArrivalTracker(NOW + 300 * SECOND, NOW, trust_broker_timestamps=True)
-    assert arrivals.has_stepped_back
+    assert arrivals.clock_moved_backwards
     assert arrivals.event_arrival(NOW, NOW // MILLISECOND, NOW) == NOW
 
 
@@ -99,10 +102,10 @@ def test_watermark_is_reset_after_three_ticks_behind_it() -> None:
     arrivals.event_arrival(NOW, NOW // MILLISECOND, NOW)
     earlier = NOW - 10 * SECOND
     for number in range(3):
-        assert not arrivals.has_stepped_back
+        assert not arrivals.clock_moved_backwards
         assert arrivals.watermark == NOW, number
         arrivals.tick_arrival(earlier, earlier // MILLISECOND, NOW, own=True)
-    assert arrivals.has_stepped_back
+    assert arrivals.clock_moved_backwards
     assert arrivals.watermark == earlier
 
 

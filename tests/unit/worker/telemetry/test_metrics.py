@@ -22,7 +22,7 @@ from statecharts.base.states import State
 from statecharts.messages.events import decode
 from tests.support.telemetry import counts, observed, samples, scrape
 from tests.support.workers import JOURNAL, QUEUE, WorkerHarness, running_worker, settle
-from tests.support.workload import Mix
+from tests.support.workload import MixedWorkload
 
 
 async def test_events_and_rejections() -> None:
@@ -151,7 +151,9 @@ def test_seat_counts_match_snapshot() -> None:
     shard = Shard(policies.load_bundled())
     rng = random.Random(7)
     seen = Counter[State]()
-    events = [decode(event.body) for event in Mix(900, 900, timeout_share=0.3).events(10**15)]
+    events = [
+        decode(event.body) for event in MixedWorkload(900, 900, timeout_share=0.3).events(10**15)
+    ]
     for event in events:
         shard.apply(event, event.timestamp)
         if rng.random() < 0.02:
