@@ -3,7 +3,8 @@
 Only a step modifies a seat, and it works on a copy. Times are microseconds since the Unix epoch.
 Ids that are never published are stored as digests.
 
-An event's effective time is its own time, capped at its arrival time.
+An event's effective time is its own time, capped at its arrival time. Its source is the engine or
+gateway that published it.
 """
 
 from __future__ import annotations
@@ -143,6 +144,7 @@ class Turn(NamedTuple):
     After an outage they also cover the original turn end and time bank start.
     """
     buffer_end: int | None = None
+    """When the short wait for delayed events, which precedes the grace period, ends."""
     grace_end: int | None = None
     has_returned: bool = False
     turn_time: int = 0

@@ -16,7 +16,7 @@ from rich.console import Console
 from tests.bench import baselines, latency, shard, throughput
 from tests.bench.report import BenchmarkError, Result, summarize
 from tests.support.rabbitmq.nodes import BrokerMissingError, Node, find, running
-from tests.support.workload import MixedWorkload, Storm
+from tests.support.workload import DisconnectStorm, MixedWorkload
 
 EXECUTABLE = Path(sys.executable).with_name("seatwarden")
 OVERLOAD_FACTOR = 1.5
@@ -29,7 +29,7 @@ class Size:
     rounds: int
     backlog: MixedWorkload
     steady: MixedWorkload
-    storm: Storm
+    storm: DisconnectStorm
     """A workload in which many players disconnect at once."""
     overload_seconds: float
     seats: int
@@ -39,7 +39,7 @@ FULL = Size(
     rounds=3,
     backlog=MixedWorkload(turns=10_000, seconds=60),
     steady=MixedWorkload.at_rate(700, seconds=20),
-    storm=Storm(tables=5000),
+    storm=DisconnectStorm(tables=5000),
     overload_seconds=15,
     seats=200_000,
 )
@@ -47,7 +47,7 @@ QUICK = Size(
     rounds=1,
     backlog=MixedWorkload(turns=300, seconds=5, timeout_share=0.1),
     steady=MixedWorkload.at_rate(100, seconds=1),
-    storm=Storm(tables=20, seconds=0.5),
+    storm=DisconnectStorm(tables=20, seconds=0.5),
     overload_seconds=1,
     seats=2000,
 )
@@ -101,7 +101,7 @@ class Benchmark:
     def memory(self) -> list[Result]:
         return shard.memory(self.size.seats, self.size.backlog.turns)
 
-    def _real_time(self, workload: MixedWorkload | Storm) -> list[Result]:
+    def _real_time(self, workload: MixedWorkload | DisconnectStorm) -> list[Result]:
         return self._compare(lambda executable: latency.measure(self.node, executable, workload))
 
     def _compare(self, measure: Callable[[Path], list[Result]]) -> list[Result]:

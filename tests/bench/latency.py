@@ -13,14 +13,16 @@ from statecharts.base.time import SECOND, from_seconds
 from tests.bench import baselines, harness
 from tests.bench.report import BenchmarkError, Result, percentile
 from tests.support.rabbitmq.nodes import Node
-from tests.support.workload import MixedWorkload, Storm
+from tests.support.workload import DisconnectStorm, MixedWorkload
 
 MAX_PUBLISHER_LAG_SECONDS = 0.3
 """The workload's shortest margin between a player's action and the deadline."""
 MIB = 1 << 20
 
 
-def measure(node: Node, executable: Path, workload: MixedWorkload | Storm) -> list[Result]:
+def measure(
+    node: Node, executable: Path, workload: MixedWorkload | DisconnectStorm
+) -> list[Result]:
     """Publish a workload to one worker, and time each decision from deadline to receipt."""
     confirm = baselines.confirm_latency(node)
     with (
@@ -65,7 +67,9 @@ def measure(node: Node, executable: Path, workload: MixedWorkload | Storm) -> li
     ]
 
 
-def _publish_on_schedule(url: str, workload: MixedWorkload | Storm) -> tuple[int, int, float]:
+def _publish_on_schedule(
+    url: str, workload: MixedWorkload | DisconnectStorm
+) -> tuple[int, int, float]:
     """Return the workload's start time, its number of events and the worst lag in seconds."""
     with harness.open_channel(url) as channel:
         # Events contain their time, so the start must allow for generating them.

@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from tests.bench.harness import simulated_decisions, wrong_turns
-from tests.support.workload import MixedWorkload, Storm
+from tests.support.workload import DisconnectStorm, MixedWorkload
 
 START = 10**15
 
@@ -19,8 +19,8 @@ def test_workload_is_unchanged() -> None:
     assert md5(bodies, usedforsecurity=False).hexdigest() == "f43dcb032bcab7df9eeffa3a2911008d"
 
 
-@pytest.mark.parametrize("workload", [MixedWorkload(20, 20, timeout_share=1), Storm(20)])
-def test_every_timeout_gets_a_decision(workload: MixedWorkload | Storm) -> None:
+@pytest.mark.parametrize("workload", [MixedWorkload(20, 20, timeout_share=1), DisconnectStorm(20)])
+def test_every_timeout_gets_a_decision(workload: MixedWorkload | DisconnectStorm) -> None:
     assert len(simulated_decisions(workload.events(START))) == 20
 
 

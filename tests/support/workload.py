@@ -181,7 +181,7 @@ class MixedWorkload:
 
 
 @dataclass(frozen=True)
-class Storm:
+class DisconnectStorm:
     """One turn starts at each table over `seconds`, then all players disconnect within a second."""
 
     tables: int

@@ -128,6 +128,7 @@ async function hand() {
   rules.push(await turn(2, bet(100, 0, 250)));
   rules.push(await turn(3, bet(100, 0, 250)));
   // The small blind disconnects with money in the pot: 1 s turn, 3 s buffer, 15 s grace period.
+  // The buffer is a short wait for delayed events.
   rules.push(await turn(4, bet(50, 50, 250), () => publish(presence('disconnected', 4))));
   rules.push(await turn(5, bet(0, 100, 250), () => publish(presence('disconnected', 5))));
 
