@@ -6,6 +6,8 @@ generation, so the old one stays active if an earlier step fails.
 
 A probe is an empty message that a standby worker sends to find out whether it has become the active
 consumer.
+
+A tick is a timer message that a worker sends through a shard's queue.
 """
 
 from __future__ import annotations

@@ -1,4 +1,7 @@
-"""Reconstruct a player's sessions from the audit record of a turn."""
+"""Reconstruct a player's sessions from the audit record of a turn.
+
+A `sole` session replaces the player's other sessions.
+"""
 
 from __future__ import annotations
 

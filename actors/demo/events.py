@@ -1,4 +1,7 @@
-"""Simulated players, and the CloudEvents that the demo's engine and gateways send."""
+"""Simulated players, and the CloudEvents that the demo's engine and gateways send.
+
+A `sole` session replaces the player's other sessions.
+"""
 
 from __future__ import annotations
 

@@ -69,7 +69,7 @@ def run(options: DemoOptions, console: Console, observer: Observer | None = None
         Whether every event was accepted and every decision matched `simulate`.
 
     Raises:
-        RecordError: If a hand history file is unusable.
+        HandHistoryError: If a hand history file is unusable.
         TransportError: If the broker or the service is unavailable.
     """
     is_terminal = console.is_terminal and not console.is_dumb_terminal

@@ -1,4 +1,7 @@
-"""Limits that span turns: grace budgets, grace uses, all-in protection and advice."""
+"""Limits that span turns: grace budgets, grace uses, all-in protection and advice.
+
+A `sole` session replaces the player's other sessions.
+"""
 
 from collections import Counter
 from dataclasses import dataclass, field, replace

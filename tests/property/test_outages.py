@@ -1,6 +1,8 @@
 """An outage of the service or the broker can give a player more time, but never less.
 
 The buffer is a short wait for delayed events before the grace period.
+
+A `sole` session replaces the player's other sessions.
 """
 
 from typing import Any

@@ -1,6 +1,8 @@
 """Drive seats with random events and compare them with the reference model after each one.
 
 The buffer is a short wait for delayed events before the grace period.
+
+A `sole` session replaces the player's other sessions.
 """
 
 from collections.abc import Mapping

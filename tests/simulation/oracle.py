@@ -5,6 +5,8 @@ timestamps as arrival times.
 
 A tick is a timer message that a worker sends through a shard's queue. A storm hold postpones a
 decision when many players disconnect at once.
+
+A probe is an empty message with which a standby worker checks whether it is the active consumer.
 """
 
 from __future__ import annotations

@@ -1,6 +1,8 @@
 """Generates a simulation plan from a seed: the configuration, the messages and the faults.
 
 The buffer is a short wait for delayed events before the grace period.
+
+A `sole` session replaces the player's other sessions.
 """
 
 from __future__ import annotations

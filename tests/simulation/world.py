@@ -1,4 +1,8 @@
-"""The simulated system: a broker, worker processes and a game backend."""
+"""The simulated system: a broker, worker processes and a game backend.
+
+A tick is a timer message that a worker sends through a shard's queue. A probe is an empty message
+with which a standby worker checks whether it is the active consumer.
+"""
 
 from __future__ import annotations
 

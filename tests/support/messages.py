@@ -1,4 +1,7 @@
-"""Builders and Hypothesis strategies for valid and corrupted input messages."""
+"""Builders and Hypothesis strategies for valid and corrupted input messages.
+
+A `sole` session replaces the player's other sessions.
+"""
 
 import json
 from typing import Any

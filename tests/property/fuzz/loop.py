@@ -2,6 +2,8 @@
 
 Every event must be counted exactly once, the queue must drain even if the worker is killed, and a
 valid turn sent afterwards must be decided normally.
+
+A tick is a timer message that a worker sends through a shard's queue.
 """
 
 from __future__ import annotations

@@ -44,7 +44,7 @@ ADDA52: Mapping[str, Any] = {
     "on_connected_timeout": "check_else_fold",
     "advice": [],
 }
-"""Defaults for the keys that a policy file omits."""
+"""Defaults for omitted policy keys, which `statecharts/policies/keys.md` describes."""
 
 
 @dataclass(frozen=True)

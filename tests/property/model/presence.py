@@ -1,4 +1,7 @@
-"""Whether the acting player is connected, and whether they are marked away."""
+"""Whether the acting player is connected, and whether they are marked away.
+
+A `sole` session replaces the player's other sessions.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,7 @@
-"""The plain-English explanation of a turn's outcome."""
+"""The plain-English explanation of a turn's outcome.
+
+A `sole` session replaces the player's other sessions.
+"""
 
 from __future__ import annotations
 

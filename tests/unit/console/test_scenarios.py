@@ -1,4 +1,7 @@
-"""Running forms and scenario files from the Simulator page."""
+"""Running forms and scenario files from the Simulator page.
+
+A `sole` session replaces the player's other sessions.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,7 @@
-"""Each conformance rule fires on a violation and stays silent on correct traffic."""
+"""Each conformance rule fires on a violation and stays silent on correct traffic.
+
+A probe is an empty message with which a standby worker checks whether it is the active consumer.
+"""
 
 from __future__ import annotations
 
