@@ -1,4 +1,7 @@
-"""Find the table entries that a policy can reach, and simplify their guards."""
+"""Find the table entries that a policy can reach, and simplify their guards.
+
+The buffer is a short wait for delayed events before the grace period.
+"""
 
 from __future__ import annotations
 
@@ -41,7 +44,8 @@ def reachable_states(entries: Iterable[TableEntry]) -> set[State]:
 def is_exceptional(entry: TableEntry, policy: Policy | None) -> bool:
     """Return whether an entry applies only to outages or to late, duplicate or invalid input."""
     if policy is not None and ConnectedBuffer.APPLIES in entry.guard.get(ConnectedBuffer, ()):
-        return policy.buffer_for != "everyone"  # then only an outage gives a connected player one
+        # Unless everyone gets the buffer, a connected player gets it only after an outage.
+        return policy.buffer_for != "everyone"
     return entry.id in _EXCEPTIONAL_IDS
 
 

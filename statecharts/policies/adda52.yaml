@@ -1,4 +1,5 @@
 # Adda52 cash games, the default policy. adda52.md explains the clauses and assumptions cited here.
+# `seatwarden policy keys` describes every key.
 name: adda52
 source: https://adda52.com/poker/disconnection-policy
 

@@ -1,4 +1,5 @@
 # GGPoker cash games: a budget of 120 seconds, counted from each disconnect and refilled by playing.
+# `seatwarden policy keys` describes every key.
 name: ggpoker
 source: https://help.ggpoker.com/article/907
 

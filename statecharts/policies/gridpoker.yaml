@@ -1,6 +1,7 @@
 # GridPoker tournaments: no grace period. The player checks or folds, then sits out. The room folds
 # "immediately"; this policy waits for the turn timer. Cash games are not covered because the room
 # does not publish their grace periods.
+# `seatwarden policy keys` describes every key.
 name: gridpoker
 source: http://www.gridpoker.eu/disconnections.asp
 

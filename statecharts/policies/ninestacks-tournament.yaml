@@ -1,4 +1,5 @@
 # 9stacks tournaments: no grace period. The player checks or folds and keeps the seat.
+# `seatwarden policy keys` describes every key.
 name: ninestacks-tournament
 source: https://www.9stacks.com/safe/disconnection
 

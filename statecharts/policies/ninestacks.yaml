@@ -1,4 +1,5 @@
 # 9stacks cash games: after 75 seconds the player is folded and removed from the table.
+# `seatwarden policy keys` describes every key.
 name: ninestacks
 source: https://www.9stacks.com/safe/disconnection
 

@@ -1,5 +1,6 @@
 # PokerMagnet cash games: twice the turn time to reconnect, then 10 seconds to act. The room also
 # sits the player out before freeing the seat, which this policy does not reproduce.
+# `seatwarden policy keys` describes every key.
 name: pokermagnet
 source: https://pokermagnet.com/disconnection-policy/ and
   https://www.pokermagnet.com/sp_faq/what-happens-if-i-get-disconnected-in-the-middle-of-hand-during-a-cash-game/

@@ -1,4 +1,5 @@
 # Relax Gaming: 20 seconds after the turn, then check or fold. The player sits out after the hand.
+# `seatwarden policy keys` describes every key.
 name: relax
 source: https://cf-mt-cdn1.relaxg.com/chew/rules/com/en_GB/texas_holdem/
 

@@ -1,5 +1,6 @@
 # Sportsbook.ag tournaments: no grace period. The player is folded and keeps posting blinds. The
 # room folds immediately; this policy waits for the turn timer.
+# `seatwarden policy keys` describes every key.
 name: sportsbook-tournament
 source: https://www.sportsbook.ag/kb/disconnection-policy
 

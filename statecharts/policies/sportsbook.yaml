@@ -1,5 +1,6 @@
 # Sportsbook.ag cash games: 30 seconds, or 60 in a large pot. The player is then folded and sits out
 # for up to ten minutes.
+# `seatwarden policy keys` describes every key.
 name: sportsbook
 source: https://www.sportsbook.ag/kb/disconnection-policy
 
