@@ -28,7 +28,7 @@ _MAIN_PATH_IDS = frozenset(entry.id for entry in (*MAIN_PATH, *GRACE_VARIANTS))
 _STATE_ORDER = {state.value: index for index, state in enumerate(State)}
 _SPACER = '<tr><td height="4"></td></tr>'
 _NOTATION = (
-    "Labels: event [guard] / action. A comma means AND. "
+    "Labels: event [guard] / action. A comma means AND. Thick arrows are the main path. "
     "Events that do not change the state are not shown."
 )
 _EXCEPTIONS = "Dashed arrows apply only after an outage or a delayed event, and then take priority:"

@@ -188,11 +188,10 @@ _Element = TypeVar("_Element", Node, Edge, Detail)
 
 
 def _mark_changes(old: Sequence[_Element], new: Sequence[_Element]) -> tuple[_Element, ...]:
-    return (
-        *(element for element in new if element in old),
-        *(replace(element, change=Change.REMOVED) for element in old if element not in new),
-        *(replace(element, change=Change.ADDED) for element in new if element not in old),
-    )
+    kept = [element for element in new if element in old]
+    removed = [replace(element, change=Change.REMOVED) for element in old if element not in new]
+    added = [replace(element, change=Change.ADDED) for element in new if element not in old]
+    return tuple(kept + removed + added)
 
 
 def _compare_node(old: Node, new: Node) -> Node:

@@ -1,4 +1,4 @@
-"""Retention guarantees: 16 turns and 8 sessions per seat, and 16 ended hands per table."""
+"""Retention guarantees: 32 turns and 8 sessions per seat, and 32 ended hands per table."""
 
 from dataclasses import replace
 
@@ -74,16 +74,16 @@ def test_closed_sessions_never_evict_a_live_one(
 
 
 @given(
-    closed_early=st.sets(st.integers(1, 16)),
-    duplicates=st.lists(st.tuples(st.integers(1, 16), st.booleans())),
+    closed_early=st.sets(st.integers(1, 32)),
+    duplicates=st.lists(st.tuples(st.integers(1, 32), st.booleans())),
 )
-def test_sixteen_closed_turns_are_retained(
+def test_recent_closed_turns_are_retained(
     closed_early: set[int], duplicates: list[tuple[int, bool]]
 ) -> None:
     harness = Harness()
     for number in sorted(closed_early):
         harness.send(acted(number, harness.now))
-    for number in range(1, 17):
+    for number in range(1, 33):
         harness.wait(harness.now + SECOND)
         harness.send(start(number, harness.now))
         if number % 3 == 0:
@@ -96,10 +96,10 @@ def test_sixteen_closed_turns_are_retained(
 
 
 @given(
-    hands=st.lists(st.integers(1, 16), min_size=1, max_size=16),
-    duplicates=st.lists(st.integers(1, 16)),
+    hands=st.lists(st.integers(1, 32), min_size=1, max_size=32),
+    duplicates=st.lists(st.integers(1, 32)),
 )
-def test_sixteen_ended_hands_are_retained(hands: list[int], duplicates: list[int]) -> None:
+def test_recent_ended_hands_are_retained(hands: list[int], duplicates: list[int]) -> None:
     harness = Harness()
     for hand in hands:
         harness.send(ModelEvent("hand.ended", harness.now, {"hand_id": f"h{hand}"}))
