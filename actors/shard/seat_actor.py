@@ -54,7 +54,7 @@ class SeatActor:
         return outcome
 
     def abandon(self, at: int) -> Outcome | None:
-        """Run `machine.abandon` and keep the resulting seat."""
+        """Close any undecided turn after an internal error and leave it to the engine."""
         outcome = machine.abandon(self.seat, at)
         if outcome is not None:
             self.seat = outcome.seat
