@@ -52,7 +52,7 @@ MAX_ATTEMPTS = 5
 MAX_BATCH_BYTES = batches.MAX_BYTES
 """A commit batch is closed once it reaches this size."""
 POISON_RETRY_SECONDS = 0.25
-"""The base lease age in seconds for retrying a suspected poison message; doubles per attempt."""
+"""How long after a takeover a suspected poison message is retried. Doubles with each attempt."""
 TICK_RETRY_SECONDS = 0.05
 DRAIN_SECONDS = 2.0
 """How long a graceful handover waits for publisher confirms."""
