@@ -180,6 +180,7 @@ def _describe_disconnect(data: TurnData, event: Entry | None) -> str:
         elif delay >= _NOTABLE_EVENT_DELAY:
             note = f" (reported {format_duration(delay)} later)"
         return f"The player disconnected at {format_time_of_day(event['time'])}{note}."
+    # "gone" means that the player left the seat, which is not a disconnect.
     times = [session["since"] for session in data["sessions"] if session["status"] != "gone"]
     if times:
         return f"The player disconnected at {format_time_of_day(max(times))}, before the turn."

@@ -48,6 +48,7 @@ def at_start(data: Mapping[str, Any]) -> dict[str, Session]:
         session["session"]: Session(
             ids.get(session["session"], f"#{session['session'][:DIGITS]}"),
             session["since"],
+            # "gone" means that the player left the seat, which is not a disconnect.
             None if session["status"] == "gone" else session["status"] == "live",
         )
         for session in data["sessions"]
