@@ -94,7 +94,7 @@ class Proxy:
         if client.silent:
             client.other.silence()
         else:
-            client.transport.resume_reading()
+            client.start_forwarding()
 
 
 class _Side(asyncio.Protocol):
@@ -159,8 +159,24 @@ class _ClientSide(_Side):
         super().__init__(proxy)
         self.other = _Side(proxy)
         self.other.other = self
+        # Debian 12's Python 3.11.2 ignores `pause_reading` in `connection_made`, so data can
+        # arrive before the upstream connection is open.
+        self._early_data: bytes | None = b""
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         super().connection_made(transport)
         self.transport.pause_reading()
         self._proxy.on_accept(self)
+
+    def data_received(self, data: bytes) -> None:
+        if self._early_data is None:
+            super().data_received(data)
+        else:
+            self._early_data += data
+
+    def start_forwarding(self) -> None:
+        """Forward the client's data, now that the upstream connection is open."""
+        early_data, self._early_data = self._early_data, None
+        if early_data:
+            self.other.forward(early_data)
+        self.transport.resume_reading()
