@@ -26,7 +26,7 @@ class Session(NamedTuple):
     since: str
     """When the session last connected or disconnected (RFC 3339)."""
     is_live: bool | None
-    """None if unknown: the session expired, or may belong to a gateway that was reset."""
+    """None if unknown: the player left the seat, or the gateway may have been reset."""
     source: str | None = None
     """The session's gateway, if an event in the turn identifies it."""
 

@@ -92,7 +92,8 @@ def run(options: DemoOptions, console: Console, observer: Observer | None = None
         hold = clock.hold if isinstance(clock, ScaledClock) else lambda _: None
         hold(start)
         async with _connect(options.amqp, policies, clock, observer) as connection:
-            # The system clock cannot be held, and a slow connect must not make events late.
+            # With a real broker, the clock keeps running while the demo connects. Choose the start
+            # time afterwards, so that the first events are not already late.
             first_event = _real_start_time() if options.amqp else start
             engine = _create_engine(options, deals, policies, first_event)
             async with _display(screen):

@@ -104,7 +104,7 @@ def compare(
     turns = []
     for key in under_a.turns:
         if key in under_b.turns:
-            # The replay that kept the turn open longer saw more of the player's connection.
+            # The replay that kept the turn open longer recorded more connects and disconnects.
             turn = max(under_a.turns[key], under_b.turns[key], key=lambda seen: len(seen.presence))
             turns.append(ComparedTurn(turn, under_a.endings[key], under_b.endings[key]))
     _assign_causes([item for item in turns if item.is_changed], recording, a, b, acts_after)

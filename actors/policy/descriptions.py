@@ -205,7 +205,7 @@ def _describe_automatic_action(policy: Policy) -> Sentences:
     exception = ", unless all-in protection applies" if policy.all_in_protection else ""
     yield Sentence(f"{subject} disconnected player is {action}{exception}.", keys)
     if policy.free_check == "never":
-        # Rooms that fold disconnected players rarely mention this case.
+        # Published rules rarely mention this case, so the sentence is listed as an assumption.
         yield Sentence("A disconnected player is folded even if they could check.")
     if policy.grace and policy.grace_eligibility != "nothing":
         yield Sentence("Without a grace period, the action is taken at the end of the turn.")

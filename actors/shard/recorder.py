@@ -90,7 +90,8 @@ class HistoryRecorder:
                     actor, history, _event_entry(cause, history, table_entry, outcome.seat), entries
                 )
                 if outcome.seat.turn is None and actor.history is not None:
-                    # Only the first uncovered turn of a hand has an output that closes it.
+                    # `turn.uncovered` closes a history, but is sent only once per hand. The
+                    # histories of later uncovered turns must be closed here.
                     self._close(actor, cause.arrival)
 
     def record_unapplied(

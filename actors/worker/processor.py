@@ -385,7 +385,8 @@ class DeliveryProcessor:
             source=rejection.identity.source,
             id=rejection.identity.id,
         )
-        # Name the original publisher, so that a redrive need not resolve relays itself.
+        # A worker may have forwarded this message. Record the user who first published it, so
+        # that the dead letter can be republished on their behalf.
         principal = delivery.user if self._publishers is None else self._principal(delivery)
         return [messages.dead_letter(delivery, rejection, now, principal)]
 

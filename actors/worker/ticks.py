@@ -215,7 +215,7 @@ class ArrivalTracker:
             header: Its `timestamp_in_ms` header, if any.
             now: When it was received.
             last: The arrival time of the table's previous event.
-            stall_ended: When the worker's last stall ended.
+            stall_ended: When the worker last resumed after being frozen or starved of CPU, or 0.
         """
         timestamp = self._trusted_timestamp(header, now)
         if timestamp is not None:

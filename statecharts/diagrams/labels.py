@@ -120,12 +120,14 @@ def _policy_terms(policy: Policy, guard: Guard) -> Mapping[Condition, list[str]]
         "voluntary_chip": "no voluntary bet in the pot",
         "nothing": "",
     }[policy.grace_eligibility]
-    # Why a player with nothing to call gets no grace period, unless that alone is the reason.
+    # With `free_check: at_turn_end`, being able to check already rules out a grace period.
+    # Other policies that offer one deny it for a further reason, which the label must name.
     denied = _either(no_money, forfeited) if policy.grace and not needs_bet else ""
     if not needs_bet or guard.get(Bet) == (Bet.FACING,):
         no_buffer = [*(value.value for value in guard.get(Bet, ())), no_money]
     else:
         no_buffer = ["can check" if Bet in guard else _either("can check", no_money)]
+    # Unless everyone gets the buffer, a connected player gets it only after an outage.
     after_outage = "" if policy.buffer_for == "everyone" else "after an outage"
     grace_uses = _count(policy.grace_uses_per_turn or 0, "disconnect")
     return {

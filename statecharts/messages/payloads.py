@@ -453,8 +453,8 @@ class PlayerDisconnected(SessionPayload):
     """
 
     reason: Id | None = None
-    """The cause: `closed`, `ping-timeout`, `background` or `kicked`. Any other value is treated as
-    an ordinary disconnect."""
+    """The cause: `closed`, `ping-timeout`, `background` (the app moved to the background) or
+    `kicked`. Any other value is treated as an ordinary disconnect."""
 
 
 @event_type(

@@ -252,7 +252,8 @@ class Budget(Section):
 
     refill_every_hands: Count | None = None
     """Refill the budget each time the player completes this many hands after using it. A
-    `hand.ended` event that arrives after 16 newer ones may not count. `null` disables refills."""
+    `hand.ended` event that arrives after 16 newer ones may be taken for a duplicate and not count,
+    because a table stores only recent hand ids. `null` disables refills."""
 
     refill_seconds: PositiveSeconds | None = None
     """The time added by each refill. `null` restores the full budget."""

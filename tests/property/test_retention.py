@@ -1,4 +1,4 @@
-"""Retention guarantees: 32 turns and 8 sessions per seat, and 32 ended hands per table."""
+"""Retention guarantees: 32 turns and 8 sessions per seat, and 16 to 31 ended hands per table."""
 
 from dataclasses import replace
 

@@ -256,7 +256,8 @@ class SeatMachine(RuleBasedStateMachine):
             ModelEvent("player.disconnected", timestamp, payload, "t1", seat, GATEWAYS[session[0]])
         )
 
-    # -- Resets and closures share one rule, so that most turns last long enough to be decided.
+    # -- Resets and closures
+    # They share one Hypothesis rule, which makes them rare enough for most turns to be decided.
 
     @rule(action=st.sampled_from(["reset", "reset", "hand", "vacated", "closed", "protection"]),
           wait=WAITS, delay=DELAYS, seat=SEATS, player=PLAYERS, hand=HANDS, source=ENGINES,

@@ -255,7 +255,7 @@ class Reader(Channel[int]):
         self.queue = queue
         if isinstance(since, int):
             self._offset = since
-        else:  # Publish times are not stored, so a time starts at the oldest message.
+        else:  # Publish times are not stored, so reading from a timestamp starts at the beginning.
             self._offset = queue.next if since == "next" else queue.first
 
     def dispatch(self) -> None:

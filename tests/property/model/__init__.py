@@ -2,8 +2,8 @@
 
 It shares no code with the statechart and is written from the published policies and the
 contract. Times are in microseconds. It never forgets an event, so it agrees with the service
-only within the contract's memory limits: 16 turns and 8 sessions per seat, and 16 hands per
-table.
+only while the service has evicted nothing. `tests/property/test_retention.py` states how many
+turns, sessions and hands the service retains.
 """
 
 from __future__ import annotations
