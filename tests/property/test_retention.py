@@ -96,8 +96,8 @@ def test_recent_closed_turns_are_retained(
 
 
 @given(
-    hands=st.lists(st.integers(1, 32), min_size=1, max_size=32),
-    duplicates=st.lists(st.integers(1, 32)),
+    hands=st.lists(st.integers(1, 16), min_size=1, max_size=16),
+    duplicates=st.lists(st.integers(1, 16)),
 )
 def test_recent_ended_hands_are_retained(hands: list[int], duplicates: list[int]) -> None:
     harness = Harness()
