@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import AsyncIterator, Mapping
+from collections.abc import AsyncIterator, Iterator, Mapping
 from contextlib import asynccontextmanager, suppress
 from functools import partialmethod
 from pathlib import Path
@@ -54,7 +54,7 @@ def encrypted(authority: CertificateAuthority) -> KeyPair:
 
 
 @pytest.fixture(scope="module")
-def canary_broker(tls_broker: TlsBroker) -> TlsBroker:
+def canary_broker(tls_broker: TlsBroker) -> Iterator[TlsBroker]:
     """Provide a node with a user who has the canary password."""
     password = ",".join(map(str, PASSWORD.encode()))
     patterns = ", ".join(['<<".*">>'] * 3)
@@ -63,7 +63,9 @@ def canary_broker(tls_broker: TlsBroker) -> TlsBroker:
         f' ok = rabbit_auth_backend_internal:set_permissions(<<"canary">>, <<"/">>,'
         f' {patterns}, <<"tests">>)'
     )
-    return tls_broker
+    yield tls_broker
+    # The node outlives this module, and pytest-xdist may return to the module later.
+    tls_broker.node.eval('ok = rabbit_auth_backend_internal:delete_user(<<"canary">>, <<"tests">>)')
 
 
 @pytest.fixture
