@@ -147,6 +147,11 @@ class Policy(Section):
     """Who gets the buffer: `everyone`, because a disconnect may not have been reported yet, or only
     players known to be `disconnected`."""
 
+    disconnect_report_seconds: Annotated[float, Duration(maximum=60, allow_zero=True)] = 3
+    """How long after the turn ends to wait for a disconnect report, if the player appears connected
+    and would get more time or protection if disconnected. The wait overlaps the buffer and does not
+    move the end of the grace period. Gateways must report a dead socket within this time."""
+
     free_check: Literal["at_turn_end", "after_grace", "never"] = "at_turn_end"
     """When to check for a disconnected player who has nothing to call. `at_turn_end` skips the
     grace period, `after_grace` waits for it, and `never` waits for it and then folds."""
@@ -216,6 +221,12 @@ class Policy(Section):
     def buffer(self) -> int:
         """The length of the buffer in microseconds."""
         return from_seconds(self.buffer_seconds)
+
+    @cached_property
+    def report_wait(self) -> int:
+        """How long a player who appears connected is waited for after the turn, in microseconds."""
+        buffer = self.buffer if self.buffer_for == "everyone" else 0
+        return max(buffer, from_seconds(self.disconnect_report_seconds))
 
     @cached_property
     def min_after_reconnect(self) -> int:
