@@ -30,10 +30,10 @@ from statecharts.model.presence import Session
 from statecharts.model.seat import (
     MAX_CHOICES,
     MAX_SOURCES,
+    AwayStatus,
     Choice,
     Departure,
     Turn,
-    clear_away,
     is_marked_away,
     is_newer_status,
     with_status,
@@ -256,18 +256,24 @@ def record_departure_and_resume(step: Step, transition: Transition) -> None:
 def record_departure(step: Step, _transition: Transition) -> None:
     """Discard the sessions, status and session budget of a player who has left.
 
-    Sessions with a later event from the same source are kept. If that source has already started
-    a later turn here, the departure is outdated and affects only its earlier sessions.
+    Sessions and statuses with a later event are kept, whatever their source. If the departure's
+    source has already started a later turn here, it affects only that source's earlier sessions.
     """
     seat, source, timestamp = step.seat, step.source, step.timestamp
     player_id = step.departing_player_id
     player = None if player_id is None else digest64(player_id)
     is_outdated = dict(seat.latest_starts).get(source, timestamp) > timestamp
 
-    def should_expire(session: Session) -> bool:
-        if player not in (None, session.player):
+    def precedes(report: Session | AwayStatus, effective_time: int) -> bool:
+        if player not in (None, report.player):
             return False
-        return session.timestamp <= timestamp if session.source == source else not is_outdated
+        if report.source == source:
+            return report.timestamp <= timestamp
+        return not is_outdated and effective_time <= step.effective_time
+
+    def should_expire(session: Session) -> bool:
+        times = [session.since, *(event.effective_time for event in session.disconnects)]
+        return precedes(session, max(times))
 
     seat.sessions = presence.expire_sessions(seat.sessions, should_expire)
     if seat.turn:  # snapshots of earlier instants stay unchanged
@@ -284,7 +290,10 @@ def record_departure(step: Step, _transition: Transition) -> None:
     if player is not None and not is_outdated:
         step.table = step.table._replace(accounts=accounts.end_session(step.table.accounts, player))
     if not is_outdated:
-        seat.statuses = clear_away(seat.statuses, player)
+        seat.statuses = tuple(
+            status._replace(away=False) if precedes(status, status.effective_time) else status
+            for status in seat.statuses
+        )
         seat.choices_from = max(seat.choices_from, step.effective_time)
     if player is not None:
         others = tuple(

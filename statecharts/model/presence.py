@@ -1,15 +1,14 @@
 """Track players' connections from events that may be duplicated or arrive out of order.
 
 A session is one connection between a player and a gateway. A player is connected while any of
-their sessions is live.
+their sessions is live. Within a session:
 
-Within a session the event with the latest timestamp wins, and a connect wins a tie. Different
-sessions may use different clocks, so they are compared by effective time (the timestamp, capped
-at the arrival time). Ids are stored as digests, and times are microseconds since the Unix epoch.
+- A disconnect always ends the session, whatever its timestamp.
+- A connect opens it only if it is dated after every event seen for it.
+- An event with the type and timestamp of an earlier one is a duplicate and changes nothing.
 
-The buffer is a short wait for delayed events before the grace period.
-
-An event's effective time is its own time, capped at its arrival time.
+Different sessions may use different clocks, so they are compared by effective time (the timestamp,
+capped at the arrival time). Ids are digests, and times are microseconds since the Unix epoch.
 """
 
 from __future__ import annotations
@@ -20,82 +19,16 @@ from typing import NamedTuple
 
 MAX_SESSIONS = 16
 MAX_DISCONNECTS = 8
-"""How many disconnects a session stores: the first, and the most recent ones."""
 
 
 class SessionStatus(IntEnum):
-    """Whether a session is connected, or why it is not."""
+    """Whether a session is connected, or why it is not. Higher values are evicted first."""
 
     LIVE = 1
-    DEAD = 2  # disconnected, or its gateway was reset
-    KILLED = 3  # replaced by a connection that declared itself the only one (`sole`)
-    GONE = 4  # the player left the seat; kept only to detect outdated events
-
-
-class Disconnect(NamedTuple):
-    """A disconnect event or gateway reset that ended a session."""
-
-    timestamp: int
-    at: int
-    """The effective time."""
-    reason: str | None = None
-    """The reason given by the gateway, if it is a recognized one."""
-    trace: str | None = None
-    """The event's `traceparent`, if any."""
-
-
-class Session(NamedTuple):
-    """One connection between a player and the gateway identified by `source`."""
-
-    id: int
-    player: int
-    source: int
-    timestamp: int
-    """The timestamp of the session's latest event."""
-    status: SessionStatus
-    stale_until: int | None
-    """Events up to this timestamp are outdated. Set by a connect or by the player's departure."""
-    connected_at: int | None
-    """The effective time of the latest connect event, if any."""
-    killed_at: int | None = None
-    """When a `sole` connection replaced this session."""
-    disconnects: tuple[Disconnect, ...] = ()
-    """Disconnects since the latest connect, in timestamp order.
-
-    The first ended the session. The others matter if a delayed connect event falls between them.
-    """
-
-    @property
-    def disconnect(self) -> Disconnect | None:
-        """The disconnect that ended the session, or None if it is live or was replaced first."""
-        if not self.disconnects:
-            return None
-        first, killed_at, connected_at = self.disconnects[0], self.killed_at, self.connected_at
-        was_killed = (
-            killed_at is not None
-            and connected_at is not None
-            and connected_at <= killed_at < first.at
-        )
-        return None if was_killed else first
-
-    @property
-    def since(self) -> int:
-        """The effective time at which the session connected or, if it has ended, disconnected."""
-        if (disconnect := self.disconnect) is not None:
-            return disconnect.at
-        since = self.connected_at if self.killed_at is None else self.killed_at
-        assert since is not None  # noqa: S101 - every session has connected or disconnected
-        return since
-
-    @property
-    def reason(self) -> str | None:
-        """The reason for the disconnect, if known."""
-        return None if self.disconnect is None else self.disconnect.reason
-
-    @property
-    def trace(self) -> str | None:
-        """The `traceparent` of the disconnect event, if any."""
-        return None if self.disconnect is None else self.disconnect.trace
+    SUSPENDED = 2  # its gateway's heartbeat expired, but may resume
+    DEAD = 3  # disconnected, or its gateway was reset
+    KILLED = 4  # replaced by a connection that declared itself the only one (`sole`)
+    GONE = 5  # the player left the seat; kept only to detect duplicates
 
 
 class PresenceEvent(NamedTuple):
@@ -119,6 +52,29 @@ class SessionReset(NamedTuple):
     source: int
     timestamp: int
     effective_time: int
+
+
+class Session(NamedTuple):
+    """One connection between a player and the gateway identified by `source`."""
+
+    id: int
+    player: int
+    source: int
+    timestamp: int
+    """The latest timestamp among the session's connects and disconnects."""
+    since: int
+    """The effective time at which the session connected or, unless it is live, disconnected."""
+    status: SessionStatus = SessionStatus.LIVE
+    opened: int | None = None
+    """The timestamp of the latest connect, if any."""
+    connected_at: int | None = None
+    """The effective time of that connect."""
+    reason: str | None = None
+    """The gateway's reason for the disconnect, if it is a recognized one."""
+    trace: str | None = None
+    """The `traceparent` of the disconnect, if any."""
+    disconnects: tuple[PresenceEvent, ...] = ()
+    """The most recent disconnects, kept so that a duplicate cannot end a reopened session."""
 
 
 Sessions = tuple[Session, ...]
@@ -153,29 +109,50 @@ def apply_presence_event(
     """
     key = (event.player, event.session)
     previous = next((session for session in sessions if (session.player, session.id) == key), None)
-    updated = (
-        _apply_connect(previous, event) if event.connected else _apply_disconnect(previous, event)
+    session = previous or Session(
+        event.session, event.player, event.source, event.timestamp, event.effective_time
     )
-    if updated is None:
-        return None
-    for reset in resets.get(event.source, ()):
-        updated = _reset_session(updated, reset)
+    updated = _connect(session, event) if event.connected else _disconnect(session, event)
     if updated == previous:
         return None
-    others = [session for session in sessions if session is not previous]
+    for reset in resets.get(updated.source, ()):
+        updated = _reset(updated, reset)
+    others = [other for other in sessions if other is not previous]
     if event.sole and updated.status is SessionStatus.LIVE:
-        others = [_apply_sole_connect(session, event) for session in others]
-    return _evict_excess([*others, updated], acting_player)
+        others = [_supersede(other, event) for other in others]
+    if len(others) >= MAX_SESSIONS:
+        others.remove(max(others, key=lambda other: (other.player != acting_player, other.status)))
+    return (*others, updated)
 
 
 def apply_reset(sessions: Sessions, reset: SessionReset) -> Sessions | None:
     """Return the sessions after a gateway reset, or None if it affects none of them."""
-    updated = tuple(_reset_session(session, reset) for session in sessions)
+    updated = tuple(_reset(session, reset) for session in sessions)
+    return None if updated == sessions else updated
+
+
+def apply_suspension(sessions: Sessions, source: int, since: int | None) -> Sessions | None:
+    """Suspend a gateway's live sessions from `since`, or resume them if it is None.
+
+    Returns:
+        The updated sessions, or None if none is affected.
+    """
+
+    def update(session: Session) -> Session:
+        if session.source != source or session.connected_at is None:
+            return session
+        if since is None and session.status is SessionStatus.SUSPENDED:
+            return session._replace(status=SessionStatus.LIVE, since=session.connected_at)
+        if since is not None and session.status is SessionStatus.LIVE:
+            return _end(session, since)._replace(status=SessionStatus.SUSPENDED)
+        return session
+
+    updated = tuple(map(update, sessions))
     return None if updated == sessions else updated
 
 
 def expire_sessions(sessions: Sessions, should_expire: Callable[[Session], bool]) -> Sessions:
-    """Mark a departing player's sessions as gone. Only a newer event can restore one."""
+    """Mark a departing player's sessions as gone. Only a new event can restore one."""
     return tuple(
         session._replace(status=SessionStatus.GONE) if should_expire(session) else session
         for session in sessions
@@ -212,7 +189,7 @@ def last_disconnected_session(sessions: Iterable[Session], player: int) -> Sessi
     This is the last to end among the sessions that had a connect event. If none had one, it is
     the first to end, so that repeated reports cannot move the disconnect time later.
     """
-    ended_statuses = (SessionStatus.DEAD, SessionStatus.KILLED)
+    ended_statuses = (SessionStatus.SUSPENDED, SessionStatus.DEAD, SessionStatus.KILLED)
     ended = [
         session
         for session in sessions
@@ -225,125 +202,63 @@ def last_disconnected_session(sessions: Iterable[Session], player: int) -> Sessi
 
 
 def sessions_at(sessions: Iterable[Session], instant: int) -> Iterator[Session]:
-    """Yield the sessions whose status dates from `instant` or before, minus later disconnects."""
-    for session in sessions:
-        if session.since > instant:
-            continue
-        disconnects = tuple(item for item in session.disconnects if item.at <= instant)
-        is_unchanged = session.status is SessionStatus.GONE or disconnects == session.disconnects
-        yield session if is_unchanged else _with_disconnects(session, disconnects)
+    """Yield the sessions whose status dates from `instant` or before."""
+    return (session for session in sessions if session.since <= instant)
 
 
-def _stale_until(previous: Session | None) -> int | None:
-    """Return the timestamp up to which events for a session are outdated."""
-    if previous is None:
-        return None
-    return previous.timestamp if previous.status is SessionStatus.GONE else previous.stale_until
-
-
-def _apply_connect(previous: Session | None, event: PresenceEvent) -> Session | None:
-    stale_until = _stale_until(previous)
-    if stale_until is not None and event.timestamp <= stale_until:
-        return None
-    disconnects = (
-        () if previous is None or previous.status is SessionStatus.GONE else previous.disconnects
-    )
+def _connect(session: Session, event: PresenceEvent) -> Session:
+    latest = session.timestamp if session.status is SessionStatus.GONE else session.opened
+    if latest is not None and event.timestamp <= latest:
+        return session
     session = Session(
         id=event.session,
         player=event.player,
         source=event.source,
-        timestamp=event.timestamp,
-        status=SessionStatus.LIVE,
-        stale_until=event.timestamp,
+        timestamp=max(session.timestamp, event.timestamp),
+        since=event.effective_time,
+        opened=event.timestamp,
         connected_at=event.effective_time,
+        disconnects=session.disconnects,
     )
-    return _with_disconnects(
-        session,
-        tuple(disconnect for disconnect in disconnects if disconnect.timestamp > event.timestamp),
+    for disconnect in session.disconnects:
+        if disconnect.timestamp >= event.timestamp:  # it overtook this connect
+            session = _end(session, disconnect.effective_time, disconnect.reason, disconnect.trace)
+    return session
+
+
+def _disconnect(session: Session, event: PresenceEvent) -> Session:
+    if any(seen.timestamp == event.timestamp for seen in session.disconnects):
+        return session
+    if session.status is SessionStatus.GONE:  # the player may have taken the seat again
+        session = session._replace(status=SessionStatus.LIVE, connected_at=None)
+    disconnects = sorted((*session.disconnects, event), key=lambda seen: seen.timestamp)
+    return _end(session, event.effective_time, event.reason, event.trace)._replace(
+        timestamp=max(session.timestamp, event.timestamp),
+        disconnects=tuple(disconnects[-MAX_DISCONNECTS:]),
     )
 
 
-def _apply_disconnect(previous: Session | None, event: PresenceEvent) -> Session | None:
-    stale_until = _stale_until(previous)
-    if stale_until is not None and event.timestamp <= stale_until:
-        return None
-    disconnect = Disconnect(event.timestamp, event.effective_time, event.reason, event.trace)
-    if previous is None or previous.status is SessionStatus.GONE:
-        return Session(
-            id=event.session,
-            player=event.player,
-            source=event.source,
-            timestamp=event.timestamp,
-            status=SessionStatus.DEAD,
-            stale_until=stale_until,
-            connected_at=None,
-            disconnects=(disconnect,),
-        )
-    return _add_disconnect(previous, disconnect)
-
-
-def _add_disconnect(session: Session, disconnect: Disconnect) -> Session:
-    if any(disconnect.timestamp == existing.timestamp for existing in session.disconnects):
+def _reset(session: Session, reset: SessionReset) -> Session:
+    if session.source != reset.source or session.opened is None:
         return session
-    first, *others = sorted((*session.disconnects, disconnect), key=lambda item: item.timestamp)
-    return _with_disconnects(session, (first, *others[1 - MAX_DISCONNECTS :]))
+    return _end(session, reset.effective_time) if session.opened < reset.timestamp else session
 
 
-def _with_disconnects(session: Session, disconnects: tuple[Disconnect, ...]) -> Session:
-    """Replace a session's disconnects, and update its status and timestamp to match."""
-    if disconnects:
-        return session._replace(
-            timestamp=disconnects[-1].timestamp, status=SessionStatus.DEAD, disconnects=disconnects
-        )
-    status = SessionStatus.LIVE if session.killed_at is None else SessionStatus.KILLED
-    timestamp = session.timestamp if session.stale_until is None else session.stale_until
-    return session._replace(timestamp=timestamp, status=status, disconnects=())
-
-
-def _reset_session(session: Session, reset: SessionReset) -> Session:
-    if session.source != reset.source or session.status is SessionStatus.GONE:
+def _supersede(session: Session, sole: PresenceEvent) -> Session:
+    """End a session for a `sole` connect, unless the same gateway dates it after that connect."""
+    if session.player != sole.player or session.opened is None:
         return session
-    # Without a connect event, the first disconnect is the earliest evidence of the session.
-    since = (
-        session.disconnects[0].timestamp if session.connected_at is None else session.stale_until
-    )
-    if since is not None and since >= reset.timestamp:
+    if session.source == sole.source and session.opened > sole.timestamp:
         return session
-    return _add_disconnect(session, Disconnect(reset.timestamp, reset.effective_time))
+    ended = _end(session, sole.effective_time)
+    return session if ended == session else ended._replace(status=SessionStatus.KILLED)
 
 
-def _apply_sole_connect(session: Session, event: PresenceEvent) -> Session:
-    """Mark a session as replaced by a `sole` connection, unless it had already ended."""
-    if session.player != event.player or session.status is SessionStatus.GONE:
+def _end(session: Session, at: int, reason: str | None = None, trace: str | None = None) -> Session:
+    """End a session. The earliest end counts, but it is never earlier than the connect."""
+    if session.status is SessionStatus.GONE:
         return session
-    at, connected_at, killed_at = event.effective_time, session.connected_at, session.killed_at
-    connected_earlier = connected_at is not None and connected_at <= at
-    if session.status is SessionStatus.DEAD and not (
-        connected_earlier and at < session.disconnects[0].at
-    ):
-        return session
-    if (
-        killed_at is not None
-        and connected_at is not None
-        and connected_at <= killed_at
-        and not connected_at <= at < killed_at
-    ):
-        return session
-    status = SessionStatus.DEAD if session.status is SessionStatus.DEAD else SessionStatus.KILLED
-    return session._replace(killed_at=at, status=status)
-
-
-def _evict_excess(sessions: list[Session], acting_player: int | None) -> Sessions:
-    """Evict sessions over the limit: other players' first, and ended ones before live ones."""
-    while len(sessions) > MAX_SESSIONS:
-        sessions.remove(
-            min(
-                sessions[:-1],  # never the session just updated; ties go to the oldest
-                key=lambda session: (
-                    session.player == acting_player,
-                    session.status is SessionStatus.LIVE,
-                    -session.status,
-                ),
-            )
-        )
-    return tuple(sessions)
+    start = at if session.connected_at is None else session.connected_at
+    if session.status is SessionStatus.LIVE or start <= at < session.since:
+        session = session._replace(since=max(start, at), reason=reason, trace=trace)
+    return session._replace(status=SessionStatus.DEAD)

@@ -69,6 +69,7 @@ class AwayStatus(NamedTuple):
     player: int
     source: int
     timestamp: int
+    effective_time: int
     away: bool
 
 
@@ -93,14 +94,6 @@ def with_status(statuses: AwayStatuses, update: AwayStatus) -> AwayStatuses:
 def is_marked_away(statuses: AwayStatuses, player: int) -> bool:
     """Return whether the last status received marks the player as away."""
     return next((status.away for status in reversed(statuses) if status.player == player), False)
-
-
-def clear_away(statuses: AwayStatuses, player: int | None) -> AwayStatuses:
-    """Clear the away flag of one player, or of all if None, keeping the timestamps."""
-    return tuple(
-        status._replace(away=False) if player in (None, status.player) else status
-        for status in statuses
-    )
 
 
 class Turn(NamedTuple):

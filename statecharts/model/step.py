@@ -165,7 +165,7 @@ class Step:
     def as_away_status(self, player: int) -> AwayStatus:
         """Convert the event to an away status. Any event but `player.away` clears the status."""
         away = self.event.name is Trigger.PLAYER_AWAY
-        return AwayStatus(player, self.source, self.timestamp, away)
+        return AwayStatus(player, self.source, self.timestamp, self.effective_time, away)
 
     def storm_hold_end(self) -> int | None:
         """Return when the storm hold on the acting player ends, or None if there is none."""
