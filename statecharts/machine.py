@@ -51,6 +51,7 @@ from statecharts.model.presence import (
     Sessions,
     apply_presence_event,
     apply_reset,
+    apply_suspension,
 )
 from statecharts.model.seat import Seat, Turn
 from statecharts.model.step import OutageDetected, Step, TimerFired
@@ -337,6 +338,10 @@ def _update_sessions(
     if draft.event.name is Trigger.GATEWAY_RESET:
         gateway = digest64(draft.payload(GatewayReset).gateway)
         return apply_reset(sessions, SessionReset(gateway, draft.timestamp, draft.effective_time))
+    if draft.event.name is Trigger.GATEWAY_EXPIRED:
+        return apply_suspension(sessions, draft.source, draft.effective_time)
+    if draft.event.name is Trigger.GATEWAY_HEARTBEAT:
+        return apply_suspension(sessions, draft.source, None)
     payload = draft.payload(SessionPayload)
     connected = isinstance(payload, PlayerConnected)
     reason = payload.reason if isinstance(payload, PlayerDisconnected) else None

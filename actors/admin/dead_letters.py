@@ -40,6 +40,7 @@ from statecharts.messages import batches, events
 from statecharts.messages.batches import Batch, is_batch
 from statecharts.messages.errors import STALE_AFTER, EventRejectedError, RejectionCode
 from statecharts.messages.events import TABLE_ID_PATTERN, decode
+from statecharts.messages.payloads import EVENT_TYPES, Scope, full_type
 
 PREFETCH = 65_535
 """The AMQP maximum. A smaller value would reorder the queue."""
@@ -55,7 +56,7 @@ _DELIVERY_LIMIT_VERSION = 4
 _ARGUMENT_MISMATCH = "inequivalent arg"
 _ATTRIBUTES = ("id", "source", "type", "time", "subject")
 _TABLE = re.compile(TABLE_ID_PATTERN, re.ASCII)
-_RESET = f"seatwarden.{Trigger.GATEWAY_RESET}.v1"
+_BROADCASTS = [full_type(name) for name, kind in EVENT_TYPES.items() if kind.scope is Scope.GLOBAL]
 _ANY_SLOT = "0.unreadable"
 """Routing key for a message without a readable table. Any shard can reject it."""
 _REMEDIES: Mapping[RejectionCode, str] = {
@@ -146,7 +147,7 @@ class DeadLetter:
         """The routing key for republishing. A batch is routed by its first event."""
         first = self.event[0] if isinstance(self.event, list) and self.event else None
         attributes = self.attributes if first is None else _read_attributes(first)
-        if attributes.get("type") == _RESET:
+        if attributes.get("type") in _BROADCASTS:
             return BROADCAST_KEY
         table = _parse_table_id(attributes)
         return routing_key(table) if table else _ANY_SLOT

@@ -29,6 +29,7 @@ from actors.broker.transport import (
     PublishResult,
     Transport,
 )
+from actors.shard.gateways import merge_gateways
 from actors.shard.snapshots import ShardSnapshot
 from actors.worker import layout
 from actors.worker.journal import Journal, Record, initialize_journal
@@ -200,7 +201,7 @@ class Resharder:
 def repartition(restored: Iterable[Record], new: Layout) -> list[Record]:
     """Return the first journal record of each new shard, given the state of the old shards.
 
-    Seats and tables go to the shard that now owns the table. Shard-wide state (gateway resets,
+    Seats and tables go to the shard that now owns the table. Shard-wide state (gateways, resets,
     outages, deduplication keys and watermarks) is merged and copied to every shard. Copying an
     outage to an unaffected shard is safe, because it can only move deadlines later.
     """
@@ -215,6 +216,7 @@ def repartition(restored: Iterable[Record], new: Layout) -> list[Record]:
             max(snapshot.seq_floor for snapshot in snapshots),
             min(snapshot.last_sweep for snapshot in snapshots),
             max(snapshot.watermark for snapshot in snapshots),
+            gateways=merge_gateways(item for snapshot in snapshots for item in snapshot.gateways),
         ),
         dedup_keys=tuple(dict.fromkeys(key for record in old for key in record.dedup_keys)),
         dedup_window=sum(record.dedup_window for record in old),

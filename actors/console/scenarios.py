@@ -35,6 +35,7 @@ STEP_DEFAULTS: dict[str, Json] = {
     Trigger.TURN_EXTENDED: {"seconds": 10},
     Trigger.CARD_CHOSEN: {"card": CARDS[0]},
     Trigger.GATEWAY_RESET: {"gateway": "/scenario"},
+    Trigger.GATEWAY_HEARTBEAT: {"ttl_seconds": 2.5},
 }
 """Required event fields for which the scenario format has no default."""
 

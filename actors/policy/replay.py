@@ -190,7 +190,7 @@ class _Replayer:
 
     def apply(self, item: RecordedEvent) -> None:
         event, self._now = item.event, item.arrival
-        self._collect(self._shard.fire(self._now))
+        self._collect(_fire(self._shard, self._now, self._open.values()))
         self._apply_to_detached(item)
         affected = {seat: self._open[seat] for seat in _affected_seats(event, self._open)}
         before = self._shard.partial_snapshot([*affected, event.table_id])
@@ -285,7 +285,7 @@ class _DetachedTurn:
             )
             yield from self._shard.fire(at)
             yield from self._shard.apply(acted, at).outputs
-        yield from self._shard.fire(now)
+        yield from _fire(self._shard, now, [self.turn])
         if self._shard.internal_errors:
             raise self._shard.internal_errors[0]
 
@@ -295,7 +295,7 @@ class _DetachedTurn:
         is_action = (
             _is_player_action(event) and event.payload(TurnActed).turn_id == self.turn.data.turn_id
         )
-        if is_action or event.name in (*_PLAYER_EVENTS, Trigger.GATEWAY_RESET):
+        if is_action or event.name in _PLAYER_EVENTS or not event.table_id:
             yield from self._shard.apply(event, item.arrival).outputs
             if self.turn.update_presence(self._shard, item.arrival):
                 self._acts_at = self._assumed_action_time()
@@ -308,8 +308,17 @@ class _DetachedTurn:
                 return None
 
 
+def _fire(shard: Shard, before: int, turns: Iterable[Turn]) -> Iterator[Output]:
+    """Fire a shard's deadlines, and update the turns' presence whenever a gateway expires."""
+    while expiry := shard.gateways.next_expiry(before):
+        yield from shard.fire(expiry[0] + 1)
+        for turn in turns:
+            turn.update_presence(shard, expiry[0])
+    yield from shard.fire(before)
+
+
 def _affected_seats(event: Event, seats: Iterable[SeatKey]) -> list[SeatKey]:
-    if event.name is Trigger.GATEWAY_RESET:
+    if not event.table_id:
         return list(seats)
     if event.seat is None:
         return [seat for seat in seats if seat[0] == event.table_id]

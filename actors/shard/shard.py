@@ -13,6 +13,7 @@ from collections.abc import Collection, Iterable, Iterator
 from dataclasses import dataclass
 from enum import StrEnum
 
+from actors.shard.gateways import MAX_GATEWAYS, GatewayMonitor
 from actors.shard.history import empty_history
 from actors.shard.recorder import HistoryRecorder, ReceivedEvent
 from actors.shard.seat_actor import SeatActor
@@ -35,8 +36,6 @@ from statecharts.model.table import apply_table_event
 from statecharts.model.transitions import Ignored
 from statecharts.policies.policy import Policies, Policy
 
-MAX_GATEWAYS = 1024
-"""The number of gateways whose resets are remembered."""
 MAX_RESETS = 4
 """The number of resets remembered per gateway."""
 MAX_OUTAGES = 16
@@ -99,6 +98,9 @@ class Shard:
         self._store = SeatStore()
         self.deadlines = DeadlineQueue(self._store.deadline)
         self.storms = StormDetector()
+        self.gateways = GatewayMonitor()
+        self.expired_gateways: list[str] = []
+        """The gateways whose heartbeats expired. The caller reports them and clears the list."""
         self._resets: dict[int, tuple[SessionReset, ...]] = {}
         self._outages: tuple[Outage, ...] = ()
         self._watermark = 0
@@ -126,31 +128,40 @@ class Shard:
         Returns:
             The verdict and the outputs. A rejection is returned, not raised.
         """
+        outputs: list[Output] = []
+        while expiry := self.gateways.next_expiry(arrival):
+            self._expire_gateway(*expiry, processed_at, outputs)
         for evicted in self._store.sweep(arrival):
             self.storms.update((evicted.seat.table_id, evicted.seat.number), evicted.player, None)
-        outputs: list[Output] = []
         received = ReceivedEvent(event, arrival, processed_at, self._effective_time(event, arrival))
         try:
+            if event.name is Trigger.GATEWAY_HEARTBEAT:
+                was_down = self.gateways.is_down(event.source)
+                if not self.gateways.record_heartbeat(event, arrival, self._outages):
+                    return EventResult(Verdict.IGNORED, outputs, "duplicate or outdated heartbeat")
+                if not was_down:
+                    return EventResult(Verdict.APPLIED, outputs)
+            elif event.name is Trigger.GATEWAY_RESET:
+                ended_at = self.gateways.record_reset(event, received.effective_time)
+                received = received._replace(effective_time=ended_at)
             policy = self._resolve_policy(event)
             actors = self._store.register_arrival(event, arrival)
             self._fire_overdue(actors, arrival, processed_at, outputs)
             self._watermark = max(self._watermark, arrival)
-            return self._dispatch(received, policy, actors, outputs)
+            result = self._dispatch(received, policy, actors, outputs)
         except EventRejectedError as rejection:
-            self._record_unapplied(
-                self._addressed_actors(event), received, rejection.detail, rejection
-            )
-            notice = build_rejection_notice(rejection, arrival)
-            outputs.append(notice)
-            if self.spans is not None:
-                end = arrival if processed_at is None else processed_at
-                self.spans.record_rejection(notice, rejection, arrival, end)
+            outputs.append(self._reject(received, rejection))
             return EventResult(Verdict.REJECTED, outputs, rejection.detail, rejection)
+        if event.name is Trigger.PLAYER_CONNECTED and result.verdict is Verdict.APPLIED:
+            self.gateways.record_connect(event.source, arrival, self._outages)
+        return result
 
     def last_arrival(self, event: Event) -> int:
         """Return the latest arrival time at the tables that an event affects, or 0."""
         table_ids = {event.table_id}
-        if event.name is Trigger.GATEWAY_RESET:
+        if event.name is Trigger.GATEWAY_RESET or (
+            event.name is Trigger.GATEWAY_HEARTBEAT and self.gateways.is_down(event.source)
+        ):
             table_ids = {actor.seat.table_id for actor in self._store.affected_actors(event)}
         entries = (
             self._store.tables[table_id] for table_id in table_ids if table_id in self._store.tables
@@ -158,7 +169,7 @@ class Shard:
         return max((entry.last_arrival for entry in entries), default=0)
 
     def fire(self, before: int, processed_at: int | None = None) -> list[Output]:
-        """Fire overdue deadlines, earliest first.
+        """Fire overdue deadlines and gateway expiries, earliest first. An expiry wins a tie.
 
         Args:
             before: Only deadlines strictly before this time fire.
@@ -168,10 +179,15 @@ class Shard:
             The messages to publish. Each is dated at its deadline.
         """
         outputs: list[Output] = []
-        while (earliest := self.deadlines.next(before)) is not None:
-            due, key = earliest
-            self._fire_timer(self._actor(key), due, processed_at, outputs)
-        return outputs
+        while True:
+            expiry = self.gateways.next_expiry(before)
+            if earliest := self.deadlines.next(expiry[0] if expiry else before):
+                due, key = earliest
+                self._fire_timer(self._actor(key), due, processed_at, outputs)
+            elif expiry:
+                self._expire_gateway(*expiry, processed_at, outputs)
+            else:
+                return outputs
 
     @property
     def outages(self) -> tuple[Outage, ...]:
@@ -190,6 +206,7 @@ class Shard:
         """
         merged, others = _merge_outage(outage, self._outages)
         self._outages = (*others, merged)[-MAX_OUTAGES:]
+        self.gateways.apply_outage(merged)
         outputs: list[Output] = []
         for key in self.deadlines.within(merged.start, merged.end):
             self._step(self._actor(key), OutageDetected(merged), at, self.policies.default, outputs)
@@ -242,6 +259,31 @@ class Shard:
             return EventResult(Verdict.IGNORED, outputs, reasons[0])
         return EventResult(Verdict.APPLIED, outputs)
 
+    def _reject(self, received: ReceivedEvent, rejection: EventRejectedError) -> EventRefused:
+        """Record a rejection in the turn history and the trace, and return its notice."""
+        event, arrival, processed_at, _ = received
+        self._record_unapplied(self._addressed_actors(event), received, rejection.detail, rejection)
+        notice = build_rejection_notice(rejection, arrival)
+        if self.spans is not None:
+            end = arrival if processed_at is None else processed_at
+            self.spans.record_rejection(notice, rejection, arrival, end)
+        return notice
+
+    def _expire_gateway(
+        self, due: int, source: str, processed_at: int | None, outputs: list[Output]
+    ) -> None:
+        """Suspend a gateway's sessions, after firing their seats' earlier deadlines."""
+        event = self.gateways.expire(source)
+        self.expired_gateways.append(source)
+        received = ReceivedEvent(event, due, processed_at, event.timestamp)
+        actors = self._store.register_arrival(event, due)
+        self._fire_overdue(actors, due, processed_at, outputs)
+        self._watermark = max(self._watermark, due)
+        for actor in actors:
+            self._step(actor, received, due, self.policies.default, outputs)
+        if actors:
+            outputs.extend(self._detect_storms(received))
+
     def _detect_storms(self, received: ReceivedEvent) -> Iterator[Output]:
         """Yield a notice for each disconnect storm that an event starts.
 
@@ -278,9 +320,8 @@ class Shard:
         elif isinstance(event.data, GatewayReset):
             reset = SessionReset(digest64(event.data.gateway), event.timestamp, effective_time)
             previous = self._resets.pop(reset.source, ())
-            others = (other for other in previous if other.timestamp != reset.timestamp)
-            latest = sorted((*others, reset), key=lambda other: other.timestamp)[-MAX_RESETS:]
-            self._resets[reset.source] = tuple(latest)
+            unique = {other.timestamp: other for other in (reset, *previous)}  # first copy wins
+            self._resets[reset.source] = tuple(sorted(unique.values())[-MAX_RESETS:])
             if len(self._resets) > MAX_GATEWAYS:
                 self._resets.pop(next(iter(self._resets)))
         return True
@@ -459,6 +500,7 @@ class Shard:
             self.deadlines.move(key, None, actor.seat.deadline)
             actor.player = self.storms.update(key, None, actor.seat)
         self.storms.recent = snapshot.storms
+        self.gateways = GatewayMonitor(snapshot.gateways)
         self._resets = {}
         for reset in snapshot.resets:
             self._resets[reset.source] = (*self._resets.get(reset.source, ()), reset)
@@ -469,6 +511,7 @@ class Shard:
         return ShardSnapshot(
             seats, tables, resets, self._outages,
             self._store.seq_floor, self._store.last_sweep, self._watermark, self.storms.recent,
+            self.gateways.snapshot(),
         )  # fmt: skip
 
 

@@ -13,6 +13,7 @@ from typing import Any, Generic, NamedTuple, TypeVar
 from pydantic import TypeAdapter
 
 from actors.shard import history
+from actors.shard.gateways import Gateway
 from actors.shard.history import TurnHistory
 from statecharts.model import seat as seats
 from statecharts.model.context import Outage, ShardContext, Storm
@@ -28,6 +29,7 @@ Value = TypeVar("Value")
 
 
 _TABLE = TypeAdapter(Table)
+_GATEWAYS = TypeAdapter(tuple[Gateway, ...])
 
 
 class SnapshotEntry(NamedTuple, Generic[Value]):
@@ -52,6 +54,7 @@ class ShardSnapshot:
         last_sweep: When the shard last looked for idle seats to evict.
         watermark: The latest arrival time processed.
         storms: Recent disconnect storms.
+        gateways: The gateways that send heartbeats. The journal omits unchanged ones.
     """
 
     seats: Mapping[SeatKey, SnapshotEntry[Seat] | None]
@@ -62,6 +65,7 @@ class ShardSnapshot:
     last_sweep: int = 0
     watermark: int = 0
     storms: tuple[Storm, ...] = ()
+    gateways: tuple[Gateway, ...] = ()
 
 
 def dump(snapshot: ShardSnapshot) -> dict[str, Any]:
@@ -134,6 +138,7 @@ def dump_metadata(snapshot: ShardSnapshot) -> dict[str, Any]:
         "last_sweep": snapshot.last_sweep,
         "watermark": snapshot.watermark,
         "storms": snapshot.storms,
+        "gateways": snapshot.gateways,
     }
 
 
@@ -152,6 +157,7 @@ def load_metadata(
         data["last_sweep"],
         data["watermark"],
         tuple(Storm(*storm) for storm in data["storms"]),
+        _GATEWAYS.validate_python(data["gateways"]),
     )
 
 

@@ -14,7 +14,6 @@ from statecharts.base.digests import digest64
 from statecharts.base.states import OPEN_STATES, State
 from statecharts.base.time import SECOND
 from statecharts.messages.events import Event
-from statecharts.messages.payloads import GatewayReset, Scope
 from statecharts.model.seat import Seat
 from statecharts.model.table import Table
 
@@ -69,8 +68,8 @@ class SeatStore:
 
     def affected_actors(self, event: Event) -> list[SeatActor]:
         """Return the existing actors that an event affects, ordered by table and seat."""
-        if isinstance(event.data, GatewayReset):
-            gateway = digest64(event.data.gateway)
+        if not event.table_id:
+            gateway = digest64(event.gateway)
             return [
                 actor
                 for _, entry in sorted(self.tables.items())
@@ -87,7 +86,7 @@ class SeatStore:
 
     def register_arrival(self, event: Event, arrival: int) -> list[SeatActor]:
         """Record an arrival and return the affected actors, creating a new seat or table."""
-        if event.type.scope is Scope.GLOBAL:
+        if not event.table_id:
             actors = self.affected_actors(event)
             for table_id in dict.fromkeys(actor.seat.table_id for actor in actors):
                 self.tables[table_id].last_arrival = arrival

@@ -19,14 +19,13 @@ from statecharts.base.states import Trigger
 from statecharts.base.time import from_seconds
 from statecharts.messages.events import Event
 from statecharts.messages.outputs import ConnectionStorm, PolicyRef
-from statecharts.messages.payloads import GatewayReset
 from statecharts.model.context import ANY_GATEWAY, Storm
 from statecharts.model.presence import is_connected, last_disconnected_session, latest_session
 from statecharts.model.seat import Seat
 from statecharts.policies.policy import Policy
 
 MAX_STORMS = 64
-DISCONNECT_TRIGGERS = (Trigger.PLAYER_DISCONNECTED, Trigger.GATEWAY_RESET)
+DISCONNECT_TRIGGERS = (Trigger.PLAYER_DISCONNECTED, Trigger.GATEWAY_RESET, Trigger.GATEWAY_EXPIRED)
 """The events that can start a storm."""
 
 
@@ -108,7 +107,7 @@ class StormDetector:
 
         Call `is_storm_possible` first, to expire old disconnects.
         """
-        source = event.data.gateway if isinstance(event.data, GatewayReset) else event.source
+        source = event.gateway
         for digest, counts in self._counts.items():
             policy = counts.policy
             for gateway in (ANY_GATEWAY, digest64(source)):

@@ -26,7 +26,7 @@ class Permission(StrEnum):
     TURNS = "turns"
     """Turn, hand, seat and table events."""
     SESSIONS = "sessions"
-    """Connects, disconnects and gateway resets."""
+    """Connects, disconnects, and gateway heartbeats and resets."""
     RELAYS = "relays"
     """Other users' events, as republished by `dead-letters redrive` and `reshard`."""
 

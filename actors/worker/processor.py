@@ -40,6 +40,8 @@ from statecharts.model.context import Outage
 
 POISON_DELIVERY_COUNT = 3
 """A message redelivered this often is suspected of crashing workers (a poison message)."""
+MAX_TICK_GAP = ticks.TICK_INTERVAL * 3 // 2
+"""A longer gap between ticks may have delayed gateway heartbeats as well."""
 MAX_SUSPECTS = 4096
 MAX_SKEW_WARNINGS = 64
 """The maximum number of publishers per lease whose clock skew is logged."""
@@ -113,7 +115,7 @@ class DeliveryProcessor:
             self._log.error("clock_stepped_back", hint="check NTP on all workers and the broker")
             self.last_heartbeat = min(since, arrival)
             since = min(since, arrival - self._outage_threshold)
-        elif arrival - since <= self._outage_threshold or arrival <= last_outage_end:
+        elif arrival <= last_outage_end or not self._is_outage(since, arrival):
             return []
         outage = Outage(since, max(arrival, now) + self._outage_threshold)
         outputs = self.shard.apply_outage(outage, now)
@@ -231,6 +233,14 @@ class DeliveryProcessor:
         self.attempts.pop(key, None)
 
     # -- Time
+
+    def _is_outage(self, last_tick: int, arrival: int) -> bool:
+        """Return whether a gap exceeds the threshold, or is about to make a gateway expire."""
+        gap = arrival - last_tick
+        return gap > self._outage_threshold or (
+            gap > MAX_TICK_GAP
+            and self.shard.gateways.next_expiry(arrival + ticks.TICK_INTERVAL) is not None
+        )
 
     def _process_tick(self, delivery: Delivery, now: int, ticker: ticks.Ticker) -> list[Message]:
         tick = ticks.decode_tick(delivery)
@@ -407,6 +417,10 @@ class DeliveryProcessor:
             self._count(self._metrics.internal_errors)
             self._log.error("internal_error", exc_info=error)
         self.shard.internal_errors.clear()
+        for gateway in self.shard.expired_gateways:
+            self._count(self._metrics.gateway_expiries)
+            self._log.warning("gateway_expired", gateway=gateway)
+        self.shard.expired_gateways.clear()
         for output in outputs:
             if isinstance(output, DecisionMade):
                 self._pending_decisions.append(output)

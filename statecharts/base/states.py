@@ -20,7 +20,8 @@ class Trigger(StrEnum):
     """An input to a seat: an incoming event type, a timer or an outage.
 
     `deadline` is an expired timer, `answer` is the immediate timeout for a player who is marked
-    away, and `interruption` is a service or broker outage.
+    away, `interruption` is a service or broker outage, and `gateway.expired` is the expiry of a
+    gateway's heartbeat.
     """
 
     TURN_STARTED = "turn.started"
@@ -33,6 +34,8 @@ class Trigger(StrEnum):
     PLAYER_AWAY = "player.away"
     PLAYER_BACK = "player.back"
     GATEWAY_RESET = "gateway.reset"
+    GATEWAY_HEARTBEAT = "gateway.heartbeat"
+    GATEWAY_EXPIRED = "gateway.expired"
     SEAT_VACATED = "seat.vacated"
     HAND_ENDED = "hand.ended"
     TABLE_PAUSED = "table.paused"
@@ -64,5 +67,11 @@ OPEN_STATES = (*BETTING_STATES, State.DISCARDING)
 TURN_STATES = (*OPEN_STATES, State.AUTO_ACTION)
 """The states with a turn, decided or not."""
 
-PRESENCE_TRIGGERS = (Trigger.PLAYER_CONNECTED, Trigger.PLAYER_DISCONNECTED, Trigger.GATEWAY_RESET)
+PRESENCE_TRIGGERS = (
+    Trigger.PLAYER_CONNECTED,
+    Trigger.PLAYER_DISCONNECTED,
+    Trigger.GATEWAY_RESET,
+    Trigger.GATEWAY_HEARTBEAT,
+    Trigger.GATEWAY_EXPIRED,
+)
 """The events that report changes to a player's connection."""

@@ -24,6 +24,7 @@ from statecharts.messages.payloads import (
     MAX_STRING_LENGTH,
     TURN_MODELS,
     EventType,
+    GatewayReset,
     Payload,
     PayloadT,
     Scope,
@@ -96,8 +97,14 @@ class Event:
 
     @property
     def type(self) -> EventType:
-        """The declaration of this event's type."""
-        return EVENT_TYPES[self.name]
+        """The declaration of this event's type. An expiry has that of the expired heartbeat."""
+        is_expiry = self.name is Trigger.GATEWAY_EXPIRED
+        return EVENT_TYPES[Trigger.GATEWAY_HEARTBEAT if is_expiry else self.name]
+
+    @property
+    def gateway(self) -> str:
+        """The gateway whose sessions a presence event concerns."""
+        return self.data.gateway if isinstance(self.data, GatewayReset) else self.source
 
     @property
     def identity(self) -> EventIdentity:

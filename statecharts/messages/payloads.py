@@ -582,3 +582,21 @@ class GatewayReset(Payload):
 
     gateway: Id
     """The `source` attribute of that gateway's events."""
+
+
+@event_type(
+    Trigger.GATEWAY_HEARTBEAT,
+    scope=Scope.GLOBAL,
+    producers={Producer.GATEWAY},
+    audit_fields=("ttl_seconds",),
+    example={"ttl_seconds": 2.5},
+)
+class GatewayHeartbeat(Payload):
+    """The gateway identified by `source` is running.
+
+    If the heartbeat expires, the gateway's sessions count as disconnected from this event's `time`.
+    They count again if heartbeats resume without a `gateway.reset`.
+    """
+
+    ttl_seconds: Seconds
+    """The heartbeat expires this many seconds after its arrival, unless a newer one has arrived."""

@@ -100,6 +100,7 @@ DATA: dict[str, st.SearchStrategy[dict[str, Any]]] = {
     "seat.vacated": st.fixed_dictionaries({"player_id": IDS}),
     "hand.ended": st.fixed_dictionaries({"hand_id": IDS}, optional={"players": st.lists(IDS)}),
     "table.closed": st.just({}),
+    "gateway.heartbeat": st.fixed_dictionaries({"ttl_seconds": st.floats(0.001, 600)}),
     "gateway.reset": st.fixed_dictionaries({"gateway": IDS}),
 }
 

@@ -70,7 +70,7 @@ FIXES: Mapping[Rule, str] = {
     Rule.INVALID_DATA: "Check the payload against `seatwarden schema <name>`.",
     Rule.WRONG_SLOT: (
         "Use the routing key <slot>.<anything>, where slot is crc32(utf8(table_id)) % 256, or "
-        "`all` for gateway.reset. Misrouted events can be reordered or lost."
+        "`all` for gateway.* events. Misrouted events can be reordered or lost."
     ),
     Rule.NOT_PERSISTENT: "Publish with delivery mode 2, so that events survive a broker restart.",
     Rule.NO_DECISION_TO_MAKE: "Do not start a betting turn for a player who is all in.",

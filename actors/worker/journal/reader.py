@@ -222,6 +222,7 @@ class _StateBuilder:
         self.checkpoint = Checkpoint()
         self._seats: dict[tuple[str, int], list[Any]] = {}
         self._tables: dict[str, list[Any]] = {}
+        self._gateways: dict[str, list[Any]] = {}
         self._policies: dict[str, Any] = {}
         self._outbox: deque[OutboxEntry] = deque()
         self._dedup_keys: list[str] = []
@@ -244,7 +245,8 @@ class _StateBuilder:
         while self._outbox and self._outbox[0].number <= data["sent_through"]:
             self._outbox.popleft()
         if data["all_keys"]:
-            self._dedup_keys = []
+            self._dedup_keys, self._gateways = [], {}
+        self._gateways.update({gateway[0]: gateway for gateway in data["metadata"]["gateways"]})
         self._dedup_keys = [*self._dedup_keys, *data["dedup_keys"]][-data["dedup_window"] :]
         self.checkpoint.register(
             offset,
@@ -266,8 +268,9 @@ class _StateBuilder:
             if count % YIELD_EVERY == 0:
                 await asyncio.sleep(0)
         tables = dict(snapshots.load_table(table) for table in self._tables.values())
+        metadata = {**last["metadata"], "gateways": [*self._gateways.values()]}
         return Record(
-            snapshots.load_metadata(last["metadata"], seats, tables),
+            snapshots.load_metadata(metadata, seats, tables),
             tuple(self._outbox),
             last["sent_through"],
             tuple(self._dedup_keys),

@@ -36,7 +36,7 @@ EPOCH, NUMBER, PART_INDEX, MORE = "epoch", "number", "part", "more"
 MIN_REWRITTEN_ENTRIES = 8
 """A record rewrites as many unchanged entries as it has changed ones, but at least this many."""
 ALL_KEYS_INTERVAL = 64
-"""The number of records between full copies of the deduplication keys."""
+"""The number of records between full copies of the deduplication keys and the gateways."""
 Entry = SeatKey | str
 """The key of a seat or the id of a table."""
 
@@ -153,7 +153,7 @@ def encode(record: Record, restore_offset: int | None, *, all_keys: bool) -> byt
     Args:
         record: The record.
         restore_offset: The offset at which a restore must start, or None if this record suffices.
-        all_keys: Whether `record.dedup_keys` holds all retained keys rather than only the new ones.
+        all_keys: Whether the record holds all deduplication keys and gateways, not just changes.
     """
     snapshot = record.changes
     seats = [entry for entry in snapshot.seats.values() if entry is not None]

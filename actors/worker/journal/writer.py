@@ -28,6 +28,7 @@ from actors.broker.transport import (
     PublishResult,
     close_consumer,
 )
+from actors.shard.gateways import Gateway
 from actors.shard.snapshots import ShardSnapshot
 from actors.worker.journal import reader, records
 from actors.worker.journal.reader import JournalError
@@ -116,6 +117,8 @@ class Journal:
         self._pending: _PendingCommit | None = None
         self._checkpoint = Checkpoint()
         self._dedup_keys: deque[str] = deque()
+        self._gateways: dict[str, Gateway] = {}
+        """The gateways as last written, by source."""
         self._tasks: set[asyncio.Task[None]] = set()
         """Broker requests in progress."""
 
@@ -145,6 +148,7 @@ class Journal:
             raise LeaseLostError(LeaseLossReason.BROKER_TIMEOUT, str(error)) from None
         self._checkpoint = restored.checkpoint
         self._dedup_keys.extend(restored.record.dedup_keys)
+        self._gateways = {gateway.source: gateway for gateway in restored.record.changes.gateways}
         return restored.record
 
     async def start_epoch(self) -> int:
@@ -187,7 +191,13 @@ class Journal:
             ConnectionLostError: If the connection closes.
         """
         checkpoint = self._checkpoint
-        all_keys = checkpoint.needs_all_keys
+        gateways, written = record.changes.gateways, self._gateways
+        self._gateways = {gateway.source: gateway for gateway in gateways}
+        # Only a full copy can remove a gateway.
+        all_keys = checkpoint.needs_all_keys or not written.keys() <= self._gateways.keys()
+        if gateways and not all_keys:
+            changed = tuple(item for item in gateways if item is not written.get(item.source))
+            record = replace(record, changes=replace(record.changes, gateways=changed))
         self._dedup_keys.extend(record.dedup_keys)
         while len(self._dedup_keys) > record.dedup_window:
             self._dedup_keys.popleft()

@@ -65,6 +65,7 @@ class Metrics:
         self.uncovered = counter("uncovered_turns", "Turns left to the engine", ["reason"])
         self.leases_lost = counter("leases_lost", "Leases lost, excluding handovers", ["reason"])
         self.storms = counter("storms", "Disconnect storms detected")
+        self.gateway_expiries = counter("gateway_expiries", "Gateway heartbeats that expired")
         self.outages = counter("outages", "Outages, which postpone deadlines")
         self.redeliveries = counter("redeliveries", "Messages redelivered by the broker")
         self.batches = counter("batches", "Batch messages accepted")

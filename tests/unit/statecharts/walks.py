@@ -169,6 +169,7 @@ TIMEOUT_CONDITIONS: tuple[type[Condition], ...] = (
     timeouts.Bet,
     timeouts.AwayAction,
 )
+INPUT_TYPES = {**EVENT_TYPES, Trigger.GATEWAY_EXPIRED: EVENT_TYPES[Trigger.GATEWAY_HEARTBEAT]}
 PRECURSORS = {
     Trigger.TURN_STARTED: (Trigger.SEAT_VACATED, Trigger.HAND_ENDED),
     Trigger.AWAY_TIMER: (Trigger.PLAYER_AWAY,),
@@ -253,7 +254,7 @@ class _Walk:
         self.ids = count(rng.randrange(1000))
         # Each walk gets its own event weights and speed, which makes rare sequences more likely.
         self.time_scale = rng.choice([0.1, 0.5, 2])
-        self.weights = {Trigger(name): 4 ** rng.randint(0, 3) for name in EVENT_TYPES}
+        self.weights = {Trigger(name): 4 ** rng.randint(0, 3) for name in INPUT_TYPES}
         self.timer_probability = rng.choice(
             [0.2, 0.6] if target.trigger is Trigger.DEADLINE else [0.02, 0.2]
         )
@@ -349,7 +350,7 @@ class _Walk:
         return event
 
     def new_event(self, trigger: Trigger) -> Event:
-        is_table_event = EVENT_TYPES[trigger].scope is Scope.TABLE
+        is_table_event = INPUT_TYPES[trigger].scope is Scope.TABLE
         source = self.rng.choice(self.sources)
         timestamp = self.now - int(self.rng.choice(self.lags) * SECOND)
         if (turn := self.seat.turn) and self.rng.random() < self.boundary_probability:
@@ -409,7 +410,7 @@ class _Walk:
             }
             return TURN_MODELS[data["kind"]].model_validate(data)
         data = {
-            **EVENT_TYPES[trigger].example,
+            **INPUT_TYPES[trigger].example,
             **ids,
             "seconds": choose([1, 30]),
             "reason": choose([None, "closed", "kicked"]),
@@ -422,4 +423,4 @@ class _Walk:
         }
         if trigger is Trigger.CARD_CHOSEN and choose([True, True, False]):
             data["turn_id"] = None
-        return EVENT_TYPES[trigger].model.model_validate(data)
+        return INPUT_TYPES[trigger].model.model_validate(data)

@@ -326,7 +326,7 @@ def test_dedup_key_includes_publisher() -> None:
 
 
 PLAYER_EVENTS = {"player.away", "player.back", "card.chosen"}
-SESSION_EVENTS = {"player.connected", "player.disconnected", "gateway.reset"}
+SESSION_EVENTS = {"player.connected", "player.disconnected", "gateway.reset", "gateway.heartbeat"}
 
 
 @pytest.mark.parametrize("name", EVENT_TYPES)

@@ -283,6 +283,14 @@ class GatewayReset(InputEvent):
     gateway: Identifier
 
 
+class GatewayHeartbeat(InputEvent):
+    """The publishing gateway is running. It counts as dead after `ttl_seconds` without another."""
+
+    name = "gateway.heartbeat"
+
+    ttl_seconds: TurnSeconds
+
+
 class OutputEvent(BaseModel):
     """Any CloudEvent that the service publishes."""
 
