@@ -12,8 +12,8 @@ from statecharts.guards.events import (
     Activity, AwayUpdate, CardChoice, Departure, Extension, HandId, PresenceUpdate, Start, TurnId)
 from statecharts.guards.timeouts import (
     AtTurnEnd, AwayAction, Bet, Buffer, Card, Clock, ConnectedBuffer, ConnectedTimeout, Decider,
-    FreeCheck, Grace, GraceUses, Kind, OutageGrace, OutageOverlap, Player, Protection, StormHold,
-    TimeBank, Timer)
+    ExtraTime, FreeCheck, Grace, GraceUses, Kind, LateExtension, OutageGrace, OutageOverlap, Player,
+    Protection, StormHold, TimeBank, Timer)
 from statecharts.messages.errors import RejectionCode
 from statecharts.model.transitions import Transition, any_of, ignore, internal, reject, transition
 from statecharts.policies.rules import Action, Rule
@@ -21,6 +21,7 @@ from statecharts.policies.rules import Action, Rule
 TIME_UP = (Timer.DUE, TimeBank.NONE)
 TIME_UP_DISCONNECTED = (*TIME_UP, Kind.BETTING, Player.DISCONNECTED)
 GRACE_EXPIRED = (Timer.DUE, Player.DISCONNECTED, StormHold.NONE)
+GRACE_OWED = (AtTurnEnd.DISCONNECTED, ExtraTime.AVAILABLE)
 
 # idle -> acting -> buffer -> disconnection_grace -> auto_action -> idle
 MAIN_PATH = (
@@ -40,7 +41,7 @@ MAIN_PATH = (
         when=[*TIME_UP_DISCONNECTED, Grace.ELIGIBLE, Buffer.APPLIES], effect=timeouts.enter_buffer),
     *transition("grace-begins", State.BUFFER, Trigger.DEADLINE, State.DISCONNECTION_GRACE,
         description="the player was disconnected when the turn ended", citation="I.ii.B",
-        when=[Timer.DUE, AtTurnEnd.DISCONNECTED], effect=timeouts.enter_grace),
+        when=[Timer.DUE, *GRACE_OWED], effect=timeouts.enter_grace),
     *transition("grace-over", State.DISCONNECTION_GRACE, Trigger.DEADLINE, State.AUTO_ACTION,
         description="the grace period expired with the player disconnected", citation="I.ii.B, D7",
         when=[*GRACE_EXPIRED, Protection.NONE, FreeCheck.UNAVAILABLE],
@@ -57,12 +58,14 @@ UNTIMED_STATES = (State.IDLE, State.AUTO_ACTION)
 AFTER_TURN_TIME_STATES = (State.BUFFER, State.DISCONNECTION_GRACE, State.RETURNED)
 
 # The machine applies a presence event to the seat's sessions before it evaluates these guards.
-NOW_CONNECTED = (PresenceUpdate.NEW, AtTurnEnd.DISCONNECTED, Player.CONNECTED)
-NOW_DISCONNECTED = (PresenceUpdate.NEW, AtTurnEnd.DISCONNECTED, Player.DISCONNECTED)
+NOW_CONNECTED = (PresenceUpdate.NEW, Player.CONNECTED)
+NOW_DISCONNECTED = (PresenceUpdate.NEW, Player.DISCONNECTED)
 
 RECONNECTS = (
-    *transition("reconnected", (State.BUFFER, State.DISCONNECTION_GRACE), PRESENCE_TRIGGERS,
-        State.RETURNED,
+    *transition("reconnected-in-buffer", State.BUFFER, PRESENCE_TRIGGERS, State.RETURNED,
+        description="the player reconnected and may still act", citation="assumption 2",
+        when=[*NOW_CONNECTED, *GRACE_OWED], effect=timeouts.enter_returned),
+    *transition("reconnected", State.DISCONNECTION_GRACE, PRESENCE_TRIGGERS, State.RETURNED,
         description="the player reconnected and may still act", citation="assumption 2",
         when=NOW_CONNECTED, effect=timeouts.enter_returned),
     *transition("disconnected-again", State.RETURNED, PRESENCE_TRIGGERS, State.DISCONNECTION_GRACE,
@@ -81,7 +84,10 @@ RECONNECTS = (
         PRESENCE_TRIGGERS,
         description="the connection status is recorded; it matters only when a turn times out",
         when=[PresenceUpdate.NEW], effect=timeouts.accept_presence),
-    *internal("still-disconnected", (State.BUFFER, State.DISCONNECTION_GRACE), PRESENCE_TRIGGERS,
+    *internal("disconnected-in-buffer", State.BUFFER, PRESENCE_TRIGGERS,
+        description="the player was disconnected when the turn ended and still is",
+        when=[*NOW_DISCONNECTED, *GRACE_OWED, Buffer.APPLIES], effect=timeouts.accept_presence),
+    *internal("still-disconnected", State.DISCONNECTION_GRACE, PRESENCE_TRIGGERS,
         description="the player was disconnected when the turn ended and still is",
         when=NOW_DISCONNECTED, effect=timeouts.accept_presence),
     *internal("still-connected", State.RETURNED, PRESENCE_TRIGGERS,
@@ -90,7 +96,8 @@ RECONNECTS = (
     *internal("connected-at-turn-end", State.BUFFER, PRESENCE_TRIGGERS,
         description="the player was connected when the turn ended, so there is no grace period",
         citation="assumption 1",
-        when=[PresenceUpdate.NEW, AtTurnEnd.CONNECTED], effect=timeouts.accept_presence),
+        when=[PresenceUpdate.NEW, any_of(AtTurnEnd.CONNECTED, AtTurnEnd.JUST_RECONNECTED)],
+        effect=timeouts.accept_presence),
 )
 
 TIME_UP_CONNECTED = (*TIME_UP, Kind.BETTING, Player.CONNECTED, OutageGrace.NONE)
@@ -108,7 +115,7 @@ CONNECTED_TIMEOUTS = (
     *transition("buffer-begins-connected", TURN_TIME_STATES, Trigger.DEADLINE, State.BUFFER,
         description="the player appears connected, but a disconnect event may be in transit",
         citation="assumption 1",
-        when=[*TIME_UP_CONNECTED, ConnectedBuffer.APPLIES], effect=timeouts.enter_buffer),
+        when=[*TIME_UP_CONNECTED, ConnectedBuffer.APPLIES], effect=timeouts.wait_for_report),
     *transition("buffer-over-fold", State.BUFFER, Trigger.DEADLINE, State.AUTO_ACTION,
         description="the player was connected when the turn ended and faces a bet",
         citation="assumption 1",
@@ -203,6 +210,20 @@ GRACE_VARIANTS = (
         citation="I.ii.B",
         when=[*TIME_UP_DISCONNECTED, Grace.ELIGIBLE, Buffer.SKIPPED],
         effect=timeouts.enter_grace_directly),
+    *transition("grace-begins-on-report", State.BUFFER, PRESENCE_TRIGGERS,
+        State.DISCONNECTION_GRACE,
+        description="a delayed event shows that the player was disconnected when the turn ended",
+        when=[*NOW_DISCONNECTED, *GRACE_OWED, Buffer.SKIPPED], effect=timeouts.enter_grace),
+    # With `min_seconds_after_return`
+    *transition("minimum-time", State.BUFFER, Trigger.DEADLINE, State.RETURNED,
+        description="the player reconnected shortly before the turn ended and may still act",
+        when=[Timer.DUE, AtTurnEnd.JUST_RECONNECTED, Player.CONNECTED],
+        effect=timeouts.grant_minimum_time),
+    *transition("minimum-time-disconnected", State.BUFFER, Trigger.DEADLINE,
+        State.DISCONNECTION_GRACE,
+        description="the player disconnected again, but keeps the minimum time after a reconnect",
+        when=[Timer.DUE, AtTurnEnd.JUST_RECONNECTED, Player.DISCONNECTED],
+        effect=timeouts.grant_minimum_time),
     # With `disconnected_before_turn: no_grace`
     *transition("disconnected-before-turn", TURN_TIME_STATES, Trigger.DEADLINE, State.AUTO_ACTION,
         description="the player disconnected before the turn began, so there is no grace period",
@@ -245,6 +266,8 @@ GRACE_VARIANTS = (
         when=[*NOW_DISCONNECTED, GraceUses.EXHAUSTED], effect=timeouts.end_grace),
 )
 
+NO_EXTRA_TIME = any_of(ExtraTime.USED_UP, ExtraTime.NOT_OFFERED)
+
 ALL_IN_PROTECTION = (
     *transition("all-in-at-turn-end", TURN_TIME_STATES, Trigger.DEADLINE, State.AUTO_ACTION,
         description="the player has no grace time, but all-in protection keeps them in the hand",
@@ -256,6 +279,22 @@ ALL_IN_PROTECTION = (
         description="the grace period expired, but all-in protection keeps the player in the hand",
         when=[*GRACE_EXPIRED, Protection.AVAILABLE],
         effect=timeouts.decide, decision=(Action.ALL_IN, Rule.ALL_IN_PROTECTED)),
+    *internal("disconnect-reported", State.BUFFER, PRESENCE_TRIGGERS,
+        description="the player counts as disconnected at the turn end, but has no grace time",
+        when=[PresenceUpdate.NEW, AtTurnEnd.DISCONNECTED, NO_EXTRA_TIME],
+        effect=timeouts.accept_presence),
+    *transition("all-in-after-report", State.BUFFER, Trigger.DEADLINE, State.AUTO_ACTION,
+        description="the player was disconnected when the turn ended and has all-in protection",
+        when=[Timer.DUE, AtTurnEnd.DISCONNECTED, NO_EXTRA_TIME, Protection.AVAILABLE],
+        effect=timeouts.decide, decision=(Action.ALL_IN, Rule.ALL_IN_PROTECTED)),
+    *transition("unprotected-no-grace", State.BUFFER, Trigger.DEADLINE, State.AUTO_ACTION,
+        description="all-in protection excludes this disconnect; the policy has no grace period",
+        when=[Timer.DUE, AtTurnEnd.DISCONNECTED, ExtraTime.NOT_OFFERED, Protection.NONE],
+        effect=timeouts.decide, decision=(Action.FOLD, Rule.NO_GRACE)),
+    *transition("unprotected-grace-used-up", State.BUFFER, Trigger.DEADLINE, State.AUTO_ACTION,
+        description="all-in protection excludes this disconnect, and no grace time is left",
+        when=[Timer.DUE, AtTurnEnd.DISCONNECTED, ExtraTime.USED_UP, Protection.NONE],
+        effect=timeouts.decide, decision=(Action.FOLD, Rule.GRACE_USED_UP)),
     *ignore("protection-reset", ALL_STATES, Trigger.PROTECTION_RESET,
         description="all-in protection is tracked per table, so the seat does not change"),
 )
@@ -437,11 +476,17 @@ DUPLICATES = (
         when=[Extension.EARLY], effect=timers.store_extension),
 
     # Events that arrive late
-    *transition("late-connect-corrects-turn-end", (State.DISCONNECTION_GRACE, State.RETURNED),
-        Trigger.PLAYER_CONNECTED, State.BUFFER,
-        description="a delayed event shows that the player was connected when the turn ended",
-        citation="assumption 1",
-        when=[PresenceUpdate.NEW, AtTurnEnd.CONNECTED], effect=timeouts.return_to_buffer),
+    *transition("late-extension", State.BUFFER, Trigger.TURN_EXTENDED, State.ACTING,
+        description="the engine had extended the turn before it ended",
+        when=[Extension.CURRENT, LateExtension.TURN], effect=timers.reopen_turn),
+    *transition("late-time-bank-extension", State.BUFFER, Trigger.TURN_EXTENDED, State.TIME_BANK,
+        description="the engine had extended the time bank before it ended",
+        when=[Extension.CURRENT, LateExtension.TIME_BANK], effect=timers.reopen_turn),
+    *internal("late-extension-in-grace", (State.DISCONNECTION_GRACE, State.RETURNED),
+        Trigger.TURN_EXTENDED,
+        description="the engine had extended the turn, so the grace period ends later",
+        when=[Extension.CURRENT, any_of(LateExtension.TURN, LateExtension.TIME_BANK)],
+        effect=timers.extend_grace),
     *ignore("start-after-hand", ALL_STATES, Trigger.TURN_STARTED,
         description="the hand has ended", when=[Start.HAND_ENDED]),
     *ignore("start-after-later-turn", ALL_STATES, Trigger.TURN_STARTED,
@@ -450,9 +495,11 @@ DUPLICATES = (
         description="the player has since left, or the table has closed", when=[Start.DEPARTED]),
     *ignore("choice-too-late", ALL_STATES, Trigger.CARD_CHOSEN,
         description="the discard or its hand has ended", when=[CardChoice.TOO_LATE]),
-    *ignore("extension-too-late", (*AFTER_TURN_TIME_STATES, State.AUTO_ACTION),
-        Trigger.TURN_EXTENDED,
-        description="the turn timer is no longer running", when=[Extension.CURRENT]),
+    *ignore("extension-too-late", AFTER_TURN_TIME_STATES, Trigger.TURN_EXTENDED,
+        description="the turn timer is no longer running",
+        when=[Extension.CURRENT, LateExtension.TOO_LATE]),
+    *ignore("extension-after-decision", State.AUTO_ACTION, Trigger.TURN_EXTENDED,
+        description="the turn has been decided", when=[Extension.CURRENT]),
     *ignore("extension-of-closed-turn", ALL_STATES, Trigger.TURN_EXTENDED,
         description="the turn is closed", when=[Extension.CLOSED]),
     *internal("outdated-departure", TURN_STATES, Trigger.SEAT_VACATED,

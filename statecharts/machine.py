@@ -19,7 +19,7 @@ from functools import partial
 from transitions import Machine
 
 from statecharts.base.digests import digest64
-from statecharts.base.states import OPEN_STATES, PRESENCE_TRIGGERS, State, Trigger
+from statecharts.base.states import OPEN_STATES, PRESENCE_TRIGGERS, TURN_TIME_STATES, State, Trigger
 from statecharts.base.time import MILLISECOND
 from statecharts.chart import TABLE
 from statecharts.effects.timers import bank_used, cap_at_pause
@@ -45,7 +45,6 @@ from statecharts.model.context import ShardContext
 from statecharts.model.grace import budget_left
 from statecharts.model.presence import (
     PresenceEvent,
-    PresenceSnapshot,
     SessionReset,
     SessionResets,
     Sessions,
@@ -53,7 +52,7 @@ from statecharts.model.presence import (
     apply_reset,
     apply_suspension,
 )
-from statecharts.model.seat import Seat, Turn
+from statecharts.model.seat import PresenceSnapshot, Seat, Turn
 from statecharts.model.step import OutageDetected, Step, TimerFired
 from statecharts.model.table import Table
 from statecharts.model.transitions import Rejected, TableEntry, Transition
@@ -299,30 +298,42 @@ def _propagate_trace(
 
 
 def _record_presence(draft: Step) -> None:
-    """Apply a presence event to the seat's sessions and to the turn-end snapshots."""
-    seat, turn = draft.seat, draft.seat.turn
-    acting_player = digest64(turn.player_id) if turn else None
-    sessions = _update_sessions(draft, seat.sessions, draft.context.resets, acting_player)
+    """Apply a presence event to the seat's sessions and to the turn."""
+    seat, turn, previous = draft.seat, draft.seat.turn, draft.seat.sessions
+    player = digest64(turn.player_id) if turn else None
+    live_ids = {session.id for session in draft.live_sessions()} if turn else set()
+    sessions = _update_sessions(draft, previous, draft.context.resets, player)
     if sessions is not None:
         seat.sessions = sessions
         draft.presence_changed = True
-    if turn is None or not turn.end_snapshots:
+    if turn is None:
         return
+    # The old session may still appear live, because a half-open socket is detected late.
+    is_new = any(session.id not in live_ids for session in draft.live_sessions())
+    if is_new and turn.policy.min_after_reconnect and seat.state in TURN_TIME_STATES:
+        had_session = any(session.player == player for session in previous)
+        if had_session or turn.engine_connected is not None:
+            deadline = cap_at_pause(turn, draft.at) + turn.policy.min_after_reconnect
+            seat.turn = turn._replace(reconnect_deadline=deadline)
     snapshots = tuple(
-        _correct_snapshot(draft, turn, snapshot, acting_player) for snapshot in turn.end_snapshots
+        _correct_snapshot(draft, snapshot, player, is_new_session=is_new)
+        for snapshot in turn.end_snapshots
     )
     if snapshots != turn.end_snapshots:
-        seat.turn = turn._replace(end_snapshots=snapshots)
+        seat.turn = draft.turn._replace(end_snapshots=snapshots)
         draft.presence_changed = True
 
 
 def _correct_snapshot(
-    draft: Step, turn: Turn, snapshot: PresenceSnapshot, acting_player: int | None
+    draft: Step, snapshot: PresenceSnapshot, acting_player: int | None, *, is_new_session: bool
 ) -> PresenceSnapshot:
-    """Apply a late report, unless it is dated after the snapshot or the snapshot is final."""
-    now = cap_at_pause(turn, draft.at)
-    cutoffs = [end for end in (snapshot.until, turn.buffer_end) if end is not None]
-    if draft.effective_time > snapshot.at or any(now > end for end in cutoffs):
+    """Apply a report to a snapshot, unless it is late and could take time away from the player."""
+    if draft.state is State.BUFFER or cap_at_pause(draft.turn, draft.at) > snapshot.at:
+        if draft.was_connected(snapshot) == snapshot.starts_bank:
+            return snapshot
+        if is_new_session and not snapshot.starts_bank:
+            return snapshot._replace(reconnected=True)
+    if draft.effective_time > snapshot.at:
         return snapshot
     earlier_resets = {
         source: tuple(reset for reset in resets if reset.effective_time <= snapshot.at)

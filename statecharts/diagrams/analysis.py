@@ -10,7 +10,7 @@ from collections.abc import Collection, Iterable, Sequence
 from statecharts.base.states import State
 from statecharts.chart import DUPLICATES, INVALID_EVENTS, OUTAGES, TABLE
 from statecharts.diagrams.labels import describe_action
-from statecharts.guards.timeouts import Bet, ConnectedBuffer, FreeCheck
+from statecharts.guards.timeouts import Bet, ConnectedBuffer, FreeCheck, Grace
 from statecharts.model.transitions import Condition, Guard, TableEntry, Transition
 from statecharts.policies.policy import Policy
 
@@ -41,11 +41,8 @@ def reachable_states(entries: Iterable[TableEntry]) -> set[State]:
     return states
 
 
-def is_exceptional(entry: TableEntry, policy: Policy | None) -> bool:
+def is_exceptional(entry: TableEntry) -> bool:
     """Return whether an entry applies only to outages or to late, duplicate or invalid input."""
-    if policy is not None and ConnectedBuffer.APPLIES in entry.guard.get(ConnectedBuffer, ()):
-        # Unless everyone gets the buffer, a connected player gets it only after an outage.
-        return policy.buffer_for != "everyone"
     return entry.id in _EXCEPTIONAL_IDS
 
 
@@ -67,12 +64,12 @@ def simplify_guard(
         keep: Conditions that are never dropped.
     """
     source, trigger = transition.source, transition.trigger
-    has_priority = is_exceptional(transition, policy)
+    has_priority = is_exceptional(transition)
     alternatives = [
         _specialize_guard(entry, policy)
         for entry in entries
         if (entry.source, entry.trigger) == (source, trigger)
-        and (not is_exceptional(entry, policy) or (has_priority and isinstance(entry, Transition)))
+        and (not is_exceptional(entry) or (has_priority and isinstance(entry, Transition)))
         and _outcome(entry) != _outcome(transition)
     ]
     guard = _specialize_guard(transition, policy)
@@ -86,7 +83,9 @@ def simplify_guard(
 def _is_enabled(entry: TableEntry, policy: Policy) -> bool:
     """Extend `TableEntry.is_enabled` with a rule that involves two conditions."""
     every_bet_gets_buffer = (
-        policy.buffer and policy.buffer_for == "everyone" and policy.grace_eligibility == "nothing"
+        policy.report_wait
+        and policy.grace_eligibility == "nothing"
+        and not Grace.USED_UP.is_enabled(policy, entry.source)
     )
     bet_skips_buffer = {(Bet.FACING,), (ConnectedBuffer.SKIPPED,)} <= set(entry.guard.values())
     return entry.is_enabled(policy) and not (every_bet_gets_buffer and bet_skips_buffer)

@@ -94,7 +94,7 @@ def build_graph(policy: Policy | None) -> Graph:
     entries = analysis.reachable_entries(policy)
     states = analysis.reachable_states(entries)
     ordinary_states = analysis.reachable_states(
-        entry for entry in entries if not analysis.is_exceptional(entry, policy)
+        entry for entry in entries if not analysis.is_exceptional(entry)
     )
     segments = [
         (edge, entry.id)
@@ -173,7 +173,7 @@ def _split_transition(
         event,
         describe(remaining),
         labels.describe_action(transition),
-        analysis.is_exceptional(transition, policy),
+        analysis.is_exceptional(transition),
     )
 
 

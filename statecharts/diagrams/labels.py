@@ -8,6 +8,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 
 from statecharts.base.states import PRESENCE_TRIGGERS, State, Trigger
+from statecharts.base.time import SECOND
 from statecharts.effects import timeouts
 from statecharts.guards.timeouts import (
     Bet,
@@ -65,7 +66,7 @@ def describe_guard(guard: Guard, policy: Policy | None) -> str:
 def describe_timer(state: State, policy: Policy) -> Iterator[str]:
     """Yield the lines that say how long a state lasts, if the policy determines that."""
     if state is State.BUFFER:
-        yield f"{policy.buffer_seconds:g} s"
+        yield from _describe_buffer(policy)
     elif state is State.DISCONNECTION_GRACE:
         yield from _describe_tiers(policy)
         yield from _describe_grace_adjustments(policy)
@@ -123,12 +124,20 @@ def _policy_terms(policy: Policy, guard: Guard) -> Mapping[Condition, list[str]]
     # With `free_check: at_turn_end`, being able to check already rules out a grace period.
     # Other policies that offer one deny it for a further reason, which the label must name.
     denied = _either(no_money, forfeited) if policy.grace and not needs_bet else ""
-    if not needs_bet or guard.get(Bet) == (Bet.FACING,):
+    benefits = [[*eligible, grace_left] if grace_left else eligible] if policy.grace else []
+    if policy.all_in_protection:
+        benefits.append(["all-in protection available"])
+    if policy.storm.hold_seconds:
+        benefits.append(["storm hold"])
+    buffer = benefits[0] if len(benefits) == 1 else ["a disconnect would give time or protection"]
+    if not policy.report_wait:
+        buffer, no_buffer = [*eligible, grace_left, "just reconnected"], ["no minimum time owed"]
+    elif benefits != [eligible]:
+        no_buffer = ["a disconnect would give no time or protection"]
+    elif not needs_bet or guard.get(Bet) == (Bet.FACING,):
         no_buffer = [*(value.value for value in guard.get(Bet, ())), no_money]
     else:
         no_buffer = ["can check" if Bet in guard else _either("can check", no_money)]
-    # Unless everyone gets the buffer, a connected player gets it only after an outage.
-    after_outage = "" if policy.buffer_for == "everyone" else "after an outage"
     grace_uses = _count(policy.grace_uses_per_turn or 0, "disconnect")
     return {
         Grace.ELIGIBLE: [*eligible, not_forfeited, grace_left],
@@ -138,7 +147,7 @@ def _policy_terms(policy: Policy, guard: Guard) -> Mapping[Condition, list[str]]
         Grace.NOTHING_IN_POT: ["facing a bet", no_money],
         Grace.DISCONNECTED_BEFORE_TURN: ["facing a bet", *eligible, forfeited],
         Grace.NOT_OFFERED: ["facing a bet"],
-        ConnectedBuffer.APPLIES: [*eligible, after_outage],
+        ConnectedBuffer.APPLIES: buffer,
         ConnectedBuffer.SKIPPED: no_buffer,
         Decider.SERVICE: ["disconnected"],
         Decider.ENGINE: ["connected"],
@@ -161,6 +170,16 @@ def _money_in_pot(policy: Policy) -> str:
 
 def _reasons_for_no_grace(policy: Policy | None) -> set[Grace]:
     return set(Grace.possible(State.ACTING, Trigger.DEADLINE, policy)) - {Grace.ELIGIBLE}
+
+
+def _describe_buffer(policy: Policy) -> Iterator[str]:
+    if policy.buffer == policy.report_wait:
+        yield f"{policy.buffer_seconds:g} s"
+        return
+    if policy.buffer:
+        yield f"{policy.buffer_seconds:g} s if disconnected"
+    if policy.report_wait:
+        yield f"{policy.report_wait / SECOND:g} s wait for a disconnect report"
 
 
 def _describe_tiers(policy: Policy) -> Iterator[str]:

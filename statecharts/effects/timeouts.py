@@ -11,7 +11,7 @@ use of grace time and other limits at a table.
 from __future__ import annotations
 
 from statecharts.base.digests import digest64
-from statecharts.base.states import Trigger
+from statecharts.base.states import State, Trigger
 from statecharts.base.time import MILLISECOND
 from statecharts.effects.timers import (
     bank_used,
@@ -62,18 +62,35 @@ def enter_buffer(step: Step, transition: Transition) -> None:
     grace_end = schedule(step, original_end)
     step.seat.turn = turn._replace(
         bank_used=bank_used(step, transition, turn),
-        end_snapshots=(*turn.end_snapshots, *snapshot_presence(step, turn, step.at)),
-        buffer_end=buffer_end,
+        end_snapshots=(*turn.end_snapshots, snapshot_presence(step, turn, step.at)),
+        ended_at=step.at,
+        timer_end=step.at,
         grace_end=grace_end,
         charged_from=None if turn.end_snapshots else buffer_end + grace_end - original_end,
         deadline=buffer_end,
     )
 
 
+def wait_for_report(step: Step, transition: Transition) -> None:
+    """Wait for a disconnect report, and record how much time it would give the player."""
+    enter_buffer(step, transition)
+    turn = step.turn
+    if not grace.is_available(turn, step.account):
+        # A storm hold stands in for the grace period. Without one, only protection is at stake.
+        hold_end = step.storm_hold_end()
+        is_held = hold_end is not None
+        turn = turn._replace(
+            grace_end=hold_end, charged_from=None, is_held=is_held, grace_started=is_held
+        )
+    step.seat.turn = turn._replace(deadline=schedule(step, step.at + turn.policy.report_wait))
+
+
 def enter_grace(step: Step, _transition: Transition) -> None:
-    """Start the grace period. Presence at the turn end is now final."""
+    """Start the grace period. If it was shorter than the wait for the report, it ends now."""
     turn = _begin_grace(step)
-    step.seat.turn = turn._replace(end_snapshots=(), deadline=turn.grace_end, grace_uses=1)
+    assert turn.grace_end is not None  # noqa: S101 - set at the turn end
+    until = schedule(step, max(turn.grace_end, cap_at_pause(turn, step.at)))
+    step.seat.turn = turn._replace(end_snapshots=(), grace_end=until, deadline=until, grace_uses=1)
 
 
 def enter_grace_directly(step: Step, transition: Transition) -> None:
@@ -102,7 +119,8 @@ def hold_at_turn_end(step: Step, transition: Transition) -> None:
     step.seat.turn = turn._replace(
         bank_used=bank_used(step, transition, turn),
         end_snapshots=(),
-        buffer_end=step.at,
+        ended_at=step.at,
+        timer_end=step.at,
         grace_end=until,
         deadline=until,
         is_held=True,
@@ -120,15 +138,30 @@ def accept_presence(step: Step, transition: Transition) -> None:
     """Accept a presence event, which was recorded before the guards ran."""
 
 
-def enter_returned(step: Step, _transition: Transition) -> None:
+def enter_returned(step: Step, transition: Transition) -> None:
     """Let a reconnected player act. The policy may adjust the deadline on the first reconnect."""
     turn = _begin_grace(step)
-    until = turn.grace_end
-    if not turn.has_returned and until is not None:
-        until = schedule(
-            step, turn.policy.deadline_after_reconnect(cap_at_pause(turn, step.at), until)
-        )
-    step.seat.turn = turn._replace(has_returned=True, grace_end=until, deadline=until)
+    until = grace_end = turn.grace_end
+    assert grace_end is not None  # noqa: S101 - set at the turn end
+    if not turn.has_returned:
+        until = turn.policy.deadline_after_reconnect(cap_at_pause(turn, step.at), grace_end)
+        if transition.source is State.BUFFER:  # a reconnect never shortens the wait
+            until = max(until, turn.deadline or until)
+        until = schedule(step, until)
+        # A session from before the turn end may already be dead, so it forfeits no grace time.
+        is_late_report = turn.ended_at is not None and step.effective_time <= turn.ended_at
+        if until > grace_end or not is_late_report:
+            turn = turn._replace(has_returned=True, grace_end=until)
+    step.seat.turn = turn._replace(end_snapshots=(), deadline=until)
+
+
+def grant_minimum_time(step: Step, _transition: Transition) -> None:
+    """Give the rest of the minimum time after a reconnect. It does not count as a grace period."""
+    assert step.turn.reconnect_deadline is not None  # noqa: S101 - checked by the guard
+    until = schedule(step, step.turn.reconnect_deadline)
+    step.seat.turn = step.turn._replace(
+        end_snapshots=(), has_returned=True, grace_end=until, deadline=until
+    )
 
 
 def resume_grace(step: Step, _transition: Transition) -> None:
@@ -141,13 +174,6 @@ def end_grace(step: Step, _transition: Transition) -> None:
     """End the grace period now, after more disconnects than the policy allows."""
     now = cap_at_pause(step.turn, step.at)
     step.seat.turn = step.turn._replace(grace_end=now, deadline=now)
-
-
-def return_to_buffer(step: Step, _transition: Transition) -> None:
-    """Return to the buffer: a late report shows that the player was connected at turn end."""
-    assert step.turn.buffer_end is not None  # noqa: S101 - set at the turn end
-    buffer_end = schedule(step, step.turn.buffer_end)
-    step.seat.turn = step.turn._replace(buffer_end=buffer_end, deadline=buffer_end)
 
 
 def decide(step: Step, transition: Transition) -> None:
@@ -311,7 +337,7 @@ def _begin_grace(step: Step) -> Turn:
     """
     turn = step.turn
     assert turn.grace_end is not None  # noqa: S101 - set at the turn end
-    if turn.grace_started:
+    if turn.grace_started or turn.has_returned:
         return turn
     turn, account = turn._replace(grace_started=True), step.account
     is_free = turn.charged_from is None
@@ -319,8 +345,13 @@ def _begin_grace(step: Step) -> Turn:
         account = account.for_hand(digest64(turn.hand_id))
         step.account = account._replace(hand_uses=account.hand_uses + 1)
     if turn.policy.grace_starts_at == "disconnect":
-        disconnect_time = grace.disconnected_at(turn, turn.end_snapshots[-1].sessions)
-        original_end = max(grace.end_after_disconnect(disconnect_time, turn, account), step.at)
+        # If only the reconnect was reported, assume the latest possible disconnect.
+        snapshot = turn.end_snapshots[-1]
+        disconnect_time = snapshot.at
+        if not step.was_connected(snapshot):
+            disconnect_time = grace.disconnected_at(turn, snapshot.sessions)
+        now = cap_at_pause(turn, step.at)
+        original_end = max(grace.end_after_disconnect(disconnect_time, turn, account), now)
         end = schedule(step, original_end)
         since = (
             grace.shift_by_pauses(turn, max(disconnect_time, account.charged_until))

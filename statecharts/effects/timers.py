@@ -10,8 +10,8 @@ from __future__ import annotations
 from statecharts.base.digests import digest64
 from statecharts.base.states import State, Trigger
 from statecharts.model.context import skip_outages
-from statecharts.model.presence import PresenceSnapshot, sessions_at
-from statecharts.model.seat import MAX_EXTENSIONS, MAX_PAUSES, Turn
+from statecharts.model.presence import sessions_at
+from statecharts.model.seat import MAX_EXTENSIONS, MAX_PAUSES, PresenceSnapshot, Turn
 from statecharts.model.step import Step
 from statecharts.model.transitions import Transition
 
@@ -28,6 +28,45 @@ def extend_turn(step: Step, transition: Transition) -> None:
         turn = turn._replace(bank=turn.bank + extension)
     step.seat.turn = (
         with_end_snapshots(step, turn, original_end) if deadline != original_end else turn
+    )
+    step.rescheduled_by = Trigger.TURN_EXTENDED
+
+
+def reopen_turn(step: Step, transition: Transition) -> None:
+    """Leave the buffer and continue the timer that a delayed extension has extended."""
+    store_extension(step, transition)
+    turn, extension = step.turn, step.as_extension().duration
+    assert turn.timer_end is not None  # noqa: S101 - set at the turn end
+    original_end = turn.timer_end + extension
+    deadline = schedule(step, original_end)
+    if turn.bank_started is not None:
+        bank = turn.bank + extension
+        turn = turn._replace(bank=bank, bank_credit=deadline - turn.bank_started - bank)
+    turn = turn._replace(
+        deadline=deadline,
+        end_snapshots=(),
+        ended_at=None,
+        timer_end=None,
+        grace_end=None,
+        charged_from=None,
+        grace_started=False,
+        is_held=False,
+    )
+    step.seat.turn = (
+        with_end_snapshots(step, turn, original_end) if deadline != original_end else turn
+    )
+
+
+def extend_grace(step: Step, transition: Transition) -> None:
+    """Apply a delayed extension without taking away the grace period that has already started."""
+    store_extension(step, transition)
+    turn, extension = step.turn, step.as_extension().duration
+    assert turn.deadline is not None  # noqa: S101 - an open turn has a deadline
+    deadline = schedule(step, turn.deadline + extension)
+    step.seat.turn = turn._replace(
+        deadline=deadline,
+        grace_end=None if turn.grace_end is None else schedule(step, turn.grace_end + extension),
+        charged_from=None if turn.charged_from is None else turn.charged_from + extension,
     )
     step.rescheduled_by = Trigger.TURN_EXTENDED
 
@@ -64,11 +103,13 @@ def resume_timers(step: Step, transition: Transition) -> None:
         away_action_at=postpone(turn.away_action_at),
         charged_from=None if turn.charged_from is None else turn.charged_from + pause,
         deadline=deadline,
-        buffer_end=postpone(turn.buffer_end),
+        timer_end=postpone(turn.timer_end),
+        reconnect_deadline=postpone(turn.reconnect_deadline),
         grace_end=postpone(turn.grace_end),
         bank_credit=turn.bank_credit + credit,
         end_snapshots=tuple(
-            _shift_snapshot(snapshot, paused_at, pause) for snapshot in turn.end_snapshots
+            snapshot._replace(at=snapshot.at + pause) if snapshot.at > paused_at else snapshot
+            for snapshot in turn.end_snapshots
         ),
     )
     step.rescheduled_by = transition.trigger
@@ -98,7 +139,6 @@ def postpone_deadlines(step: Step, transition: Transition) -> None:
         charged_from=None if turn.charged_from is None else turn.charged_from + delay,
         deadline=deadline,
         away_action_at=postpone(turn.away_action_at),
-        buffer_end=postpone(turn.buffer_end),
         grace_end=postpone(turn.grace_end),
         bank_credit=turn.bank_credit + credit,
     )
@@ -129,41 +169,19 @@ def bank_used(step: Step, transition: Transition, turn: Turn) -> int:
 def with_end_snapshots(step: Step, turn: Turn, original_end: int) -> Turn:
     """Add presence snapshots at the original end of a postponed turn, unless it has them.
 
-    If a time bank was due to start at that time, snapshots are taken at its start (with and
-    without late reports) and at its end.
+    If a time bank was due to start at that time, snapshots are taken at its start and its end.
     """
     if turn.end_snapshots:
         return turn
+    snapshot = snapshot_presence(step, turn, original_end)
     if not turn.bank or turn.bank_started is not None:
-        return turn._replace(end_snapshots=snapshot_presence(step, turn, original_end))
-    on_time, with_late_reports = snapshot_presence(step, turn, original_end)
+        return turn._replace(end_snapshots=(snapshot,))
     bank_end = snapshot_presence(step, turn, original_end + turn.bank)
-    return turn._replace(
-        end_snapshots=(on_time._replace(until=original_end), with_late_reports, *bank_end)
-    )
+    return turn._replace(end_snapshots=(snapshot._replace(starts_bank=True), snapshot, bank_end))
 
 
-def snapshot_presence(
-    step: Step, turn: Turn, instant: int
-) -> tuple[PresenceSnapshot, PresenceSnapshot]:
-    """Return two presence snapshots of an instant; the one better for the player counts.
-
-    The first accepts late reports for one buffer length. The second accepts them until the
-    turn's actual buffer ends, which an outage may postpone.
-    """
+def snapshot_presence(step: Step, turn: Turn, instant: int) -> PresenceSnapshot:
+    """Return the acting player's sessions at an instant."""
     player = digest64(turn.player_id)
     player_sessions = (session for session in step.seat.sessions if session.player == player)
-    sessions = tuple(sessions_at(player_sessions, instant))
-    return (
-        PresenceSnapshot(instant, instant + turn.policy.buffer, sessions),
-        PresenceSnapshot(instant, None, sessions),
-    )
-
-
-def _shift_snapshot(snapshot: PresenceSnapshot, paused_at: int, pause: int) -> PresenceSnapshot:
-    """Shift the parts of a snapshot that were still in the future when the table paused."""
-    at, until = snapshot.at, snapshot.until
-    return snapshot._replace(
-        at=at + pause if at > paused_at else at,
-        until=until + pause if until is not None and until >= paused_at else until,
-    )
+    return PresenceSnapshot(instant, tuple(sessions_at(player_sessions, instant)))

@@ -10,18 +10,14 @@ The buffer is a short wait for delayed events before the grace period.
 
 from __future__ import annotations
 
-from collections.abc import Iterable
-
 from statecharts.base.digests import digest64
 from statecharts.base.states import BETTING_STATES, TURN_TIME_STATES, State, Trigger
-from statecharts.model.grace import is_used_up, protection_left, qualifies_for_grace
+from statecharts.model.context import skip_outages
+from statecharts.model.grace import is_available, is_used_up, protection_left, qualifies_for_grace
 from statecharts.model.presence import (
-    PresenceSnapshot,
     SessionStatus,
-    is_connected,
     last_disconnected_session,
 )
-from statecharts.model.seat import Turn
 from statecharts.model.step import Step
 from statecharts.model.transitions import Condition
 from statecharts.policies.policy import Policy
@@ -82,30 +78,63 @@ class Player(Condition):
 
 
 class AtTurnEnd(Condition):
-    """Whether the player was connected at the turn end, by event time (assumption 1).
+    """Whether a player in the buffer was connected at the turn end (assumptions 1 and 2).
 
-    If an outage postponed the end, they must have been connected at both the original and the
-    new end. The result is final once the buffer has expired.
+    A new session since then counts as evidence of a disconnect. If an outage postponed the end,
+    the player must have been connected at both the original and the new end.
     """
 
     CONNECTED = "connected at turn end"
-    DISCONNECTED = "disconnected at turn end"
+    JUST_RECONNECTED = "reconnected just before turn end"
+    DISCONNECTED = "disconnected at turn end or new session since"
 
     @classmethod
     def evaluate(cls, step: Step) -> AtTurnEnd:
-        connected = _connected_in(step.turn, step.turn.end_snapshots)
-        return cls.CONNECTED if connected and all(connected) else cls.DISCONNECTED
-
-    def can_occur(self, state: State, trigger: Trigger) -> bool:
-        # In the states after the buffer, only a delayed connect event can change the result.
-        return (
-            self is AtTurnEnd.DISCONNECTED
-            or state is State.BUFFER
-            or trigger is Trigger.PLAYER_CONNECTED
-        )
+        if step.missed_turn_end():
+            return cls.DISCONNECTED
+        return cls.JUST_RECONNECTED if _is_owed_minimum_time(step) else cls.CONNECTED
 
     def is_enabled(self, policy: Policy, _state: State) -> bool:
-        return self is AtTurnEnd.DISCONNECTED or bool(policy.grace)
+        return self is not AtTurnEnd.JUST_RECONNECTED or bool(policy.min_after_reconnect)
+
+
+class ExtraTime(Condition):
+    """Whether a grace period or storm hold can follow the buffer, or only all-in protection."""
+
+    AVAILABLE = "extra time available"
+    USED_UP = "grace used up"
+    NOT_OFFERED = "no grace offered"
+
+    @classmethod
+    def evaluate(cls, step: Step) -> ExtraTime:
+        if step.turn.grace_end is not None:
+            return cls.AVAILABLE
+        return cls.USED_UP if step.turn.policy.grace else cls.NOT_OFFERED
+
+    def is_enabled(self, policy: Policy, state: State) -> bool:
+        if self is ExtraTime.AVAILABLE:
+            return bool(policy.grace or policy.storm.hold_seconds)
+        reason = Grace.USED_UP if self is ExtraTime.USED_UP else Grace.NOT_OFFERED
+        return policy.all_in_protection is not None and reason.is_enabled(policy, state)
+
+
+class LateExtension(Condition):
+    """Which timer an extension that arrives after the turn end applies to, if any."""
+
+    TURN = "granted in the turn time"
+    TIME_BANK = "granted in the time bank"
+    TOO_LATE = "granted or reported too late"
+
+    @classmethod
+    def evaluate(cls, step: Step) -> LateExtension:
+        turn = step.turn
+        if turn.ended_at is None or turn.timer_end is None or step.effective_time > turn.ended_at:
+            return cls.TOO_LATE
+        cutoff = turn.timer_end + max(turn.policy.buffer, turn.policy.report_wait)
+        now = turn.paused_at or step.at
+        if step.state is not State.BUFFER and now > skip_outages(cutoff, step.context.outages):
+            return cls.TOO_LATE
+        return cls.TURN if turn.bank_started is None else cls.TIME_BANK
 
 
 class Kind(Condition):
@@ -187,11 +216,10 @@ class TimeBank(Condition):
         turn = step.turn
         if step.state is not State.ACTING or not turn.bank:
             return cls.NONE
-        snapshots, rule = turn.end_snapshots, turn.policy.time_bank_while_disconnected
-        at_original_end = [snapshot for snapshot in snapshots if snapshot.at == snapshots[0].at]
+        rule = turn.policy.time_bank_while_disconnected
         starts = (
             step.is_connected()
-            or any(_connected_in(turn, at_original_end))
+            or any(item.starts_bank and step.was_connected(item) for item in turn.end_snapshots)
             or rule == "always"
             or (rule == "with_money_in_pot" and turn.contributed > 0)
             or (rule == "if_grace_eligible" and qualifies_for_grace(turn))
@@ -224,17 +252,21 @@ class ConnectedBuffer(Condition):
 
     @classmethod
     def evaluate(cls, step: Step) -> ConnectedBuffer:
-        turn = step.turn
-        if not turn.policy.buffer or not qualifies_for_grace(turn):
-            return cls.SKIPPED
-        after_outage = bool(turn.end_snapshots)
-        return cls.APPLIES if turn.policy.buffer_for == "everyone" or after_outage else cls.SKIPPED
+        if not step.turn.policy.report_wait:
+            return cls.APPLIES if _is_owed_minimum_time(step) else cls.SKIPPED
+        would_benefit = (
+            is_available(step.turn, step.account)
+            or _has_protection(step)
+            or step.storm_hold_end() is not None
+        )
+        return cls.APPLIES if would_benefit else cls.SKIPPED
 
-    def is_enabled(self, policy: Policy, _state: State) -> bool:
-        if not policy.buffer:
-            return self is ConnectedBuffer.SKIPPED
-        always_applies = policy.buffer_for == "everyone" and _every_turn_qualifies(policy)
-        return self is ConnectedBuffer.APPLIES or not always_applies
+    def is_enabled(self, policy: Policy, state: State) -> bool:
+        if not policy.report_wait:
+            return self is ConnectedBuffer.SKIPPED or bool(policy.min_after_reconnect)
+        if self is ConnectedBuffer.APPLIES:
+            return bool(policy.grace or policy.all_in_protection or policy.storm.hold_seconds)
+        return not _every_turn_qualifies(policy) or Grace.USED_UP.is_enabled(policy, state)
 
 
 class ConnectedTimeout(Condition):
@@ -292,12 +324,15 @@ class Protection(Condition):
     def evaluate(cls, step: Step) -> Protection:
         turn = step.turn
         rule = turn.policy.all_in_protection
-        if rule is None or not turn.bet or not turn.contributed:
+        if rule is None or not _has_protection(step):
             return cls.NONE
-        session = last_disconnected_session(step.sessions(), digest64(turn.player_id))
-        if session is not None and session.reason in rule.not_for_reasons:
-            return cls.NONE
-        return cls.AVAILABLE if protection_left(step.account, turn) else cls.NONE
+        sessions = step.sessions()
+        if step.state is State.BUFFER:  # after only a reconnect, the reason is unknown
+            snapshot = turn.end_snapshots[-1]
+            sessions = () if step.was_connected(snapshot) else snapshot.sessions
+        session = last_disconnected_session(sessions, digest64(turn.player_id))
+        is_excluded = session is not None and session.reason in rule.not_for_reasons
+        return cls.NONE if is_excluded else cls.AVAILABLE
 
     def is_enabled(self, policy: Policy, _state: State) -> bool:
         return self is Protection.NONE or policy.all_in_protection is not None
@@ -396,8 +431,7 @@ class OutageGrace(Condition):
 
     @classmethod
     def evaluate(cls, step: Step) -> OutageGrace:
-        turn = step.turn
-        if qualifies_for_grace(turn) and not all(_connected_in(turn, turn.end_snapshots)):
+        if step.missed_turn_end() and is_available(step.turn, step.account):
             return cls.OWED
         return cls.NONE
 
@@ -420,17 +454,20 @@ def _every_turn_qualifies(policy: Policy) -> bool:
 
 def _can_delay_check(policy: Policy, state: State) -> bool:
     """Return whether a player with nothing to call can get a grace period or be in a storm hold."""
-    if policy.storm.hold_seconds and state in (State.DISCONNECTION_GRACE, State.RETURNED):
+    if policy.storm.hold_seconds and state not in TURN_TIME_STATES:
         return True
     return policy.free_check != "at_turn_end"
 
 
-def _connected_in(turn: Turn, snapshots: Iterable[PresenceSnapshot]) -> list[bool]:
-    """Return whether the player was connected in each snapshot."""
-    player = digest64(turn.player_id)
-    return [
-        is_connected(snapshot.sessions, player, turn.engine_connected) for snapshot in snapshots
-    ]
+def _has_protection(step: Step) -> bool:
+    turn = step.turn
+    return bool(turn.bet and turn.contributed and protection_left(step.account, turn))
+
+
+def _is_owed_minimum_time(step: Step) -> bool:
+    """Return whether the minimum time after a reconnect within the turn is still running."""
+    deadline = step.turn.reconnect_deadline
+    return deadline is not None and deadline > step.at and is_available(step.turn, step.account)
 
 
 def _forfeits_grace(step: Step) -> bool:

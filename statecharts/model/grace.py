@@ -34,6 +34,11 @@ def duration(turn: Turn, account: Account) -> int:
     return min(period, account.remaining(policy.budget, digest64(turn.hand_id)))
 
 
+def is_available(turn: Turn, account: Account) -> bool:
+    """Return whether a player who disconnects at the end of the turn gets any grace time."""
+    return qualifies_for_grace(turn) and duration(turn, account) > 0
+
+
 def budget_left(table_accounts: Accounts, turn: Turn) -> int | None:
     """Return the acting player's remaining grace budget, or None if the policy has no budget."""
     budget = turn.policy.budget

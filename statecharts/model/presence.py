@@ -80,15 +80,6 @@ class Session(NamedTuple):
 Sessions = tuple[Session, ...]
 
 
-class PresenceSnapshot(NamedTuple):
-    """A player's sessions at time `at`. Delayed events can still correct it."""
-
-    at: int
-    until: int | None
-    """The latest arrival time for a correction. None means the end of the turn's buffer."""
-    sessions: Sessions
-
-
 SessionResets = Mapping[int, tuple[SessionReset, ...]]
 """Recent resets by gateway."""
 

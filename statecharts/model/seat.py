@@ -18,7 +18,7 @@ from pydantic import SkipValidation, TypeAdapter
 from statecharts.base.digests import digest64
 from statecharts.base.states import State, Trigger
 from statecharts.messages.traces import TraceContext
-from statecharts.model.presence import PresenceSnapshot, Sessions
+from statecharts.model.presence import Sessions
 from statecharts.policies.policy import Policy
 
 SNAPSHOT_VERSION = 4
@@ -96,6 +96,17 @@ def is_marked_away(statuses: AwayStatuses, player: int) -> bool:
     return next((status.away for status in reversed(statuses) if status.player == player), False)
 
 
+class PresenceSnapshot(NamedTuple):
+    """The acting player's sessions at time `at`. Late reports count only in the player's favour."""
+
+    at: int
+    sessions: Sessions
+    starts_bank: bool = False
+    """Whether it decides if the time bank starts, for which being connected is favourable."""
+    reconnected: bool = False
+    """Whether a new session was reported after `at`, which suggests that these had been lost."""
+
+
 class Turn(NamedTuple):
     """An open turn, or a decided one that the engine has not yet closed."""
 
@@ -136,8 +147,12 @@ class Turn(NamedTuple):
 
     After an outage they also cover the original turn end and time bank start.
     """
-    buffer_end: int | None = None
-    """When the short wait for delayed events, which precedes the grace period, ends."""
+    ended_at: int | None = None
+    """When the turn time, including any time bank, ran out."""
+    timer_end: int | None = None
+    """`ended_at` plus the pauses since. A late extension counts from here."""
+    reconnect_deadline: int | None = None
+    """The end of the minimum time to act after the latest reconnect within the turn time."""
     grace_end: int | None = None
     has_returned: bool = False
     turn_time: int = 0

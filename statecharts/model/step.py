@@ -27,8 +27,13 @@ from statecharts.messages.traces import TraceContext
 from statecharts.model import accounts
 from statecharts.model.accounts import Account
 from statecharts.model.context import ANY_GATEWAY, Outage, ShardContext, storm_hold_end
-from statecharts.model.presence import Sessions, is_connected, last_disconnected_session
-from statecharts.model.seat import AwayStatus, Choice, Extension, Seat, Turn
+from statecharts.model.presence import (
+    Sessions,
+    SessionStatus,
+    is_connected,
+    last_disconnected_session,
+)
+from statecharts.model.seat import AwayStatus, Choice, Extension, PresenceSnapshot, Seat, Turn
 from statecharts.model.table import Table
 from statecharts.policies.policy import Policy
 
@@ -168,10 +173,35 @@ class Step:
         return AwayStatus(player, self.source, self.timestamp, self.effective_time, away)
 
     def storm_hold_end(self) -> int | None:
-        """Return when the storm hold on the acting player ends, or None if there is none."""
+        """Return the end of the storm hold that applies if the acting player is disconnected."""
         session = last_disconnected_session(self.sessions(), digest64(self.turn.player_id))
-        gateway = ANY_GATEWAY if session is None else session.source
-        return storm_hold_end(self.context.storms, self.turn.policy, gateway, self.at)
+        gateways = [live.source for live in self.live_sessions()] or [
+            ANY_GATEWAY if session is None else session.source
+        ]
+        storms, policy = self.context.storms, self.turn.policy
+        ends = (storm_hold_end(storms, policy, gateway, self.at) for gateway in gateways)
+        return max(filter(None, ends), default=None)
+
+    def live_sessions(self) -> Sessions:
+        """Return the acting player's live sessions."""
+        player = digest64(self.turn.player_id)
+        return tuple(
+            session
+            for session in self.sessions()
+            if session.player == player and session.status is SessionStatus.LIVE
+        )
+
+    def was_connected(self, snapshot: PresenceSnapshot) -> bool:
+        """Return whether a snapshot shows a live session for the acting player."""
+        turn = self.turn
+        return is_connected(snapshot.sessions, digest64(turn.player_id), turn.engine_connected)
+
+    def missed_turn_end(self) -> bool:
+        """Return whether the player was disconnected at the turn end, or has reconnected since."""
+        return any(
+            snapshot.reconnected or not self.was_connected(snapshot)
+            for snapshot in self.turn.end_snapshots
+        )
 
     def is_connected(self) -> bool:
         """Return whether the acting player is connected."""

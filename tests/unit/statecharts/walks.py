@@ -89,7 +89,7 @@ POLICIES = tuple(
             "grace_uses_per_hand": 1,
             "grace_eligibility": "nothing",
             "free_check": "never",
-            "all_in_protection": {"uses": 1},
+            "all_in_protection": {"uses": 1, "not_for_reasons": ["closed", "kicked"]},
             "away_status": "check_else_fold",
             "covers_bring_ins": True,
             "covers_draws": True,
@@ -99,7 +99,7 @@ POLICIES = tuple(
             "grace": [],
             **NO_GRACE_DEFAULTS,
             "time_bank_while_disconnected": "always",
-            "all_in_protection": {"uses": 2},
+            "all_in_protection": {"uses": 2, "not_for_reasons": ["kicked"]},
             "storm": {"hold_seconds": 5},
         },
         {
@@ -158,6 +158,9 @@ TIMEOUT_CONDITIONS: tuple[type[Condition], ...] = (
     timeouts.StormHold,
     timeouts.Player,
     timeouts.OutageGrace,
+    timeouts.AtTurnEnd,
+    timeouts.ExtraTime,
+    timeouts.Buffer,
     timeouts.TimeBank,
     timeouts.Grace,
     timeouts.FreeCheck,
@@ -227,12 +230,9 @@ def _signature(position: Position) -> tuple[object, ...]:
         return ("account",) if context.table.accounts else ()
     due = seat.turn.deadline or position.now
     draft = Step(seat, TimerFired(due, due), due, due, position.policy, context, context.table)
-    accepts_late_events = bool(seat.turn.end_snapshots) and position.now < (
-        seat.turn.buffer_end or due
-    )
     return (
         *(condition.evaluate(draft) for condition in TIMEOUT_CONDITIONS),
-        accepts_late_events,
+        bool(seat.turn.end_snapshots),
         position.policy.away_status,
     )
 
