@@ -217,6 +217,8 @@ def repartition(restored: Iterable[Record], new: Layout) -> list[Record]:
             min(snapshot.last_sweep for snapshot in snapshots),
             max(snapshot.watermark for snapshot in snapshots),
             gateways=merge_gateways(item for snapshot in snapshots for item in snapshot.gateways),
+            # Every shard corrects the same gateway events, so one copy is enough.
+            corrections=max((snapshot.corrections for snapshot in snapshots), key=len),
         ),
         dedup_keys=tuple(dict.fromkeys(key for record in old for key in record.dedup_keys)),
         dedup_window=sum(record.dedup_window for record in old),

@@ -1,18 +1,28 @@
-"""Real and virtual clocks. Times are in microseconds since the Unix epoch.
-
-`SystemClock` reads the wall clock once and then advances with the monotonic clock, so adjusting
-the system time does not move deadlines.
-"""
+"""Real and virtual clocks. Times are in microseconds since the Unix epoch."""
 
 from __future__ import annotations
 
 import asyncio
 import time
-from typing import Protocol
+from collections.abc import Sequence
+from typing import NamedTuple, Protocol
+
+MAX_OFFSET_NS = 100_000_000
+"""`SystemClock` ignores smaller differences from the system time."""
+
+
+class ClockStep(NamedTuple):
+    """A jump of a clock from `start` to `start + size`."""
+
+    start: int
+    size: int
 
 
 class Clock(Protocol):
     """A source of time that tasks can wait on."""
+
+    steps: Sequence[ClockStep] = ()
+    """The forward steps so far. New ones are appended to the same sequence."""
 
     def now(self) -> int:
         """Return the current time. It never decreases."""
@@ -21,23 +31,35 @@ class Clock(Protocol):
         """Wait until `wakeup` is set or the time `until` is reached. None means no time limit."""
 
 
-class SystemClock:
-    """A real-time clock, optionally accelerated by the factor `speed`."""
+class SystemClock(Clock):
+    """The system time, made monotonic.
 
-    def __init__(self, speed: float = 1.0) -> None:
-        self._speed = speed
-        self._wall_start = time.time_ns() // 1_000
-        self._monotonic_start = time.monotonic_ns()
+    It follows a forward step at once and records it. After a backward step it runs 10% slow until
+    the system time has caught up, which can only give players more time.
+    """
+
+    def __init__(self) -> None:
+        self.steps = self._steps = list[ClockStep]()
+        self._now_ns = time.time_ns()
+        self._monotonic_ns = time.monotonic_ns()
 
     def now(self) -> int:
-        elapsed_ns = time.monotonic_ns() - self._monotonic_start
-        return self._wall_start + int(elapsed_ns * self._speed) // 1_000
+        wall, monotonic = time.time_ns(), time.monotonic_ns()
+        elapsed, self._monotonic_ns = monotonic - self._monotonic_ns, monotonic
+        self._now_ns += elapsed
+        behind = wall - self._now_ns
+        if behind > MAX_OFFSET_NS:
+            self._steps.append(ClockStep(self._now_ns // 1_000, behind // 1_000))
+            self._now_ns = wall
+        elif behind < -MAX_OFFSET_NS:
+            self._now_ns -= min(-behind, elapsed // 10)
+        return self._now_ns // 1_000
 
     async def wait(self, wakeup: asyncio.Event, until: int | None) -> None:
         if until is None:
             await wakeup.wait()
             return
-        seconds = (until - self.now()) / self._speed / 1_000_000
+        seconds = (until - self.now()) / 1_000_000
         try:
             async with asyncio.timeout(max(0.0, seconds)):
                 await wakeup.wait()
@@ -45,7 +67,7 @@ class SystemClock:
             return
 
 
-class VirtualClock:
+class VirtualClock(Clock):
     """A clock that moves only when `advance` is called."""
 
     def __init__(self, now: int = 0) -> None:

@@ -55,7 +55,7 @@ Observer = Callable[[Transport, Policies, Clock], AbstractAsyncContextManager[No
 """Another client of the in-memory broker. The worker runs until the observer's context exits."""
 
 
-class ScaledClock:
+class ScaledClock(Clock):
     """A clock that runs `speed` times faster than real time and can be held at a given time.
 
     It advances by at most a tenth of a second between readings. A suspended process or a busy

@@ -8,6 +8,7 @@ A tick is a timer message that a worker sends through a shard's queue.
 
 from __future__ import annotations
 
+import math
 from collections import Counter
 from collections.abc import Collection, Iterable, Iterator
 from dataclasses import dataclass
@@ -29,6 +30,7 @@ from statecharts.messages.errors import EventRejectedError, RejectionCode
 from statecharts.messages.events import Event
 from statecharts.messages.outputs import EventRefused, Output
 from statecharts.messages.payloads import GatewayReset, TurnStarted
+from statecharts.model.clocks import TOLERANCE, Corrections, correct_timestamp
 from statecharts.model.context import Outage, ShardContext
 from statecharts.model.presence import SessionReset
 from statecharts.model.step import OutageDetected, TimerFired
@@ -103,6 +105,8 @@ class Shard:
         """The gateways whose heartbeats expired. The caller reports them and clears the list."""
         self._resets: dict[int, tuple[SessionReset, ...]] = {}
         self._outages: tuple[Outage, ...] = ()
+        self._corrections: Corrections = ()
+        self._leading_sources: dict[str, int] = {}
         self._watermark = 0
         """The latest arrival time processed."""
 
@@ -133,6 +137,7 @@ class Shard:
             self._expire_gateway(*expiry, processed_at, outputs)
         for evicted in self._store.sweep(arrival):
             self.storms.update((evicted.seat.table_id, evicted.seat.number), evicted.player, None)
+        event = self._correct_clock(event, arrival)
         received = ReceivedEvent(event, arrival, processed_at, self._effective_time(event, arrival))
         try:
             if event.name is Trigger.GATEWAY_HEARTBEAT:
@@ -212,14 +217,53 @@ class Shard:
             self._step(self._actor(key), OutageDetected(merged), at, self.policies.default, outputs)
         return outputs
 
+    def apply_clock_step(self, size: int, at: int) -> list[Output]:
+        """Give every running turn an outage that restores the time skipped by a clock step.
+
+        Args:
+            size: How far arrival times jumped forward.
+            at: When the step was detected.
+
+        Returns:
+            The messages that announce the new deadlines.
+        """
+        outputs: list[Output] = []
+        for actor in map(self._actor, self.deadlines.within(0, math.inf)):
+            if (turn := actor.seat.turn) and (due := turn.next_deadline):
+                outage = Outage(due, max(due, turn.grace_end or 0) + size)
+                self._step(actor, OutageDetected(outage), at, self.policies.default, outputs)
+        return outputs
+
     # -- Event handling
 
     def _effective_time(self, event: Event, arrival: int) -> int:
         """Return the event time, capped at the arrival time and bounded by `max_clock_lag`."""
-        effective_time = min(event.timestamp, arrival)
+        effective_time = min(event.reported_time, arrival)
         if event.name is Trigger.TURN_STARTED and self.max_clock_lag is not None:
             return max(effective_time, arrival - self.max_clock_lag)
         return effective_time
+
+    def _correct_clock(self, event: Event, arrival: int) -> Event:
+        """Replace a future date, so that the event cannot override those that follow it."""
+        store = self._store
+        table = store.ensure_table(event.table_id, arrival).state if event.table_id else None
+        known = self._corrections if table is None else table.corrections
+        if event.timestamp < arrival and not known:
+            return event
+        latest = self._leading_sources.get(event.source, 0)
+        if known or event.timestamp > arrival + TOLERANCE:
+            if table is None:
+                # Heartbeats are too frequent for a scan, and are not compared with table events.
+                tables = () if event.name is Trigger.GATEWAY_HEARTBEAT else store.tables.values()
+                related = (item for entry in tables for item in entry.state.corrections)
+                event, self._corrections = correct_timestamp(event, arrival, latest, known, related)
+            else:
+                event, known = correct_timestamp(event, arrival, latest, known, self._corrections)
+                store.update_table(event.table_id, table._replace(corrections=known))
+        if event.timestamp >= max(arrival, latest):
+            leading = {name: at for name, at in self._leading_sources.items() if at >= arrival}
+            self._leading_sources = leading | {event.source: event.timestamp}
+        return event
 
     def _dispatch(
         self,
@@ -501,6 +545,8 @@ class Shard:
             actor.player = self.storms.update(key, None, actor.seat)
         self.storms.recent = snapshot.storms
         self.gateways = GatewayMonitor(snapshot.gateways)
+        self._corrections = snapshot.corrections
+        self._leading_sources = dict(snapshot.leading_sources)
         self._resets = {}
         for reset in snapshot.resets:
             self._resets[reset.source] = (*self._resets.get(reset.source, ()), reset)
@@ -512,6 +558,7 @@ class Shard:
             seats, tables, resets, self._outages,
             self._store.seq_floor, self._store.last_sweep, self._watermark, self.storms.recent,
             self.gateways.snapshot(),
+            corrections=self._corrections, leading_sources=tuple(self._leading_sources.items()),
         )  # fmt: skip
 
 

@@ -16,6 +16,7 @@ from actors.shard import history
 from actors.shard.gateways import Gateway
 from actors.shard.history import TurnHistory
 from statecharts.model import seat as seats
+from statecharts.model.clocks import Correction, Corrections
 from statecharts.model.context import Outage, ShardContext, Storm
 from statecharts.model.presence import SessionReset
 from statecharts.model.seat import Seat
@@ -55,6 +56,8 @@ class ShardSnapshot:
         watermark: The latest arrival time processed.
         storms: Recent disconnect storms.
         gateways: The gateways that send heartbeats. The journal omits unchanged ones.
+        corrections: The timestamps given to future-dated events that have no table.
+        leading_sources: Each source whose latest timestamp has not passed yet, with that timestamp.
     """
 
     seats: Mapping[SeatKey, SnapshotEntry[Seat] | None]
@@ -66,6 +69,8 @@ class ShardSnapshot:
     watermark: int = 0
     storms: tuple[Storm, ...] = ()
     gateways: tuple[Gateway, ...] = ()
+    corrections: Corrections = ()
+    leading_sources: tuple[tuple[str, int], ...] = ()
 
 
 def dump(snapshot: ShardSnapshot) -> dict[str, Any]:
@@ -139,6 +144,8 @@ def dump_metadata(snapshot: ShardSnapshot) -> dict[str, Any]:
         "watermark": snapshot.watermark,
         "storms": snapshot.storms,
         "gateways": snapshot.gateways,
+        "corrections": snapshot.corrections,
+        "leading_sources": snapshot.leading_sources,
     }
 
 
@@ -158,6 +165,8 @@ def load_metadata(
         data["watermark"],
         tuple(Storm(*storm) for storm in data["storms"]),
         _GATEWAYS.validate_python(data["gateways"]),
+        corrections=tuple(Correction(*correction) for correction in data["corrections"]),
+        leading_sources=tuple(map(tuple, data["leading_sources"])),
     )
 
 

@@ -84,6 +84,14 @@ class SeatStore:
         actor = entry.seats.get(event.seat)
         return [actor] if actor else []
 
+    def ensure_table(self, table_id: str, arrival: int) -> StoredTable:
+        """Return a table, creating it if necessary."""
+        entry = self.tables.get(table_id)
+        if entry is None:
+            entry = self.tables[table_id] = StoredTable(Table(), {}, arrival)
+            self._changed_tables[table_id] = None
+        return entry
+
     def register_arrival(self, event: Event, arrival: int) -> list[SeatActor]:
         """Record an arrival and return the affected actors, creating a new seat or table."""
         if not event.table_id:
@@ -93,9 +101,7 @@ class SeatStore:
                 self._changed_tables[table_id] = None
             return actors
         table_id = event.table_id
-        entry = self.tables.get(table_id)
-        if entry is None:
-            entry = self.tables[table_id] = StoredTable(Table(), {}, arrival)
+        entry = self.ensure_table(table_id, arrival)
         entry.last_arrival = arrival
         self._changed_tables[table_id] = None
         if event.seat is not None and event.seat not in entry.seats:
@@ -137,8 +143,10 @@ class SeatStore:
         self.last_sweep = arrival
         before = arrival - EVICT_AFTER
         for table_id, entry in list(self.tables.items()):
+            if any(item.reported >= before for item in entry.state.corrections):
+                continue  # A duplicate of a future-dated turn would not be rejected as stale.
             for number, actor in list(entry.seats.items()):
-                if actor.last_arrival < before and _is_idle_since(actor.seat, before):
+                if actor.last_arrival < before and actor.seat.state not in OPEN_STATES:
                     self.seq_floor = max(self.seq_floor, actor.seat.seq)
                     del entry.seats[number]
                     self.state_counts[actor.seat.state] -= 1
@@ -190,13 +198,6 @@ class SeatStore:
         return SnapshotEntry(entry.state, entry.last_arrival) if entry else None
 
 
-def _is_idle_since(seat: Seat, before: int) -> bool:
-    """Return whether a seat has no open turn and no turn start dated at or after `before`."""
-    return seat.state not in OPEN_STATES and all(
-        timestamp < before for _, timestamp in seat.latest_starts
-    )
-
-
 class DeadlineQueue:
     """A priority queue with one deadline per seat, ordered by time, table id and seat.
 
@@ -231,7 +232,7 @@ class DeadlineQueue:
             heapq.heappop(self._heap)
         return None
 
-    def within(self, start: int, end: int) -> list[SeatKey]:
+    def within(self, start: int, end: float) -> list[SeatKey]:
         """Return the seats with a deadline in [start, end), earliest first."""
         found, pending = set[tuple[int, str, int]](), [0]
         while pending:

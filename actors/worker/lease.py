@@ -197,7 +197,7 @@ class Lease:
             context.active.policies, max_clock_lag=lag, record_histories=True, spans=spans
         )
         self._processor = DeliveryProcessor(
-            shard, options, context.log, context.metrics, restored, clock.now()
+            shard, options, context.log, context.metrics, restored, clock.now(), clock.steps
         )
         self._outbox = Outbox(context.log, context.metrics, clock)
         self._outbox.restore(restored.outbox, restored.sent_through)

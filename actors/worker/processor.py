@@ -11,7 +11,7 @@ consumer.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Sequence
 from dataclasses import replace
 from functools import partial
 from hashlib import blake2b
@@ -19,6 +19,7 @@ from hashlib import blake2b
 from prometheus_client import Counter
 from structlog.typing import FilteringBoundLogger
 
+from actors.broker.clock import ClockStep
 from actors.broker.slots import is_routed_correctly
 from actors.broker.topology import is_probe
 from actors.broker.transport import Delivery, Message
@@ -57,6 +58,7 @@ class DeliveryProcessor:
         metrics: Updated by `report_committed`.
         restored: The state read from the journal.
         now: The current time.
+        clock_steps: The clock's growing list of forward steps.
     """
 
     def __init__(
@@ -67,8 +69,10 @@ class DeliveryProcessor:
         metrics: Metrics,
         restored: Record,
         now: int,
+        clock_steps: Sequence[ClockStep] = (),
     ) -> None:
         shard.restore(restored.changes)
+        self._clock_steps, self._steps_applied = clock_steps, len(clock_steps)
         self.shard = shard
         self.arrivals = ArrivalTracker(
             restored.changes.watermark, now, trust_broker_timestamps=options.trust_broker_timestamps
@@ -109,6 +113,15 @@ class DeliveryProcessor:
         if self.last_heartbeat is None:
             self.last_heartbeat = arrival
         since = self.last_heartbeat
+        outputs: list[Output] = []
+        for start, size in self._clock_steps[self._steps_applied :]:
+            if arrival > start:
+                self._steps_applied += 1
+                self._log.warning("clock_stepped_forward", seconds=size / SECOND)
+                # Broker timestamps need not have jumped with the worker's clock.
+                trusted = self._options.trust_broker_timestamps
+                skipped = min(size, arrival - start) if trusted else size
+                outputs += self.shard.apply_clock_step(skipped, now)
         last_outage_end = max((outage.end for outage in self.shard.outages), default=0)
         if self.arrivals.clock_moved_backwards:
             self.arrivals.clock_moved_backwards = False
@@ -116,9 +129,9 @@ class DeliveryProcessor:
             self.last_heartbeat = min(since, arrival)
             since = min(since, arrival - self._outage_threshold)
         elif arrival <= last_outage_end or not self._is_outage(since, arrival):
-            return []
+            return self._emit(outputs) if outputs else []
         outage = Outage(since, max(arrival, now) + self._outage_threshold)
-        outputs = self.shard.apply_outage(outage, now)
+        outputs += self.shard.apply_outage(outage, now)
         # The wait for a new shard's first worker needs no alert unless events were waiting too.
         if not self._is_new_shard:
             self._count(self._metrics.outages)
@@ -357,7 +370,7 @@ class DeliveryProcessor:
         return outgoing
 
     def _report_clock_skew(self, event: Event, arrival: int) -> None:
-        """Report a future-dated event, which can make its publisher's later events look stale."""
+        """Count a future-dated event, and log the first from each publisher."""
         self._count(self._metrics.future_dated)
         if (
             event.source not in self._skewed_sources

@@ -43,7 +43,7 @@ class Start(Condition):
     @classmethod
     def evaluate(cls, step: Step) -> Start:  # noqa: PLR0911 - one return per result
         start = step.payload(TurnStarted)
-        if step.timestamp < step.at - STALE_AFTER:
+        if step.message.reported_time < step.at - STALE_AFTER:
             return cls.STALE
         if start.kind == "betting" and start.stack is not None and money.is_zero(start.stack):
             return cls.NO_CHIPS

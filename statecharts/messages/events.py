@@ -67,12 +67,13 @@ class Event:
         id: The event id, unique per source.
         source: The engine or gateway that published the event.
         name: The event's name, which is also its statechart trigger.
-        timestamp: The `time` attribute, according to the source's clock.
+        timestamp: The `time` attribute, according to the source's clock, less `clock_error`.
         table_id: The table, or an empty string if the event applies to all tables.
         seat: The seat number, or None if the event does not apply to a single seat.
         data: The payload. Use `payload` to narrow its type.
         arrival: The `arrival` extension attribute. Only simulations use it; workers ignore it.
         trace: The `traceparent` and `tracestate` extension attributes.
+        clock_error: How far the shard moved a future date back (see `model.clocks`).
     """
 
     id: str
@@ -84,6 +85,12 @@ class Event:
     data: Payload
     arrival: int | None = None
     trace: TraceContext | None = None
+    clock_error: int = 0
+
+    @property
+    def reported_time(self) -> int:
+        """The `time` attribute as it was published."""
+        return self.timestamp + self.clock_error
 
     def payload(self, model: type[PayloadT]) -> PayloadT:
         """Return the payload, typed as `model`.

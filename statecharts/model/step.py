@@ -128,7 +128,7 @@ class Step:
 
     @property
     def timestamp(self) -> int:
-        """The event's timestamp, by its source's clock."""
+        """The event's timestamp by its source's clock, corrected if it was in the future."""
         return self.message.timestamp
 
     @property
@@ -165,7 +165,9 @@ class Step:
         """Convert the event to a turn extension."""
         payload = self.payload(TurnExtended)
         duration = from_seconds(payload.seconds)
-        return Extension(digest64(payload.turn_id), self.source, self.timestamp, duration)
+        return Extension(
+            digest64(payload.turn_id), self.source, self.message.reported_time, duration
+        )
 
     def as_away_status(self, player: int) -> AwayStatus:
         """Convert the event to an away status. Any event but `player.away` clears the status."""

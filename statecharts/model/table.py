@@ -14,6 +14,7 @@ from statecharts.messages.events import Event
 from statecharts.messages.payloads import HandEnded, ProtectionReset
 from statecharts.model import accounts
 from statecharts.model.accounts import Accounts
+from statecharts.model.clocks import Corrections
 
 MAX_HANDS = 32
 """When this many ended hands are stored, the older half is evicted."""
@@ -71,6 +72,8 @@ class Table(NamedTuple):
     hand_watermarks: tuple[HandWatermarks, ...] = ()
     pause_intervals: tuple[PauseInterval, ...] = ()
     """Recent pauses, merged across sources."""
+    corrections: Corrections = ()
+    """The timestamps given to recent future-dated events."""
 
     @property
     def paused_at(self) -> int | None:

@@ -41,22 +41,23 @@ class Model(History):
 
     def receive(self, event: ModelEvent, at: int) -> str | None:
         """Record an event unless it is a duplicate. Return the error code if it is rejected."""
-        code = self._rejection_code(event, at)
+        reported, event = event.timestamp, self.correct(event, at)
+        code = self._rejection_code(event, at, reported)
         is_duplicate = any(
             replace(item.event, id=event.id) == event or _is_older_departure(item.event, event)
             for item in self.arrivals
         )
         if code is None and not is_duplicate:
-            self.arrivals.append(Arrival(len(self.arrivals), at, event))
+            self.arrivals.append(Arrival(len(self.arrivals), at, event, reported))
         return code
 
     def steps(self, table: str, seat: int, until: int) -> list[Step]:
         """Return a seat's state changes, including the deadlines strictly before `until`."""
         return decisions.steps(self, table, seat, until)
 
-    def _rejection_code(self, event: ModelEvent, at: int) -> str | None:
+    def _rejection_code(self, event: ModelEvent, at: int, reported: int) -> str | None:
         if event.type == "turn.started":
-            if at - event.timestamp > STALE_AFTER:
+            if at - reported > STALE_AFTER:
                 return "stale"
             if "to_call" in event.data and event.data.get("stack") == 0:
                 return "no-decision-to-make"

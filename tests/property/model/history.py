@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from fractions import Fraction
 from typing import Any
 
@@ -127,11 +127,13 @@ class Arrival:
     index: int
     at: int
     event: ModelEvent
+    reported: int | None = None
+    """The sender's timestamp, if the one in `event` may have been corrected."""
 
     @property
     def time(self) -> int:
         """The effective time: the sender's timestamp, capped at the arrival time."""
-        return min(self.event.timestamp, self.at)
+        return min(self.reported or self.event.timestamp, self.at)
 
 
 @dataclass
@@ -141,3 +143,28 @@ class History:
     max_clock_lag: int | None = None
     config: PolicyConfig = field(default_factory=PolicyConfig)
     arrivals: list[Arrival] = field(default_factory=list)
+    received: list[tuple[ModelEvent, int, int]] = field(default_factory=list)
+    """Every distinct event, even if rejected, with its arrival time and corrected timestamp."""
+
+    def correct(self, event: ModelEvent, at: int) -> ModelEvent:
+        """Date a future event at its arrival, keeping its order among the sender's others."""
+        earlier = [item for item in self.received if item[0].source == event.source]
+        for other, _, timestamp in earlier:
+            if replace(other, id=event.id) == event:
+                return replace(event, timestamp=timestamp)
+        timestamp = event.timestamp
+        if timestamp > at + SECOND:
+            nearby = {
+                other.timestamp - timestamp: corrected
+                for other, arrival, corrected in earlier
+                if other.timestamp > arrival + SECOND
+                and abs(other.timestamp - timestamp) <= 30 * SECOND
+            }
+            after = min((gap for gap in nearby if gap >= 0), default=None)
+            before = max((gap for gap in nearby if gap < 0), default=None)
+            if after is None:
+                timestamp = max([at, *(corrected + 16 for _, _, corrected in earlier)])
+            else:
+                timestamp = nearby[before] + 1 if before and after else nearby[after] - after
+        self.received.append((event, at, timestamp))
+        return replace(event, timestamp=timestamp)
