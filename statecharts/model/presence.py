@@ -232,6 +232,7 @@ def _disconnect(session: Session, event: PresenceEvent) -> Session:
 def _reset(session: Session, reset: SessionReset) -> Session:
     if session.source != reset.source or session.opened is None:
         return session
+    # A connect wins a tie, because players reconnect as soon as the gateway has restarted.
     return _end(session, reset.effective_time) if session.opened < reset.timestamp else session
 
 

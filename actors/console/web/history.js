@@ -22,7 +22,12 @@ import {
 } from "./format.js";
 import { findStartTime, getEntryTime, renderTimeline } from "./timeline.js";
 
-const SESSION_STATUSES = { live: "open", killed: "replaced", gone: "player left" };
+const SESSION_STATUSES = {
+  live: "open",
+  suspended: "gateway heartbeat expired",
+  killed: "replaced",
+  gone: "player left",
+};
 const SESSION_COLUMNS = [
   {
     label: "Session",

@@ -5,7 +5,7 @@ A `sole` session replaces the player's other sessions.
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 
 from tests.property.model import turns
 from tests.property.model.history import (
@@ -29,104 +29,92 @@ def sessions(
     history: History, turn: Arrival, known: list[Arrival], instant: int | None = None
 ) -> list[Session]:
     """Return the acting player's sessions, optionally as of an instant."""
-    reports: dict[str, list[Arrival]] = {}
-    replacements: list[tuple[Arrival, str]] = []
-    removed: dict[str, int] = {}
-    resets = [item for item in known if item.event.type == "gateway.reset"]
-    for item in known:
+    visible = [item for item in known if instant is None or item.time <= instant]
+    logs: dict[str, _SessionLog] = {}
+    resets: list[Arrival] = []
+    for item in visible:
         event = item.event
-        # A departure after `instant` does not affect the sessions at that time.
-        if turns.vacates_seat(event, turn.event) and (instant is None or item.at <= instant):
-            is_old = turns.is_outdated(history, item, turn)
-            for session_id, session_reports in [*reports.items()]:
-                earlier = [
-                    report
-                    for report in session_reports + _relevant_resets(session_reports, resets)
-                    if report.index < item.index
-                ]
-                latest = max(report.event.timestamp for report in earlier)
-                same_source = session_reports[0].event.source == event.source
-                if latest <= event.timestamp if same_source else not is_old:
-                    removed[session_id] = latest
-                    del reports[session_id]
-        if not _is_presence_event(event, turn.event):
-            continue
-        session_id = event.data["session_id"]
-        if removed.get(session_id, event.timestamp - 1) >= event.timestamp:
-            continue
-        own = reports.setdefault(session_id, [])
-        own.append(item)
-        before = [
-            report for report in own + _relevant_resets(own, resets) if report.index < item.index
-        ]
-        if event.data.get("sole") and all(_precedes(report, item) for report in before):
-            replacements += [(item, other) for other in reports if other != session_id]
-
-    states = []
-    for session_id, session_reports in reports.items():
-        visible = [
-            report for report in session_reports if instant is None or report.time <= instant
-        ]
-        if visible:
-            visible_resets = [
-                reset
-                for reset in _relevant_resets(visible, resets)
-                if instant is None or reset.time <= instant
-            ]
-            replaced_by = [
-                replacement for replacement, other in replacements if other == session_id
-            ]
-            replaced_by = [
-                replacement
-                for replacement in replaced_by
-                if instant is None or replacement.time <= instant
-            ]
-            states.append(_session(visible, visible_resets, replaced_by))
-    return states
+        if event.type == "gateway.reset":
+            resets.append(item)
+        # A departure that arrives after `instant` does not affect the sessions at that time.
+        elif turns.vacates_seat(event, turn.event) and (instant is None or item.at <= instant):
+            for log in logs.values():
+                log.depart(item, is_outdated=turns.is_outdated(history, item, turn))
+        elif _is_presence_event(event, turn.event):
+            log = logs.setdefault(event.data["session_id"], _SessionLog(event.source))
+            log.add(item)
+        for log in logs.values():
+            log.endings += [reset for reset in resets if log.predates(reset)]
+        if event.data.get("sole") and any(
+            log.connect is item and not log.endings for log in logs.values()
+        ):
+            for log in logs.values():
+                if log.is_replaced_by(item):
+                    log.endings.append(item)
+    return [log.state() for log in logs.values() if log.connect or log.endings]
 
 
-def _session(reports: list[Arrival], resets: list[Arrival], replacements: list[Arrival]) -> Session:
-    """Return a session's state. The first disconnect after its last connect ends it."""
-    connects = [report for report in reports if report.event.type == "player.connected"]
-    disconnects = [report for report in reports if report.event.type == "player.disconnected"]
-    connect = max(connects, key=lambda report: report.event.timestamp, default=None)
-    opened_at = (
-        min(report.event.timestamp for report in disconnects)
-        if connect is None
-        else connect.event.timestamp
-    )
-    endings = [
-        report for report in disconnects if connect is None or report.event.timestamp > opened_at
-    ]
-    endings += [reset for reset in resets if reset.event.timestamp > opened_at]
-    # Arrival order breaks ties. A reset counts as arriving no earlier than the first report.
-    first_index = min(report.index for report in reports)
-    first = min(
-        endings,
-        key=lambda report: (
-            report.event.timestamp,
-            max(report.index, first_index),
-            report not in disconnects,
-        ),
-        default=None,
-    )
-    if connect is None:
-        assert first is not None
+@dataclass
+class _SessionLog:
+    """A session's reports, its current connect, and the events that ended that connect."""
+
+    source: str
+    reports: list[Arrival] = field(default_factory=list)
+    connect: Arrival | None = None
+    endings: list[Arrival] = field(default_factory=list)
+
+    def add(self, item: Arrival) -> None:
+        event = item.event
+        not_older = [other for other in self.reports if other.event.timestamp >= event.timestamp]
+        same_type = [other.event.timestamp for other in not_older if other.event.type == event.type]
+        if event.type == "player.disconnected":
+            if event.timestamp in same_type:
+                return
+            self.endings.append(item)
+        elif same_type or (not_older and not self.connect and not self.endings):
+            return
+        else:
+            self.source, self.connect = event.source, item
+            self.endings = sorted(not_older, key=lambda other: other.event.timestamp)
+        self.reports.append(item)
+
+    def depart(self, departure: Arrival, *, is_outdated: bool) -> None:
+        if not (self.connect or self.endings):
+            return
+        if self.source == departure.event.source:
+            is_kept = any(item.event.timestamp > departure.event.timestamp for item in self.reports)
+        else:
+            latest = max(self.state().since, *(item.time for item in self.reports))
+            is_kept = is_outdated or latest > departure.time
+        if not is_kept:
+            self.connect, self.endings = None, []
+
+    def predates(self, reset: Arrival) -> bool:
+        return (
+            self.connect is not None
+            and self.source == reset.event.data["gateway"]
+            and self.connect.event.timestamp < reset.event.timestamp
+        )
+
+    def is_replaced_by(self, sole: Arrival) -> bool:
+        if self.connect is None or self.connect is sole:
+            return False
+        is_newer = self.connect.event.timestamp > sole.event.timestamp
+        return not (is_newer and self.source == sole.event.source)
+
+    def state(self) -> Session:
+        start = self.connect.time if self.connect else min(item.time for item in self.endings)
+        if not self.endings:
+            return Session(is_live=True, was_live=True, since=start, reason=None)
+        # An ending dated before the connect counts only if it found the session open.
+        endings = [self.endings[0], *(item for item in self.endings if item.time >= start)]
+        first = min(endings, key=lambda item: item.time)
         return Session(
-            is_live=False, was_live=False, since=first.time,
+            is_live=False,
+            was_live=self.connect is not None,
+            since=max(start, first.time),
             reason=first.event.data.get("reason"),
-        )  # fmt: skip
-    replacements = [
-        replacement for replacement in replacements if replacement.index > connect.index
-    ]
-    if first is None:
-        since = min((replacement.time for replacement in replacements), default=connect.time)
-        return Session(is_live=not replacements, was_live=True, since=since, reason=None)
-    for replacement in replacements:
-        if connect.time <= replacement.time < first.time:
-            first = replacement
-    reason = first.event.data.get("reason")
-    return Session(is_live=False, was_live=True, since=first.time, reason=reason)
+        )
 
 
 def last_disconnect(
@@ -154,25 +142,6 @@ def connected(
     return bool(turn.event.data.get("connected", True))
 
 
-def _precedes(earlier: Arrival, later: Arrival) -> bool:
-    """Whether `later` supersedes `earlier` in one session. A connect wins a tie."""
-    pair = [
-        (item.event.timestamp, item.event.type == "player.connected") for item in (earlier, later)
-    ]
-    return pair[0] < pair[1]
-
-
-def _relevant_resets(reports: list[Arrival], resets: list[Arrival]) -> list[Arrival]:
-    """Return the resets of a session's gateway that are dated after its first report."""
-    first = min(report.event.timestamp for report in reports)
-    gateway = reports[0].event.source
-    return [
-        reset
-        for reset in resets
-        if reset.event.data["gateway"] == gateway and reset.event.timestamp > first
-    ]
-
-
 def _is_presence_event(event: ModelEvent, start: ModelEvent) -> bool:
     """Whether the event is a connect or disconnect of the acting player."""
     return event.type in ("player.connected", "player.disconnected") and (
@@ -187,13 +156,15 @@ def is_marked_away(history: History, turn: Arrival, known: list[Arrival]) -> boo
         return False
     start = turn.event
     latest: dict[str, tuple[int, bool]] = {}  # by source: timestamp, is back
-    is_away = False
+    times: dict[str, int] = {}  # by source: effective time
+    is_away, last_source = False, None
     for item in known:
         if turns.vacates_seat(item.event, start) and not turns.is_outdated(history, item, turn):
-            latest, is_away = (
-                {source: (report[0], True) for source, report in latest.items()},
-                False,
-            )
+            for source, (timestamp, _) in latest.items():
+                same_source = source == item.event.source
+                if timestamp <= item.event.timestamp if same_source else times[source] <= item.time:
+                    latest[source] = (timestamp, True)
+                    is_away = is_away and source != last_source
         if item.event.type == "turn.acted" and (
             _is_own_action(history, item, start)
             or (is_away and _is_action_outside_turn(history, item, start))
@@ -209,6 +180,7 @@ def is_marked_away(history: History, turn: Arrival, known: list[Arrival]) -> boo
             continue
         if item.event.source not in latest or report > latest[item.event.source]:
             latest[item.event.source], is_away = report, not report[1]
+            times[item.event.source], last_source = item.time, item.event.source
     return is_away
 
 

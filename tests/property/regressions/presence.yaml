@@ -33,6 +33,71 @@ scenarios:
       - [21, gateway.reset, {gateway: /gateway-a, source: /gateway-a}]
       - [9, player.connected, {session_id: a1, source: /gateway-a, arrives: 22}]
     decisions: [[38, fold, {rule: grace-expired}]]
+  # Session order. The rule is `check-available` only for a disconnected player.
+  - name: disconnect that overtakes a connect with the same time ends the session
+    events:
+      - [5, player.disconnected, {}]
+      - [5, player.connected, {arrives: 6}]
+      - [10, turn.started, {to_call: 0, contributed: 50, pots: [150]}]
+    decisions: [[30, check, {rule: check-available}]]
+  - name: duplicate connect does not undo a disconnect dated before it
+    events:
+      - [5, player.connected, {}]
+      - [4, player.disconnected, {arrives: 6}]
+      - [5, player.connected, {arrives: 7}]
+      - [10, turn.started, {to_call: 0, contributed: 50, pots: [150]}]
+    decisions: [[30, check, {rule: check-available}]]
+  - name: duplicate disconnect does not end a reopened session
+    events:
+      - [2, player.disconnected, {}]
+      - [3, player.connected, {}]
+      - [4, player.disconnected, {}]
+      - [5, player.connected, {}]
+      - [2, player.disconnected, {arrives: 6}]
+      - [10, turn.started, {to_call: 0, contributed: 50, pots: [150]}]
+    decisions: [[30, check, {rule: turn-timeout}]]
+  - name: new disconnect with an old date ends a reopened session
+    events:
+      - [3, player.disconnected, {}]
+      - [5, player.connected, {}]
+      - [2, player.disconnected, {arrives: 6}]
+      - [10, turn.started, {to_call: 0, contributed: 50, pots: [150]}]
+    decisions: [[30, check, {rule: check-available}]]
+  - name: late connect marked sole keeps a newer session on its gateway
+    events:
+      - [5, player.connected, {session_id: b}]
+      - [3, player.connected, {session_id: a, sole: true, arrives: 6}]
+      - [4, player.disconnected, {session_id: a, arrives: 7}]
+      - [10, turn.started, {to_call: 0, contributed: 50, pots: [150]}]
+    decisions: [[30, check, {rule: turn-timeout}]]
+  - name: session reopens in the same second as a gateway reset
+    events:
+      - [1, player.connected, {source: /gateway}]
+      - [5, gateway.reset, {gateway: /gateway}]
+      - [5, player.connected, {source: /gateway}]
+      - [5, gateway.reset, {gateway: /gateway, arrives: 6}]
+      - [10, turn.started, {to_call: 0, contributed: 50, pots: [150]}]
+    decisions: [[30, check, {rule: turn-timeout}]]
+  - name: late table.closed keeps a newer disconnect from another source
+    events:
+      - [3, player.disconnected, {source: /gateway}]
+      - [1, table.closed, {arrives: 4}]
+      - [10, turn.started, {to_call: 0, contributed: 50, pots: [150]}]
+    decisions: [[30, check, {rule: check-available}]]
+  - name: late seat.vacated keeps a newer connect whose disconnect is dated earlier
+    events:
+      - [3, player.connected, {source: /gateway}]
+      - [1, player.disconnected, {source: /gateway, arrives: 4}]
+      - [2, seat.vacated, {arrives: 5}]
+      - [10, turn.started, {to_call: 0, contributed: 50, pots: [150]}]
+    decisions: [[30, check, {rule: check-available}]]
+  - name: duplicate disconnect does not restore a session after a departure
+    events:
+      - [1, player.disconnected, {source: /gateway}]
+      - [2, seat.vacated, {}]
+      - [1, player.disconnected, {source: /gateway, arrives: 3}]
+      - [10, turn.started, {to_call: 0, contributed: 50, pots: [150]}]
+    decisions: [[30, check, {rule: turn-timeout}]]
   # Card choices.
   - name: previous occupant's seat.vacated keeps the current player's choice
     events:
