@@ -19,6 +19,7 @@ from typing import NamedTuple
 
 MAX_SESSIONS = 16
 MAX_DISCONNECTS = 8
+_NEVER = -(2**63)
 
 
 class SessionStatus(IntEnum):
@@ -65,10 +66,10 @@ class Session(NamedTuple):
     since: int
     """The effective time at which the session connected or, unless it is live, disconnected."""
     status: SessionStatus = SessionStatus.LIVE
-    opened: int | None = None
-    """The timestamp of the latest connect, if any."""
+    opened: int = _NEVER
+    """The timestamp of the latest connect."""
     connected_at: int | None = None
-    """The effective time of that connect."""
+    """The effective time of that connect, or None if there was none since the player last left."""
     reason: str | None = None
     """The gateway's reason for the disconnect, if it is a recognized one."""
     trace: str | None = None
@@ -199,7 +200,7 @@ def sessions_at(sessions: Iterable[Session], instant: int) -> Iterator[Session]:
 
 def _connect(session: Session, event: PresenceEvent) -> Session:
     latest = session.timestamp if session.status is SessionStatus.GONE else session.opened
-    if latest is not None and event.timestamp <= latest:
+    if event.timestamp <= latest:
         return session
     session = Session(
         id=event.session,
@@ -230,7 +231,7 @@ def _disconnect(session: Session, event: PresenceEvent) -> Session:
 
 
 def _reset(session: Session, reset: SessionReset) -> Session:
-    if session.source != reset.source or session.opened is None:
+    if session.source != reset.source or session.connected_at is None:
         return session
     # A connect wins a tie, because players reconnect as soon as the gateway has restarted.
     return _end(session, reset.effective_time) if session.opened < reset.timestamp else session
@@ -238,7 +239,7 @@ def _reset(session: Session, reset: SessionReset) -> Session:
 
 def _supersede(session: Session, sole: PresenceEvent) -> Session:
     """End a session for a `sole` connect, unless the same gateway dates it after that connect."""
-    if session.player != sole.player or session.opened is None:
+    if session.player != sole.player or session.connected_at is None:
         return session
     if session.source == sole.source and session.opened > sole.timestamp:
         return session

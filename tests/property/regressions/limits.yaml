@@ -25,6 +25,12 @@ scenarios:
       - [52, player.disconnected, {session_id: s2}]
       - [53, turn.started, {turn_id: h1-2, to_call: 100, contributed: 50, pots: [450]}]
     decisions: [[50, fold, {turn_id: h1-1}], [83, fold, {turn_id: h1-2}]]
+  - name: late seat.vacated keeps a newer away status
+    events:
+      - [3, player.away, {source: /gateway}]
+      - [1, seat.vacated, {arrives: 4}]
+      - [5, turn.started, {to_call: 0, contributed: 50, pots: [450]}]
+    decisions: [[5, check]]
   - name: late player.away dated before the player's action is ignored
     events:
       - [0, turn.started, {to_call: 0, contributed: 50, pots: [450]}]
