@@ -11,8 +11,10 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 from typing import Any
 
-from actors.audit import sessions
 from actors.audit.stream import Ending, find_decision, find_ending
+from actors.shard.late_reports import ENTRY_KIND, TOO_LATE
+from actors.shard.timeline import session_digest
+from statecharts.base.digests import digest64
 from statecharts.base.formatting import escape_unprintable, format_duration, format_time_of_day
 from statecharts.base.time import MILLISECOND, SECOND, from_rfc3339
 from statecharts.policies.rules import Action, Rule
@@ -78,12 +80,14 @@ def explain_sentences(data: TurnData) -> list[str]:
     """
     entries = data["entries"]
     decision, ending = find_decision(entries), find_ending(entries)
+    late = [*_describe_late_disconnect(entries)]
     if decision is None:
-        sentences = [_describe_undecided(entries, ending), *_describe_postponements(entries)]
+        sentences = [_describe_undecided(entries, ending), *late, *_describe_postponements(entries)]
     else:
         sentences = [
             *_describe_decision(entries, decision, ending),
-            *_describe_connection(data, decision),
+            *(late or _describe_connection(data, decision)),
+            *_describe_wait(data, decision),
             *_describe_postponements(entries),
             *_describe_delivery(decision, ending),
         ]
@@ -135,31 +139,68 @@ def _describe_decision(
     yield f"The decision ({action}{card}) was made at {deadline} because {reason}."
 
 
+def describe_late_report(entry: Entry) -> str:
+    """State when a player disconnected, and how late that was reported."""
+    time = entry["disconnected_at"]
+    delay = f"{elapsed(time, entry['at']) / SECOND:.1f} s"
+    consequence = TOO_LATE[entry["missed"]]
+    return f"disconnected at {format_time_of_day(time)}, reported {delay} later, {consequence}"
+
+
+def _describe_late_disconnect(entries: list[Entry]) -> Iterator[str]:
+    for entry in entries:
+        if entry["kind"] == ENTRY_KIND:
+            yield f"The player {describe_late_report(entry)}."
+            yield f"The late report ({entry['trigger']}) concerns the gateway {entry['gateway']}."
+
+
+def _describe_wait(data: TurnData, decision: Entry) -> Iterator[str]:
+    timeout = data.get("connected_timeout")
+    if timeout and (wait := elapsed(timeout["at"], decision["deadline"])) > 0:
+        yield (
+            f"The turn ended at {format_time_of_day(timeout['at'])}, and the service waited"
+            f" {format_duration(wait)} for delayed reports."
+        )
+
+
 def _describe_connection(data: TurnData, decision: Entry) -> Iterator[str]:
     """Describe the player's connection at the deadline, and its next change."""
-    entries = data["entries"]
+    entries, timeout = data["entries"], data.get("connected_timeout")
     index, connected = entries.index(decision), decision["connected"]
     changes = [*_connection_changes(entries[:index], None)]
     last = changes[-1] if changes and changes[-1]["connected"] == connected else None
     if not connected:
         yield _describe_disconnect(data, last)
-    elif last is not None:
-        yield f"The player reconnected at {_format_arrival(last)}."
+        if timeout:
+            yield "That was after the turn had ended, so no grace period applied."
+    elif reconnect := last or _find_reconnect(entries):
+        yield f"The player reconnected at {_format_arrival(reconnect)}."
     else:
         yield "The player counted as connected at the deadline."
-        yield from _describe_other_sessions(data, entries[:index])
+        yield from _describe_other_sessions(data, timeout["sessions"] if timeout else [])
 
     late = next(_connection_changes(entries[index + 1 :], connected), None)
     if late is not None:
         change = "disconnect" if connected else "reconnect"
         yield f"A {change} was reported {_format_late_arrival(late['arrival'], decision)}."
-        if elapsed(late["time"], decision["deadline"]) >= 0:
+        if not connected and elapsed(late["time"], decision["deadline"]) >= 0:
             yield (
                 f"The gateway dated it {format_time_of_day(late['time'])}, within the deadline,"
                 " but only the arrival time counts."
             )
     elif not connected:
         yield "No later reconnect is recorded for this turn."
+
+
+def _find_reconnect(entries: list[Entry]) -> Entry | None:
+    """Return the connect that counted as a reconnect, even if no disconnect was reported."""
+    connect = None
+    for entry in entries:
+        if entry.get("type") == "player.connected" and entry["verdict"] == "applied":
+            connect = entry
+        elif entry.get("to") == "returned":
+            return connect
+    return None
 
 
 def _connection_changes(entries: list[Entry], connected: bool | None) -> Iterator[Entry]:
@@ -187,25 +228,31 @@ def _describe_disconnect(data: TurnData, event: Entry | None) -> str:
     return "The engine reported the player as disconnected when the turn started."
 
 
-def _describe_other_sessions(data: TurnData, entries: list[Entry]) -> Iterator[str]:
+def _describe_other_sessions(data: TurnData, sessions: list[Entry]) -> Iterator[str]:
     """Name the sessions that kept the player connected after another one closed."""
-    at_deadline = sessions.replay(data, entries)
-    live = {digest: session for digest, session in at_deadline.items() if session.is_live}
-    disconnect = next(sessions.partial_disconnects(data, reversed(entries)), None)
-    if disconnect is not None:
-        name, time = disconnect["payload"]["session_id"], _format_arrival(disconnect)
-    else:
-        initial = sessions.at_start(data).values()
-        closed = [session for session in initial if session.is_live is False]
-        latest = max(closed, key=lambda session: session.since, default=None)
-        if latest is None or all(session.since > latest.since for session in live.values()):
-            return  # No session closed, or the player reconnected afterwards.
-        name, time = latest.name, f"{format_time_of_day(latest.since)}, before the turn"
+    # A repeated connect moves `since`, so prefer the session as it was when the turn started.
+    initial = {item["session"]: item for item in data["sessions"] if item["status"] == "live"}
+    live = [initial.get(item["session"], item) for item in sessions if item["status"] == "live"]
+    closed = [session for session in sessions if session["status"] == "dead"]
+    latest = max(closed, key=lambda session: session["since"], default=None)
+    if latest is None or all(session["since"] > latest["since"] for session in live):
+        return  # No session closed, or the player reconnected afterwards.
+    name, time = session_name(data, latest), format_time_of_day(latest["since"])
     yield f"Session {name} disconnected at {time}, but the player had another session open."
-    at_end = sessions.replay(data, data["entries"])
-    for digest, session in live.items():
-        status = "was not reported closed" if at_end[digest].is_live else "closed only later"
-        yield f"Session {session.name}, open since {format_time_of_day(session.since)}, {status}."
+    for session in live:
+        name, time = session_name(data, session), format_time_of_day(session["since"])
+        yield f"Session {name}, open since {time}, had not been reported closed."
+
+
+def session_ids(data: TurnData) -> dict[str, str]:
+    """Map digests to session ids. An id is known only if an event in the turn contains it."""
+    ids = (entry.get("payload", {}).get("session_id") for entry in data["entries"])
+    return {session_digest(digest64(id_)): id_ for id_ in ids if id_}
+
+
+def session_name(data: TurnData, session: Entry) -> str:
+    """Return a session's id or, if that is unknown, `#` and the start of its digest."""
+    return session_ids(data).get(session["session"], f"#{session['session'][:8]}")
 
 
 def _describe_postponements(entries: list[Entry]) -> Iterator[str]:

@@ -10,10 +10,18 @@ import json
 from collections.abc import Callable, Iterator, Mapping
 from typing import NamedTuple
 
-from actors.audit import sessions
-from actors.audit.answer import UNCOVERED_REASONS, Entry, TurnData, elapsed, explain_sentences
+from actors.audit.answer import (
+    UNCOVERED_REASONS,
+    Entry,
+    TurnData,
+    describe_late_report,
+    elapsed,
+    explain_sentences,
+    session_name,
+)
 from actors.audit.stream import Decision, Event, find_decision, find_ending
 from actors.shard.history import Payload
+from actors.shard.late_reports import ENTRY_KIND
 from statecharts.base.formatting import (
     escape_unprintable,
     format_duration,
@@ -98,11 +106,11 @@ def _summary_fields(record: Event, *, verbose: bool) -> Iterator[tuple[str, str]
         if ending is None or ending.by == "decision":
             yield "Reply", f'"{decision["player_message"]}"'
     if verbose:
-        for session in sessions.at_start(data).values():
-            status = {True: "connected", False: "disconnected", None: "expired"}[session.is_live]
-            since = format_time_of_day(session.since)
-            yield "Session", f"{session.name}: {status} at the start of the turn, since {since}"
-            if session.name.startswith("#"):
+        for session in data["sessions"]:
+            status = {"live": "connected", "gone": "expired"}.get(session["status"], "disconnected")
+            name, since = session_name(data, session), format_time_of_day(session["since"])
+            yield "Session", f"{name}: {status} at the start of the turn, since {since}"
+            if name.startswith("#"):
                 yield "", "To match this digest to a session id: printf %s ID | b2sum -l 64"
 
 
@@ -263,6 +271,10 @@ def _uncovered_row(entry: Entry, _data: TurnData) -> _Row:
     return _Row(entry["at"], "Left to engine", UNCOVERED_REASONS.get(reason, reason))
 
 
+def _late_report_row(entry: Entry, _data: TurnData) -> _Row:
+    return _Row(entry["at"], "Late report", describe_late_report(entry), "yellow")
+
+
 _ROW_BUILDERS: Mapping[str, Callable[[Entry, TurnData], _Row]] = {
     "event": _event_row,
     "transition": _transition_row,
@@ -270,6 +282,7 @@ _ROW_BUILDERS: Mapping[str, Callable[[Entry, TurnData], _Row]] = {
     "outage": _outage_row,
     "advice": _advice_row,
     "uncovered": _uncovered_row,
+    ENTRY_KIND: _late_report_row,
 }
 
 
@@ -277,7 +290,9 @@ def format_decision(decision: Decision) -> str:
     """Format a decision and the engine's response on one line."""
     data = decision.event["data"]
     summary = f"{_format_action(data)} ({data['rule']})  {_format_response(decision)}"
-    notes = f"policy {data['policy']['name']}", f"decided {format_lateness(data['late_ms'])}"
+    notes = [f"policy {data['policy']['name']}", f"decided {format_lateness(data['late_ms'])}"]
+    if decision.late_disconnect is not None:
+        notes.append(describe_late_report(decision.late_disconnect))
     return _format_list_item(data["deadline"], data, summary, *notes)
 
 

@@ -17,6 +17,8 @@ import pydantic_core
 from actors.broker.streams import find_end_offset, read_range
 from actors.broker.topology import AUDIT, OUTPUTS_TYPE
 from actors.broker.transport import Connection, Delivery, StreamPosition
+from actors.shard import late_reports
+from actors.shard.late_reports import LateReportIndex
 from actors.shard.timeline import entry_count, parse_records
 from statecharts.base.states import Trigger
 from statecharts.base.time import SECOND, from_rfc3339, to_datetime
@@ -92,6 +94,8 @@ class Decision(NamedTuple):
     event: Event
     ending: Ending | None
     """None if the turn is not known to have closed."""
+    late_disconnect: Event | None = None
+    """A disconnect that was reported only after the decision."""
 
     @property
     def is_acknowledged(self) -> bool:
@@ -106,6 +110,7 @@ class AuditScan:
         self._range = time_range
         self._events: dict[tuple[str, str], Event] = {}
         self._endings: dict[tuple[str, str], Ending] = {}
+        self._late_reports = LateReportIndex()
         self.latest = 0
         """The latest event time seen."""
         self.is_complete = True
@@ -126,6 +131,7 @@ class AuditScan:
             at = self._observe_time(event)
             if self._range.contains(at):
                 self._events.setdefault(_turn_key(event), event)
+        self._late_reports.update(parse_records(delivery, late_reports.TYPE))
         for record in parse_records(delivery):
             if self._range.contains(self._observe_time(record)):
                 policy = record["data"]["policy"]
@@ -138,7 +144,10 @@ class AuditScan:
 
     def decisions(self) -> list[Decision]:
         """Return the decisions in deadline order, without duplicates."""
-        found = [Decision(event, self._endings.get(turn)) for turn, event in self._events.items()]
+        found = [
+            Decision(event, self._endings.get(turn), self._late_reports.find(event["data"]))
+            for turn, event in self._events.items()
+        ]
         return sorted(found, key=lambda decision: from_rfc3339(decision.event["data"]["deadline"]))
 
     def _observe_time(self, event: Event) -> int:
@@ -180,13 +189,15 @@ def parse_outputs(
 
 
 async def search(connection: Connection, turns: TurnFilter) -> list[Event]:
-    """Return the most complete record of each selected turn."""
+    """Return the most complete record of each selected turn, with any late report merged in."""
     found: list[Event] = []
+    reports = LateReportIndex()
     async with read_audit(connection, turns.since) as deliveries:
         async for delivery in deliveries:
             if turns.may_be_in(delivery.body):
                 found += filter(turns.matches, parse_records(delivery))
-    return most_complete(found)
+                reports.update(parse_records(delivery, late_reports.TYPE))
+    return [reports.merge(record) for record in most_complete(found)]
 
 
 def most_complete(histories: Iterable[Event]) -> list[Event]:

@@ -14,8 +14,9 @@ from actors.console.turns import NO_RECORD, describe_record
 from actors.console.views import Json
 from actors.policy import PolicyError, scenarios
 from actors.policy.scenarios import Scenario, ScenarioError
+from actors.shard.late_reports import LateReportIndex
 from actors.shard.shard import Shard
-from actors.shard.timeline import Timeline, entry_count
+from actors.shard.timeline import entry_count
 from statecharts.base.states import Trigger
 from statecharts.base.time import SECOND
 from statecharts.messages.errors import format_errors
@@ -213,7 +214,7 @@ def _run_scenario(scenario: Scenario, policies: Policies) -> tuple[Json, list[Ou
     shard = Shard(policies, record_histories=True)
     outputs = [output for batch in scenarios.run_events(scenario, shard) for output in batch]
     decision = next((output for output in outputs if isinstance(output, DecisionMade)), None)
-    record = _select_record(shard.drain_timelines(), decision.turn_id if decision else None)
+    record = _select_record(shard, decision.turn_id if decision else None)
     differences = scenarios.find_mismatches(scenario, outputs)
     run = {
         "name": scenario.name,
@@ -233,11 +234,13 @@ def _run_scenario(scenario: Scenario, policies: Policies) -> tuple[Json, list[Ou
     return run, outputs
 
 
-def _select_record(timelines: list[Timeline], turn_id: str | None) -> Json | None:
+def _select_record(shard: Shard, turn_id: str | None) -> Json | None:
     """Return the most complete record of a turn, by default of the one that closed last."""
+    timelines, reports = shard.drain_timelines(), LateReportIndex()
+    reports.update(report.as_json() for report in shard.drain_late_reports())
     turn_id = turn_id or (timelines[-1].history.turn_id if timelines else None)
     records = [timeline.as_json() for timeline in timelines if timeline.history.turn_id == turn_id]
-    return max(records, key=entry_count, default=None)
+    return max(map(reports.merge, records), key=entry_count, default=None)
 
 
 def _elapsed(time: int) -> float:

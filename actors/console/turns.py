@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 
-from actors.audit.answer import explain_sentences
+from actors.audit.answer import explain_sentences, session_ids
 from actors.broker.streams import StreamMissingError
 from actors.broker.transport import TransportError
 from actors.console.errors import ApiError, broker_unavailable
@@ -19,7 +19,6 @@ from actors.console.projections.search import (
     search,
 )
 from actors.console.views import Json, describe_rule_source, describe_seat
-from statecharts.base.digests import digest64
 from statecharts.base.states import OPEN_STATES
 from statecharts.base.time import to_rfc3339
 
@@ -83,7 +82,7 @@ async def get_turn(monitor: Monitor, table_id: str, turn_id: str) -> Json:
             return {**NO_RECORD, "open": describe_seat(shard, seat)}
     result = await _search(monitor, Query.for_turn(table_id, turn_id), 1, None)
     if match := next(iter(result.matches.values()), None):
-        return describe_record(match.record["data"])
+        return describe_record(result.reports.merge(match.record)["data"])
     since = format_time(result.searched_since) or "now"
     raise ApiError(
         404,
@@ -166,12 +165,8 @@ def _find_decision(data: Record) -> Record | None:
 
 
 def _describe_sessions(data: Record) -> list[Json]:
-    """Return the player's sessions at the start of the turn.
-
-    The record stores digests. A session's id is known only if an event in the turn contains it.
-    """
-    ids = [entry.get("payload", {}).get("session_id") for entry in data["entries"]]
-    by_digest = {f"{digest64(session_id):016x}": session_id for session_id in ids if session_id}
+    """Return the player's sessions at the start of the turn."""
+    by_digest = session_ids(data)
     return [
         {
             "id": by_digest.get(session["session"]),

@@ -107,8 +107,8 @@ class UncoveredEntry(NamedTuple):
 Entry = EventEntry | TransitionEntry | OutageEntry | DecisionEntry | AdviceEntry | UncoveredEntry
 
 
-class InitialSession(NamedTuple):
-    """One of the player's sessions at the start of the turn. `id` is a digest of the session id."""
+class SessionSummary(NamedTuple):
+    """One of the player's sessions at one instant. `id` is a digest of the session id."""
 
     id: int
     timestamp: int
@@ -125,10 +125,14 @@ class TurnHistory(NamedTuple):
     player_id: str
     policy: tuple[str, str]
     """The policy's name and digest."""
-    sessions: tuple[InitialSession, ...] = ()
+    sessions: tuple[SessionSummary, ...] = ()
     entries: tuple[Entry, ...] = ()
     omitted: int = 0
     """The number of entries dropped to stay within `MAX_ENTRIES`."""
+    end_sessions: tuple[SessionSummary, ...] = ()
+    """The player's sessions when their time ran out, if they counted as connected."""
+    timed_out_at: int | None = None
+    """When the player's time ran out, if they counted as connected."""
 
     def add(self, *entries: Entry) -> TurnHistory:
         """Return a copy with entries appended, dropping the least important beyond the limit."""
@@ -164,9 +168,9 @@ _PAYLOAD_INDEX = EventEntry._fields.index("payload")
 
 def dump(history: TurnHistory) -> list[Any]:
     """Convert a history to JSON-serializable values."""
-    *header, sessions, entries, omitted = history
+    *header, sessions, entries, omitted, end_sessions, timed_out_at = history
     tagged = [[_TAGS[type(entry)], *entry] for entry in entries]
-    return [*header, [list(session) for session in sessions], tagged, omitted]
+    return [*header, sessions, tagged, omitted, end_sessions, timed_out_at]
 
 
 def load(data: list[Any]) -> TurnHistory | None:
@@ -175,10 +179,13 @@ def load(data: list[Any]) -> TurnHistory | None:
     An unreadable history must not prevent the turn from being restored and decided.
     """
     try:
-        turn_id, hand_id, player_id, policy, sessions, entries, omitted = data
-        initial = tuple(InitialSession(*session) for session in sessions)
+        turn_id, hand_id, player_id, policy, sessions, entries, omitted, at_end, ended = data
+        initial = tuple(SessionSummary(*session) for session in sessions)
+        final = tuple(SessionSummary(*session) for session in at_end)
         loaded = tuple(_load_entry(*entry) for entry in entries)
-        return TurnHistory(turn_id, hand_id, player_id, tuple(policy), initial, loaded, omitted)
+        return TurnHistory(
+            turn_id, hand_id, player_id, tuple(policy), initial, loaded, omitted, final, ended
+        )
     except (AttributeError, IndexError, KeyError, TypeError, ValueError):
         return None
 

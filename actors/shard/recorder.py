@@ -14,25 +14,27 @@ from actors.shard.history import (
     DecisionEntry,
     Entry,
     EventEntry,
-    InitialSession,
     OutageEntry,
     Payload,
+    SessionSummary,
     TransitionEntry,
     TurnHistory,
     UncoveredEntry,
 )
+from actors.shard.late_reports import MAX_TIMEOUTS, RETENTION, LateReport, build_timeout
 from actors.shard.seat_actor import SeatActor
 from actors.shard.timeline import Timeline
+from statecharts import machine
 from statecharts.base.digests import digest64
-from statecharts.base.states import PRESENCE_TRIGGERS, State, Trigger
+from statecharts.base.states import OPEN_STATES, PRESENCE_TRIGGERS, State, Trigger
 from statecharts.effects.turns import open_turn, publish_uncovered
 from statecharts.machine import Outcome
 from statecharts.messages.errors import EventRejectedError, RejectionCode
 from statecharts.messages.events import Event
 from statecharts.messages.outputs import DecisionMade, SeatAdvice, SeatChanged, TurnUncovered
-from statecharts.messages.payloads import CardChosen, TurnStarted
-from statecharts.model.context import Outage
-from statecharts.model.presence import is_connected
+from statecharts.messages.payloads import CardChosen, GatewayReset, TurnStarted
+from statecharts.model.context import Outage, ShardContext
+from statecharts.model.presence import Sessions, is_connected
 from statecharts.model.seat import Seat, Turn
 from statecharts.model.step import OutageDetected, TimerFired
 from statecharts.model.transitions import Ignored, TableEntry, Transition
@@ -57,29 +59,37 @@ class ReceivedEvent(NamedTuple):
 
 
 class HistoryRecorder:
-    """Records turn histories. The caller must drain `timelines` and `internal_errors`."""
+    """Records turn histories. The caller must drain its three lists."""
 
     def __init__(self) -> None:
         """Create a recorder with empty buffers."""
         self.timelines: list[Timeline] = []
+        self.late_reports: list[LateReport] = []
         self.internal_errors: list[Exception] = []
         """Internal errors raised while recording."""
 
     def record_step(
         self,
         actor: SeatActor,
+        before: Seat,
         cause: ReceivedEvent | TimerFired | OutageDetected,
         outcome: Outcome,
         policy: Policy,
-        outages: tuple[Outage, ...],
+        context: ShardContext,
     ) -> None:
-        """Record a step. `policy` is that of the turn it opened, if any."""
+        """Record a step from the seat `before`. `policy` is that of the turn it opened, if any."""
+        if isinstance(cause, TimerFired):
+            with self._isolate_errors(actor):
+                _remember_timeout(actor, before, cause, context)
+        elif actor.timeouts and isinstance(cause, ReceivedEvent):
+            with self._isolate_errors(actor):
+                self._correct_timeouts(actor, cause, policy, context)
         table_entry = outcome.entries[-1]
         opens = isinstance(table_entry, Transition) and table_entry.effect in _OPENING_EFFECTS
         if actor.history is None and not opens:
             return
         with self._isolate_errors(actor):
-            entries = [*_output_entries(cause, outcome, outages)] if outcome.outputs else []
+            entries = [*_output_entries(cause, outcome, context.outages)] if outcome.outputs else []
             if actor.history is not None:
                 event_entry = _event_entry(cause, actor.history, outcome.entries[0], outcome.seat)
                 self._append(actor, actor.history, event_entry, entries)
@@ -146,6 +156,32 @@ class HistoryRecorder:
             )
             self._close(actor, notice.at)
 
+    def _correct_timeouts(
+        self, actor: SeatActor, received: ReceivedEvent, policy: Policy, context: ShardContext
+    ) -> None:
+        """Apply a presence event to the timeouts that it predates, and drop expired ones."""
+        event, arrival, _, effective_time = received
+        key, remaining = (actor.seat.table_id, actor.seat.number), []
+        for timeout in actor.timeouts:
+            if arrival > timeout.ended_at + RETENTION:
+                continue
+            if event.name not in PRESENCE_TRIGGERS or effective_time > timeout.ended_at:
+                remaining.append(timeout)
+                continue
+            # The real seat's sessions may since have been reopened, replaced or removed.
+            seat = Seat(*key, sessions=timeout.sessions)
+            seat = machine.step(seat, event, arrival, effective_time, policy, context).seat
+            corrected = timeout._replace(sessions=seat.sessions)
+            if (session := corrected.find_disconnect()) is None:
+                remaining.append(corrected)
+                continue
+            gateway = event.data.gateway if isinstance(event.data, GatewayReset) else event.source
+            missed = timeout.missed(session)
+            self.late_reports.append(
+                LateReport(*key, arrival, timeout, event.name.value, gateway, session.since, missed)
+            )
+        actor.timeouts = tuple(remaining)
+
     def _append(
         self,
         actor: SeatActor,
@@ -184,15 +220,34 @@ class HistoryRecorder:
             self.internal_errors.append(error)
 
 
+def _remember_timeout(
+    actor: SeatActor, before: Seat, timer: TimerFired, context: ShardContext
+) -> None:
+    """Remember the turn if this timer ended it while the player appeared connected."""
+    if before.turn is None or timer.name is not Trigger.DEADLINE or actor.seat.state in OPEN_STATES:
+        return
+    if timeout := build_timeout(before, before.turn, timer.due, context.table.accounts):
+        actor.timeouts = (*actor.timeouts, timeout)[-MAX_TIMEOUTS:]
+        if actor.history is not None:
+            actor.history = actor.history._replace(
+                end_sessions=_summarize_sessions(timeout.sessions, timeout.player_id),
+                timed_out_at=timeout.ended_at,
+            )
+
+
+def _summarize_sessions(sessions: Sessions, player_id: str) -> tuple[SessionSummary, ...]:
+    player = digest64(player_id)
+    return tuple(
+        SessionSummary(session.id, session.timestamp, session.since, int(session.status))
+        for session in sessions
+        if session.player == player
+    )
+
+
 def _new_history(event: Event, policy: Policy, seat: Seat) -> TurnHistory:
     """Return an empty history for a new turn, with the player's known sessions."""
     data = event.payload(TurnStarted)
-    player = digest64(data.player_id)
-    sessions = tuple(
-        InitialSession(session.id, session.timestamp, session.since, int(session.status))
-        for session in seat.sessions
-        if session.player == player
-    )
+    sessions = _summarize_sessions(seat.sessions, data.player_id)
     policy_ref = (policy.name, policy.digest)
     return TurnHistory(data.turn_id, data.hand_id, data.player_id, policy_ref, sessions)
 

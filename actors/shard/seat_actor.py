@@ -8,6 +8,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 
 from actors.shard.history import TurnHistory
+from actors.shard.late_reports import Timeout
 from actors.shard.storms import Player
 from statecharts import machine
 from statecharts.machine import Outcome
@@ -27,6 +28,8 @@ class SeatActor:
     """Arrival time of the last event, in microseconds since the Unix epoch."""
     history: TurnHistory | None = None
     """History of the current turn, if the shard records histories."""
+    timeouts: tuple[Timeout, ...] = ()
+    """Recent timeouts for which a disconnect may still be reported."""
     player: Player | None = None
     """The player as last counted by the storm detector."""
 

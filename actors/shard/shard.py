@@ -16,6 +16,7 @@ from enum import StrEnum
 
 from actors.shard.gateways import MAX_GATEWAYS, GatewayMonitor
 from actors.shard.history import empty_history
+from actors.shard.late_reports import LateReport
 from actors.shard.recorder import HistoryRecorder, ReceivedEvent
 from actors.shard.seat_actor import SeatActor
 from actors.shard.snapshots import SeatKey, ShardSnapshot
@@ -87,7 +88,7 @@ class Shard:
             max_clock_lag: How long before its arrival a turn may start, in microseconds. This
                 protects players from an engine whose clock is behind. None means no limit.
             record_histories: Whether to record turn histories for the audit stream. If so, the
-                caller must call `drain_timelines` regularly.
+                caller must call `drain_timelines` and `drain_late_reports` regularly.
             spans: Collects tracing spans, if tracing is enabled.
         """
         self.policies = policies
@@ -449,7 +450,7 @@ class Shard:
             if outcome.table is not None:
                 self._store.update_table(actor.seat.table_id, outcome.table)
             if self._recorder:
-                self._recorder.record_step(actor, cause, outcome, policy, self._outages)
+                self._recorder.record_step(actor, seat, cause, outcome, policy, context)
             result = outcome
         if self.spans is not None and result is not None:
             self.spans.record_step(seat, cause, result)
@@ -478,6 +479,13 @@ class Shard:
         self.internal_errors.extend(self._recorder.internal_errors)
         self._recorder.internal_errors.clear()
         return timelines
+
+    def drain_late_reports(self) -> list[LateReport]:
+        """Return and clear the disconnects that were reported after their turn had timed out."""
+        if self._recorder is None:
+            return []
+        reports, self._recorder.late_reports = self._recorder.late_reports, []
+        return reports
 
     def record_rejection(self, rejection: EventRejectedError, processed_at: int) -> None:
         """Add a message that was rejected before `apply` to its seat's turn history, if any."""

@@ -15,6 +15,7 @@ from pydantic import TypeAdapter
 from actors.shard import history
 from actors.shard.gateways import Gateway
 from actors.shard.history import TurnHistory
+from actors.shard.late_reports import Timeout
 from statecharts.model import seat as seats
 from statecharts.model.clocks import Correction, Corrections
 from statecharts.model.context import Outage, ShardContext, Storm
@@ -31,6 +32,7 @@ Value = TypeVar("Value")
 
 _TABLE = TypeAdapter(Table)
 _GATEWAYS = TypeAdapter(tuple[Gateway, ...])
+_TIMEOUT = TypeAdapter(Timeout)
 
 
 class SnapshotEntry(NamedTuple, Generic[Value]):
@@ -40,6 +42,8 @@ class SnapshotEntry(NamedTuple, Generic[Value]):
     last_arrival: int
     history: TurnHistory | None = None
     """The history of a seat's current turn, if the shard records histories."""
+    timeouts: tuple[Timeout, ...] = ()
+    """A seat's recent timeouts for which a disconnect may still be reported."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -107,14 +111,15 @@ def load(data: Mapping[str, Any], policies: Mapping[str, Policy]) -> ShardSnapsh
 def dump_seat(entry: SnapshotEntry[Seat]) -> tuple[Any, ...]:
     """Convert a seat and its turn history to JSON-serializable values."""
     history_data = None if entry.history is None else history.dump(entry.history)
-    return entry.last_arrival, history_data, seats.dump(entry.value)
+    return entry.last_arrival, history_data, seats.dump(entry.value), *entry.timeouts
 
 
 def load_seat(data: Sequence[Any], policies: Mapping[str, Policy]) -> SnapshotEntry[Seat]:
     """Rebuild a seat from the output of `dump_seat`. Arguments and errors are as for `load`."""
-    last_arrival, history_data, seat_data = data
+    last_arrival, history_data, seat_data, *timeout_data = data
     turn_history = None if history_data is None else history.load(history_data)
-    return SnapshotEntry(seats.load(seat_data, policies), last_arrival, turn_history)
+    timeouts = tuple(map(_TIMEOUT.validate_python, timeout_data))
+    return SnapshotEntry(seats.load(seat_data, policies), last_arrival, turn_history, timeouts)
 
 
 def dumped_seat_key(data: Sequence[Any]) -> SeatKey:

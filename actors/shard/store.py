@@ -183,15 +183,17 @@ class SeatStore:
         for (table_id, number), seat in snapshot.seats.items():
             if seat is not None:
                 self.state_counts[seat.value.state] += 1
-                actor = SeatActor(
-                    seat.value, seat.last_arrival, seat.history if keep_histories else None
-                )
+                actor = SeatActor(seat.value, seat.last_arrival)
+                if keep_histories:
+                    actor.history, actor.timeouts = seat.history, seat.timeouts
                 self.tables[table_id].seats[number] = actor
                 yield (table_id, number), actor
 
     def _seat(self, key: SeatKey) -> SnapshotEntry[Seat] | None:
         actor = self.actor(key)
-        return SnapshotEntry(actor.seat, actor.last_arrival, actor.history) if actor else None
+        if actor is None:
+            return None
+        return SnapshotEntry(actor.seat, actor.last_arrival, actor.history, actor.timeouts)
 
     def _table(self, table_id: str) -> SnapshotEntry[Table] | None:
         entry = self.tables.get(table_id)

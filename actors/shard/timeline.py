@@ -13,17 +13,19 @@ import pydantic_core
 
 from actors.broker.topology import AUDIT
 from actors.broker.transport import Delivery, Message
+from actors.shard import late_reports
 from actors.shard.history import (
     AdviceEntry,
     DecisionEntry,
     Entry,
     EventEntry,
-    InitialSession,
     OutageEntry,
+    SessionSummary,
     TransitionEntry,
     TurnHistory,
     UncoveredEntry,
 )
+from actors.shard.late_reports import LateReport
 from statecharts.base.digests import digest128
 from statecharts.base.time import MILLISECOND, to_rfc3339
 from statecharts.chart import TABLE
@@ -40,15 +42,8 @@ CONTENT_TYPE = "application/cloudevents-batch+json"
 MAX_BYTES = 4 * 1024 * 1024
 """Larger batches are split. RabbitMQ 4 accepts up to 16 MiB by default."""
 _REQUIRED_FIELDS = {
-    "table_id",
-    "seat",
-    "hand_id",
-    "turn_id",
-    "player_id",
-    "policy",
-    "sessions",
-    "entries",
-    "omitted_entries",
+    TYPE: {*late_reports.ID_FIELDS, "policy", "sessions", "entries", "omitted_entries"},
+    late_reports.TYPE: {*late_reports.ID_FIELDS, "trigger", "gateway", "disconnected_at", "missed"},
 }
 
 _REASONS = {entry.id: entry.description for entry in (*TABLE, ABANDONED)}
@@ -91,12 +86,13 @@ class Timeline(NamedTuple):
                 "sessions": [_encode_session(session) for session in history.sessions],
                 "entries": [_ENCODERS[type(entry)](entry) for entry in history.entries],
                 "omitted_entries": history.omitted,
+                **_encode_timeout(history),
             },
         }
 
 
-def audit_messages(timelines: Iterable[Timeline]) -> list[Message]:
-    """Pack timelines into batch messages of up to about `MAX_BYTES` each."""
+def audit_messages(timelines: Iterable[Timeline | LateReport]) -> list[Message]:
+    """Pack audit records into batch messages of up to about `MAX_BYTES` each."""
     messages: list[Message] = []
     ids: list[str] = []
     bodies: list[bytes] = []
@@ -112,9 +108,9 @@ def audit_messages(timelines: Iterable[Timeline]) -> list[Message]:
     return [*messages, _batch_message(ids, bodies)] if bodies else messages
 
 
-def parse_records(delivery: Delivery) -> list[dict[str, Any]]:
-    """Return the valid timelines in an audit stream message, if any."""
-    if delivery.kind != KIND:
+def parse_records(delivery: Delivery, type_: str = TYPE) -> list[dict[str, Any]]:
+    """Return the valid records of one type in an audit stream message, if any."""
+    if delivery.kind != KIND or type_.encode() not in delivery.body:
         return []
     try:
         batch = pydantic_core.from_json(delivery.body)
@@ -124,9 +120,9 @@ def parse_records(delivery: Delivery) -> list[dict[str, Any]]:
         record
         for record in (batch if isinstance(batch, list) else ())
         if isinstance(record, dict)
-        and record.get("type") == TYPE
+        and record.get("type") == type_
         and isinstance(record.get("data"), dict)
-        and record["data"].keys() >= _REQUIRED_FIELDS
+        and record["data"].keys() >= _REQUIRED_FIELDS[type_]
     ]
 
 
@@ -141,7 +137,14 @@ def session_digest(id_: int) -> str:
     return f"{id_:016x}"
 
 
-def _encode_session(session: InitialSession) -> dict[str, Any]:
+def _encode_timeout(history: TurnHistory) -> dict[str, Any]:
+    if history.timed_out_at is None:
+        return {}
+    sessions = [_encode_session(session) for session in history.end_sessions]
+    return {"connected_timeout": {"at": to_rfc3339(history.timed_out_at), "sessions": sessions}}
+
+
+def _encode_session(session: SessionSummary) -> dict[str, Any]:
     return {
         "session": session_digest(session.id),
         "status": SessionStatus(session.status).name.lower(),

@@ -326,7 +326,8 @@ class Lease:
     async def _commit(self, messages: list[Message]) -> None:
         """Commit one record, then release its messages for publishing."""
         processor = self._processor
-        messages.extend(audit_messages(processor.shard.drain_timelines()))
+        late_reports = processor.shard.drain_late_reports()
+        messages.extend(audit_messages([*processor.shard.drain_timelines(), *late_reports]))
         record = Record(
             processor.drain_changes(),
             self._outbox.add(messages),
@@ -345,6 +346,10 @@ class Lease:
         )
         self._watchdog.reset()
         metrics.commits.observe(loop.time() - started)
+        for report in late_reports:
+            metrics.late_disconnects.labels(
+                metrics.gateway_label(report.gateway), report.missed
+            ).inc()
         metrics.journal_bytes.inc(size)
         processor.report_committed()
         self._outbox.mark_committed()

@@ -111,6 +111,17 @@ groups:
           summary: "{{ $labels.instance }} is receiving timestamps more than 2 seconds in the future."
           runbook: deploy/README.md#clockskew
 
+      # A gateway's series starts with its first late report, which increase() would miss.
+      - alert: DisconnectsReportedLate
+        expr: >-
+          sum by (gateway) (increase(seatwarden_late_disconnects_total{missed!="nothing"}[10m]) > 0
+          or (seatwarden_late_disconnects_total{missed!="nothing"}
+          unless last_over_time(seatwarden_late_disconnects_total[1h] offset 10m))) > 0
+        labels: {severity: ticket}
+        annotations:
+          summary: "Players on {{ $labels.gateway }} timed out before their disconnects were reported."
+          runbook: deploy/README.md#disconnectsreportedlate
+
       - alert: EventLoopLag
         expr: >-
           histogram_quantile(0.99, sum by (instance, le)

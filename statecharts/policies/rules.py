@@ -87,8 +87,7 @@ RATIONALES: Mapping[Rule, Rationale] = {
     ),
     Rule.TURN_TIMEOUT: Rationale(
         ASSUMPTION,
-        "You were connected but did not act in time. The automatic action is to check if possible"
-        " and otherwise fold.",
+        "Your time ran out. The automatic action is to check if possible and otherwise fold.",
     ),
     Rule.AWAY_BEFORE_TURN: Rationale(
         ASSUMPTION,
@@ -144,12 +143,9 @@ RATIONALES: Mapping[Rule, Rationale] = {
 
 _SENTENCES_BY_ACTION: Mapping[tuple[Rule, Action], str] = {
     (Rule.TURN_TIMEOUT, Action.CHECK): (
-        "You were connected but did not act in time. There was no bet to call, so you checked "
-        "automatically."
+        "Your time ran out. There was no bet to call, so you checked automatically."
     ),
-    (Rule.TURN_TIMEOUT, Action.FOLD): (
-        "You were connected but did not act in time, so your hand was folded."
-    ),
+    (Rule.TURN_TIMEOUT, Action.FOLD): ("Your time ran out, so your hand was folded."),
     (Rule.AWAY_STATUS, Action.CHECK): (
         "You were marked away and there was no bet to call, so you checked automatically."
     ),

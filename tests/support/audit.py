@@ -13,7 +13,8 @@ async def publish(connection: Connection, driver: ShardDriver) -> None:
     """Write outputs and turn histories to the audit stream, as a worker does."""
     outputs = b"[" + b",".join(output.encode() for output in driver.outputs) + b"]"
     await connection.publish(Message("", AUDIT, outputs, kind=OUTPUTS_TYPE))
-    await connection.publish(Message("", AUDIT, json.dumps(driver.records).encode(), kind=KIND))
+    records = [*driver.records, *driver.late_reports]
+    await connection.publish(Message("", AUDIT, json.dumps(records).encode(), kind=KIND))
 
 
 async def audit_with(*contents: ShardDriver | Message) -> Connection:

@@ -59,6 +59,7 @@ class ShardDriver:
     control: Shard = field(default_factory=lambda: Shard(POLICIES))
     outputs: list[Output] = field(default_factory=list)
     records: list[dict[str, Any]] = field(default_factory=list)
+    late_reports: list[dict[str, Any]] = field(default_factory=list)
     internal_errors: list[Exception] = field(default_factory=list)
     count: int = 0
 
@@ -115,6 +116,7 @@ class ShardDriver:
     def _collect(self) -> ShardDriver:
         for timeline in self.shard.drain_timelines():
             self.records.append(json.loads(json.dumps(timeline.as_json())))
+        self.late_reports += [report.as_json() for report in self.shard.drain_late_reports()]
         assert not self.control.drain_timelines()
         self.internal_errors += self.shard.internal_errors
         self.shard.internal_errors.clear()

@@ -18,6 +18,8 @@ from actors.broker.topology import AUDIT
 from actors.broker.transport import Connection, Delivery, StreamPosition
 from actors.console.projections.audit import PREFETCH, Record, TurnKey, turn_key
 from actors.console.projections.reader import read_stream, require_stream
+from actors.shard import late_reports
+from actors.shard.late_reports import LateReportIndex
 from actors.shard.timeline import KIND, entry_count, parse_records
 from statecharts.base.time import SECOND, from_rfc3339, to_datetime
 
@@ -99,12 +101,14 @@ class SearchResult:
         searched_since: The time in microseconds from which everything was scanned, if known.
         read_from: The offset from which everything was scanned, if known.
         is_exhausted: Whether the stream holds nothing older.
+        reports: The late reports in the scanned messages, which follow the turns they concern.
     """
 
     matches: dict[TurnKey, Match] = field(default_factory=dict)
     searched_since: int | None = None
     read_from: int | None = None
     is_exhausted: bool = False
+    reports: LateReportIndex = field(default_factory=LateReportIndex)
 
     def add(self, match: Match) -> None:
         """Add a match, unless an equally complete record of its turn is already present."""
@@ -148,7 +152,7 @@ async def search(
     with suppress(TimeoutError):  # The result states how far the search got.
         async with asyncio.timeout(MAX_SECONDS):
             for since, start_time in _segment_starts(now, before):
-                segment = _Segment(query, before)
+                segment = _Segment(query, before, result.reports)
                 if not await segment.scan(connection, since, end, budget):
                     break
                 budget -= segment.size
@@ -195,6 +199,7 @@ class _Segment:
 
     query: Query
     before: Position | None
+    reports: LateReportIndex
     result: SearchResult = field(default_factory=SearchResult)
     size: int = 0
     first_offset: int | None = None
@@ -227,6 +232,7 @@ class _Segment:
             return
         if self.first_time is not None and not self.query.may_match(delivery.body):
             return
+        self.reports.update(parse_records(delivery, late_reports.TYPE))
         for index, record in enumerate(parse_records(delivery)):
             if self.first_time is None:
                 self.first_time = _record_time(record)

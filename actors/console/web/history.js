@@ -137,6 +137,8 @@ function describeEntry(entry) {
       return describeOutage(entry);
     case "advice":
       return { title: `Advice: ${humanize(entry.advice)}`, properties: formatValues(fields) };
+    case "late_disconnect":
+      return { title: "Disconnect reported late", properties: formatValues(fields) };
     case "uncovered":
       return { title: "Not covered by the policy", properties: formatValues(fields) };
     default:

@@ -47,7 +47,7 @@ function buildModel(entries) {
       ...entry,
       at,
       until: toElapsed(entry.until),
-      eventTime: toElapsed(entry.time) ?? at,
+      eventTime: toElapsed(entry.time ?? entry.disconnected_at) ?? at,
       start: toElapsed(entry.start) ?? at,
       end: toElapsed(entry.end) ?? at,
     };
@@ -99,7 +99,7 @@ function findStateIntervals(transitions, end) {
   return intervals.filter(({ state }) => state !== "idle");
 }
 
-/** Return when the player was connected, according to the events that had arrived at the time. */
+/** Return when the player was connected, by arrival time, corrected by any late report. */
 function findConnectionIntervals(entries, end) {
   const intervals = [];
   for (const { kind, connected, at } of entries) {
@@ -112,6 +112,13 @@ function findConnectionIntervals(entries, end) {
       previous.end = start;
       intervals.push({ connected, start, end });
     }
+  }
+  const late = entries.find((entry) => entry.kind === "late_disconnect");
+  const lostAt = late && Math.max(0, late.eventTime);
+  const stale = late && intervals.find((interval) => interval.connected && interval.end > lostAt);
+  if (stale) {
+    intervals.push({ connected: false, start: Math.max(lostAt, stale.start), end: stale.end });
+    stale.end = lostAt;
   }
   return intervals.filter((interval) => interval.end >= interval.start);
 }

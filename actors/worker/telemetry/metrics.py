@@ -26,6 +26,9 @@ from statecharts.messages.errors import RejectionCode
 NAMESPACE = "seatwarden"
 UNDECODED = "undecoded"
 """The `type` label of an event that was not decoded."""
+MAX_GATEWAY_LABELS = 100
+OTHER_GATEWAYS = "other"
+"""The `gateway` label once `MAX_GATEWAY_LABELS` values are in use."""
 
 LATENESS_BUCKETS = (0.002, 0.005, 0.01, 0.02, 0.05, 0.1, 0.2, 0.5, 1, 2, 5, 10, 30, 60)
 LATENCY_BUCKETS = (0.001, 0.002, 0.005, 0.01, 0.02, 0.05, 0.1, 0.2, 0.5, 1, 2, 5)
@@ -51,6 +54,7 @@ class Metrics:
         # The `_created` series would add one unused sample to every counter and histogram.
         disable_created_metrics()  # type: ignore[no-untyped-call]
         self.registry = CollectorRegistry()
+        self._gateways: set[str] = set()
         self._declare_counters()
         self._declare_histograms()
         self._declare_gauges()
@@ -63,6 +67,11 @@ class Metrics:
         self.rejections = counter("rejected_events", "Events rejected", ["code"])
         self.decisions = counter("decisions", "Decisions made", ["rule", "action", "policy"])
         self.uncovered = counter("uncovered_turns", "Turns left to the engine", ["reason"])
+        self.late_disconnects = counter(
+            "late_disconnects",
+            "Turns that timed out before a disconnect was reported",
+            ["gateway", "missed"],
+        )
         self.leases_lost = counter("leases_lost", "Leases lost, excluding handovers", ["reason"])
         self.storms = counter("storms", "Disconnect storms detected")
         self.gateway_expiries = counter("gateway_expiries", "Gateway heartbeats that expired")
@@ -83,6 +92,7 @@ class Metrics:
         self.journal_bytes = counter("journal_bytes", "Bytes written to the journals")
 
         # An alert on increase() misses the first increment unless the series starts at zero.
+        self.late_disconnects.labels(OTHER_GATEWAYS, "nothing")
         for code in RejectionCode:
             self.rejections.labels(code)
         for reason in LeaseLossReason:
@@ -122,6 +132,12 @@ class Metrics:
         self.ready = gauge("ready", "Whether the worker is ready")
         self.connected = gauge("connected", "Whether the worker is connected to the broker")
         self.blocked = gauge("blocked", "Whether the broker has blocked the connection")
+
+    def gateway_label(self, gateway: str) -> str:
+        """Return a gateway's label value. Publishers choose the names, so only some are kept."""
+        if len(self._gateways) < MAX_GATEWAY_LABELS:
+            self._gateways.add(gateway)
+        return gateway if gateway in self._gateways else OTHER_GATEWAYS
 
     def summary(self) -> collections.Counter[str]:
         """Return the non-zero counter totals by name, with events split by verdict."""

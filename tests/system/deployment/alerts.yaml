@@ -132,6 +132,21 @@ tests:
           - {labels: '{alertname="MessagesDropped"}', value: 1}
           - {labels: '{alertname="LeasesLost"}', value: 1}
 
+  - name: a gateway reports disconnects late
+    interval: 1m
+    input_series:
+      - {series: 'seatwarden_late_disconnects_total{gateway="a", missed="grace"}', values: _x5 1x20 2x5}
+      - {series: 'seatwarden_late_disconnects_total{gateway="b", missed="nothing"}', values: 0+1x30}
+    alert_rule_test:
+      - {eval_time: 20m, alertname: DisconnectsReportedLate}
+    promql_expr_test:
+      - expr: count by (gateway) (ALERTS{alertname="DisconnectsReportedLate"})
+        eval_time: 6m
+        exp_samples: [{labels: '{gateway="a"}', value: 1}]
+      - expr: count by (gateway) (ALERTS{alertname="DisconnectsReportedLate"})
+        eval_time: 28m
+        exp_samples: [{labels: '{gateway="a"}', value: 1}]
+
   - name: the engine disconnects and the broker runs low on disk
     interval: 30s
     input_series:

@@ -139,10 +139,15 @@ def test_connected_timeout() -> None:
 
 
 def test_disconnect_reported_after_deadline() -> None:
-    text = answer(STARTED, TimedEvent("player.disconnected", 19, SESSION, 21.5), CLOSED)
+    text = answer(STARTED, TimedEvent("player.disconnected", 21, SESSION, 21.5), CLOSED)
     assert "connected at the deadline" in text
     assert "disconnect was reported at 20:15:21.500, 1500 ms after" in text
-    assert "20:15:19.000" in text
+
+
+def test_disconnect_during_the_wait() -> None:
+    text = answer(*FOLDED[:2], TimedEvent("player.disconnected", 21, SESSION))
+    assert "after the turn had ended" in text
+    assert "20:15:20.250, and the service waited 3 s" in text
 
 
 def test_timeout_after_reconnect() -> None:
@@ -210,14 +215,14 @@ def test_other_session_stays_open() -> None:
     text = answer(
         *TWO_SESSIONS, STARTED, DISCONNECT, TimedEvent("player.connected", 5, NEW_SESSION)
     )
-    assert "s-31 disconnected at 20:15:00.640 (gateway time 20:15:00.600)" in text
-    assert "s-32, open since 20:14:58.000, was not reported closed" in text
+    assert "s-31 disconnected at 20:15:00.600" in text
+    assert "s-32, open since 20:14:58.000" in text
 
 
 def test_other_session_closes_after_deadline() -> None:
     late = TimedEvent("player.disconnected", 20.5, NEW_SESSION, 21)
     text = answer(*TWO_SESSIONS, STARTED, DISCONNECT, late, CLOSED)
-    assert "s-32, open since 20:14:58.000, closed only later" in text
+    assert "s-32, open since 20:14:58.000" in text
     assert "1 s after the deadline" in text
 
 
@@ -231,13 +236,13 @@ def test_open_sessions_are_named_by_id_or_digest() -> None:
 
 def test_earlier_disconnect_is_mentioned_unless_player_reconnected() -> None:
     disconnect = TimedEvent("player.disconnected", -1, SESSION)
-    assert "20:14:59.000, before the turn" in answer(*TWO_SESSIONS, disconnect, STARTED)
+    assert "disconnected at 20:14:59.000" in answer(*TWO_SESSIONS, disconnect, STARTED)
     reconnect = TimedEvent("player.connected", -0.5, NEW_SESSION)
     assert "Session" not in answer(TWO_SESSIONS[0], disconnect, reconnect, STARTED)
 
 
-@pytest.mark.parametrize(("gateway", "is_named"), [("/gateways/b", False), ("/gateways/d", True)])
-def test_possibly_reset_session_is_not_named(gateway: str, is_named: bool) -> None:
+@pytest.mark.parametrize(("gateway", "still_open"), [("/gateways/b", 1), ("/gateways/d", 2)])
+def test_reset_session_is_not_named(gateway: str, still_open: int) -> None:
     text = answer(
         *TWO_SESSIONS,
         STARTED,
@@ -246,7 +251,7 @@ def test_possibly_reset_session_is_not_named(gateway: str, is_named: bool) -> No
         TimedEvent("player.disconnected", 4, THIRD_SESSION, source="/gateways/c"),
     )
     assert "another session open" in text
-    assert ("open since" in text) == is_named
+    assert text.count("open since") == still_open
 
 
 def test_sole_session_replaces_others() -> None:

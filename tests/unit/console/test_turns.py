@@ -15,11 +15,13 @@ from actors.broker.transport import Message
 from actors.console.projections import monitor, search
 from actors.console.projections.search import Query
 from actors.console.turns import UNSUPPORTED_RECORD, describe_record
+from actors.shard.late_reports import TOO_LATE
 from actors.shard.timeline import KIND
 from statecharts.chart import TABLE
 from tests.support import histories
 from tests.support.console.client import Client
 from tests.support.console.records import record_turn, stub_record
+from tests.support.telemetry import counts
 from tests.support.workers import WorkerHarness
 
 
@@ -149,6 +151,21 @@ def test_unsupported_record_is_returned_without_an_explanation() -> None:
     del data["policy"]
     description = describe_record(data)
     assert (description["record"], description["explanation"]) == (data, [UNSUPPORTED_RECORD])
+
+
+async def test_late_report_is_shown_and_counted(harness: WorkerHarness, console: Client) -> None:
+    await harness.start_turn()
+    await harness.advance(24)
+    await harness.publish("turn.acted", {"hand_id": "h1", "turn_id": "u1", "by": "decision"})
+    for _ in range(2):
+        session = {"player_id": "p1", "session_id": "s1"}
+        await harness.publish("player.disconnected", session, seconds=19)
+    await harness.advance(1)
+    turn = (await console.get("/api/turn?table=t1&turn=u1")).json
+    late = turn["record"]["entries"][-1]
+    assert TOO_LATE["grace"] in turn["explanation"][1]
+    assert TOO_LATE["grace"] in turn["rule"]["player_message"]
+    assert counts(harness.worker.metrics.late_disconnects) == {(late["gateway"], "grace"): 1}
 
 
 async def test_most_complete_record_wins(harness: WorkerHarness) -> None:

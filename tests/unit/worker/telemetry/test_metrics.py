@@ -18,6 +18,7 @@ from actors.shard.store import EVICT_AFTER, SWEEP_INTERVAL
 from actors.worker import layout
 from actors.worker.journal import LeaseLossReason, LeaseLostError
 from actors.worker.options import Options
+from actors.worker.telemetry.metrics import MAX_GATEWAY_LABELS, OTHER_GATEWAYS, Metrics
 from statecharts.base.states import State
 from statecharts.messages.events import decode
 from tests.support.telemetry import counts, observed, samples, scrape
@@ -41,6 +42,11 @@ async def test_events_and_rejections() -> None:
             ("undecoded", "refused"): 1,
         }
         assert counts(metrics.rejections) == {"invalid": 1, "malformed": 1}
+
+
+def test_gateway_labels_are_bounded() -> None:
+    metrics, names = Metrics(), [f"/gateways/{n}" for n in range(MAX_GATEWAY_LABELS + 1)]
+    assert [*map(metrics.gateway_label, names * 2)] == [*names[:-1], OTHER_GATEWAYS] * 2
 
 
 async def test_unknown_type_adds_no_label() -> None:
