@@ -144,6 +144,16 @@ def _describe_buffer(policy: Policy) -> Sentences:
     yield Sentence(text, ("buffer_for",))
 
 
+def _describe_report_wait(policy: Policy) -> Sentences:
+    seconds = policy.disconnect_report_seconds
+    if seconds and policy.favours_disconnected:
+        text = (
+            "If a disconnect would give a player more time or protection, no action is taken for "
+            f"{_format_seconds(seconds)} after the turn, in case one is reported late."
+        )
+        yield Sentence(text, ("disconnect_report_seconds",))
+
+
 def _describe_grace_eligibility(policy: Policy) -> Sentences:
     if not policy.grace:
         return
@@ -186,6 +196,8 @@ def _describe_reconnect(policy: Policy) -> Sentences:
             yield Sentence(f"{subject} at least {_format_seconds(minimum)}.", (min_key,))
         if maximum:
             yield Sentence(f"{subject} at most {_format_seconds(maximum)}.", (max_key,))
+    if minimum:
+        yield Sentence("The minimum also applies to a reconnect shortly before the turn ends.")
     action = "folded" if policy.free_check == "at_turn_end" else _CHECKED_OR_FOLDED
     yield Sentence(f"A reconnected player who does not act is {action}.")
     yield Sentence("Another disconnect does not extend the deadline.")
@@ -330,6 +342,7 @@ HEADINGS: Mapping[str, Callable[[Policy], Sentences]] = {
     "Budget": _describe_budget,
     "Limits": _describe_grace_limits,
     "Buffer": _describe_buffer,
+    "Late reports": _describe_report_wait,
     "Eligibility": _describe_grace_eligibility,
     "Time bank": _describe_time_bank,
     "Reconnect": _describe_reconnect,

@@ -35,6 +35,10 @@ KEY_IMPACT: Mapping[str, tuple[str, tuple[Rule, ...]]] = {
     "grace_pot_basis": ("Grace period", _AFTER_GRACE),
     "buffer_seconds": ("Buffer", _AFTER_GRACE),
     "buffer_for": ("Buffer", (Rule.TURN_TIMEOUT, Rule.GRACE_EXPIRED)),
+    "disconnect_report_seconds": (
+        "Late reports",
+        (*_AFTER_GRACE, Rule.ALL_IN_PROTECTED, Rule.NO_GRACE, Rule.GRACE_USED_UP),
+    ),
     "grace_eligibility": ("Eligibility", (Rule.NOTHING_IN_POT, *_AFTER_GRACE)),
     "time_bank_while_disconnected": ("Time bank", (*_WITHOUT_GRACE, *_AFTER_GRACE)),
     "min_seconds_after_return": ("Reconnect", _AFTER_GRACE),

@@ -265,7 +265,7 @@ class ConnectedBuffer(Condition):
         if not policy.report_wait:
             return self is ConnectedBuffer.SKIPPED or bool(policy.min_after_reconnect)
         if self is ConnectedBuffer.APPLIES:
-            return bool(policy.grace or policy.all_in_protection or policy.storm.hold_seconds)
+            return policy.favours_disconnected
         return not _every_turn_qualifies(policy) or Grace.USED_UP.is_enabled(policy, state)
 
 

@@ -145,7 +145,7 @@ class Policy(Section):
 
     buffer_for: Literal["everyone", "disconnected"] = "everyone"
     """Who gets the buffer: `everyone`, because a disconnect may not have been reported yet, or only
-    players known to be `disconnected`."""
+    players known to be `disconnected`. The others still get `disconnect_report_seconds`."""
 
     disconnect_report_seconds: Annotated[float, Duration(maximum=60, allow_zero=True)] = 3
     """How long after the turn ends to wait for a disconnect report, if the player appears connected
@@ -163,8 +163,9 @@ class Policy(Section):
     period could follow. Defaults to `never` if `grace` is empty."""
 
     min_seconds_after_return: Seconds = 0
-    """The minimum time to act after the first reconnect during the buffer or grace period. With 0,
-    the player has the rest of the grace period. Cannot be combined with `budget`."""
+    """The minimum time to act after a reconnect, given once per turn to a player who qualifies for
+    a grace period, even if they reconnect shortly before the turn ends. With 0, the player has the
+    rest of the turn or grace period. Cannot be combined with `budget`."""
 
     max_seconds_after_return: PositiveSeconds | None = None
     """The maximum time to act after the first reconnect during the buffer or grace period. Set it
@@ -221,6 +222,11 @@ class Policy(Section):
     def buffer(self) -> int:
         """The length of the buffer in microseconds."""
         return from_seconds(self.buffer_seconds)
+
+    @property
+    def favours_disconnected(self) -> bool:
+        """Whether a disconnect can give a player more time or protection."""
+        return bool(self.grace or self.all_in_protection or self.storm.hold_seconds)
 
     @cached_property
     def report_wait(self) -> int:

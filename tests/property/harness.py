@@ -172,7 +172,8 @@ class Harness:
             (tier.duration(seconds(data["turn_seconds"])) for tier in policy.grace), default=0
         )
         if not any(item.event.type in POSTPONING_EVENT_TYPES for item in self.model.arrivals):
-            assert decision.at <= turn_end + policy.buffer + longest + policy.min_after_reconnect
+            extra_time = max(policy.buffer + longest, policy.report_wait)
+            assert decision.at <= turn_end + extra_time + policy.min_after_reconnect
         assert decision.rule in possible_rules(policy)
         if decision.rule in ("check-available", "nothing-in-pot", "no-grace"):
             known = [
@@ -180,7 +181,8 @@ class Harness:
                 for item in self.model.arrivals
                 if item.index <= turn.index or item.at <= decision.at
             ]
-            assert not presence.connected(self.model, turn, known, decision.at)
+            after_wait = decision.rule == "no-grace" and policy.all_in_protection
+            assert after_wait or not presence.connected(self.model, turn, known, decision.at)
 
     def _scenario(self, expected: Iterable[Step]) -> str:
         return format_scenario(self.sent, expected, self.config)

@@ -40,6 +40,7 @@ KEY_VALUES: Mapping[str, list[Any]] = {
     "all_in_protection.not_for_reasons": [[], ["closed", "kicked"]],
     "buffer_seconds": [3, 0, 1],
     "buffer_for": ["everyone", "disconnected"],
+    "disconnect_report_seconds": [3, 0, 8],
     "free_check": ["at_turn_end", "after_grace", "never"],
     "time_bank_while_disconnected": ["if_grace_eligible", "always", "never", "with_money_in_pot"],
     "min_seconds_after_return": [0, 5],

@@ -163,7 +163,7 @@ scenarios:
       - [1, turn.started, {to_call: 100, contributed: 50, pots: [150]}]
       - [22, player.connected, {session_id: s2}]
       - [20.5, player.disconnected, {session_id: s1, arrives: 22.5}]
-    states: [[1, acting, 21], [21, buffer, 24], [22.5, returned, 39], [39, auto_action]]
+    states: [[1, acting, 21], [21, buffer, 24], [22, returned, 39], [39, auto_action]]
     decisions: [[39, fold, {rule: turn-timeout}]]
   - name: disconnect after the end of the turn gives no grace period
     events:

@@ -53,3 +53,9 @@ scenarios:
       - [5, player.disconnected, {}]
     decisions: [[20, fold, {rule: nothing-in-pot}]]
     time_bank_used: [[20, 0]]
+  - name: late extension applies to a disconnected player without a buffer
+    events:
+      - [0, turn.started, {to_call: 100, contributed: 50, pots: [450]}]
+      - [5, player.disconnected, {session_id: s1}]
+      - [19, turn.extended, {seconds: 5, arrives: 21}]
+    decisions: [[55, fold, {rule: grace-expired}]]

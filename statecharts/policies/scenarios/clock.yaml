@@ -135,3 +135,27 @@ scenarios:
       - [0, turn.started, {to_call: 100, contributed: 50, pots: [450], arrives: 2}]
     states: []
     decisions: []
+  - name: late extension continues the time bank
+    events:
+      - [0, turn.started, {to_call: 100, contributed: 50, pots: [450], time_bank_seconds: 10}]
+      - [29, turn.extended, {seconds: 5, arrives: 31}]
+    states: [[0, acting, 20], [20, time_bank, 30], [30, buffer, 33], [31, time_bank, 35], [35, buffer, 38], [38, auto_action]]
+    decisions: [[38, fold, {rule: turn-timeout}]]
+  - name: extension that has run out by its arrival still moves the buffer
+    events:
+      - [0, turn.started, {to_call: 100, contributed: 50, pots: [450]}]
+      - [19, turn.extended, {seconds: 1, arrives: 22}]
+    decisions: [[24, fold, {rule: turn-timeout}]]
+  - name: late extension after a reconnect in the buffer keeps the grace period
+    events:
+      - [0, turn.started, {to_call: 100, contributed: 50, pots: [450]}]
+      - [5, player.disconnected, {session_id: s1}]
+      - [21, player.connected, {session_id: s2}]
+      - [19, turn.extended, {seconds: 5, arrives: 22}]
+    decisions: [[43, fold, {rule: turn-timeout}]]
+  - name: extension that arrives after the buffer is ignored
+    events:
+      - [0, turn.started, {to_call: 100, contributed: 50, pots: [450]}]
+      - [5, player.disconnected, {session_id: s1}]
+      - [19, turn.extended, {seconds: 5, arrives: 23.5}]
+    decisions: [[38, fold, {rule: grace-expired}]]

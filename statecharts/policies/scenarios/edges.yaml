@@ -2,13 +2,13 @@
 # Rows start with a time in seconds. See statecharts/policies/README.md for the format.
 policy: adda52
 scenarios:
-  - name: reconnect during the turn that is reported in the buffer gives no grace period
+  - name: reconnect during the turn that is reported in the buffer keeps the grace period
     events:
       - [0, turn.started, {to_call: 100, contributed: 50, pots: [150]}]
       - [5, player.disconnected, {}]
       - [19, player.connected, {session_id: s2, arrives: 21}]
-    states: [[0, acting, 20], [20, buffer, 23], [23, auto_action]]
-    decisions: [[23, fold, {rule: turn-timeout}]]
+    states: [[0, acting, 20], [20, buffer, 23], [21, returned, 38], [38, auto_action]]
+    decisions: [[38, fold, {rule: turn-timeout}]]
   - name: reconnect reported after the buffer does not revoke the grace period
     events:
       - [0, turn.started, {to_call: 100, contributed: 50, pots: [150]}]
@@ -16,14 +16,14 @@ scenarios:
       - [19, player.connected, {session_id: s2, arrives: 23.1}]
     states: [[0, acting, 20], [20, buffer, 23], [23, disconnection_grace, 38], [23.1, returned, 38], [38, auto_action]]
     decisions: [[38, fold, {rule: turn-timeout}]]
-  - name: late report of a live session during the buffer revokes the grace period
+  - name: late report of a live session during the buffer keeps the grace period
     events:
       - [0, turn.started, {to_call: 100, contributed: 50, pots: [150]}]
       - [5, player.disconnected, {}]
       - [21, player.connected, {session_id: s2}]
       - [19.5, player.connected, {session_id: s3, arrives: 22}]
-    states: [[0, acting, 20], [20, buffer, 23], [21, returned, 38], [22, buffer, 23], [23, auto_action]]
-    decisions: [[23, fold, {rule: turn-timeout}]]
+    states: [[0, acting, 20], [20, buffer, 23], [21, returned, 38], [38, auto_action]]
+    decisions: [[38, fold, {rule: turn-timeout}]]
   - name: disconnect dated exactly at the end of the turn gives a grace period
     events:
       - [0, turn.started, {to_call: 100, contributed: 50, pots: [150]}]
@@ -155,3 +155,9 @@ scenarios:
     events:
       - [0, turn.started, {time_bank_seconds: 100000}]
     decisions: [[100020, check, {rule: turn-timeout}]]
+  - name: announcing a live session again in the buffer is not a reconnect
+    events:
+      - [0, player.connected, {session_id: s1}]
+      - [0, turn.started, {to_call: 100, contributed: 50, pots: [450]}]
+      - [22, player.connected, {session_id: s1}]
+    decisions: [[23, fold, {rule: turn-timeout}]]

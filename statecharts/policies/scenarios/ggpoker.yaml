@@ -168,3 +168,15 @@ scenarios:
       - [5, player.disconnected, {}]
     decisions: [[125, fold, {rule: grace-expired}]]
     time_bank_used: [[125, 0]]
+  - name: late report does not move a grace period counted from the disconnect
+    events:
+      - [0, turn.started, {to_call: 100, contributed: 50, pots: [450]}]
+      - [19, player.disconnected, {session_id: s1, arrives: 22}]
+    decisions: [[139, fold, {rule: grace-expired}]]
+  - name: without a disconnect report, a reconnect counts from the end of the turn
+    events:
+      - [0, turn.started, {to_call: 100, contributed: 50, pots: [450]}]
+      - [1, player.disconnected, {session_id: s1}]
+      - [2, player.connected, {session_id: s2}]
+      - [22, player.connected, {session_id: s3}]
+    decisions: [[140, fold, {rule: turn-timeout}]]

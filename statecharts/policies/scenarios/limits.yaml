@@ -101,7 +101,7 @@ scenarios:
       - [0, turn.started, {to_call: 100, contributed: 50, pots: [450]}]
       - [5, player.away, {}]
       - [5, player.back, {}]
-    states: [[0, acting, 20], [5, acting, 5], [5, acting, 20], [20, auto_action]]
+    states: [[0, acting, 20], [5, acting, 5], [5, acting, 20], [20, buffer, 23], [23, auto_action]]
   - name: late player.away does not override a newer player.back
     events:
       - [5, player.back, {}]

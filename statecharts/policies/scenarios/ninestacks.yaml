@@ -46,7 +46,7 @@ scenarios:
     decisions: [[95, fold, {rule: no-free-check}]]
   - name: connected player who times out is checked if possible
     events: [[0, turn.started, {to_call: 0, contributed: 50, pots: [450]}]]
-    decisions: [[20, check, {rule: turn-timeout}]]
+    decisions: [[23, check, {rule: turn-timeout}]]
   - name: a tournament is not covered by this policy
     events: [[0, turn.started, {to_call: 100, format: tournament}]]
     uncovered: [[0, h1-1]]

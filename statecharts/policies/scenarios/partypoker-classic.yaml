@@ -54,7 +54,7 @@ scenarios:
     decisions: [[20, check, {rule: check-available}]]
   - name: connected player who times out is not protected
     events: [[0, turn.started, {to_call: 100, contributed: 50, pots: [450]}]]
-    decisions: [[20, fold, {rule: turn-timeout}]]
+    decisions: [[23, fold, {rule: turn-timeout}]]
   - name: disconnect reasons background and kicked are not protected
     events:
       - [0, turn.started, {to_call: 100, contributed: 50, pots: [450]}]
@@ -99,3 +99,23 @@ scenarios:
       - [5, player.disconnected, {}]
     decisions: [[20, check, {rule: check-available}]]
     time_bank_used: [[20, 0]]
+  - name: disconnect reported after the turn ends is protected
+    events:
+      - [0, turn.started, {to_call: 100, contributed: 50, pots: [450]}]
+      - [19, player.disconnected, {session_id: s1, arrives: 21}]
+    decisions: [[23, all_in]]
+  - name: reconnect during the wait does not cost the protection
+    events:
+      - [0, player.connected, {session_id: s1}]
+      - [0, turn.started, {to_call: 100, contributed: 50, pots: [450]}]
+      - [22, player.connected, {session_id: s2}]
+    decisions: [[23, all_in]]
+  - name: excluded reason also applies to a late report
+    events:
+      - [0, turn.started, {to_call: 100, contributed: 50, pots: [450]}]
+      - [19, player.disconnected, {session_id: s1, arrives: 21, reason: kicked}]
+    decisions: [[23, fold, {rule: no-grace}]]
+  - name: no wait without protection left
+    events:
+      - [0, turn.started, {to_call: 100, contributed: 50, pots: [450], protection_left: 0}]
+    decisions: [[20, fold, {rule: turn-timeout}]]

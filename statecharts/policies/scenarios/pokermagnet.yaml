@@ -85,3 +85,25 @@ scenarios:
       - [75, fold, {turn_id: h2-1, rule: turn-timeout}]
       - [120, fold, {turn_id: h3-1, rule: grace-expired}]
     advice: [[120, vacate, {when: at_once}]]
+  - name: minimum time after a reconnect is given once per turn
+    events:
+      - [0, turn.started, {to_call: 100, contributed: 50, pots: [450]}]
+      - [1, player.disconnected, {session_id: s1}]
+      - [19.5, player.connected, {session_id: s2}]
+      - [25, player.disconnected, {session_id: s2}]
+      - [28, player.connected, {session_id: s3}]
+    decisions: [[29.5, fold, {rule: turn-timeout}]]
+  - name: disconnect after a reconnect within the turn gives the full grace period
+    events:
+      - [0, turn.started, {to_call: 100, contributed: 50, pots: [450]}]
+      - [1, player.disconnected, {session_id: s1}]
+      - [15, player.connected, {session_id: s2}]
+      - [19, player.disconnected, {session_id: s2, arrives: 21}]
+    decisions: [[60, fold, {rule: grace-expired}]]
+  - name: late report of a short session does not shorten the grace period
+    events:
+      - [0, turn.started, {to_call: 100, contributed: 50, pots: [450]}]
+      - [1, player.disconnected, {session_id: s1}]
+      - [19.8, player.connected, {session_id: s2, arrives: 20.3}]
+      - [19.9, player.disconnected, {session_id: s2, arrives: 22}]
+    decisions: [[60, fold, {rule: grace-expired}]]

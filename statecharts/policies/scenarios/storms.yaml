@@ -37,7 +37,7 @@ scenarios:
       - [40, idle]
       - [65, auto_action, null, {table: t2}]
     decisions: [[65, fold, {table: t2}]]
-  - name: connected player's decision is not postponed
+  - name: connected player gets only the wait for a disconnect report
     events:
       - [0, turn.started, {to_call: 0, contributed: 50, pots: [450]}]
       - [0, turn.started, {table: t2, to_call: 100, contributed: 50, pots: [450]}]
@@ -45,7 +45,7 @@ scenarios:
       - [5, player.disconnected, {table: t2}]
       - [5, player.disconnected, {table: t3}]
     decisions:
-      - [20, check, {rule: turn-timeout}]
+      - [23, check, {rule: turn-timeout}]
       - [65, fold, {table: t2}]
       - [65, fold, {table: t3}]
   - name: storms are detected per gateway and across gateways
@@ -73,3 +73,12 @@ scenarios:
       - [5, player.disconnected, {source: /gateways/b, session_id: s2, table: t4}]
       - [5, player.disconnected, {source: /gateways/c, table: t1}]
     storms: []
+  - name: disconnect reported after the turn ends gets the hold
+    events:
+      - [0, turn.started, {to_call: 0, contributed: 50, pots: [450]}]
+      - [0, turn.started, {to_call: 100, contributed: 50, pots: [450], table: t2}]
+      - [0, turn.started, {to_call: 100, contributed: 50, pots: [450], table: t3}]
+      - [5, player.disconnected, {table: t2}]
+      - [5, player.disconnected, {table: t3}]
+      - [19, player.disconnected, {session_id: s1, arrives: 21}]
+    decisions: [[65, check], [65, fold, {table: t2}], [65, fold, {table: t3}]]

@@ -35,6 +35,7 @@ ADDA52: Mapping[str, Any] = {
     "all_in_protection": None,
     "buffer_seconds": 3,
     "buffer_for": "everyone",
+    "disconnect_report_seconds": 3,
     "free_check": "at_turn_end",
     "time_bank_while_disconnected": "if_grace_eligible",
     "min_seconds_after_return": 0,

@@ -65,6 +65,8 @@ class TurnRun:
     paused_total: int = 0  # the total length of `pauses`
     pauses: list[tuple[int, int]] = field(default_factory=list)  # completed during the turn
     earlier_pauses: list[tuple[int, int]] = field(default_factory=list)  # before the turn
+    minimum_end: int = 0  # of the minimum time after a reconnect within the turn
+    replayed: int = 0  # the index of the latest event replayed
     buffer_end: int = 0
     grace_end: int = 0
     charged_from: int | None = None
@@ -112,12 +114,14 @@ class TurnRun:
         ) + self.paused_total
 
     def known(self, at: int) -> list[Arrival]:
-        return [item for item in self.events if item.index <= self.turn.index or item.at <= at]
+        latest = max(self.turn.index, self.replayed)
+        return [item for item in self.events if item.index <= latest or item.at <= at]
 
     def pop_event(self) -> Arrival | None:
         """Pop the next event if it arrives by the current deadline."""
         until = self.until()
         if self.pending and (until is None or self.pending[0].at <= until):
+            self.replayed = self.pending[0].index
             return self.pending.pop(0)
         return None
 

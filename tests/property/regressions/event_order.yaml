@@ -69,7 +69,7 @@ scenarios:
       - [5, player.away, {source: /a}]
       - [3, player.back, {source: /b, arrives: 7}]
       - [50, turn.started, {to_call: 100, pots: [300]}]
-    decisions: [[70, fold, {rule: turn-timeout}]]
+    decisions: [[73, fold, {rule: turn-timeout}]]
   - name: action in an uncovered turn clears the away status
     events:
       - [1, player.away, {}]

@@ -7,7 +7,7 @@ policy:
   grace_uses_per_turn: 1
   grace_uses_per_hand: 1
 scenarios:
-  - name: disconnect reported during the buffer does not bypass the limit per hand
+  - name: no wait for a disconnect report once the limit per hand is reached
     events:
       - [0, player.disconnected, {}]
       - [0, turn.started, {to_call: 100, contributed: 50, pots: [450]}]
@@ -15,7 +15,7 @@ scenarios:
       - [26, turn.acted, {}]
       - [30, turn.started, {turn_id: h1-2, to_call: 100, contributed: 50, pots: [450]}]
       - [49, player.disconnected, {session_id: s2, arrives: 51}]
-    decisions: [[53, fold, {turn_id: h1-2, rule: grace-expired}]]
+    decisions: [[50, fold, {turn_id: h1-2, rule: turn-timeout}]]
   - name: exceeding the limit per turn during a pause causes a fold on resume
     events:
       - [0, player.disconnected, {}]
@@ -25,7 +25,7 @@ scenarios:
       - [35, player.disconnected, {session_id: s2}]
       - [60, table.resumed, {}]
     decisions: [[60, fold, {rule: grace-expired}]]
-  - name: late reconnect report counts while the buffer is paused
+  - name: late reconnect report keeps the grace period while the buffer is paused
     events:
       - [0, turn.started, {to_call: 100, contributed: 50, pots: [450]}]
       - [15, player.connected, {}]
@@ -33,4 +33,4 @@ scenarios:
       - [21, table.paused, {}]
       - [19, player.connected, {arrives: 30}]
       - [40, table.resumed, {}]
-    decisions: [[42, fold, {rule: turn-timeout}]]
+    decisions: [[72, fold, {rule: turn-timeout}]]
