@@ -41,8 +41,9 @@ from statecharts.messages.payloads import (
     SessionPayload,
 )
 from statecharts.messages.traces import TraceContext
+from statecharts.model import accounts
 from statecharts.model.context import ShardContext
-from statecharts.model.grace import budget_left
+from statecharts.model.grace import budget_left, has_reconnected
 from statecharts.model.presence import (
     PresenceEvent,
     SessionReset,
@@ -127,6 +128,7 @@ def step(
     draft = _Draft(seat.copy(), event, at, effective_time, policy, context, context.table)
     if event.name in PRESENCE_TRIGGERS:
         _record_presence(draft)
+        _reset_disconnected_turns(draft)
     entries: list[TableEntry] = []
     while True:
         # The draft is both the model and the argument passed to conditions and callbacks.
@@ -190,7 +192,7 @@ def abandon(seat: Seat, at: int) -> Outcome | None:
         return None
     idle = seat.copy()
     idle.turn, idle.state = None, State.IDLE
-    idle.closed_turns = (*seat.closed_turns, digest64(turn.turn_id))
+    idle.remember_closed(turn.turn_id, turn.fingerprint)
     notice = TurnUncovered(
         at=at,
         table_id=seat.table_id,
@@ -295,6 +297,14 @@ def _propagate_trace(
         else output
         for output in outputs
     )
+
+
+def _reset_disconnected_turns(draft: Step) -> None:
+    """Restart the count of consecutive disconnected turns for players who have reconnected."""
+    for account in draft.table.accounts:
+        if account.disconnected_turns and has_reconnected(account, draft.seat.sessions):
+            updated = accounts.store(draft.table.accounts, account.after_reconnect())
+            draft.table = draft.table._replace(accounts=updated)
 
 
 def _record_presence(draft: Step) -> None:

@@ -78,6 +78,9 @@ _REMEDIES: Mapping[RejectionCode, str] = {
         "These turn.started events arrived too late. Check the engine's clock and any publishing"
         " delay, then drop them."
     ),
+    RejectionCode.TURN_ID_REUSED: "Keep turn ids unique across engine restarts, then drop these.",
+    RejectionCode.HAND_ID_REUSED: "Keep hand ids unique across engine restarts, then drop these.",
+    RejectionCode.OUT_OF_ORDER: "Check the engine's clock and publishing order, then drop these.",
     RejectionCode.NO_DECISION_TO_MAKE: (
         "Stop the engine from starting turns for players with no chips, then drop these."
     ),

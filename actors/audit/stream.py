@@ -32,6 +32,7 @@ CLOCK_MARGIN = 60 * SECOND
 """Allowed skew between event times and the broker's clock, which indexes the stream."""
 READ_AHEAD = 3600 * SECOND
 """How far past the end of a time range to look for related messages."""
+_TurnKey = tuple[str, int, str, str]
 _TURN_FIELDS = {"table_id", "seat", "hand_id", "turn_id", "player_id"}
 _DECISION_FIELDS = _TURN_FIELDS | {"action", "rule", "policy", "deadline", "late_ms"}
 _CHANGE_FIELDS = _TURN_FIELDS | {"to", "trigger", "until"}
@@ -108,8 +109,8 @@ class AuditScan:
 
     def __init__(self, time_range: TimeRange) -> None:
         self._range = time_range
-        self._events: dict[tuple[str, str], Event] = {}
-        self._endings: dict[tuple[str, str], Ending] = {}
+        self._events: dict[_TurnKey, Event] = {}
+        self._endings: dict[_TurnKey, Ending] = {}
         self._late_reports = LateReportIndex()
         self.latest = 0
         """The latest event time seen."""
@@ -202,10 +203,9 @@ async def search(connection: Connection, turns: TurnFilter) -> list[Event]:
 
 def most_complete(histories: Iterable[Event]) -> list[Event]:
     """Keep the most complete record of each turn, in order of first appearance."""
-    kept: dict[tuple[str, int, str], Event] = {}
+    kept: dict[_TurnKey, Event] = {}
     for record in histories:
-        data = record["data"]
-        key = (data["table_id"], data["seat"], data["turn_id"])
+        key = _turn_key(record)
         if key not in kept or entry_count(record) > entry_count(kept[key]):
             kept[key] = record
     return list(kept.values())
@@ -243,8 +243,9 @@ async def moved_deadlines(connection: Connection, time_range: TimeRange) -> list
     return sorted(found.values(), key=lambda event: from_rfc3339(event["time"]))
 
 
-def _turn_key(event: Event) -> tuple[str, str]:
-    return event["data"]["table_id"], event["data"]["turn_id"]
+def _turn_key(event: Event) -> _TurnKey:
+    data = event["data"]
+    return data["table_id"], data["seat"], data["hand_id"], data["turn_id"]
 
 
 def _uses_default_policy(entries: list[dict[str, Any]]) -> bool:

@@ -130,6 +130,10 @@ def _describe_grace_limits(policy: Policy) -> Sentences:
     if limit := policy.grace_uses_per_hand:
         text = f"A player gets at most {_format_count(limit, 'grace period')} per hand."
         yield Sentence(text, ("grace_uses_per_hand",))
+    if limits := ", then ".join(map(_format_seconds, policy.consecutive_grace_seconds)):
+        text = f"In consecutive disconnected turns, the grace period is at most {limits}."
+        yield Sentence(text, ("consecutive_grace_seconds",))
+        yield Sentence("A reconnect restarts that sequence.", ("consecutive_grace_seconds",))
 
 
 def _describe_buffer(policy: Policy) -> Sentences:

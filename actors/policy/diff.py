@@ -27,6 +27,7 @@ KEY_IMPACT: Mapping[str, tuple[str, tuple[Rule, ...]]] = {
     "grace_starts_at": ("Grace period", (*_AFTER_GRACE, Rule.GRACE_USED_UP)),
     "grace_uses_per_turn": ("Limits", _AFTER_GRACE),
     "grace_uses_per_hand": ("Limits", (*_AFTER_GRACE, Rule.GRACE_USED_UP)),
+    "consecutive_grace_seconds": ("Limits", (*_AFTER_GRACE, Rule.GRACE_USED_UP)),
     "budget": ("Budget", (*_AFTER_GRACE, Rule.GRACE_USED_UP)),
     "all_in_protection": (
         "All-in protection",
@@ -100,7 +101,6 @@ def possible_rules(policy: Policy) -> frozenset[Rule]:
         policy.grace_eligibility != "nothing" or policy.disconnected_before_turn != "same"
     )
     has_storm_hold = policy.storm.hold_seconds > 0
-    limited = (policy.budget, policy.grace_uses_per_hand) != (None, None)
     conditions = {
         Rule.CHECK_AVAILABLE: policy.free_check == "at_turn_end"
         or (policy.free_check == "after_grace" and is_grace_conditional),
@@ -118,8 +118,7 @@ def possible_rules(policy: Policy) -> frozenset[Rule]:
         Rule.RIGHTMOST_CARD: True,
         Rule.BRING_IN_POSTED: policy.covers_bring_ins,
         Rule.STOOD_PAT: policy.covers_draws,
-        Rule.GRACE_USED_UP: bool(policy.grace)
-        and (limited or policy.grace_starts_at == "disconnect"),
+        Rule.GRACE_USED_UP: policy.can_use_up_grace,
         Rule.ALL_IN_PROTECTED: policy.all_in_protection is not None,
         Rule.AWAY_STATUS: policy.away_status != "not_offered",
     }

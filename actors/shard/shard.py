@@ -349,10 +349,11 @@ class Shard:
 
     def _check_unique_turn_id(self, event: Event) -> None:
         """Reject a `turn.started` whose turn id is in use at another seat of the table."""
+        turn_id = event.payload(TurnStarted).turn_id
         for number, actor in self._store.tables[event.table_id].seats.items():
-            if number != event.seat and actor.has_turn(event.payload(TurnStarted).turn_id):
+            if actor.has_turn(turn_id) and not self._is_duplicate_start(event):
                 detail = f"data.turn_id: already in use at seat {number}; must be unique per table"
-                raise EventRejectedError(RejectionCode.INVALID, detail, event.identity)
+                raise EventRejectedError(RejectionCode.TURN_ID_REUSED, detail, event.identity)
 
     def _update_shared_state(self, event: Event, effective_time: int, arrival: int) -> bool:
         """Apply an event to table or gateway state. Return False for a redundant table event."""
@@ -387,7 +388,7 @@ class Shard:
         """Return whether the seat has already seen the turn that an event starts."""
         turn_id = event.payload(TurnStarted).turn_id
         return any(
-            actor.has_turn(turn_id) or digest64(turn_id) in actor.seat.closed_turns
+            actor.has_turn(turn_id) or actor.seat.has_closed(turn_id)
             for actor in self._addressed_actors(event)
         )
 

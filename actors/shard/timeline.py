@@ -60,9 +60,9 @@ class Timeline(NamedTuple):
 
     @property
     def id(self) -> str:
-        """A deterministic id, derived from the turn and its number of entries."""
+        """A deterministic id, derived from the turn, the time and the number of entries."""
         length = len(self.history.entries) + self.history.omitted
-        return digest128(NAME, self.table_id, self.seat, self.history.turn_id, length)
+        return digest128(NAME, self.table_id, self.seat, self.history.turn_id, self.at, length)
 
     def as_json(self) -> dict[str, Any]:
         """Return the CloudEvent, as JSON types."""

@@ -203,6 +203,8 @@ def _describe_grace_adjustments(policy: Policy) -> Iterator[str]:
         yield "counted from the disconnect"
     if policy.grace_uses_per_hand:
         yield f"at most {_count(policy.grace_uses_per_hand, 'turn')} per hand"
+    if limits := ", ".join(f"{limit:g}" for limit in policy.consecutive_grace_seconds):
+        yield f"at most {limits} s in consecutive disconnected turns"
     if budget := policy.budget:
         yield f"budget: {budget.seconds:g} s per {budget.per}"
         if budget.refill_every_hands:

@@ -189,7 +189,9 @@ def decide(step: Step, transition: Transition) -> None:
     time_bank_used = bank_used(step, transition, turn)
     connected = step.is_connected()
     budget_left = grace.budget_left(step.table.accounts, turn)
-    step.seat.remember_closed(turn.turn_id)
+    step.seat.remember_closed(turn.turn_id, turn.fingerprint)
+    if turn.policy.consecutive_grace_seconds and not connected:
+        step.account = step.account.after_disconnected_turn(step.at)
     seat.turn = turn._replace(
         deadline=None,
         end_snapshots=(),

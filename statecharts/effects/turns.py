@@ -30,6 +30,7 @@ from statecharts.model.presence import Session
 from statecharts.model.seat import (
     MAX_CHOICES,
     MAX_SOURCES,
+    NEVER_STARTED,
     AwayStatus,
     Choice,
     Departure,
@@ -53,6 +54,7 @@ def open_turn(step: Step, _transition: Transition) -> None:
     is_away = step.policy.away_status != "not_offered" and is_marked_away(
         step.seat.statuses, digest64(start.player_id)
     )
+    checksum, fingerprint = step.start_hashes()
     turn = Turn(
         turn_id=start.turn_id,
         hand_id=start.hand_id,
@@ -68,7 +70,12 @@ def open_turn(step: Step, _transition: Transition) -> None:
         away_action_at=schedule(step, step.effective_time) if is_away else None,
         paused_at=None if paused_at is None else max(paused_at, step.effective_time),
         bank=from_seconds(start.time_bank_seconds) if isinstance(start, TimeBankTurn) else 0,
+        checksum=checksum,
+        fingerprint=fingerprint,
     )
+    step.seat.turn = turn
+    if step.policy.consecutive_grace_seconds and step.is_connected():
+        step.account = step.account.after_reconnect()  # only the engine may have reported it
     if step.policy.grace_starts_at == "disconnect":
         turn = turn._replace(pauses=_pauses_before(step, turn))
     if isinstance(start, BettingTurn):
@@ -91,7 +98,8 @@ def publish_uncovered(step: Step, _transition: Transition) -> None:
     """Notify the engine that the policy does not cover this turn, at most once per hand."""
     start = step.payload(TurnStarted)
     _record_start(step)
-    step.seat.remember_closed(start.turn_id)
+    _, fingerprint = step.start_hashes()
+    step.seat.remember_closed(start.turn_id, fingerprint)
     if step.seat.uncovered_hand == digest64(start.hand_id):
         return
     step.seat.uncovered_hand = digest64(start.hand_id)
@@ -203,6 +211,8 @@ def close_after_action(step: Step, transition: Transition) -> None:
         tracks_absence = policy.away_status != "not_offered" or bool(policy.advice)
         if tracks_absence or is_marked_away(step.seat.statuses, player):
             _mark_back(step, player)
+        if policy.consecutive_grace_seconds:
+            step.account = step.account.after_reconnect()
     close_turn(step, transition)
 
 
@@ -227,13 +237,16 @@ def _mark_back(step: Step, player: int) -> None:
 def close_turn(step: Step, _transition: Transition) -> None:
     """Close the turn and store its id so that it cannot be reopened."""
     charge_grace(step)
-    step.seat.remember_closed(step.turn.turn_id)
+    step.seat.remember_closed(step.turn.turn_id, step.turn.fingerprint)
     step.seat.turn = None
 
 
 def mark_turn_closed(step: Step, _transition: Transition) -> None:
     """Remember the id of a turn that is not open, so that a late start does not open it."""
-    step.seat.remember_closed(step.payload(TurnPayload).turn_id)
+    seat, turn_id = step.seat, step.payload(TurnPayload).turn_id
+    if not seat.has_closed(turn_id):
+        seat.remember_closed(turn_id, NEVER_STARTED)
+        seat.closed_early_at = max(seat.closed_early_at, step.timestamp)
 
 
 def close_after_departure(step: Step, transition: Transition) -> None:

@@ -1,7 +1,8 @@
 """Conditions that classify an incoming event as new, duplicate, outdated or invalid.
 
 Timestamps are compared only between events from the same source (the CloudEvents `source`
-attribute), because the clocks of different sources may disagree.
+attribute), because the clocks of different sources may disagree. The exception is the choice
+between ignoring and rejecting the start of a turn that is already over.
 """
 
 from __future__ import annotations
@@ -20,7 +21,7 @@ from statecharts.messages.payloads import (
     TurnStarted,
 )
 from statecharts.model import accounts
-from statecharts.model.seat import Turn, is_marked_away, is_newer_status, with_status
+from statecharts.model.seat import NEVER_STARTED, Turn, is_marked_away, is_newer_status, with_status
 from statecharts.model.step import Step
 from statecharts.model.transitions import Condition
 from statecharts.policies.policy import Policy
@@ -34,6 +35,8 @@ class Start(Condition):
     UNKNOWN_CARD = "chosen card not held"
     DUPLICATE = "duplicate turn"
     HAND_ENDED = "hand has ended"
+    TURN_ID_REUSED = "turn id reused"
+    HAND_ID_REUSED = "hand id reused"
     SUPERSEDED = "later turn has started"
     DEPARTED = "player has left"
     UNCOVERED = "not covered by the policy"
@@ -50,9 +53,11 @@ class Start(Condition):
         if isinstance(start, DiscardTurn) and start.chosen not in (None, *start.cards):
             return cls.UNKNOWN_CARD
         if TurnId.evaluate(step) is not TurnId.UNKNOWN:
-            return cls.DUPLICATE
-        if digest64(start.hand_id) in step.context.table.ended_hands:
-            return cls.HAND_ENDED
+            return cls.DUPLICATE if _is_same_turn(step) else cls.TURN_ID_REUSED
+        if digest64(start.hand_id) in step.table.ended_hands:
+            # The table stores no time per hand, but a new turn follows the end of every hand.
+            is_new = all(step.timestamp > ended.latest for ended in step.table.hand_watermarks)
+            return cls.HAND_ID_REUSED if is_new else cls.HAND_ENDED
         if _is_superseded(step):
             return cls.SUPERSEDED
         if _has_departed(step, digest64(start.player_id)):
@@ -74,7 +79,7 @@ class TurnId(Condition):
         seat, turn_id = step.seat, step.payload(TurnPayload).turn_id
         if seat.turn and seat.turn.turn_id == turn_id:
             return cls.CURRENT
-        return cls.CLOSED if digest64(turn_id) in seat.closed_turns else cls.UNKNOWN
+        return cls.CLOSED if seat.has_closed(turn_id) else cls.UNKNOWN
 
     def can_occur(self, state: State, _trigger: Trigger) -> bool:
         return self is not TurnId.CURRENT or state in TURN_STATES
@@ -219,7 +224,8 @@ class CardChoice(Condition):
     def evaluate(cls, step: Step) -> CardChoice:
         chosen, seat, turn = step.payload(CardChosen), step.seat, step.seat.turn
         choice = step.as_choice(chosen)
-        if choice.hand in step.context.table.ended_hands or choice.turn in seat.closed_turns:
+        is_closed = chosen.turn_id is not None and seat.has_closed(chosen.turn_id)
+        if is_closed or choice.hand in step.context.table.ended_hands:
             return cls.TOO_LATE
         is_duplicate = any(map(choice.is_same, seat.choices))
         if (
@@ -238,6 +244,17 @@ class CardChoice(Condition):
     def can_occur(self, state: State, _trigger: Trigger) -> bool:
         needs_open_discard = self in (CardChoice.CURRENT, CardChoice.UNKNOWN_CARD)
         return not needs_open_discard or state is State.DISCARDING
+
+
+def _is_same_turn(step: Step) -> bool:
+    """Return whether a start with a known turn id belongs to that turn rather than a new one."""
+    checksum, fingerprint = step.start_hashes()
+    closed = step.seat.closed_fingerprint(digest64(step.payload(TurnStarted).turn_id))
+    if closed is None:  # The turn is still open, so a retry with a new time gets its decision.
+        return checksum == step.turn.checksum
+    if closed == NEVER_STARTED:
+        return step.timestamp <= step.seat.closed_early_at
+    return fingerprint == closed
 
 
 def _is_superseded(step: Step) -> bool:

@@ -48,18 +48,13 @@ class Grace(Condition):
 
     def is_enabled(self, policy: Policy, _state: State) -> bool:
         is_offered = bool(policy.grace)
-        can_run_out = (
-            policy.budget is not None
-            or policy.grace_uses_per_hand is not None
-            or policy.grace_starts_at != "turn_end"
-        )
         can_be_forfeited = policy.disconnected_before_turn != "same"
         can_be_denied = can_be_forfeited or not _every_turn_qualifies(policy)
         return {
             Grace.ELIGIBLE: is_offered,
             Grace.CAN_CHECK: can_be_denied and policy.free_check != "never",
             Grace.NOTHING_IN_POT: is_offered and policy.grace_eligibility != "nothing",
-            Grace.USED_UP: is_offered and can_run_out,
+            Grace.USED_UP: is_offered and policy.can_use_up_grace,
             Grace.CHECK_FORBIDDEN: can_be_denied and policy.free_check == "never",
             Grace.DISCONNECTED_BEFORE_TURN: is_offered and can_be_forfeited,
             Grace.NOT_OFFERED: not is_offered,

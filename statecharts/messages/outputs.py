@@ -133,7 +133,8 @@ class TurnOutput(Output):
     """A sequence number that increases with each message about the seat. Use it for ordering."""
 
     def id(self) -> str:
-        return digest128(self.name, self.table_id, self.seat, self.turn_id, self.seq)
+        # Include the time: an engine may reuse a turn id, and `seq` restarts with a new journal.
+        return digest128(self.name, self.table_id, self.seat, self.turn_id, self.seq, self.at)
 
     def data(self) -> dict[str, Any]:
         return {
@@ -192,10 +193,6 @@ class DecisionMade(TurnOutput):
 
     protection_left: Count | None = None
     """The player's remaining uses of all-in protection, if the policy offers it."""
-
-    def id(self) -> str:
-        """Return an id derived from the turn alone, because a turn has at most one decision."""
-        return digest128(self.name, self.table_id, self.turn_id)
 
     def data(self) -> dict[str, Any]:
         return {
@@ -409,9 +406,7 @@ class EventRefused(Output):
 
     def id(self) -> str:
         # Include the time: an event that is sent twice is rejected twice.
-        return digest128(
-            self.name, self.refused_source, self.refused_id, self.code, self.body_digest, self.at
-        )
+        return digest128(self.name, *self.data().values(), self.body_digest, self.at)
 
     def data(self) -> dict[str, Any]:
         optional = {

@@ -192,7 +192,9 @@ class TurnStarted(PlayerPayload, TurnPayload, HandPayload):
     """The kind of turn."""
 
     variant: Id | None = None
-    """The poker variant, such as `Crazy Pineapple`. Case and word separators are ignored."""
+    """The poker variant, such as `Crazy Pineapple`. Case, word separators and a betting structure
+    such as `NL` or `Pot-Limit` are ignored.
+    """
 
     street: Id | None = None
     """The betting round, such as `flop`."""

@@ -44,6 +44,19 @@ class Account(NamedTuple):
     """Indexes of the policy's `advice` rules that have fired since the player last acted."""
     hands_from: int = 0
     """The start of the turn that first drew on a full budget. Earlier hands earn no refill."""
+    disconnected_turns: int = 0
+    """Consecutive turns decided while the player was disconnected."""
+    disconnected_turn_at: int = 0
+    """When the last of those turns was decided."""
+
+    def after_disconnected_turn(self, at: int) -> Account:
+        """Return the account with one more consecutive disconnected turn, decided at `at`."""
+        count = self.disconnected_turns + 1
+        return self._replace(disconnected_turns=count, disconnected_turn_at=at)
+
+    def after_reconnect(self) -> Account:
+        """Return the account with no consecutive disconnected turns."""
+        return self._replace(disconnected_turns=0, disconnected_turn_at=0)
 
     def for_hand(self, hand: int) -> Account:
         """Return the account, with its per-hand counters reset if the hand has changed."""
@@ -119,7 +132,9 @@ def end_session(accounts: Accounts, player: int) -> Accounts:
 
 
 def _reset_session(account: Account) -> Account:
-    cleared = account._replace(decisions=0, decided_hands=0, last_decided_hand=0, advised=())
+    cleared = account.after_reconnect()._replace(
+        decisions=0, decided_hands=0, last_decided_hand=0, advised=()
+    )
     return cleared._replace(spent=0, hands=0, per_session=False) if account.per_session else cleared
 
 

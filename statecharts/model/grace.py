@@ -6,9 +6,10 @@ An account tracks a player's use of grace time and other limits at a table.
 from __future__ import annotations
 
 from statecharts.base.digests import digest64
+from statecharts.base.time import from_seconds
 from statecharts.model import accounts
 from statecharts.model.accounts import Account, Accounts
-from statecharts.model.presence import Sessions, last_disconnected_session
+from statecharts.model.presence import Sessions, is_connected, last_disconnected_session
 from statecharts.model.seat import Turn
 
 
@@ -24,11 +25,13 @@ def qualifies_for_grace(turn: Turn) -> bool:
 
 
 def duration(turn: Turn, account: Account) -> int:
-    """Return the length of the grace period, after applying the budget and the per-hand limit."""
+    """Return the length of the grace period, after applying the budget and other limits."""
     policy = turn.policy
     period = policy.grace_period(turn.pot, turn.big_blind, turn.turn_time)
     if _hand_limit_reached(turn, account):
         return 0
+    if (limit := _consecutive_limit(turn, account)) is not None:
+        period = min(period, limit)
     if policy.budget is None:
         return period
     return min(period, account.remaining(policy.budget, digest64(turn.hand_id)))
@@ -94,13 +97,30 @@ def shift_by_pauses(turn: Turn, since: int) -> int:
 def is_used_up(turn: Turn, account: Account, turn_end: int, sessions: Sessions) -> bool:
     """Return whether the player has no grace time left at the end of the turn."""
     policy = turn.policy
-    if _hand_limit_reached(turn, account):
+    if _hand_limit_reached(turn, account) or _consecutive_limit(turn, account) == 0:
         return True
     if policy.grace_starts_at == "disconnect":
         return end_after_disconnect(disconnected_at(turn, sessions), turn, account) <= turn_end
     return policy.budget is not None and not account.remaining(
         policy.budget, digest64(turn.hand_id)
     )
+
+
+def has_reconnected(account: Account, sessions: Sessions) -> bool:
+    """Return whether a player is connected, or has been since their last disconnected turn."""
+    return is_connected(sessions, account.player, engine_connected=False) or any(
+        (session.connected_at or 0) > account.disconnected_turn_at
+        for session in sessions
+        if session.player == account.player
+    )
+
+
+def _consecutive_limit(turn: Turn, account: Account) -> int | None:
+    """Return the longest grace period after the player's consecutive disconnected turns."""
+    limits = turn.policy.consecutive_grace_seconds
+    if not limits:
+        return None
+    return from_seconds(limits[min(account.disconnected_turns, len(limits) - 1)])
 
 
 def _hand_limit_reached(turn: Turn, account: Account) -> bool:

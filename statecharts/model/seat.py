@@ -30,6 +30,11 @@ MAX_EXTENSIONS = 64
 MAX_STATUSES = 16
 MAX_PAUSES = 16
 
+FINGERPRINT_MASK = 0xFFFF
+"""The bits of an entry in `Seat.closed_turns` that hold the fingerprint of the turn's start."""
+NEVER_STARTED = 0
+"""The fingerprint of a turn that was closed before its start arrived."""
+
 
 class Choice(NamedTuple):
     """A card chosen for a discard. A `card` of None withdraws the previous choice."""
@@ -176,6 +181,10 @@ class Turn(NamedTuple):
     """Start and end times of recent table pauses."""
     trace: TraceContext | None = None
     """Trace context of the step that opened the turn; timeouts continue it."""
+    checksum: int = 0
+    """A hash of the payload of `turn.started`."""
+    fingerprint: int = NEVER_STARTED
+    """A hash of the payload and the time of `turn.started`."""
 
     @property
     def next_deadline(self) -> int | None:
@@ -197,6 +206,9 @@ class Seat:
     turn: Turn | None = None
     sessions: Sessions = ()
     closed_turns: tuple[int, ...] = ()
+    """Recent turn id digests. To keep snapshots small, their low bits hold the fingerprint."""
+    closed_early_at: int = 0
+    """The latest timestamp of an event that closed a turn before its start arrived."""
     latest_starts: tuple[tuple[int, int], ...] = ()
     """Pairs of a source and the timestamp of its latest `turn.started`."""
     choices: tuple[Choice, ...] = ()
@@ -217,10 +229,23 @@ class Seat:
         """Return an independent copy. A shallow one is enough, as all values are immutable."""
         return replace(self)
 
-    def remember_closed(self, turn_id: str) -> None:
+    def remember_closed(self, turn_id: str, fingerprint: int) -> None:
         """Store a turn's id so that it cannot be reopened."""
-        if (digest := digest64(turn_id)) not in self.closed_turns:
-            self.closed_turns = (*self.closed_turns, digest)[-MAX_TURNS:]
+        entry = (digest64(turn_id) & ~FINGERPRINT_MASK) | fingerprint
+        if entry not in self.closed_turns:
+            self.closed_turns = (*self.closed_turns, entry)[-MAX_TURNS:]
+
+    def closed_fingerprint(self, turn: int) -> int | None:
+        """Return the fingerprint of the closed turn with this id digest, or None if unknown."""
+        lowest, highest = turn & ~FINGERPRINT_MASK, turn | FINGERPRINT_MASK
+        for entry in self.closed_turns:
+            if lowest <= entry <= highest:
+                return entry & FINGERPRINT_MASK
+        return None
+
+    def has_closed(self, turn_id: str) -> bool:
+        """Return whether this is the id of a recently closed or decided turn."""
+        return self.closed_fingerprint(digest64(turn_id)) is not None
 
     def next_seq(self) -> int:
         """Increment and return the sequence number for the next output."""

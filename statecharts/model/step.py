@@ -10,6 +10,7 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 from enum import Enum
 from typing import ClassVar
+from zlib import crc32
 
 from statecharts.base.digests import digest64
 from statecharts.base.states import State, Trigger
@@ -33,7 +34,15 @@ from statecharts.model.presence import (
     is_connected,
     last_disconnected_session,
 )
-from statecharts.model.seat import AwayStatus, Choice, Extension, PresenceSnapshot, Seat, Turn
+from statecharts.model.seat import (
+    FINGERPRINT_MASK,
+    AwayStatus,
+    Choice,
+    Extension,
+    PresenceSnapshot,
+    Seat,
+    Turn,
+)
 from statecharts.model.table import Table
 from statecharts.policies.policy import Policy
 
@@ -149,6 +158,17 @@ class Step:
             TypeError: If the payload is not an instance of `model`.
         """
         return self.message.payload(model)
+
+    def start_hashes(self) -> tuple[int, int]:
+        """Return the checksum and the fingerprint of a `turn.started` event, as in `Turn`.
+
+        The event id is left out: a retry may have a new one, and an engine whose counters were
+        reset repeats old ones. So is `connected`, which may change before a retry.
+        """
+        payload = self.message.data.model_dump_json(exclude={"connected"}, exclude_defaults=True)
+        checksum = crc32(payload.encode())
+        with_time = crc32(b"%d" % self.message.reported_time, checksum)
+        return checksum, with_time % FINGERPRINT_MASK + 1  # 0 is `NEVER_STARTED`
 
     def as_choice(self, payload: CardChosen | DiscardTurn) -> Choice:
         """Convert the event to a card choice."""

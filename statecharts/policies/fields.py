@@ -5,6 +5,7 @@ Field docstrings are user documentation: they appear in the JSON Schema and in `
 
 from __future__ import annotations
 
+import re
 from collections.abc import Hashable, Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from fractions import Fraction
@@ -37,6 +38,10 @@ JOURNAL_CONTEXT: Final = {"from_journal": True}
 """Validation context for a policy from the journal, which was validated when first loaded."""
 
 _POT_LIMITS = "pot_below_big_blinds or pot_at_most_big_blinds"
+
+_BETTING_STRUCTURE = r"(?:no|pot|halfpot|mixed)?limit|fixed|spread|cap(?:ped)?|[npfsmc]l"
+_STRUCTURE_AFFIX = re.compile(rf"^(?:{_BETTING_STRUCTURE})+|(?:{_BETTING_STRUCTURE})+(?=(hilo)?$)")
+"""A betting structure before or after a game's name. Elsewhere, `pl` may be part of `pineapple`."""
 
 T = TypeVar("T", bound=Hashable)
 
@@ -78,12 +83,13 @@ def check_unique(values: tuple[T, ...], info: ValidationInfo) -> tuple[T, ...]:
 
 
 def normalize_variant(variant: str) -> str:
-    """Reduce a game variant's name to lowercase letters and digits.
+    """Reduce a game variant's name to lowercase letters and digits, without a betting structure.
 
-    >>> normalize_variant("Crazy Pineapple Hi/Lo"), normalize_variant("crazy_pineapple")
+    >>> normalize_variant("Crazy Pineapple Hi/Lo"), normalize_variant("nl_crazy_pineapple")
     ('crazypineapplehilo', 'crazypineapple')
     """
-    return "".join(letter for letter in variant.casefold() if letter.isalnum())
+    name = "".join(letter for letter in variant.casefold() if letter.isalnum())
+    return _STRUCTURE_AFFIX.sub("", name) or name
 
 
 @dataclass(frozen=True, slots=True)

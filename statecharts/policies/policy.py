@@ -107,8 +107,9 @@ class Policy(Section):
         "crazypineapple",
         "crazypineapplehilo",
     )
-    """The game variants in which a card is discarded for a player who times out. Case, spaces and
-    punctuation are ignored. A discard turn without a `variant` is always covered."""
+    """The game variants in which a card is discarded for a player who times out. Case, spaces,
+    punctuation and a betting structure such as `NL` or `Pot-Limit` are ignored. A discard turn
+    without a `variant` is always covered."""
 
     grace: Annotated[tuple[GraceTier, ...], AfterValidator(check_tiers)]
     """The grace period: extra time for a player who is disconnected at the end of the turn. The
@@ -132,6 +133,12 @@ class Policy(Section):
 
     grace_uses_per_hand: Count | None = None
     """The maximum number of grace periods per player and hand. `null` sets no limit."""
+
+    consecutive_grace_seconds: tuple[Seconds, ...] = ()
+    """The longest grace period in a player's first, second and later consecutive disconnected
+    turns, such as `[240, 120, 60, 0]`. The last value repeats. Every turn that is decided while the
+    player is disconnected counts, even one without a grace period. The count restarts when they
+    reconnect, act in their turn or leave the seat. `[]` sets no limit."""
 
     budget: Budget | None = None
     """Limits a player's total grace time across turns. `null` sets no limit."""
@@ -239,6 +246,16 @@ class Policy(Section):
         """The minimum time to act after a reconnect, in microseconds."""
         return from_seconds(self.min_seconds_after_return)
 
+    @property
+    def can_use_up_grace(self) -> bool:
+        """Whether an eligible player can reach the end of a turn with no grace time left."""
+        return (
+            self.budget is not None
+            or self.grace_uses_per_hand is not None
+            or self.grace_starts_at != "turn_end"
+            or 0 in self.consecutive_grace_seconds
+        )
+
     def deadline_after_reconnect(self, reconnected_at: int, grace_end: int) -> int:
         """Return the deadline after a player's first reconnect. All times are in microseconds."""
         deadline = grace_end
@@ -321,6 +338,7 @@ def find_conflicts(policy: Policy, *, has_valid_tiers: bool = True) -> Iterator[
     elif policy.grace:
         yield from _check_with_grace(policy)
         yield from _check_tiers(policy)
+        yield from _check_consecutive_grace(policy)
     else:
         yield from _check_without_grace(policy)
     yield from _check_budget(policy)
@@ -361,6 +379,19 @@ def _check_tiers(policy: Policy) -> Iterator[Conflict]:
             "lower or remove it"
         )
         yield Conflict("max_seconds_after_return", reason, other="buffer_seconds")
+
+
+def _check_consecutive_grace(policy: Policy) -> Iterator[Conflict]:
+    key, limits = "consecutive_grace_seconds", policy.consecutive_grace_seconds
+    if not limits:
+        return
+    if limits[0] == limits[-1] or list(limits) != sorted(limits, reverse=True):
+        yield Conflict(key, "must go from longer to shorter, as in [240, 120, 60, 0]")
+    if all(tier.seconds is not None and tier.seconds < limits[0] for tier in policy.grace):
+        yield Conflict(key, "can only shorten the grace period; lower it or raise `grace`", (0,))
+    if policy.grace_starts_at == "disconnect":
+        reason = "needs a new grace period in each turn; set grace_starts_at to turn_end"
+        yield Conflict(key, reason, other="grace_starts_at")
 
 
 def _check_budget(policy: Policy) -> Iterator[Conflict]:
@@ -409,6 +440,7 @@ def _check_without_grace(policy: Policy) -> Iterator[Conflict]:
         "grace_starts_at",
         "grace_uses_per_turn",
         "grace_uses_per_hand",
+        "consecutive_grace_seconds",
         "budget",
     ):
         if getattr(policy, key) != Policy.model_fields[key].default:

@@ -134,6 +134,8 @@ def _hand_over(hand: str) -> list[Any]:
 
 
 MULTIPLE_TURNS: list[Script] = [
+    [[0, "player.disconnected", {}], [1, "turn.started", FACING_BET],
+     [100, "turn.started", {"hand_id": "h2", **FACING_BET}]],
     _missed_turns(["h1", "h1", "h1", "h2"], "ping-timeout", between={}),
     _missed_turns(["h1", "h2", "h3", "h4"], "closed",
              between={"0": [_hand_over("h1")], "1": [_hand_over("h2"), _hand_over("h3")]}),

@@ -98,7 +98,7 @@ scenarios:
     events:
       - [0, turn.started, {seat: 1, turn_id: a}]
       - [1, turn.started, {seat: 2, turn_id: a}]
-    refused: [[1, invalid]]
+    refused: [[1, turn-id-reused]]
     decisions: [[20, check, {seat: 1}]]
   - name: unknown types and invalid values are rejected
     events:

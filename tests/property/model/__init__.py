@@ -61,6 +61,7 @@ class Model(History):
                 return "stale"
             if "to_call" in event.data and event.data.get("stack") == 0:
                 return "no-decision-to-make"
+            return self._start_conflict(Arrival(len(self.arrivals), at, event, reported))
         if event.type == "card.chosen" and event.data["card"] is not None:
             for turn in turns.opened_turns(self, event.table, event.seat):
                 same_hand = turn.event.data["hand_id"] == event.data["hand_id"]
@@ -71,6 +72,35 @@ class Model(History):
                         None if event.data["card"] in turn.event.data["cards"] else "unknown-card"
                     )
         return None
+
+    def _start_conflict(self, turn: Arrival) -> str | None:
+        """Return the error code for a start that opens nothing and is not a known turn's own."""
+        event, turn_id = turn.event, turn.event.data["turn_id"]
+        accepted = turns.new_starts(self, event.table, event.seat)
+        starts = {item.event.data["turn_id"]: item for item in accepted}
+        if first := starts.get(turn_id):
+            steps = self.steps(event.table, event.seat, turn.at)
+            states = [step.state for step in steps if step.turn_id == turn_id]
+            is_open = bool(states) and states[-1] not in ("idle", "auto_action")
+            is_same = first.event.data == event.data and (
+                is_open or first.reported == turn.reported
+            )
+            return None if is_same else "turn-id-reused"
+        closed_early: dict[str, int] = {}
+        ended: dict[str, int] = {}
+        for other in (item.event for item in self.arrivals if item.event.table == event.table):
+            if other.type == "hand.ended":
+                hand = other.data["hand_id"]
+                ended[hand] = max(ended.get(hand, 0), other.timestamp)
+            closes = other.type in ("turn.acted", "turn.cancelled") and other.seat == event.seat
+            if closes and other.data["turn_id"] not in starts:
+                closed_early.setdefault(other.data["turn_id"], other.timestamp)
+        if turn_id in closed_early:
+            return "turn-id-reused" if event.timestamp > max(closed_early.values()) else None
+        if event.data["hand_id"] in ended:
+            return "hand-id-reused" if event.timestamp > max(ended.values()) else None
+        after = replace(self, arrivals=[*self.arrivals, turn])
+        return None if turn in turns.new_starts(after, event.table, event.seat) else "out-of-order"
 
 
 def _is_older_departure(known: ModelEvent, event: ModelEvent) -> bool:

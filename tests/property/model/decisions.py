@@ -21,6 +21,7 @@ from tests.property.model.state import (
     TurnRun,
     chosen_card,
     compute_account,
+    consecutive_limit,
     is_left_to_engine,
     start_run,
 )
@@ -172,6 +173,8 @@ def _grace_duration(run: TurnRun, at: int) -> int:
     duration, limit = run.config.grace(run.turn.event.data), run.config["grace_uses_per_hand"]
     if limit is not None and account.turns_in_hand[run.hand] >= limit:
         return 0
+    if (longest := consecutive_limit(run, at)) is not None:
+        duration = min(duration, longest)
     return duration if run.config["budget"] is None else min(
         duration, account.budget_left(run.hand)
     )  # fmt: skip
@@ -203,6 +206,8 @@ def _start_grace(run: TurnRun, at: int, turn_end: int) -> None:
 
 def is_used_up(run: TurnRun, at: int) -> bool:
     """Whether no grace time is left at the turn end."""
+    if consecutive_limit(run, at) == 0:
+        return True
     account = compute_account(run, run.known(at)[-1].index)
     limit = run.config["grace_uses_per_hand"]
     if limit is not None and account.turns_in_hand[run.hand] >= limit:
@@ -255,6 +260,8 @@ def decide(
     run.ledger += run.charge(order, at)
     if action == "all_in":
         run.ledger.append(LedgerEntry(order, "all in", run.player, run.hand, end=at))
+    if not connected:
+        run.ledger.append(LedgerEntry(order, "missed", run.player, run.hand, end=at))
     advice: tuple[tuple[str, int, int], ...] = ()
     if not connected or rule == "away-status":
         account = compute_account(run, order[0])

@@ -31,6 +31,7 @@ ADDA52: Mapping[str, Any] = {
     "grace_starts_at": "turn_end",
     "grace_uses_per_turn": None,
     "grace_uses_per_hand": None,
+    "consecutive_grace_seconds": [],
     "budget": None,
     "all_in_protection": None,
     "buffer_seconds": 3,

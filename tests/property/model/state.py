@@ -39,7 +39,7 @@ class LedgerEntry:
     """A ledger entry in a player's account."""
 
     order: tuple[int, int]  # the index of the preceding event, and a tie-breaker
-    kind: str  # "grace", "grace before turn end", "all in", "decided", "acted"
+    kind: str  # "grace", "grace before turn end", "all in", "decided", "acted", "missed"
     player: str
     hand: str
     cost: int = 0
@@ -297,6 +297,34 @@ def compute_account(  # noqa: C901 - one branch per event type
             if (run.config["budget"] or {}).get("per") == "session":
                 account.spent = account.hands = 0
     return account
+
+
+def consecutive_limit(run: TurnRun, at: int) -> int | None:
+    """Return the longest grace period after the turns missed since the player was last present."""
+    limits = run.config["consecutive_grace_seconds"]
+    if not limits:
+        return None
+    missed = 0
+    for entry in run.ledger:
+        if entry.player == run.player and entry.kind == "acted":
+            missed = 0
+        elif entry.player == run.player and entry.kind == "missed":
+            later = run.known(at)[entry.order[0] + 1 :]
+            missed += not any(_ends_absence(run, item, entry.end) for item in later)
+    return seconds(limits[: missed + 1][-1])
+
+
+def _ends_absence(run: TurnRun, item: Arrival, since: int) -> bool:
+    history, event, start = run.history, item.event, run.turn.event
+    known = history.arrivals[: item.index + 1]
+    if turns.vacates_seat(event, start):
+        return event.type == "table.closed" or not turns.is_outdated(history, item, run.turn)
+    if event.data.get("player_id") != run.player:
+        return False
+    if item in turns.opened_turns(history, start.table, start.seat):
+        return presence.connected(history, item, known)
+    is_live = any(session.is_live for session in presence.sessions(history, run.turn, known))
+    return event.type == "player.connected" and (is_live or item.time > since)
 
 
 def chosen_card(history: History, turn: Arrival, known: list[Arrival]) -> str | None:

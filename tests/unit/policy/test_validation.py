@@ -137,6 +137,10 @@ CONFLICTS = [
     ("grace: []", "grace_starts_at: disconnect", "has no effect"),
     ("grace: []", "grace_uses_per_turn: 1", "has no effect"),
     ("grace: []", "grace_uses_per_hand: 1", "has no effect"),
+    ("grace: []", "consecutive_grace_seconds: [9, 0]", "has no effect"),
+    ("grace: [{seconds: 9}]", "consecutive_grace_seconds: [9]", "longer to shorter"),
+    ("grace: [{seconds: 9}]", "consecutive_grace_seconds: [9, 0, 5]", "longer to shorter"),
+    ("grace: [{seconds: 9}]", "consecutive_grace_seconds: [20, 0]", "can only shorten"),
     ("grace: []", "budget: {seconds: 9, per: hand}", "has no effect"),
     ("grace: [{seconds: 15}]", "grace_starts_at: disconnect", "set buffer_seconds to 0"),
     (

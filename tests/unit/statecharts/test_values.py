@@ -127,3 +127,18 @@ def test_policy_digest_depends_on_rules_not_source() -> None:
     slower = Policy.model_validate({**keys, "buffer_seconds": 4.0})
     same = Policy.model_validate({**keys, "source": "elsewhere"})
     assert same.digest == policy.digest != slower.digest
+
+
+@pytest.mark.parametrize(
+    "template",
+    [
+        "NL {}", "pl_{}", "FL{}", "{} (NL)", "{}PL", "No-Limit {}", "potLimit{}", "Limit {}",
+        "{}_FIXED_LIMIT", "Spread Limit {}", "{}, Cap Limit", "Cap NL {}", "{} Hi/Lo Pot Limit",
+        "{} PL Hi-Lo",
+    ],
+)  # fmt: skip
+def test_variant_is_recognized_with_any_betting_structure(template: str) -> None:
+    policy = Policy(name="house", grace=())
+    games = ("Crazy Pineapple", "CrazyPineapple", "Pineapple", "Lazy Pineapple", "")
+    reasons = [policy.uncovered_reason("cash", "discard", template.format(game)) for game in games]
+    assert reasons == [None, None, "variant", "variant", "variant"]

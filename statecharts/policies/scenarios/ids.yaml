@@ -1,0 +1,67 @@
+# Turn starts that reuse an id or are out of order, and the duplicates that resemble them.
+# Rows start with a time in seconds. See statecharts/policies/README.md for the format.
+policy: adda52
+scenarios:
+  - name: redeliveries are ignored while the turn is open, decided or closed
+    events:
+      - [0, turn.started, {to_call: 0, pots: [150]}]
+      - [0, turn.started, {to_call: 0, pots: [150], arrives: 5}]
+      - [6, turn.started, {to_call: 0, pots: [150]}]
+      - [0, turn.started, {to_call: 0, pots: [150], arrives: 25}]
+      - [26, turn.acted, {}]
+      - [27, hand.ended, {}]
+      - [0, turn.started, {to_call: 0, pots: [150], arrives: 28}]
+    decisions: [[20, check]]
+    refused: []
+  - name: redeliveries from an engine whose clock is ahead are ignored
+    events:
+      - [500, turn.started, {to_call: 0, pots: [150], arrives: 0}]
+      - [500, turn.started, {to_call: 0, pots: [150], arrives: 25}]
+    decisions: [[20, check]]
+    refused: []
+  - name: the id of an open, decided or closed turn is rejected
+    events:
+      - [0, turn.started, {to_call: 0, pots: [150]}]
+      - [5, turn.started, {to_call: 0, pots: [150], hand_id: h2, turn_id: h1-1}]
+      - [6, turn.started, {to_call: 0, pots: [150], seat: 2}]
+      - [25, turn.started, {to_call: 0, pots: [150]}]
+      - [26, turn.acted, {}]
+      - [30, turn.started, {to_call: 0, pots: [150]}]
+    decisions: [[20, check]]
+    refused: [[5, turn-id-reused], [6, turn-id-reused], [25, turn-id-reused], [30, turn-id-reused]]
+  - name: a reused turn id is rejected even if the clock has stepped back
+    events:
+      - [10, turn.started, {to_call: 0, pots: [150]}]
+      - [12, turn.acted, {}]
+      - [5, turn.started, {to_call: 0, pots: [150], arrives: 15}]
+    refused: [[15, turn-id-reused]]
+  - name: a turn id that another seat has closed gets a decision
+    events:
+      - [0, turn.started, {to_call: 0, pots: [150]}]
+      - [1, turn.acted, {}]
+      - [2, turn.started, {to_call: 0, pots: [150], seat: 2}]
+      - [0, turn.started, {to_call: 0, pots: [150], arrives: 3}]
+    decisions: [[22, check, {seat: 2}]]
+    refused: []
+  - name: a start that its cancellation overtook is ignored, but a later one is rejected
+    events:
+      - [3, turn.cancelled, {}]
+      - [3, turn.started, {to_call: 0, pots: [150], arrives: 4}]
+      - [9, turn.started, {to_call: 0, pots: [150]}]
+    decisions: []
+    refused: [[9, turn-id-reused]]
+  - name: a start that the end of its hand overtook is ignored, but a later one is rejected
+    events:
+      - [3, hand.ended, {}]
+      - [3, turn.started, {to_call: 0, pots: [150], arrives: 4}]
+      - [9, turn.started, {to_call: 0, pots: [150], turn_id: u2, source: /restarted}]
+    decisions: []
+    refused: [[9, hand-id-reused]]
+  - name: turns dated before the latest turn or a departure are rejected
+    events:
+      - [10, turn.started, {to_call: 0, pots: [150]}]
+      - [5, turn.started, {to_call: 0, pots: [150], turn_id: u2, arrives: 12}]
+      - [20, seat.vacated, {}]
+      - [15, turn.started, {to_call: 0, pots: [150], turn_id: u3, arrives: 22}]
+    decisions: []
+    refused: [[12, out-of-order], [22, out-of-order]]
