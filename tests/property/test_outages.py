@@ -288,12 +288,12 @@ def test_outage_never_shortens_a_turn(
         ),
         pytest.param(
             [(5, 0, "disconnect", "s1"), (7, 3, "connect", "s1")], IN_POT, make_outage(7, 4),
-            [("buffer", 14, 17), ("auto_action", 17, None)], "turn-timeout",
+            [("returned", 14, 32), ("auto_action", 32, None)], "turn-timeout",
             id="delayed connect is dated before the original end",
         ),
         pytest.param(
             [(11, 0, "disconnect", "s1"), (1, 0, "connect", "s1")], IN_POT, make_outage(7, 4),
-            [("buffer", 14, 17), ("auto_action", 17, None)], "turn-timeout",
+            [("returned", 14, 32), ("auto_action", 32, None)], "turn-timeout",
             id="connected at both ends but not in between",
         ),
     ],

@@ -53,9 +53,13 @@ def steps(history: History, table: str, seat: int, until: int) -> list[Step]:
 
 
 def _replay_turn(run: TurnRun) -> Iterator[Step]:
+    yield run.step(run.turn.at, run.turn)
+    yield from _run_turn_time(run)
+
+
+def _run_turn_time(run: TurnRun) -> Iterator[Step]:
     payload = run.turn.event.data
     kind = payload.get("kind", "betting")
-    yield run.step(run.turn.at, run.turn)
     if (at := (yield from _run_to_deadline(run))) is None:
         return
     if kind == "discard":
@@ -63,7 +67,8 @@ def _replay_turn(run: TurnRun) -> Iterator[Step]:
         yield leave_to_engine(run, at) if engine_decides else decide_discard(run, at)
         return
     disconnected = not presence.connected(run.history, run.turn, run.known(at), at)
-    if run.bank and (not disconnected or run.config.bank_runs_while_disconnected(payload)):
+    has_bank = run.bank and run.state == "acting"
+    if has_bank and (not disconnected or run.config.bank_runs_while_disconnected(payload)):
         run.state, run.bank_start, run.end = "time_bank", run.end, run.end + run.bank
         yield run.step(at)
         if (at := (yield from _run_to_deadline(run))) is None:
@@ -74,10 +79,7 @@ def _replay_turn(run: TurnRun) -> Iterator[Step]:
         yield leave_to_engine(run, at) if engine_decides else decide_forced_action(run, at)
         return
     qualifies = run.config.qualifies_for_grace(payload)
-    has_buffer = (
-        seconds(run.config["buffer_seconds"]) > 0 and run.config["buffer_for"] == "everyone"
-    )
-    if not disconnected and not (qualifies and has_buffer):
+    if not disconnected and not _waits_for_report(run, at):
         yield time_out_connected(run, at, may_defer=True)
     elif disconnected and not (qualifies and not forfeits_grace(run, at)):
         yield decide(run, at, *action_without_grace(run, at))
@@ -85,13 +87,20 @@ def _replay_turn(run: TurnRun) -> Iterator[Step]:
         run.ledger += charge_used_up(run, at)
         yield decide_after_grace(run, at, "grace-used-up")
     else:
-        yield from _after_turn_end(run, at)
+        yield from _run_buffer(run, at, disconnected=disconnected)
 
 
 def _run_to_deadline(run: TurnRun) -> Generator[Step, None, int | None]:
     """Replay events up to the state's deadline. Return it, or None if it does not expire."""
     while (item := run.pop_event()) is not None:
         yield from run.apply(item)
+        minimum = seconds(run.config["min_seconds_after_return"])
+        if minimum and presence.is_reconnect(run.history, run.turn, run.replayed_events()):
+            run.minimum_end = run.clock(item.at) + minimum
+    return (yield from _expire(run))
+
+
+def _expire(run: TurnRun) -> Generator[Step, None, int | None]:
     at = run.until()
     if at is None or at >= run.limit:
         return None
@@ -101,70 +110,123 @@ def _run_to_deadline(run: TurnRun) -> Generator[Step, None, int | None]:
     return None
 
 
-def _after_turn_end(  # noqa: C901, PLR0912 - one branch per transition
-    run: TurnRun, at: int
-) -> Iterator[Step]:
-    """Run the buffer and, for a disconnected player, the grace period."""
-    turn_end, has_returned, disconnects = at, False, 0
-    run.buffer_end = run.end + seconds(run.config["buffer_seconds"])
-    run.grace_end = run.buffer_end + _grace_duration(run, at)
-    run.state = "buffer" if run.buffer_end > run.end else "disconnection_grace"
-    if run.state != "buffer":
-        _start_grace(run, at, turn_end)
-        disconnects = 1
-    run.end = run.buffer_end if run.state == "buffer" else run.grace_end
-    yield run.step(at)
-    while True:
-        while (item := run.pop_event()) is not None:
-            yield from run.apply(item)
-            if item.event.type == "table.resumed":
-                continue
-            new_state = _state_after(run, item, turn_end)
-            if new_state == run.state:
-                continue
-            if new_state != "buffer":
-                _start_grace(run, item.at, turn_end)
-            if new_state == "returned" and not has_returned:
-                now = run.clock(item.at)
-                run.grace_end = run.config.deadline_after_reconnect(now, run.grace_end)
-                has_returned = True
-            if new_state == "disconnection_grace":
-                limit = run.config["grace_uses_per_turn"]
-                if limit is not None and disconnects >= limit:
-                    run.grace_end = run.clock(item.at)
-                disconnects += 1
-            run.state = new_state
-            run.end = run.buffer_end if new_state == "buffer" else run.grace_end
-            yield run.step(item.at, item)
-        deadline = run.until()
-        if deadline is None or deadline >= run.limit:
-            return
-        if run.away_action_at is not None:
-            yield decide_marked_away(run, deadline)
-        elif run.state == "returned":
-            yield time_out_connected(run, deadline, may_defer=False)
-        elif run.state == "disconnection_grace":
-            yield decide_after_grace(run, deadline, "grace-expired")
-        elif presence.connected(run.history, run.turn, run.known(deadline), turn_end):
-            yield time_out_connected(run, deadline, may_defer=True)
-        else:
-            _start_grace(run, deadline, turn_end)
-            run.state, run.end, disconnects = "disconnection_grace", run.grace_end, 1
-            yield run.step(deadline)
-            continue
+def _report_wait(run: TurnRun) -> int:
+    buffer = run.config["buffer_seconds"] if run.config["buffer_for"] == "everyone" else 0
+    return seconds(max(buffer, run.config["disconnect_report_seconds"]))
+
+
+def _has_grace(run: TurnRun, at: int) -> bool:
+    return run.config.qualifies_for_grace(run.turn.event.data) and _grace_duration(run, at) > 0
+
+
+def _waits_for_report(run: TurnRun, at: int) -> bool:
+    """Whether a player who appears connected at the turn end enters the buffer."""
+    if not _report_wait(run):
+        return _has_grace(run, at) and run.minimum_end > run.end
+    faces_bet = money(run.turn.event.data["to_call"]) > 0
+    return _has_grace(run, at) or (faces_bet and _is_protected(run, at, []))
+
+
+def _run_buffer(run: TurnRun, at: int, *, disconnected: bool) -> Iterator[Step]:
+    """Run the buffer, or the wait for a disconnect report, and whatever follows it."""
+    history, turn, buffer = run.history, run.turn, seconds(run.config["buffer_seconds"])
+    has_grace = disconnected or _has_grace(run, at)
+    # The reports that first showed a disconnect. Empty if there was only a reconnect.
+    evidence = run.known(at) if disconnected else None
+    run.ended_at, run.timer_end, run.state = at, run.end, "buffer"
+    run.grace_end = run.end + buffer + (_grace_duration(run, at) if has_grace else 0)
+    run.end += buffer if disconnected else _report_wait(run)
+    if evidence and not buffer:
+        yield from _start_grace(run, at, evidence)
         return
+    yield run.step(at)
+    while (item := run.pop_event()) is not None:
+        yield from run.apply(item)
+        if run.state != "buffer":
+            yield from _run_turn_time(run)
+            return
+        reports = run.replayed_events()
+        if not evidence and presence.opens_session(history, turn, reports):
+            evidence = []
+        elif not evidence and not presence.connected(history, turn, reports, at):
+            evidence = reports
+        may_start = not buffer or presence.connected(history, turn, reports)
+        if has_grace and evidence is not None and may_start and _is_report(item):
+            yield from _start_grace(run, item.at, evidence, item)
+            return
+    if (deadline := (yield from _expire(run))) is not None:
+        yield from _end_buffer(run, deadline, evidence, has_grace=has_grace)
 
 
-def _state_after(run: TurnRun, item: Arrival, turn_end: int) -> str:
-    """Return the state after an event that arrives once the turn time has expired."""
-    reports = run.events[: run.events.index(item) + 1]
-    if run.clock(item.at) <= run.buffer_end and presence.connected(
-        run.history, run.turn, reports, turn_end
-    ):
-        return "buffer"
-    if presence.connected(run.history, run.turn, reports):
-        return "returned"
-    return "buffer" if run.state == "buffer" else "disconnection_grace"
+def _end_buffer(
+    run: TurnRun, at: int, evidence: list[Arrival] | None, *, has_grace: bool
+) -> Iterator[Step]:
+    if evidence is None and has_grace and run.minimum_end > run.end:
+        connected = presence.connected(run.history, run.turn, run.known(at), at)
+        run.state, run.has_returned = "returned" if connected else "disconnection_grace", True
+        run.end = run.grace_end = run.minimum_end
+        yield run.step(at)
+        yield from _run_grace(run)
+    elif evidence is None:
+        yield time_out_connected(run, at, may_defer=True)
+    elif has_grace:
+        yield from _start_grace(run, at, evidence)
+    elif _is_protected(run, at, [item for item in evidence if item.time <= run.ended_at]):
+        yield decide(run, at, "all_in", "all-in-protected")
+    else:
+        yield decide(run, at, "fold", "grace-used-up" if run.config["grace"] else "no-grace")
+
+
+def _start_grace(
+    run: TurnRun, at: int, evidence: list[Arrival], cause: Arrival | None = None
+) -> Iterator[Step]:
+    run.charged_from = run.timer_end + seconds(run.config["buffer_seconds"])
+    if run.config["grace_starts_at"] == "disconnect":
+        run.charged_from, end = _grace_from_disconnect(run, evidence, run.ended_at)
+        run.grace_end = max(end, run.clock(at))
+    if cause and presence.connected(run.history, run.turn, run.replayed_events()):
+        _reconnect(run, cause)
+    else:
+        run.state, run.disconnects = "disconnection_grace", 1
+        run.end = run.grace_end = max(run.grace_end, run.clock(at))
+    yield run.step(at, cause)
+    yield from _run_grace(run)
+
+
+def _run_grace(run: TurnRun) -> Iterator[Step]:
+    while (item := run.pop_event()) is not None:
+        yield from run.apply(item)
+        connected = presence.connected(run.history, run.turn, run.replayed_events())
+        if not _is_report(item) or connected == (run.state == "returned"):
+            continue
+        if connected:
+            _reconnect(run, item)
+        else:
+            limit = run.config["grace_uses_per_turn"]
+            if limit is not None and run.disconnects >= limit:
+                run.grace_end = run.clock(item.at)
+            run.state, run.end = "disconnection_grace", run.grace_end
+            run.disconnects += 1
+        yield run.step(item.at, item)
+    if (at := (yield from _expire(run))) is None:
+        return
+    if run.state == "returned":
+        yield time_out_connected(run, at, may_defer=False)
+    else:
+        yield decide_after_grace(run, at, "grace-expired")
+
+
+def _is_report(item: Arrival) -> bool:
+    return item.event.type.startswith(("player.connected", "player.disconnected", "gateway."))
+
+
+def _reconnect(run: TurnRun, item: Arrival) -> None:
+    if not run.has_returned:
+        end = run.config.deadline_after_reconnect(run.clock(item.at), run.grace_end)
+        run.end = max(end, run.end) if run.state == "buffer" else end
+        if item.time > run.ended_at or run.end > run.grace_end:
+            run.has_returned, run.grace_end = True, run.end
+    run.state = "returned"
 
 
 def _grace_duration(run: TurnRun, at: int) -> int:
@@ -183,25 +245,14 @@ def _grace_duration(run: TurnRun, at: int) -> int:
 def _grace_from_disconnect(run: TurnRun, reports: list[Arrival], turn_end: int) -> tuple[int, int]:
     """Return the charged start and the end of a grace period that starts at the disconnect."""
     disconnect = presence.last_disconnect(run.history, run.turn, reports, turn_end)
-    disconnected_at = (
-        turns.start_time(run.history, run.turn) if disconnect is None else disconnect.since
-    )
-    account = compute_account(run, reports[-1].index)
+    assumed = turns.start_time(run.history, run.turn) if reports else turn_end
+    disconnected_at = assumed if disconnect is None else disconnect.since
+    account = compute_account(run, run.known(turn_end)[-1].index)
     start = run.clock_at(max(disconnected_at, account.charged_until))
     end = run.clock_at(disconnected_at) + run.config.grace(run.turn.event.data)
     if run.config["budget"] is not None:
         end = min(end, start + account.budget_left(run.hand))
     return start, end
-
-
-def _start_grace(run: TurnRun, at: int, turn_end: int) -> None:
-    """Start the grace period unless it has already started."""
-    if run.charged_from is not None:
-        return
-    run.charged_from = run.buffer_end
-    if run.config["grace_starts_at"] == "disconnect":
-        start, end = _grace_from_disconnect(run, run.known(at), turn_end)
-        run.charged_from, run.grace_end = start, max(end, run.clock(at))
 
 
 def is_used_up(run: TurnRun, at: int) -> bool:
@@ -319,7 +370,7 @@ def action_without_grace(run: TurnRun, at: int) -> tuple[str, str]:
         return "fold", "away-before-turn"
     if run.config["grace"]:
         return "fold", "nothing-in-pot"
-    is_protected = _is_protected(run, at)
+    is_protected = _is_protected(run, at, run.known(at))
     return ("all_in", "all-in-protected") if is_protected else ("fold", "no-grace")
 
 
@@ -327,20 +378,20 @@ def decide_after_grace(run: TurnRun, at: int, rule: str) -> Step:
     """Return the decision after an expired or exhausted grace period."""
     decision = ("check", "check-after-grace")
     if money(run.turn.event.data["to_call"]):
-        is_protected = _is_protected(run, at)
+        is_protected = _is_protected(run, at, run.known(at))
         decision = ("all_in", "all-in-protected") if is_protected else ("fold", rule)
     elif run.config["free_check"] == "never":
         decision = ("fold", "no-free-check")
     return decide(run, at, *decision)
 
 
-def _is_protected(run: TurnRun, at: int) -> bool:
+def _is_protected(run: TurnRun, at: int, reports: list[Arrival]) -> bool:
     """Whether all-in protection applies."""
     payload, protection = run.turn.event.data, run.config["all_in_protection"]
     if protection is None or not run.config.contribution(payload):
         return False
     known = run.known(at)
-    disconnect = presence.last_disconnect(run.history, run.turn, known)
+    disconnect = presence.last_disconnect(run.history, run.turn, reports)
     if disconnect is not None and disconnect.reason in protection.get("not_for_reasons", ()):
         return False
     used = len(compute_account(run, known[-1].index).protected)

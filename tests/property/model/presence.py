@@ -29,6 +29,32 @@ def sessions(
     history: History, turn: Arrival, known: list[Arrival], instant: int | None = None
 ) -> list[Session]:
     """Return the acting player's sessions, optionally as of an instant."""
+    logs = _logs(history, turn, known, instant)
+    return [log.state() for log in logs.values() if log.connect or log.endings]
+
+
+def opens_session(history: History, turn: Arrival, known: list[Arrival]) -> bool:
+    """Whether the last event gave the acting player a new live session."""
+    before, after = (
+        {
+            name
+            for name, log in _logs(history, turn, events).items()
+            if log.connect and not log.endings
+        }
+        for events in (known[:-1], known)
+    )
+    return bool(after - before)
+
+
+def is_reconnect(history: History, turn: Arrival, known: list[Arrival]) -> bool:
+    """Whether the last event opened a session that is known not to be the player's first."""
+    was_seen = "connected" in turn.event.data or bool(_logs(history, turn, known[:-1]))
+    return was_seen and opens_session(history, turn, known)
+
+
+def _logs(
+    history: History, turn: Arrival, known: list[Arrival], instant: int | None = None
+) -> dict[str, _SessionLog]:
     visible = [item for item in known if instant is None or item.time <= instant]
     logs: dict[str, _SessionLog] = {}
     resets: list[Arrival] = []
@@ -51,7 +77,7 @@ def sessions(
             for log in logs.values():
                 if log.is_replaced_by(item):
                     log.endings.append(item)
-    return [log.state() for log in logs.values() if log.connect or log.endings]
+    return logs
 
 
 @dataclass

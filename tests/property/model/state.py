@@ -67,7 +67,10 @@ class TurnRun:
     earlier_pauses: list[tuple[int, int]] = field(default_factory=list)  # before the turn
     minimum_end: int = 0  # of the minimum time after a reconnect within the turn
     replayed: int = 0  # the index of the latest event replayed
-    buffer_end: int = 0
+    ended_at: int = 0  # when the turn time expired
+    timer_end: int = 0  # the same on the turn's clock
+    has_returned: bool = False
+    disconnects: int = 0  # within the grace period
     grace_end: int = 0
     charged_from: int | None = None
     ledger: list[LedgerEntry] = field(default_factory=list)  # shared by the seat's turns
@@ -113,6 +116,9 @@ class TurnRun:
             self.end if self.away_action_at is None else self.away_action_at
         ) + self.paused_total
 
+    def replayed_events(self) -> list[Arrival]:
+        return self.events[: self.replayed + 1]
+
     def known(self, at: int) -> list[Arrival]:
         latest = max(self.turn.index, self.replayed)
         return [item for item in self.events if item.index <= latest or item.at <= at]
@@ -141,15 +147,30 @@ class TurnRun:
             self.pauses.append((self.paused_at, max(self.paused_at, item.at)))
             self.paused_total += max(0, item.at - self.paused_at)
             self.paused_at = None
-        elif turns.extends(item, turn) and self.state in ("acting", "time_bank", "discarding"):
-            self.end += seconds(item.event.data["seconds"])
-            if self.state == "time_bank":
-                self.bank += seconds(item.event.data["seconds"])
+        elif turns.extends(item, turn) and self._accepts_extension(item):
+            self._extend(seconds(item.event.data["seconds"]))
         elif away == (self.away_action_at is None):
             self.away_action_at = self.clock(item.at) if away else None
         else:
             return
         yield self.step(item.at, item)
+
+    def _accepts_extension(self, item: Arrival) -> bool:
+        if self.state in ("acting", "time_bank", "discarding"):
+            return True
+        wait = max(self.config["buffer_seconds"], self.config["disconnect_report_seconds"])
+        return item.time <= self.ended_at and self.clock(item.at) <= self.timer_end + seconds(wait)
+
+    def _extend(self, duration: int) -> None:
+        if self.state == "buffer":
+            self.state = "acting" if self.bank_start is None else "time_bank"
+            self.end = self.timer_end
+        self.end += duration
+        self.grace_end += duration
+        if self.charged_from is not None:
+            self.charged_from += duration
+        if self.state == "time_bank":
+            self.bank += duration
 
     def bank_used(self, at: int) -> int:
         """Return the time bank used so far, rounded down to a whole millisecond."""
