@@ -19,8 +19,8 @@ from statecharts.model.context import Outage, skip_outages
 
 MAX_GATEWAYS = 1024
 """The number of gateways whose heartbeats, or whose resets, are remembered."""
-CLOCK_STEP = 10 * SECOND
-"""Successive heartbeats dated this far before the newest mean that the clock was set back."""
+CLOCK_STEP_EVIDENCE = 5 * SECOND
+"""Outdated heartbeats that keep pace with time for this long mean that a clock was set back."""
 
 
 class GatewayStatus(IntEnum):
@@ -44,8 +44,8 @@ class Gateway(NamedTuple):
     previous_seen_at: int | None = None
     """`seen_at` of the preceding heartbeat, for a reset that this one has overtaken."""
     status: GatewayStatus = GatewayStatus.LIVE
-    outdated: int | None = None
-    """The timestamp of a later arrival that was dated more than `CLOCK_STEP` earlier."""
+    outdated: tuple[int, int] | None = None
+    """The timestamp and delay of the first in a series of equally delayed, outdated heartbeats."""
 
 
 class GatewayMonitor:
@@ -75,12 +75,13 @@ class GatewayMonitor:
         timestamp, last = event.timestamp, self._gateways.get(event.source)
         if last is None:
             self._make_room(event)
-        elif timestamp < last.timestamp - CLOCK_STEP:
-            if last.outdated is None or timestamp <= last.outdated:
-                self._store(last._replace(outdated=timestamp))
-                return False
         elif timestamp <= last.timestamp:
-            return False
+            delay = arrival - timestamp
+            if last.outdated is None or abs(delay - last.outdated[1]) > SECOND:
+                self._store(last._replace(outdated=(timestamp, delay)))
+                return False
+            if timestamp < last.outdated[0] + CLOCK_STEP_EVIDENCE:
+                return False
         ttl = from_seconds(event.payload(GatewayHeartbeat).ttl_seconds)
         seen_at = max(min(timestamp, arrival), arrival - ttl)
         expires_at = skip_outages(arrival, outages) + ttl

@@ -87,6 +87,13 @@ groups:
           summary: Processing was interrupted, and any affected deadlines were postponed.
           runbook: deploy/README.md#outagedetected
 
+      - alert: GatewayExpired
+        expr: sum(increase(seatwarden_gateway_expiries_total[10m])) > 0
+        labels: {severity: ticket}
+        annotations:
+          summary: A gateway stopped sending heartbeats, and its players were counted as disconnected.
+          runbook: deploy/README.md#gatewayexpired
+
       - alert: EventsRejected
         expr: sum by (code) (rate(seatwarden_rejected_events_total[10m])) > 0.1
         for: 10m

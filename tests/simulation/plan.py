@@ -128,7 +128,7 @@ def generate(seed: int, kinds: tuple[str, ...] = FAULT_KINDS) -> Plan:
         options,
         workers,
         _policies(rng),
-        _batched(sorted(_messages(rng), key=lambda message: message.at), seed),
+        _batched(sorted(_messages(rng) + _heartbeats(seed), key=lambda message: message.at), seed),
         tuple(_faults(rng, workers, shards, kinds)),
         latency,
         rng.choice(((0.0, 0.0), (0.0, 0.005), (0.0, 0.1))),
@@ -212,6 +212,15 @@ class _TableGenerator:
     def generate(self) -> None:
         for seat in range(1, self._rng.choice((2, 2, 3))):
             self._generate_seat(seat)
+
+    def generate_heartbeats(self, gateway: str) -> None:
+        """Send a heartbeat every second, with occasional stalls, until the gateway dies."""
+        rng = self._rng
+        at, dies_at = _round(rng.uniform(0, 2)), rng.uniform(2, HORIZON + 10)
+        data = {"ttl_seconds": rng.choice((1.5, 2.5, 4))}
+        while at < dies_at:
+            self._emit(at, "gateway.heartbeat", "-", data, source=gateway, key=BROADCAST_KEY)
+            at = _round(at + rng.choice((1, 1, 1, 1, 2.5, 5)))
 
     def _generate_seat(self, seat: int) -> None:
         rng, player = self._rng, f"{self._table}-p{seat}"
@@ -353,6 +362,14 @@ def _messages(rng: random.Random) -> list[ScheduledMessage]:
         generator.generate()
         messages += generator.messages
     return messages
+
+
+def _heartbeats(seed: int) -> list[ScheduledMessage]:
+    rng = random.Random(f"heartbeats {seed}")
+    generator = _TableGenerator(rng, "heartbeats")
+    for gateway in rng.choice(((), (), ("/g1",), ("/g1", "/g2"))):
+        generator.generate_heartbeats(gateway)
+    return generator.messages
 
 
 def _batched(messages: list[ScheduledMessage], seed: int) -> tuple[ScheduledMessage, ...]:

@@ -155,7 +155,10 @@ class World:
             outbox = lease._outbox
             if waiting:
                 pending.append(f"shard {shard}: {len(waiting)} messages in the queue")
-            if lease._processor.shard.deadlines.next():
+            if (
+                lease._processor.shard.deadlines.next()
+                or lease._processor.shard.gateways.next_expiry()
+            ):
                 pending.append(f"shard {shard}: open deadlines")
             if outbox.sent_through != outbox._last:
                 pending.append(f"shard {shard}: unsent messages")

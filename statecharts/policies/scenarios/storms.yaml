@@ -63,6 +63,14 @@ scenarios:
     storms:
       - [5, 2, 2, {gateway: /gateways/a, held_until: 65}]
       - [6, 3, 4, {gateway: null, held_until: 66}]
+  - name: an expired gateway heartbeat starts a storm
+    events:
+      - [0, turn.started]
+      - [0, turn.started, {table: t2}]
+      - [1, player.connected]
+      - [1, player.connected, {table: t2}]
+      - [2, gateway.heartbeat, {ttl_seconds: 3}]
+    storms: [[5, 2, 2, {gateway: null}], [5, 2, 2, {gateway: /scenario}]]
   - name: one disconnected player out of four is not a storm
     events:
       - [0, turn.started, {to_call: 100, contributed: 50, pots: [450]}]

@@ -17,6 +17,7 @@ tests:
       - {series: 'seatwarden_internal_errors_total{instance="w1"}', values: 0x60}
       - {series: 'seatwarden_dropped_messages_total{instance="w1"}', values: 0x60}
       - {series: 'seatwarden_outages_total{instance="w1"}', values: 0x60}
+      - {series: 'seatwarden_gateway_expiries_total{instance="w1"}', values: 0x4 8x55}
       - {series: 'seatwarden_unreadable_ticks_total{instance="w1"}', values: 0x60}
       - {series: 'seatwarden_rejected_broker_timestamps_total{instance="w1"}', values: 0x60}
       - {series: 'seatwarden_leases_lost_total{instance="w1", reason="connection"}', values: 0+8x60}
@@ -42,6 +43,7 @@ tests:
       - {eval_time: 20m, alertname: MessagesDropped}
       - {eval_time: 20m, alertname: LeasesLost}
       - {eval_time: 20m, alertname: OutageDetected}
+      - {eval_time: 20m, alertname: GatewayExpired}
       - {eval_time: 20m, alertname: EventsRejected}
       - {eval_time: 20m, alertname: UnreadableTicks}
       - {eval_time: 20m, alertname: ClockSkew}
@@ -105,6 +107,7 @@ tests:
       - {series: 'seatwarden_internal_errors_total{instance="w1"}', values: 0x38 1x2}
       - {series: 'seatwarden_dropped_messages_total{instance="w1"}', values: 0x38 1x2}
       - {series: 'seatwarden_outages_total{instance="w1"}', values: 0x38 1x2}
+      - {series: 'seatwarden_gateway_expiries_total{instance="w1"}', values: 0x38 1x2}
       - {series: 'seatwarden_unreadable_ticks_total{instance="w1"}', values: 0x38 1x2}
       - {series: 'seatwarden_rejected_broker_timestamps_total{instance="w1"}', values: 0x38 1x2}
       - {series: 'seatwarden_leases_lost_total{instance="w1", reason="expired"}', values: 0+1x40}
@@ -128,6 +131,7 @@ tests:
           - {labels: '{alertname="InternalErrors"}', value: 1}
           - {labels: '{alertname="UnreadableTicks"}', value: 1}
           - {labels: '{alertname="OutageDetected"}', value: 1}
+          - {labels: '{alertname="GatewayExpired"}', value: 1}
           - {labels: '{alertname="EventLoopLag"}', value: 1}
           - {labels: '{alertname="MessagesDropped"}', value: 1}
           - {labels: '{alertname="LeasesLost"}', value: 1}

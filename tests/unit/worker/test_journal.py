@@ -19,6 +19,7 @@ from actors import policy as policies
 from actors.broker import streams
 from actors.broker.memory import MemoryBroker, MemoryTransport
 from actors.broker.transport import Connection, Delivery, Message, Queue, Topology
+from actors.shard.gateways import Gateway
 from actors.shard.snapshots import SeatKey, ShardSnapshot, SnapshotEntry
 from actors.worker.journal import (
     Journal,
@@ -104,6 +105,22 @@ async def test_next_owner_restores_committed_state() -> None:
         {"c": 2},
     )
     assert (restored.last_heartbeat, restored.dedup_window) == (8, 10)
+
+
+async def test_only_changed_gateways_are_written() -> None:
+    _, connection = await connect()
+    await initialize_journal(connection, STREAM, EMPTY)
+    gateways = tuple(Gateway(f"/g{number}", "e", 1, 1, 2, 3) for number in range(100))
+    journal = Journal(connection, STREAM, "first")
+    await journal.open(POLICIES)
+    full_size = await journal.commit(Record(ShardSnapshot({}, {}, gateways=gateways)))
+    gateways = (gateways[0]._replace(expires_at=4), *gateways[1:])
+    assert await journal.commit(Record(ShardSnapshot({}, {}, gateways=gateways))) < full_size / 5
+    for owner in ("second", "third"):
+        journal = Journal(connection, STREAM, owner)
+        assert (await journal.open(POLICIES)).changes.gateways == gateways
+        gateways = gateways[1:]
+        await journal.commit(Record(ShardSnapshot({}, {}, gateways=gateways)))
 
 
 async def test_newer_marker_fences_previous_owner() -> None:

@@ -74,6 +74,37 @@ async def test_gateway_reset_disconnects_its_sessions() -> None:
         assert [rule for _, _, rule, _ in harness.decisions()] == ["check-available"]
 
 
+@pytest.mark.parametrize("timestamps", [False, True])
+@pytest.mark.parametrize("seconds", [2, 6])
+@pytest.mark.parametrize("has_backlog", [False, True])
+async def test_gateway_survives_an_outage_and_expires_when_it_dies(
+    timestamps: bool, seconds: int, has_backlog: bool
+) -> None:
+    async with running_worker(
+        Options(trust_broker_timestamps=timestamps), timestamps=timestamps
+    ) as harness:
+
+        async def send_heartbeats(count: int) -> None:
+            for _ in range(count):
+                await harness.publish("gateway.heartbeat", {"ttl_seconds": 2.5}, key="all")
+                await harness.advance(1)
+
+        await harness.publish("player.connected", {"player_id": "p1", "session_id": "s1"})
+        await harness.start_turn(to_call=0)
+        await send_heartbeats(2)
+        await harness.kill()
+        await (send_heartbeats if has_backlog else harness.advance)(seconds)
+        harness.start()
+        await harness.advance(0 if has_backlog else 5)  # The client's longest reconnect delay.
+        await send_heartbeats(2)
+        assert harness.worker.counts["gateway_expiries"] == 0
+        await harness.kill()
+        harness.start()
+        await harness.advance(15)
+        assert harness.worker.counts["gateway_expiries"] == 1
+        assert {rule for _, _, rule, _ in harness.decisions()} == {"check-available"}
+
+
 async def test_state_and_deadlines_survive_a_lost_connection() -> None:
     async with running_worker() as harness:
         await harness.start_turn()

@@ -1,0 +1,78 @@
+"""Gateway heartbeats: cost, ordering, limits and resharding. See also `heartbeats.yaml`."""
+
+from __future__ import annotations
+
+from typing import Any
+
+import pytest
+
+from actors.admin.resharding import repartition
+from actors.broker.topology import Layout
+from actors.policy import load_bundled
+from actors.policy.scenarios import START, encode_event
+from actors.shard.shard import EventResult, Shard, Verdict
+from actors.worker.journal import Record
+from statecharts.base.time import SECOND
+from statecharts.messages.events import decode
+from statecharts.messages.outputs import DecisionMade
+
+
+def apply(shard: Shard, seconds: int, name: str, **data: Any) -> EventResult:
+    at = START + seconds * SECOND
+    event = decode(encode_event(f"{name}-{seconds}", at, name, data))
+    return shard.apply(event, max(at, shard.last_arrival(event)))
+
+
+def heartbeat(shard: Shard, seconds: int, **data: Any) -> Verdict:
+    return apply(shard, seconds, "gateway.heartbeat", ttl_seconds=2.5, **data).verdict
+
+
+def decided_as_connected(shard: Shard) -> list[bool]:
+    """Fire the deadline with an event instead of a tick."""
+    outputs = apply(shard, 30, "hand.ended").outputs
+    return [output.connected for output in outputs if isinstance(output, DecisionMade)]
+
+
+@pytest.fixture
+def shard() -> Shard:
+    shard = Shard(load_bundled(), record_histories=True)
+    apply(shard, 0, "player.connected")
+    apply(shard, 0, "turn.started")
+    return shard
+
+
+def test_heartbeat_does_not_visit_seats(shard: Shard, monkeypatch: pytest.MonkeyPatch) -> None:
+    shard.drain_changes()
+    monkeypatch.delattr("actors.shard.store.SeatStore.affected_actors")
+    assert {heartbeat(shard, seconds) for seconds in range(9)} == {Verdict.APPLIED}
+    assert not shard.drain_changes().seats
+
+
+@pytest.mark.parametrize(("seconds", "connected"), [(17, False), (18, True)])
+def test_event_fires_expiry_and_deadline_in_order(
+    shard: Shard, seconds: int, connected: bool
+) -> None:
+    heartbeat(shard, seconds)
+    assert decided_as_connected(shard) == [connected]
+
+
+def test_only_dead_gateways_are_forgotten(shard: Shard, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("actors.shard.gateways.MAX_GATEWAYS", 2)
+    heartbeat(shard, 0, source="/a")
+    heartbeat(shard, 1, source="/b")
+    assert heartbeat(shard, 2, source="/c") is Verdict.REJECTED
+    assert heartbeat(shard, 3, source="/c") is Verdict.APPLIED
+    assert [gateway.source for gateway in shard.gateways.snapshot()] == ["/b", "/c"]
+
+
+@pytest.mark.parametrize("recovers", [False, True])
+def test_resharding_merges_shards_that_disagree(shard: Shard, recovers: bool) -> None:
+    other = Shard(shard.policies)
+    heartbeat(shard, 16)
+    heartbeat(other, 16)
+    (shard if recovers else other).fire(START + 19 * SECOND)
+    [merged] = repartition([Record(shard.snapshot()), Record(other.snapshot())], Layout(2, 1))
+    shard.restore(merged.changes)
+    if recovers:
+        heartbeat(shard, 18)
+    assert decided_as_connected(shard) == [recovers]
