@@ -16,6 +16,7 @@ from actors.shard.late_reports import ENTRY_KIND, TOO_LATE
 from actors.shard.timeline import session_digest
 from statecharts.base.digests import digest64
 from statecharts.base.formatting import escape_unprintable, format_duration, format_time_of_day
+from statecharts.base.states import Trigger
 from statecharts.base.time import MILLISECOND, SECOND, from_rfc3339
 from statecharts.policies.rules import Action, Rule
 
@@ -55,6 +56,11 @@ _REASONS: Mapping[str, str] = {
 }
 _GRACE_RULES = (Rule.GRACE_EXPIRED, Rule.CHECK_AFTER_GRACE)
 _STORM_HOLDS = ("storm-hold-in-grace", "storm-hold-at-turn-end")
+_MINIMUM_TIME = "minimum-time"
+_GATEWAY_FAILURES: Mapping[str, str] = {
+    Trigger.GATEWAY_RESET: " when their gateway failed",
+    Trigger.GATEWAY_EXPIRED: " when their gateway stopped sending heartbeats",
+}
 UNCOVERED_REASONS: Mapping[str, str] = {
     "format": "the policy does not cover this game format",
     "kind": "the policy does not cover this kind of turn",
@@ -120,9 +126,9 @@ def _describe_decision(
     card = f" {decision['card']}" if "card" in decision else ""
     deadline = format_time_of_day(decision["deadline"])
     reason = _REASONS.get(rule, f"rule {rule} applied")
-    hold = _find_storm_hold(entries)
-    if hold is not None and hold["from"] != hold["to"] and rule in _GRACE_RULES:
-        # The storm hold used the grace state, but the player had no grace period.
+    extra = _find_transition(entries, *_STORM_HOLDS, _MINIMUM_TIME)
+    if extra is not None and extra["from"] != extra["to"] and rule in _GRACE_RULES:
+        # The extra time used the grace state, but the player had no grace period.
         reason = "the player was still disconnected when the extra time ran out"
     if ending is None or ending.by == "decision":
         yield f"{_HEADLINES.get(action, action)}{card} at {deadline}: {reason}."
@@ -198,7 +204,7 @@ def _find_reconnect(entries: list[Entry]) -> Entry | None:
     for entry in entries:
         if entry.get("type") == "player.connected" and entry["verdict"] == "applied":
             connect = entry
-        elif entry.get("to") == "returned":
+        elif entry.get("to") == "returned" or entry.get("rule") == Rule.ALL_IN_PROTECTED:
             return connect
     return None
 
@@ -215,12 +221,14 @@ def _connection_changes(entries: list[Entry], connected: bool | None) -> Iterato
 
 def _describe_disconnect(data: TurnData, event: Entry | None) -> str:
     if event is not None:
-        delay, note = elapsed(event["time"], event["arrival"]), ""
+        cause = _GATEWAY_FAILURES.get(event["type"], "")
+        time = event["effective_time" if cause else "time"]
+        delay, note = elapsed(time, event["arrival"]), ""
         if delay < -_SKEW_TOLERANCE:
             note = " (by the gateway's clock, which is ahead)"
         elif delay >= _NOTABLE_EVENT_DELAY:
             note = f" (reported {format_duration(delay)} later)"
-        return f"The player disconnected at {format_time_of_day(event['time'])}{note}."
+        return f"The player disconnected at {format_time_of_day(time)}{cause}{note}."
     # "gone" means that the player left the seat, which is not a disconnect.
     times = [session["since"] for session in data["sessions"] if session["status"] != "gone"]
     if times:
@@ -233,7 +241,7 @@ def _describe_other_sessions(data: TurnData, sessions: list[Entry]) -> Iterator[
     # A repeated connect moves `since`, so prefer the session as it was when the turn started.
     initial = {item["session"]: item for item in data["sessions"] if item["status"] == "live"}
     live = [initial.get(item["session"], item) for item in sessions if item["status"] == "live"]
-    closed = [session for session in sessions if session["status"] == "dead"]
+    closed = [session for session in sessions if session["status"] in {"dead", "suspended"}]
     latest = max(closed, key=lambda session: session["since"], default=None)
     if latest is None or all(session["since"] > latest["since"] for session in live):
         return  # No session closed, or the player reconnected afterwards.
@@ -256,7 +264,10 @@ def session_name(data: TurnData, session: Entry) -> str:
 
 
 def _describe_postponements(entries: list[Entry]) -> Iterator[str]:
-    hold = _find_storm_hold(entries)
+    if (minimum := _find_transition(entries, _MINIMUM_TIME)) and minimum["until"]:
+        until = format_time_of_day(minimum["until"])
+        yield f"A reconnect shortly before the turn ended gave the player until {until} to act."
+    hold = _find_transition(entries, *_STORM_HOLDS)
     if hold is not None and hold["until"]:
         period = "grace period" if hold["from"] == hold["to"] else "turn"
         yield (
@@ -281,10 +292,10 @@ def _describe_delivery(decision: Entry, ending: Ending | None) -> Iterator[str]:
         yield f"The engine confirmed the decision{_action_suffix(ending)} at {time}."
 
 
-def _find_storm_hold(entries: list[Entry]) -> Entry | None:
-    """Return the transition in which a disconnect storm postponed the decision, if any."""
+def _find_transition(entries: list[Entry], *prefixes: str) -> Entry | None:
+    """Return the first transition whose id starts with one of the prefixes, if any."""
     for entry in entries:
-        if entry["kind"] == "transition" and entry["transition_id"].startswith(_STORM_HOLDS):
+        if entry["kind"] == "transition" and entry["transition_id"].startswith(prefixes):
             return entry
     return None
 

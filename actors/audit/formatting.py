@@ -234,6 +234,8 @@ def _transition_row(entry: Entry, _data: TurnData) -> _Row:
         remaining = format_duration(elapsed(entry["at"], until))
         details = f"until {format_time_of_day(until)} ({remaining} left)"
     label = _STATE_LABELS.get(state, _humanize(state))
+    if state == State.BUFFER and entry["connected"]:
+        label = "Waiting for reports"
     return _Row(entry["at"], label, ", ".join([details, *_describe_allowances(entry)]), "cyan")
 
 

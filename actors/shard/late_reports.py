@@ -131,13 +131,12 @@ def build_timeout(
 
 
 def _grace_after(turn: Turn, account: Account, ended_at: int) -> int | None:
-    if turn.grace_started or not grace.qualifies_for_grace(turn):
+    if turn.grace_started or turn.has_returned or not grace.is_available(turn, account):
         return None
-    duration = grace.duration(turn, account)
     after = 0 if turn.policy.disconnected_before_turn == "same" else turn.started
     if turn.policy.grace_starts_at == "disconnect":
-        after = max(after, ended_at - duration)
-    return after if duration else None
+        after = max(after, ended_at - grace.duration(turn, account))
+    return after
 
 
 class LateReportIndex:

@@ -32,13 +32,14 @@ from statecharts.machine import Outcome
 from statecharts.messages.errors import EventRejectedError, RejectionCode
 from statecharts.messages.events import Event
 from statecharts.messages.outputs import DecisionMade, SeatAdvice, SeatChanged, TurnUncovered
-from statecharts.messages.payloads import CardChosen, GatewayReset, TurnStarted
+from statecharts.messages.payloads import CardChosen, TurnStarted
 from statecharts.model.context import Outage, ShardContext
 from statecharts.model.presence import Sessions, is_connected
 from statecharts.model.seat import Seat, Turn
 from statecharts.model.step import OutageDetected, TimerFired
 from statecharts.model.transitions import Ignored, TableEntry, Transition
 from statecharts.policies.policy import Policy
+from statecharts.policies.rules import Action
 
 _OPENING_EFFECTS = (open_turn, publish_uncovered)
 """The effects that start a new history."""
@@ -78,7 +79,7 @@ class HistoryRecorder:
         context: ShardContext,
     ) -> None:
         """Record a step from the seat `before`. `policy` is that of the turn it opened, if any."""
-        if isinstance(cause, TimerFired):
+        if isinstance(cause, TimerFired) and not _grants_protection(outcome):
             with self._isolate_errors(actor):
                 _remember_timeout(actor, before, cause, context)
         elif actor.timeouts and isinstance(cause, ReceivedEvent):
@@ -175,8 +176,7 @@ class HistoryRecorder:
             if (session := corrected.find_disconnect()) is None:
                 remaining.append(corrected)
                 continue
-            gateway = event.data.gateway if isinstance(event.data, GatewayReset) else event.source
-            missed = timeout.missed(session)
+            gateway, missed = event.gateway, timeout.missed(session)
             self.late_reports.append(
                 LateReport(*key, arrival, timeout, event.name.value, gateway, session.since, missed)
             )
@@ -218,6 +218,14 @@ class HistoryRecorder:
         except Exception as error:  # noqa: BLE001 - recording must never prevent a decision
             actor.history = None
             self.internal_errors.append(error)
+
+
+def _grants_protection(outcome: Outcome) -> bool:
+    """Return whether the player is treated as all-in, which a reconnect alone can cause."""
+    return any(
+        isinstance(output, DecisionMade) and output.action is Action.ALL_IN
+        for output in outcome.outputs
+    )
 
 
 def _remember_timeout(

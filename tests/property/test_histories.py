@@ -75,6 +75,8 @@ def test_recording_histories_does_not_change_outputs(
     successor_timelines += successor.drain_timelines()
     assert not plain.internal_errors + recording.internal_errors + successor.internal_errors
     assert timelines == successor_timelines
+    reports = recording.drain_late_reports()
+    assert len({report.id for report in reports}) == len(reports)
     assert len(timelines) >= closed_turns + uncovered
     assert len({timeline.id for timeline in timelines}) == len(timelines)
     for timeline in timelines:

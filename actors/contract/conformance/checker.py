@@ -8,30 +8,33 @@ from __future__ import annotations
 
 from collections import OrderedDict
 from copy import deepcopy
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import NamedTuple, TypeVar
 
 from pydantic import AwareDatetime, BaseModel, ValidationError
 
 from actors.broker.topology import EVENTS, is_probe
 from actors.broker.transport import Delivery
+from actors.contract.conformance.disconnects import DEFAULT_WAIT, PlayerPresence
 from actors.contract.conformance.inspection import Inspection, Origin, inspect
 from actors.contract.conformance.rules import Report, Role, Rule
+from statecharts.base.digests import digest64
 from statecharts.base.formatting import format_duration
-from statecharts.base.states import Trigger
+from statecharts.base.states import State, Trigger
 from statecharts.base.time import SECOND, from_seconds
 from statecharts.messages.errors import RejectionCode
 from statecharts.messages.events import Event
 from statecharts.messages.payloads import (
+    GatewayHeartbeat,
     HandEnded,
-    PlayerDisconnected,
+    SessionPayload,
     TurnActed,
     TurnPayload,
     TurnStarted,
 )
 
 MAX_ENTRIES = 100_000
-"""How many events, turns, hands, tables and sources are remembered."""
+"""How many events, turns, hands, tables, players and sources are remembered."""
 CLOCK_TOLERANCE = 2 * SECOND
 MIN_CLOCK_SAMPLES = 3
 """Fewer late events than this are attributed to delays rather than to a slow clock."""
@@ -40,8 +43,6 @@ DECISION_TRANSIT = SECOND // 10
 DECISION_TIMEOUT = 30 * SECOND
 """The time an engine has to close a decided turn; long enough for a restart."""
 REORDER_TOLERANCE = 2 * SECOND
-DISCONNECT_TOLERANCE = 3 * SECOND
-"""The time a gateway has to detect and report a dead socket."""
 
 # Engines may use other names for actions, and those cannot be compared with a decision.
 _STANDARD_ACTIONS = ("check", "fold", "discard", "all_in", "call", "raise", "bet")
@@ -50,13 +51,22 @@ K = TypeVar("K")
 V = TypeVar("V")
 
 
-class _Decision(BaseModel):
+class _TurnOutput(BaseModel):
     table_id: str
     seat: int
     turn_id: str
     player_id: str
-    action: str
     connected: bool
+
+
+class _Change(_TurnOutput):
+    to: State
+    trigger: str
+
+
+class _Decision(_TurnOutput):
+    action: str
+    policy: dict[str, str]
     deadline: AwareDatetime
 
 
@@ -70,7 +80,15 @@ class _Rejection(BaseModel):
 class _Output(BaseModel):
     """The parts of the service's messages that the rules need."""
 
-    data: _Decision | _Rejection
+    time: AwareDatetime
+    data: _Decision | _Change | _Rejection
+
+
+class _Heartbeat(NamedTuple):
+    event: Event
+    origin: Origin
+    expires_at: int | None
+    """None once it has expired."""
 
 
 class _SeenEvent(NamedTuple):
@@ -124,22 +142,29 @@ class Checker:
         self._turns: OrderedDict[tuple[str, str], _Turn] = OrderedDict()
         self._latest_turns: OrderedDict[str, dict[int | None, _Turn]] = OrderedDict()
         self._ended_hands: OrderedDict[tuple[str, str], int] = OrderedDict()
-        self._latest_decisions: OrderedDict[tuple[str, int | None], _Decision] = OrderedDict()
+        self._players: OrderedDict[tuple[str, int | None, str], PlayerPresence] = OrderedDict()
+        self._heartbeats: OrderedDict[str, _Heartbeat] = OrderedDict()
+        self._waits: OrderedDict[str, int] = OrderedDict()
+        """How long the service last waited for a disconnect report, by policy."""
 
     def observe(self, delivery: Delivery, arrival: int) -> None:
         """Check a message from either exchange, given the time at which it arrived."""
         if is_probe(delivery):
             return  # Sent by `seatwarden doctor` or `seatwarden topology`, not by the backend.
+        self._expire_heartbeats(arrival)
         if delivery.exchange == EVENTS:
             for inspection in inspect(delivery):
                 self._observe_event(inspection, arrival)
             return
         try:
-            output = _Output.model_validate_json(delivery.body).data
+            message = _Output.model_validate_json(delivery.body)
         except ValidationError:
-            return  # Neither a decision nor the rejection of an identifiable event.
+            return  # No rule needs this message.
+        output = message.data
         if isinstance(output, _Decision):
             self._observe_decision(output, arrival)
+        elif isinstance(output, _Change):
+            self._observe_change(output, from_seconds(message.time.timestamp()))
         else:
             self._observe_rejection(output)
 
@@ -199,8 +224,10 @@ class Checker:
                 self._close_turn(event, origin, arrival)
             case Trigger.HAND_ENDED | Trigger.TABLE_CLOSED | Trigger.SEAT_VACATED:
                 self._close_implicitly(event)
-            case Trigger.PLAYER_DISCONNECTED:
-                self._check_disconnect(event, origin, arrival)
+            case Trigger.PLAYER_CONNECTED | Trigger.PLAYER_DISCONNECTED | Trigger.GATEWAY_RESET:
+                self._check_presence(event, origin, arrival)
+            case Trigger.GATEWAY_HEARTBEAT:
+                self._renew_heartbeat(event, origin, arrival)
             case _:
                 pass
 
@@ -210,17 +237,25 @@ class Checker:
         if known := self._turns.get((event.table_id, turn_id)):
             is_elsewhere = known.seat != event.seat or known.hand_id not in (None, hand_id)
             if is_elsewhere or (known.closed_at is not None and event.timestamp > known.closed_at):
-                self._flag(Rule.TURN_ID_REUSED, origin, f"an earlier turn had the id {turn_id}")
+                self._flag_reuse(
+                    Rule.TURN_ID_REUSED, origin, f"an earlier turn had the id {turn_id}"
+                )
             return
         if (ended_at := self._ended_hands.get((event.table_id, hand_id))) is not None:
             if event.timestamp > ended_at:
-                self._flag(Rule.HAND_ID_REUSED, origin, f"hand {hand_id} has already ended")
+                self._flag_reuse(Rule.HAND_ID_REUSED, origin, f"hand {hand_id} has already ended")
             return
         seats = self._latest_turns.get(event.table_id, {})
         if previous := seats.get(event.seat):
             previous.close_by = arrival + REORDER_TOLERANCE
         seats[event.seat] = self._add_turn(event, origin, arrival)
         self._store(self._latest_turns, event.table_id, seats)
+
+    def _flag_reuse(self, rule: Rule, origin: Origin, detail: str) -> None:
+        """Report a reused id, but not the rejection that follows."""
+        key = (origin.source, origin.id)
+        self._events[key] = self._events[key]._replace(expects_rejection=True)
+        self._flag(rule, origin, detail)
 
     def _add_turn(self, event: Event, origin: Origin, arrival: int) -> _Turn:
         turn = _Turn(origin, event.seat, event.identity.hand_id)
@@ -263,21 +298,55 @@ class Checker:
             cause = "the decision" if turn.decided_action else "the seat's next turn started"
             self._flag(Rule.TURN_NEVER_CLOSED, turn.origin, f"still open after {cause}", report)
 
-    def _check_disconnect(self, event: Event, origin: Origin, arrival: int) -> None:
-        player_id = event.payload(PlayerDisconnected).player_id
-        decision = self._latest_decisions.get((event.table_id, event.seat))
-        if decision is None or not decision.connected or decision.player_id != player_id:
-            return
-        if from_seconds(decision.deadline.timestamp()) - event.timestamp > DISCONNECT_TOLERANCE:
-            delay = format_duration(arrival - event.timestamp)
-            detail = (
-                f"reported after {delay}, when turn {decision.turn_id} had already been decided "
-                "as if the player were connected"
-            )
-            self._flag(Rule.DISCONNECT_REPORTED_LATE, origin, detail)
+    def _player(self, table_id: str, seat: int | None, player_id: str) -> PlayerPresence:
+        key = (table_id, seat, player_id)
+        player = self._players.get(key) or PlayerPresence(digest64(player_id))
+        self._store(self._players, key, player)
+        return player
+
+    def _check_presence(self, event: Event, origin: Origin, arrival: int) -> None:
+        if isinstance(event.data, SessionPayload):
+            players = [self._player(event.table_id, event.seat, event.data.player_id)]
+        else:
+            players = [*self._players.values()]
+        for player in players:
+            if turn_id := player.apply(event, arrival):
+                verb = "expired" if event.name is Trigger.GATEWAY_EXPIRED else "reported"
+                detail = (
+                    f"{verb} after {format_duration(arrival - event.timestamp)}, when turn "
+                    f"{turn_id} had already been decided as if the player were connected"
+                )
+                self._flag(Rule.DISCONNECT_REPORTED_LATE, origin, detail)
+
+    def _renew_heartbeat(self, event: Event, origin: Origin, arrival: int) -> None:
+        if (last := self._heartbeats.get(event.source)) and last.expires_at is None:
+            self._check_presence(event, origin, arrival)
+        expires_at = arrival + from_seconds(event.payload(GatewayHeartbeat).ttl_seconds)
+        self._store(self._heartbeats, event.source, _Heartbeat(event, origin, expires_at))
+
+    def _expire_heartbeats(self, now: int) -> None:
+        for event, origin, due in self._heartbeats.values():
+            if due is not None and due < now:
+                self._heartbeats[event.source] = _Heartbeat(event, origin, None)
+                self._check_presence(replace(event, name=Trigger.GATEWAY_EXPIRED), origin, due)
+
+    def _observe_change(self, change: _Change, at: int) -> None:
+        player = self._player(change.table_id, change.seat, change.player_id)
+        if change.to is State.BUFFER and change.trigger == Trigger.DEADLINE:
+            player.end_turn(change.turn_id, at)
+        elif change.to not in (State.BUFFER, State.AUTO_ACTION) and player.allowed_delay is None:
+            player.end = None  # The player acted, or got more time.
 
     def _observe_decision(self, decision: _Decision, arrival: int) -> None:
-        self._store(self._latest_decisions, (decision.table_id, decision.seat), decision)
+        if decision.connected:
+            player = self._player(decision.table_id, decision.seat, decision.player_id)
+            at, policy = (
+                from_seconds(decision.deadline.timestamp()),
+                decision.policy.get("digest", ""),
+            )
+            if player.end and player.end.turn_id == decision.turn_id and at > player.end.at:
+                self._store(self._waits, policy, at - player.end.at)
+            player.decide(decision.turn_id, at, self._waits.get(policy, DEFAULT_WAIT))
         turn = self._turns.get((decision.table_id, decision.turn_id))
         if turn is not None and turn.decided_action is None:
             turn.decided_action, turn.decided_at = decision.action, arrival

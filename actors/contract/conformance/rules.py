@@ -80,8 +80,8 @@ FIXES: Mapping[Rule, str] = {
         "If every source is listed, check this machine's clock."
     ),
     Rule.ID_REUSED: "Generate a new id for every event. A retry must send the same content.",
-    Rule.TURN_ID_REUSED: "Generate a new turn_id for every turn, or it may get no decision.",
-    Rule.HAND_ID_REUSED: "Generate a new hand_id for every hand, or its turns get no decisions.",
+    Rule.TURN_ID_REUSED: "Generate a new turn_id for every turn, or the turn is rejected.",
+    Rule.HAND_ID_REUSED: "Generate a new hand_id for every hand, or its turns are rejected.",
     Rule.TURN_NEVER_CLOSED: (
         "Publish turn.acted or turn.cancelled for every turn, including those that the service "
         "decided."
@@ -92,8 +92,8 @@ FIXES: Mapping[Rule, str] = {
     ),
     Rule.DECISION_CHANGED: "Apply the action that the decision names.",
     Rule.DISCONNECT_REPORTED_LATE: (
-        "Ping more often and publish player.disconnected immediately. A late report can cost "
-        "the player their grace period."
+        "Ping every second, and keep the socket timeout and the heartbeat's ttl_seconds below the "
+        "policy's disconnect_report_seconds. A late report can cost the player their grace period."
     ),
 }
 

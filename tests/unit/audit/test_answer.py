@@ -155,6 +155,27 @@ def test_timeout_after_reconnect() -> None:
     assert "reconnected at 20:15:30.000" in text
 
 
+@pytest.mark.parametrize(
+    ("keys", "at", "expected"),
+    [
+        ({}, 21, "Folded at 20:15:48.250"),
+        ({"grace": [], "all_in_protection": {"uses": 1}}, 21, "Treated as all-in"),
+        ({"min_seconds_after_return": 10}, 19, "until 20:15:29.000"),
+    ],
+)
+def test_reconnect_without_a_disconnect(keys: dict[str, object], at: int, expected: str) -> None:
+    reconnect = TimedEvent("player.connected", at, NEW_SESSION)
+    text = explain(play_with_policy(keys, *FOLDED[:2], reconnect))
+    assert f"reconnected at 20:15:{at}.000" in text
+    assert expected in text
+
+
+def test_expired_heartbeat() -> None:
+    source = FOLDED[0].source
+    beat = TimedEvent("gateway.heartbeat", 5, {"ttl_seconds": 2}, source=source, subject="")
+    assert "20:15:05.000 when their gateway stopped" in answer(*FOLDED[:2], beat)
+
+
 def test_gateway_clock_ahead() -> None:
     assert "ahead" in answer(STARTED, TimedEvent("player.disconnected", 6, SESSION, 5))
 

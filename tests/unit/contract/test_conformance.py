@@ -66,12 +66,17 @@ def acted(at: float, action: str = "call", by: str = "player") -> Timed:
 
 def output(at: float, name: str, **data: Any) -> Timed:
     body = examples.OUTPUT_EXAMPLES[name][0].cloudevent()
+    body["time"] = to_rfc3339(START + from_seconds(at))
     return at, delivery({**body, "data": {**body["data"], **data}}, DECISIONS)
 
 
 def fold(at: float, *, connected: bool = True) -> Timed:
     deadline = to_rfc3339(START + from_seconds(at))
     return output(at, "decision.made", deadline=deadline, connected=connected)
+
+
+def broadcast(at: float, name: str, **changes: Any) -> Timed:
+    return at, replace(event(at, name, source="/gw", **changes)[1], routing_key=BROADCAST_KEY)
 
 
 def rejection(code: str) -> Timed:
@@ -90,6 +95,9 @@ def rules(report: Report) -> list[Rule]:
 
 
 FOLDED = [start(), fold(23), acted(24, "fold", "decision")]
+CONNECTED = event(0, "player.connected", source="/gw", session_id="other")
+WAITING = output(20, "seat.changed", to="buffer", trigger="deadline")
+LATE = Rule.DISCONNECT_REPORTED_LATE
 VIOLATIONS: list[tuple[Rule, list[Timed]]] = [
     (Rule.MALFORMED, [(0, delivery(b"\xff"))]),
     (Rule.MALFORMED, [(0, delivery(b"[{"))]),
@@ -118,7 +126,7 @@ VIOLATIONS: list[tuple[Rule, list[Timed]]] = [
     (Rule.SKEWED_CLOCK, [start(), event(1, "table.paused", lag=-2.1)]),
     (Rule.SKEWED_CLOCK, [event(at, "player.connected", lag=2.1) for at in range(3)]),
     (Rule.ID_REUSED, [start(id="x"), event(1, "turn.acted", id="x")]),
-    (Rule.TURN_ID_REUSED, [start(), acted(1), start(2)]),
+    (Rule.TURN_ID_REUSED, [start(), acted(1), start(2, id="x"), rejection("turn-id-reused")]),
     (Rule.TURN_ID_REUSED, [start(), start(2, subject="t1/5")]),
     (Rule.HAND_ID_REUSED, [event(0, "hand.ended"), start(1)]),
     (Rule.TURN_NEVER_CLOSED, [start(), fold(23)]),
@@ -126,7 +134,10 @@ VIOLATIONS: list[tuple[Rule, list[Timed]]] = [
     (Rule.TURN_NEVER_CLOSED, [start(), start(5, turn_id="next"), event(9, "hand.ended")]),
     (Rule.DECISION_IGNORED, [start(), fold(23), acted(24)]),
     (Rule.DECISION_CHANGED, [start(), fold(23), acted(24, "check", "decision")]),
-    (Rule.DISCONNECT_REPORTED_LATE, [*FOLDED, event(25, "player.disconnected", lag=6)]),
+    (LATE, [*FOLDED, event(25, "player.disconnected", lag=6)]),
+    (LATE, [WAITING, fold(21), *(event(22, "player.disconnected", lag=2) for _ in range(2))]),
+    (LATE, [CONNECTED, *FOLDED, broadcast(25, "gateway.reset", gateway="/gw", lag=6)]),
+    (LATE, [CONNECTED, broadcast(19, "gateway.heartbeat", ttl_seconds=5), fold(23), acted(25)]),
 ]
 CORRECT: dict[str, list[Timed]] = {
     "retries": FOLDED * 2,
@@ -144,6 +155,9 @@ CORRECT: dict[str, list[Timed]] = {
     "closed table": [start(), fold(23), event(24, "table.closed")],
     "vacated seat": [start(), fold(23), event(24, "seat.vacated")],
     "disconnect just before the decision": [*FOLDED, event(25, "player.disconnected", lag=3)],
+    "disconnect after the turn": [WAITING, fold(30), event(40, "player.disconnected", lag=19)],
+    "another session": [CONNECTED, *FOLDED, event(25, "player.disconnected", lag=6)],
+    "heartbeats": [broadcast(at, "gateway.heartbeat") for at in range(3)],
     "known disconnect": [fold(23, connected=False), event(25, "player.disconnected", lag=9)],
     "internal error of the service": [start(id="x"), rejection("failed")],
     "foreign output": [(0, delivery(b"?", DECISIONS))],
@@ -152,7 +166,8 @@ CORRECT: dict[str, list[Timed]] = {
 
 @pytest.mark.parametrize(("rule", "traffic"), VIOLATIONS)
 def test_violation_gives_exactly_one_finding(rule: Rule, traffic: list[Timed]) -> None:
-    assert rules(check(traffic)) == [rule]
+    report = check(traffic)
+    assert (rules(report), report.findings[0].count) == ([rule], 1)
 
 
 @pytest.mark.parametrize("case", CORRECT)

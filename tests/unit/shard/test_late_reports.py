@@ -27,6 +27,7 @@ STARTED = TimedEvent("turn.started", 0, TURN)
 NEXT_TURN = TimedEvent("turn.started", 23.2, {**TURN, "turn_id": "next"})
 LATE = TimedEvent("player.disconnected", 19.5, SESSION, 23.6, source="/gw")
 RESET = TimedEvent("gateway.reset", 19.5, {"gateway": "/gw"}, 23.6, subject="")
+HEARTBEAT = TimedEvent("gateway.heartbeat", 19, {"ttl_seconds": 5}, source="/gw", subject="")
 
 
 def missed(driver: ShardDriver) -> list[str]:
@@ -65,7 +66,8 @@ CASES: dict[str, tuple[list[TimedEvent], list[str]]] = {
     "both sessions": ([OTHER_SESSION, LATE, replace(LATE, data=NEW_SESSION)], ["grace"]),
     "acted in time": ([TimedEvent("turn.acted", 19.9, DECISION_APPLIED), LATE], []),
     "two turns": ([NEXT_TURN, replace(LATE, arrives=60)], ["grace", "grace"]),
-    "expired": ([replace(LATE, arrives=921)], []),
+    "heartbeat expiry": ([HEARTBEAT, TimedEvent("turn.acted", 25, DECISION_APPLIED)], ["grace"]),
+    "too old": ([replace(LATE, arrives=921)], []),
     "grace already given": (
         [
             replace(LATE, arrives=20),
