@@ -78,7 +78,7 @@ def _group_parallel(edges: Iterable[Edge]) -> Iterable[list[Edge]]:
 
 
 def _dot_node(node: Node) -> str:
-    color = _CHANGE_COLORS.get(node.change, _MUTED if node.is_exceptional else _TEXT)
+    color = _CHANGE_COLORS.get(node.change, _TEXT)
     if node.is_choice:
         label = "turn end" if node.name == TURN_END else ""
         return f'{node.name} [shape=diamond, width=0.3, height=0.3, margin=0.03, label="{label}"]'
@@ -92,9 +92,8 @@ def _dot_node(node: Node) -> str:
             _html_row(line, detail_color, size=14, bold=detail.is_timer, align="center")
             for line in textwrap.wrap(detail.label, _NODE_COLUMNS)
         ]
-    style = "rounded,dashed" if node.is_exceptional else "rounded,filled"
     return (
-        f'{node.name} [id="state {node.name}", style="{style}", color="{color}", '
+        f'{node.name} [id="state {node.name}", style="rounded,filled", color="{color}", '
         f"label={_html_table(rows)}]"
     )
 

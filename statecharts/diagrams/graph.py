@@ -49,7 +49,6 @@ class Node:
 
     name: str
     details: tuple[Detail, ...] = field(default=(), compare=False)
-    is_exceptional: bool = field(default=False, compare=False)
     change: Change = field(default=Change.NONE, compare=False)
 
     @property
@@ -93,9 +92,6 @@ def build_graph(policy: Policy | None) -> Graph:
     """Return the state changes that are reachable under a policy, or under any if it is None."""
     entries = analysis.reachable_entries(policy)
     states = analysis.reachable_states(entries)
-    ordinary_states = analysis.reachable_states(
-        entry for entry in entries if not analysis.is_exceptional(entry)
-    )
     segments = [
         (edge, entry.id)
         for entry in entries
@@ -107,15 +103,11 @@ def build_graph(policy: Policy | None) -> Graph:
     for edge, transition_id in segments:
         if all(replace(edge, source=state) in distinct for state in states - {State.IDLE}):
             ids_by_edge[replace(edge, source=ANY_STATE)].append(transition_id)
-        elif edge.source in states - ordinary_states:
-            ids_by_edge[replace(edge, is_exceptional=True)].append(transition_id)
         else:
             ids_by_edge[edge].append(transition_id)
     edges = tuple(replace(edge, transition_ids=tuple(ids)) for edge, ids in ids_by_edge.items())
     nodes = [
-        Node(state.value, tuple(_details(state, policy)), state not in ordinary_states)
-        for state in State
-        if state in states
+        Node(state.value, tuple(_details(state, policy))) for state in State if state in states
     ]
     nodes += dict.fromkeys(Node(edge.source) for edge in edges if edge.source not in states)
     return Graph(f"Policy {policy.name}" if policy else "All policies", tuple(nodes), edges)

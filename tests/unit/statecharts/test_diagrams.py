@@ -75,10 +75,11 @@ def test_unreachable_states_are_omitted() -> None:
     assert set(State) - names == {State.BUFFER, State.DISCONNECTION_GRACE, State.RETURNED}
 
 
-def test_zero_length_buffer_is_exceptional() -> None:
-    graph = build_graph(make_policy(buffer_seconds=0))
-    assert [node.name for node in graph.nodes if node.is_exceptional] == [State.BUFFER]
-    assert not exits(graph, State.BUFFER)
+def test_policy_without_a_buffer_shows_the_wait() -> None:
+    graph = build_graph(make_policy(buffer_seconds=0, disconnect_report_seconds=2))
+    assert timers(graph, State.BUFFER) == ["2 s wait for a disconnect report"]
+    graph = build_graph(make_policy(buffer_seconds=0, disconnect_report_seconds=0))
+    assert State.BUFFER not in {node.name for node in graph.nodes}
 
 
 def test_full_chart_has_a_path_for_every_state_change() -> None:
