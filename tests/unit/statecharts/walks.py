@@ -40,7 +40,7 @@ POLICIES = tuple(
     for keys in (
         {},
         {"disconnected_before_turn": "no_grace", "buffer_for": "disconnected"},
-        {"time_bank_while_disconnected": "always", "min_seconds_after_return": 10},
+        {"time_bank_while_disconnected": "always", "min_seconds_after_return": 60},
         {
             "grace_eligibility": "voluntary_chip",
             "grace_pot_basis": "main",
@@ -104,6 +104,12 @@ POLICIES = tuple(
         },
         {
             "grace": [{"seconds": 1}],
+            "budget": {"seconds": 1, "per": "table"},
+            "free_check": "after_grace",
+            "all_in_protection": {"uses": 9, "not_for_reasons": ["closed", "kicked"]},
+        },
+        {
+            "grace": [{"seconds": 1}],
             "grace_starts_at": "disconnect",
             "grace_eligibility": "nothing",
             "buffer_seconds": 0,
@@ -160,7 +166,6 @@ TIMEOUT_CONDITIONS: tuple[type[Condition], ...] = (
     timeouts.OutageGrace,
     timeouts.AtTurnEnd,
     timeouts.ExtraTime,
-    timeouts.Buffer,
     timeouts.TimeBank,
     timeouts.Grace,
     timeouts.FreeCheck,
@@ -187,6 +192,15 @@ PRECURSORS = {
 """Events that set up the rarer table entries of a trigger."""
 
 
+def case(entry: TableEntry) -> tuple[str, State, Trigger | None]:
+    """Return a key that is shared by entries which differ only in their presence trigger.
+
+    The table treats these triggers alike, although not all can cause every change: a gateway reset
+    does not reconnect a player.
+    """
+    return entry.name, entry.source, None if entry.trigger in PRESENCE_TRIGGERS else entry.trigger
+
+
 @cache
 def find_examples() -> dict[str, Example]:
     """Return an example step for each entry id. Entries that no walk reached are omitted."""
@@ -194,7 +208,8 @@ def find_examples() -> dict[str, Example]:
     positions: Positions = {}
     missing = list(TABLE)
     for seed in range(MAX_WALKS):
-        missing = [entry for entry in missing if entry.id not in examples]
+        reached = {case(entry) for entry in missing if entry.id in examples}
+        missing = [entry for entry in missing if case(entry) not in reached]
         if not missing:
             break
         rng = random.Random(seed)
@@ -205,7 +220,8 @@ def find_examples() -> dict[str, Example]:
         if seed % 8 and state in positions:  # usually resume an earlier walk
             candidates = rng.choices([*positions[state]], k=rng.choice([1, 30]))
             nearest = min(candidates, key=partial(_distance, target, state))
-            position = rng.choice(positions[state][nearest])
+            saved = rng.choice(positions[state][nearest])
+            position = saved if target.is_enabled(saved.policy) else position
         _Walk(rng, examples, positions, position, target).run()
     return examples
 
