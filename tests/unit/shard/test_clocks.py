@@ -66,6 +66,7 @@ def test_future_event_and_its_duplicates_equal_one_correct_event(name: str, ahea
         assert seat
         assert table
         state = seat.value.copy()
+        state.closed_turns = ()  # These and extensions are identified by their reported time.
         state.extensions = tuple(item._replace(timestamp=0) for item in state.extensions)
         shared = table.value._replace(corrections=()), snapshot.resets
         results.append((state, shared, run.decisions()))
