@@ -6,6 +6,7 @@ from typing import Any
 
 from actors.console.views import Json
 from actors.policy import parse, with_default
+from actors.shard.late_reports import LateReportIndex
 from actors.shard.shard import Shard
 from actors.shard.timeline import TYPE
 from tests.support import histories
@@ -25,7 +26,9 @@ def record_turn(*events: histories.TimedEvent, policy: str | None = None) -> Jso
     if policy is not None:
         policies = with_default(parse(policy, "custom.yaml"))
         driver = histories.ShardDriver(Shard(policies, record_histories=True), Shard(policies))
-    data: Json = driver.send(*events).finish().records[-1]["data"]
+    reports = LateReportIndex()
+    reports.update(driver.send(*events).finish().late_reports)
+    data: Json = reports.merge(driver.records[-1])["data"]
     return data
 
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from playwright.async_api import expect
 
+from actors.console.turns import describe_record
 from tests.support import histories
 from tests.support.console.records import STORM_POLICY, record_turn
 from tests.system.browser.server import StubServer
@@ -71,6 +72,16 @@ async def test_history_entries(tab: Tab) -> None:
     await expect(entries.nth(2).locator("dd")).to_contain_text(["20:15:07.040", "40 ms"])
     await expect(entries.nth(5)).to_contain_text("fold grace-expired")
     await expect(entries.nth(5).locator("dd")).to_contain_text(["20:15:48.253", "3 ms"])
+
+
+async def test_late_disconnect_report(tab: Tab) -> None:
+    late = histories.TimedEvent("player.disconnected", 10, histories.SESSION, 25)
+    turn = describe_record(record_turn(*histories.FOLDED[:2], late))
+    await tab.page.route("**/api/turn?*", lambda route: route.fulfill(json=turn))
+    await tab.open(TURN)
+    await tab.expect_text(".outcome", "too late for a grace period")
+    await tab.expect_text(".history", "Disconnect reported late")
+    await expect(tab.page.locator(".timeline .band", has_text="disconnected")).to_have_count(1)
 
 
 async def test_path_is_marked_in_the_diagram(tab: Tab) -> None:
