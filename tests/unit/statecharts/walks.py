@@ -26,11 +26,12 @@ from statecharts.machine import Outcome
 from statecharts.messages.errors import EventRejectedError
 from statecharts.messages.events import Event
 from statecharts.messages.payloads import EVENT_TYPES, TURN_MODELS, GatewayReset, Payload, Scope
+from statecharts.model import accounts
 from statecharts.model.context import ANY_GATEWAY, Outage, ShardContext, Storm
 from statecharts.model.presence import SessionReset
 from statecharts.model.seat import Seat
 from statecharts.model.step import OutageDetected, Step, TimerFired
-from statecharts.model.table import apply_table_event
+from statecharts.model.table import Table, apply_table_event
 from statecharts.model.transitions import Condition, TableEntry
 from statecharts.policies.policy import NO_GRACE_DEFAULTS, Policy
 
@@ -99,7 +100,7 @@ POLICIES = tuple(
             "grace": [],
             **NO_GRACE_DEFAULTS,
             "time_bank_while_disconnected": "always",
-            "all_in_protection": {"uses": 2, "not_for_reasons": ["kicked"]},
+            "all_in_protection": {"uses": 2, "not_for_reasons": ["closed", "kicked"]},
             "storm": {"hold_seconds": 5},
         },
         {
@@ -215,7 +216,7 @@ def find_examples() -> dict[str, Example]:
         rng = random.Random(seed)
         target = rng.choice(missing)
         policy = rng.choice([policy for policy in POLICIES if target.is_enabled(policy)])
-        position = Position(Seat("t1", 1), ShardContext(), START, policy)
+        position = Position(Seat("t1", 1), _initial_context(policy, rng), START, policy)
         state = target.source if seed % 3 else rng.choice([State.IDLE, State.ACTING])
         if seed % 8 and state in positions:  # usually resume an earlier walk
             candidates = rng.choices([*positions[state]], k=rng.choice([1, 30]))
@@ -226,12 +227,30 @@ def find_examples() -> dict[str, Example]:
     return examples
 
 
+def _initial_context(policy: Policy, rng: random.Random) -> ShardContext:
+    """Often start with the budget spent, which would otherwise take a walk several turns."""
+    if policy.budget is None or rng.choice([True, False]):
+        return ShardContext()
+    empty = Table().accounts
+    spent = accounts.find(empty, digest64("p1")).charge(policy.budget, 0, 0, 0, START)
+    return ShardContext(Table(accounts=accounts.store(empty, spent)))
+
+
 def _distance(entry: TableEntry, state: State, signature: tuple[object, ...]) -> int:
     """Count the entry's conditions that a position with this signature does not meet."""
     results = dict(zip(TIMEOUT_CONDITIONS, signature, strict=False))
     guard = dict(entry.guard)
     if (state, entry.source) == (State.ACTING, State.TIME_BANK):
         guard[timeouts.TimeBank] = (timeouts.TimeBank.AVAILABLE,)
+    if state is State.ACTING and {timeouts.ExtraTime, timeouts.Protection} <= set(guard):
+        # Aim for the wait for a disconnect report, which comes first.
+        guard = {
+            timeouts.Player: (timeouts.Player.CONNECTED,),
+            timeouts.Protection: (timeouts.Protection.AVAILABLE,),
+            timeouts.Grace: tuple(
+                timeouts.Grace[value.name] for value in guard[timeouts.ExtraTime]
+            ),
+        }
     return sum(
         results[condition] not in accepted
         for condition, accepted in guard.items()
