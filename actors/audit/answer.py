@@ -179,6 +179,8 @@ def _describe_connection(data: TurnData, decision: Entry) -> Iterator[str]:
         yield _describe_disconnect(data, last)
         if timeout:
             yield "That was after the turn had ended, so no grace period applied."
+    elif last and last["type"] == "gateway.heartbeat":
+        yield f"Gateway {last['source']} resumed its heartbeats at {_format_arrival(last)}."
     elif reconnect := last or _find_reconnect(entries):
         yield f"The player reconnected at {_format_arrival(reconnect)}."
     else:
@@ -231,6 +233,11 @@ def _describe_disconnect(data: TurnData, event: Entry | None) -> str:
         return f"The player disconnected at {format_time_of_day(time)}{cause}{note}."
     # "gone" means that the player left the seat, which is not a disconnect.
     times = [session["since"] for session in data["sessions"] if session["status"] != "gone"]
+    if any(session["status"] == "suspended" for session in data["sessions"]):
+        return (
+            "The player's gateway had stopped sending heartbeats, so they counted as disconnected"
+            f" from {format_time_of_day(max(times))}, before the turn."
+        )
     if times:
         return f"The player disconnected at {format_time_of_day(max(times))}, before the turn."
     return "The engine reported the player as disconnected when the turn started."

@@ -55,6 +55,18 @@ def test_fold_with_late_reconnect() -> None:
     assert "(fold) at 20:15:49.300" in confirmation
 
 
+@pytest.mark.parametrize(
+    ("times", "shown"), [([5], "20:15:05.000"), ([-5], "20:14:55.000"), ([5, 19], "20:15:19.000")]
+)
+def test_gateway_expiry_and_recovery_are_explained(times: list[int], shown: str) -> None:
+    heartbeats = [
+        TimedEvent("gateway.heartbeat", time, {"ttl_seconds": 2.5}, source="/g") for time in times
+    ]
+    events = [*heartbeats, STARTED] if times[0] < 0 else [STARTED, *heartbeats]
+    text = answer(TimedEvent("player.connected", -9, SESSION, source="/g"), *events)
+    assert shown in text.partition("heartbeats")[2]
+
+
 def test_unconfirmed_check() -> None:
     text = answer(STARTED, TimedEvent("player.disconnected", 5, SESSION))
     assert text.startswith("Checked at 20:15:20.000")
