@@ -130,6 +130,17 @@ class GatewayMonitor:
         self._no_expiry_before = math.inf if earliest is None else earliest[0]
         return earliest if self._no_expiry_before < before else None
 
+    def is_expiring(self, before: int, outages: tuple[Outage, ...]) -> bool:
+        """Return whether a TTL that no outage has restarted ends before a time.
+
+        The exclusion keeps a series of short outages from hiding a dead gateway indefinitely.
+        """
+        restarted_at = max((outage.end for outage in outages), default=0)
+        return self.next_expiry(before) is not None and any(
+            restarted_at + gateway.ttl < (gateway.expires_at or 0) < before
+            for gateway in self._gateways.values()
+        )
+
     def expire(self, source: str) -> Event:
         """Mark a gateway as expired. Return the input for its seats, dated at its heartbeat."""
         gateway = self._gateways[source]

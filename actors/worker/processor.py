@@ -252,7 +252,7 @@ class DeliveryProcessor:
         gap = arrival - last_tick
         return gap > self._outage_threshold or (
             gap > MAX_TICK_GAP
-            and self.shard.gateways.next_expiry(arrival + ticks.TICK_INTERVAL) is not None
+            and self.shard.gateways.is_expiring(arrival + ticks.TICK_INTERVAL, self.shard.outages)
         )
 
     def _process_tick(self, delivery: Delivery, now: int, ticker: ticks.Ticker) -> list[Message]:

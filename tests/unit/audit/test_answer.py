@@ -64,7 +64,7 @@ def test_gateway_expiry_and_recovery_are_explained(times: list[int], shown: str)
     ]
     events = [*heartbeats, STARTED] if times[0] < 0 else [STARTED, *heartbeats]
     text = answer(TimedEvent("player.connected", -9, SESSION, source="/g"), *events)
-    assert shown in text.partition("heartbeats")[2]
+    assert any(shown in sentence and "heartbeats" in sentence for sentence in text.split(". "))
 
 
 def test_unconfirmed_check() -> None:

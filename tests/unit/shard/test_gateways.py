@@ -15,6 +15,7 @@ from actors.worker.journal import Record
 from statecharts.base.time import SECOND
 from statecharts.messages.events import decode
 from statecharts.messages.outputs import DecisionMade
+from statecharts.model.context import Outage
 
 
 def apply(shard: Shard, seconds: int, name: str, **data: Any) -> EventResult:
@@ -54,6 +55,13 @@ def test_event_fires_expiry_and_deadline_in_order(
 ) -> None:
     heartbeat(shard, seconds)
     assert decided_as_connected(shard) == [connected]
+
+
+def test_short_outage_can_restart_a_ttl_only_once(shard: Shard) -> None:
+    heartbeat(shard, 0)
+    assert shard.gateways.is_expiring(START + 9 * SECOND, shard.outages)
+    shard.apply_outage(Outage(START, START + 5 * SECOND), START + 2 * SECOND)
+    assert not shard.gateways.is_expiring(START + 9 * SECOND, shard.outages)
 
 
 def test_only_dead_gateways_are_forgotten(shard: Shard, monkeypatch: pytest.MonkeyPatch) -> None:
