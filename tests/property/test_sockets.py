@@ -1,0 +1,314 @@
+"""Judge decisions by what happened to a player's sockets, not by the events that reported it.
+
+The gateways here follow the integration guide (`deploy/clients/README.md`, "Sessions"), up to the
+limits that it allows. The expected times come from the sockets and the policy's values alone. The
+player never acts, so a decision's time shows how long they had. Times are in milliseconds.
+"""
+
+from collections.abc import Iterator
+from dataclasses import dataclass, field, replace
+from itertools import cycle
+from typing import Any, NamedTuple
+
+import pytest
+from hypothesis import given, note
+from hypothesis import strategies as st
+
+from actors.shard.shard import Shard
+from statecharts.base.time import MILLISECOND
+from statecharts.messages.outputs import DecisionMade, Output
+from statecharts.policies.policy import Policy
+from tests.property.harness import POLICIES, START, apply_event
+from tests.property.model import ModelEvent
+
+PING_INTERVAL = 1000
+TIMEOUT = 2500
+"""The silence after which a socket or a gateway is considered dead."""
+MAX_DELAY = 500
+REPORT_BOUND = TIMEOUT + MAX_DELAY
+MAX_BACKDATING = PING_INTERVAL + 1000
+"""A disconnect is dated at the last pong, which may be rounded down to a whole second."""
+MAX_HEARTBEAT_REPLAY = 4000
+"""A longer replay at the original pace looks like a live gateway whose clock was set back."""
+
+TURN_TIME = 20_000
+HAND_TIME = 160_000
+BIG_BLIND = 100
+NEVER = 10**9
+
+
+class Turn(NamedTuple):
+    end: int
+    """When the turn time, plus any time bank, runs out."""
+    bank: int
+    to_call: int
+    contributed: int
+    pot: int
+
+
+class Socket(NamedTuple):
+    opened: int
+    died: int
+    cause: str
+    sole: bool
+
+
+class Network(NamedTuple):
+    heartbeats: bool
+    resolution: int
+    """The gateways round their timestamps down to a multiple of this."""
+    ping_phase: int
+    restart_time: int
+    delays: list[tuple[int, ...]]
+    """The delay of each copy of a report. Successive reports use these in rotation."""
+
+
+@dataclass
+class Gateway:
+    """One run of a gateway process."""
+
+    source: str
+    started: int
+    is_restart: bool = False
+    crashed: int = NEVER
+    sockets: list[Socket] = field(default_factory=list)
+
+
+# -- What happened
+
+DELAYS = st.sampled_from([0, MAX_DELAY]) | st.integers(0, MAX_DELAY)
+NETWORKS = st.builds(
+    Network,
+    heartbeats=st.booleans(),
+    resolution=st.sampled_from([1, 1000]),
+    ping_phase=st.integers(0, PING_INTERVAL - 1),
+    restart_time=st.sampled_from([1000, 2000, 6000]),
+    delays=st.lists(
+        st.tuples(DELAYS) | st.tuples(DELAYS, st.sampled_from([600, 2000, 5000, 21_000])),
+        min_size=1,
+        max_size=7,
+    ),
+)
+OFFSETS_FROM_TURN_END = st.one_of(
+    st.sampled_from([-1, 0, 1, -MAX_DELAY, REPORT_BOUND - MAX_DELAY, REPORT_BOUND]),
+    st.sampled_from(range(-1000, 1000, 100)),
+    st.sampled_from(range(-4000, 4000, 250)),
+    st.sampled_from(range(-25_000, 45_000, 500)),
+)
+
+
+@st.composite
+def histories(draw: st.DrawFn, policy: Policy) -> tuple[list[Turn], list[Socket]]:
+    """Generate one turn per hand, and successive sockets that open and die near the turn ends."""
+    turns, changes = [], [2000]
+    for hand in range(draw(st.integers(1, 3))):
+        turn = Turn(
+            end=hand * HAND_TIME + 30_000 + draw(st.sampled_from([0, 400, 999])),
+            bank=0,
+            to_call=draw(st.sampled_from([100, 100, 100, 0])),
+            contributed=draw(st.sampled_from([50, 50, 50, 0])),
+            pot=draw(st.sampled_from([450, 500, 20_000])),
+        )
+        if grace_period(policy, turn) and policy.time_bank_while_disconnected != "never":
+            turn = turn._replace(bank=draw(st.sampled_from([0, 0, 5000])))
+        turns.append(turn)
+        offsets = draw(st.sets(OFFSETS_FROM_TURN_END, max_size=7))
+        changes += sorted(turn.end + offset for offset in offsets)
+    causes = st.sampled_from(["closed", "ping-timeout", "crash", "restart"])
+    # Arrival order decides what a `sole` connect replaces, so no later connect may overtake it.
+    return turns, [
+        Socket(opened, died, draw(causes), draw(st.booleans()) and died - opened >= MAX_DELAY)
+        for opened, died in zip(changes[::2], [*changes[1::2], NEVER], strict=False)
+    ]
+
+
+def assign_gateways(sockets: list[Socket], network: Network) -> list[Gateway]:
+    """Connect each socket to a running gateway, which crashes if that is how the socket dies."""
+    gateways: list[Gateway] = []
+    for socket in sockets:
+        gateway = next((up for up in gateways if up.started <= socket.opened < up.crashed), None)
+        if gateway is None:
+            gateway = Gateway(f"/gw{len(gateways)}", socket.opened - 2 * PING_INTERVAL)
+            gateways.append(gateway)
+        gateway.sockets.append(socket)
+        if socket.cause not in ("crash", "restart"):
+            continue
+        gateway.crashed = socket.died
+        if not network.heartbeats:
+            # Only the reset reveals this crash, so it is covered only if the restart is immediate.
+            gateways.append(Gateway(gateway.source, socket.died, is_restart=True))
+            if socket.died - socket.opened < network.resolution:
+                # A reset must be dated after the connects that it ends: close the socket instead.
+                gateways.pop()
+                gateway.crashed, gateway.sockets[-1] = NEVER, socket._replace(cause="closed")
+        elif socket.cause == "restart":
+            restart = socket.died + network.restart_time
+            gateways.append(Gateway(gateway.source, restart, is_restart=True))
+    return gateways
+
+
+# -- What was reported
+
+
+def gateway_reports(
+    gateway: Gateway, network: Network, until: int
+) -> Iterator[tuple[int, ModelEvent]]:
+    """Yield a gateway's events with the times at which they are due to be sent."""
+
+    def report(name: str, time: int, **data: Any) -> ModelEvent:
+        return ModelEvent(
+            name, time - time % network.resolution, data, seat=1, source=gateway.source
+        )
+
+    if gateway.is_restart:
+        yield gateway.started, report("gateway.reset", gateway.started, gateway=gateway.source)
+    if network.heartbeats:
+        for time in range(gateway.started, min(gateway.crashed, until), PING_INTERVAL):
+            yield time, report("gateway.heartbeat", time, ttl_seconds=TIMEOUT / 1000)
+    for opened, died, cause, sole in gateway.sockets:
+        ids = {"player_id": "p1", "session_id": f"s{opened}"}
+        yield opened, report("player.connected", opened, sole=sole, **ids)
+        if cause == "closed":
+            yield died, report("player.disconnected", died, reason=cause, **ids)
+        elif cause == "ping-timeout":
+            # This can precede the connect, as when a session is announced on taking a seat.
+            pong = died - (died - network.ping_phase) % PING_INTERVAL
+            yield pong + TIMEOUT, report("player.disconnected", pong, reason=cause, **ids)
+
+
+def engine_events(policy: Policy, turn: Turn) -> Iterator[ModelEvent]:
+    """Yield a turn's start, then end its hand and restore the player's budget and protection."""
+    data = {
+        "hand_id": f"h{turn.end}-0", "turn_id": f"t{turn.end}", "player_id": "p1",
+        "policy": policy.name, "format": min(policy.covers_formats),
+        "turn_seconds": TURN_TIME / 1000, "time_bank_seconds": turn.bank / 1000,
+        "to_call": turn.to_call, "contributed": turn.contributed,
+        "pots": [turn.pot], "big_blind": BIG_BLIND,
+    }  # fmt: skip
+    yield ModelEvent("turn.started", turn.end - turn.bank - TURN_TIME, data, seat=1)
+    hand_end = turn.end + HAND_TIME - 30_000
+    for hand in range(1 + (policy.budget.refill_every_hands or 0 if policy.budget else 0)):
+        ended = {"hand_id": f"h{turn.end}-{hand}", "players": ["p1"]}
+        yield ModelEvent("hand.ended", hand_end + hand, ended)
+    yield ModelEvent("protection.reset", hand_end, {})
+
+
+def play(
+    policy: Policy, turns: list[Turn], sockets: list[Socket], network: Network
+) -> list[DecisionMade]:
+    """Deliver every event to a shard in order of arrival, and return its decisions."""
+    deliveries = [
+        (event.timestamp, replace(event, id=f"{event.type}-{event.timestamp}"))
+        for turn in turns
+        for event in engine_events(policy, turn)
+    ]
+    until, delays = len(turns) * HAND_TIME, cycle(network.delays)
+    for gateway in assign_gateways(sockets, network):
+        for sent, event in gateway_reports(gateway, network, until):
+            if sent < min(gateway.crashed, until):
+                message = replace(event, id=f"e{len(deliveries)}")
+                limit = MAX_HEARTBEAT_REPLAY if event.type == "gateway.heartbeat" else NEVER
+                deliveries += [(sent + min(delay, limit), message) for delay in next(delays)]
+
+    shard = Shard(POLICIES)
+    outputs: list[Output] = []
+    for time, event in sorted(deliveries, key=lambda delivery: delivery[0]):
+        if event.type.startswith(("player.", "gateway.reset")):
+            note(f"{time}: {event.source} {event.type} dated {event.timestamp} {event.data}")
+        arrival, timestamp = START + time * MILLISECOND, START + event.timestamp * MILLISECOND
+        outputs += shard.fire(arrival)
+        result = apply_event(shard, replace(event, timestamp=timestamp), arrival)
+        assert result.rejection is None
+        outputs += result.outputs
+    assert shard.internal_errors == []
+    return [output for output in outputs if isinstance(output, DecisionMade)]
+
+
+# -- What the policy promises
+
+
+def milliseconds(seconds: float) -> int:
+    return round(seconds * 1000)
+
+
+def grace_period(policy: Policy, turn: Turn) -> int:
+    """Return the grace period that a disconnected player gets in this turn, or 0."""
+    if not turn.to_call and policy.free_check == "at_turn_end":
+        return 0
+    if not turn.contributed and policy.grace_eligibility != "nothing":
+        return 0
+    pot = turn.pot / BIG_BLIND
+    for tier in policy.grace:
+        below, at_most = tier.pot_below_big_blinds, tier.pot_at_most_big_blinds
+        if (below is None or pot < below) and (at_most is None or pot <= at_most):
+            return milliseconds(tier.seconds or 0) + round((tier.turn_time_factor or 0) * TURN_TIME)
+    return 0
+
+
+def last_socket(time: int, sockets: list[Socket]) -> Socket:
+    """Return the last socket that opened by this time."""
+    return max(socket for socket in sockets if socket.opened <= time)
+
+
+def earliest_decision(policy: Policy, turn: Turn, sockets: list[Socket]) -> int:
+    """Return the time until which the player is entitled to act."""
+    grace, died = grace_period(policy, turn), last_socket(turn.end, sockets).died
+    if not grace:
+        return turn.end
+    owed = turn.end
+    if died <= turn.end:
+        start = turn.end
+        if policy.grace_starts_at == "disconnect":
+            # A socket whose connect is in transit at the turn end need not restart the period.
+            start = last_socket(turn.end - MAX_DELAY, sockets).died - MAX_BACKDATING
+        owed = max(owed, start + milliseconds(policy.buffer_seconds) + grace)
+
+    def first_reconnect(after: int) -> int:
+        return next((socket.opened for socket in sockets if socket.opened > after), NEVER)
+
+    minimum, maximum = (
+        milliseconds(policy.min_seconds_after_return),
+        policy.max_seconds_after_return,
+    )
+    back = first_reconnect(turn.end - minimum - MAX_DELAY)
+    if back + MAX_DELAY <= max(owed, turn.end + MAX_DELAY):
+        owed = max(owed, back + minimum)
+    if maximum is not None:
+        owed = min(owed, first_reconnect(turn.end) + milliseconds(maximum))
+    return owed
+
+
+def is_clearly_connected(policy: Policy, turn: Turn, sockets: list[Socket]) -> bool:
+    """Return whether a socket was open for so long around the turn end that there is no doubt."""
+    socket = last_socket(turn.end, sockets)
+    settled = socket.opened + MAX_DELAY + milliseconds(policy.min_seconds_after_return)
+    return settled < turn.end and socket.died > turn.end + REPORT_BOUND
+
+
+def latest_decision(policy: Policy, turn: Turn, sockets: list[Socket]) -> int:
+    """Return the end of one grace period, or of the wait for reports if none can be owed."""
+    extra = milliseconds(policy.buffer_seconds)
+    if not is_clearly_connected(policy, turn, sockets):
+        extra += grace_period(policy, turn) + milliseconds(policy.min_seconds_after_return)
+    return turn.end + max(extra, REPORT_BOUND)
+
+
+@pytest.mark.parametrize("name", sorted(POLICIES.by_name))
+@given(data=st.data(), network=NETWORKS)
+def test_player_gets_their_time_and_at_most_one_grace_period(
+    name: str, data: st.DataObject, network: Network
+) -> None:
+    policy = POLICIES.by_name[name]
+    turns, sockets = data.draw(histories(policy))
+
+    decisions = play(policy, turns, sockets, network)
+
+    for turn, decision in zip(turns, decisions, strict=True):
+        decided = (decision.at - START) // MILLISECOND
+        note(f"{turn}: {decision.action} at {decided} by {decision.rule}")
+        assert decided >= earliest_decision(policy, turn, sockets)
+        assert decided <= latest_decision(policy, turn, sockets)
+        if is_clearly_connected(policy, turn, sockets):
+            assert decision.rule == "turn-timeout"
+        elif policy.all_in_protection and last_socket(turn.end, sockets).died <= turn.end:
+            assert (decision.action == "all_in") == bool(turn.to_call and turn.contributed)
