@@ -92,7 +92,7 @@ RECONNECTS = (
         when=NOW_DISCONNECTED, effect=timeouts.accept_presence),
     *internal("still-connected", State.RETURNED, PRESENCE_TRIGGERS,
         description="the player is still connected",
-        when=NOW_CONNECTED, effect=timeouts.accept_presence),
+        when=NOW_CONNECTED, effect=timeouts.stay_returned),
     *internal("connected-at-turn-end", State.BUFFER, PRESENCE_TRIGGERS,
         description="the player was connected when the turn ended, so there is no grace period",
         citation="assumption 1",

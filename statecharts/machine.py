@@ -319,29 +319,26 @@ def _record_presence(draft: Step) -> None:
     if turn is None:
         return
     # The old session may still appear live, because a half-open socket is detected late.
-    is_new = any(session.id not in live_ids for session in draft.live_sessions())
-    if is_new and turn.policy.min_after_reconnect and seat.state in TURN_TIME_STATES:
+    draft.opened_session = any(session.id not in live_ids for session in draft.live_sessions())
+    if draft.opened_session and turn.policy.min_after_reconnect and seat.state in TURN_TIME_STATES:
         had_session = any(session.player == player for session in previous)
         if had_session or turn.engine_connected is not None:
             deadline = cap_at_pause(turn, draft.at) + turn.policy.min_after_reconnect
             seat.turn = turn._replace(reconnect_deadline=deadline)
-    snapshots = tuple(
-        _correct_snapshot(draft, snapshot, player, is_new_session=is_new)
-        for snapshot in turn.end_snapshots
-    )
+    snapshots = tuple(_correct_snapshot(draft, snapshot, player) for snapshot in turn.end_snapshots)
     if snapshots != turn.end_snapshots:
         seat.turn = draft.turn._replace(end_snapshots=snapshots)
         draft.presence_changed = True
 
 
 def _correct_snapshot(
-    draft: Step, snapshot: PresenceSnapshot, acting_player: int | None, *, is_new_session: bool
+    draft: Step, snapshot: PresenceSnapshot, acting_player: int | None
 ) -> PresenceSnapshot:
     """Apply a report to a snapshot, unless it is late and could take time away from the player."""
     if draft.state is State.BUFFER or cap_at_pause(draft.turn, draft.at) > snapshot.at:
         if draft.was_connected(snapshot) == snapshot.starts_bank:
             return snapshot
-        if is_new_session and not snapshot.starts_bank:
+        if draft.opened_session and not snapshot.starts_bank:
             return snapshot._replace(reconnected=True)
     if draft.effective_time > snapshot.at:
         return snapshot

@@ -145,7 +145,7 @@ def enter_returned(step: Step, transition: Transition) -> None:
     assert grace_end is not None  # noqa: S101 - set at the turn end
     if not turn.has_returned:
         until = turn.policy.deadline_after_reconnect(cap_at_pause(turn, step.at), grace_end)
-        if transition.source is State.BUFFER:  # a reconnect never shortens the wait
+        if transition.source in (State.BUFFER, State.RETURNED):  # the wait is never shortened
             until = max(until, turn.deadline or until)
         until = schedule(step, until)
         # A session from before the turn end may already be dead, so it forfeits no grace time.
@@ -153,6 +153,15 @@ def enter_returned(step: Step, transition: Transition) -> None:
         if until > grace_end or not is_late_report:
             turn = turn._replace(has_returned=True, grace_end=until)
     step.seat.turn = turn._replace(end_snapshots=(), deadline=until)
+
+
+def stay_returned(step: Step, transition: Transition) -> None:
+    """Count a new session as the first reconnect, if the previous one predates the turn end."""
+    turn = step.turn
+    if step.opened_session and not turn.has_returned:
+        enter_returned(step, transition)
+        if step.turn.deadline != turn.deadline:
+            step.rescheduled_by = transition.trigger
 
 
 def grant_minimum_time(step: Step, _transition: Transition) -> None:

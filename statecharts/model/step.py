@@ -84,6 +84,8 @@ class Step:
     context: ShardContext
     table: Table
     """The table state, including changes made by this step."""
+    opened_session: bool = False
+    """Whether the event gave the acting player a live session that they did not have."""
     presence_changed: bool = False
     """Whether the event changed a session or a presence snapshot."""
     condition_results: dict[type[Enum], Enum] = field(default_factory=dict)

@@ -197,6 +197,12 @@ def _run_grace(run: TurnRun) -> Iterator[Step]:
     while (item := run.pop_event()) is not None:
         yield from run.apply(item)
         connected = presence.connected(run.history, run.turn, run.replayed_events())
+        is_new = presence.opens_session(run.history, run.turn, run.replayed_events())
+        if is_new and run.state == "returned":
+            previous_end = run.end
+            _reconnect(run, item)
+            if run.end != previous_end:
+                yield run.step(item.at, item)
         if not _is_report(item) or connected == (run.state == "returned"):
             continue
         if connected:
@@ -223,7 +229,7 @@ def _is_report(item: Arrival) -> bool:
 def _reconnect(run: TurnRun, item: Arrival) -> None:
     if not run.has_returned:
         end = run.config.deadline_after_reconnect(run.clock(item.at), run.grace_end)
-        run.end = max(end, run.end) if run.state == "buffer" else end
+        run.end = max(end, run.end) if run.state in ("buffer", "returned") else end
         if item.time > run.ended_at or run.end > run.grace_end:
             run.has_returned, run.grace_end = True, run.end
     run.state = "returned"
