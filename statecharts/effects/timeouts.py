@@ -150,7 +150,8 @@ def enter_returned(step: Step, transition: Transition) -> None:
         until = schedule(step, until)
         # A session from before the turn end may already be dead, so it forfeits no grace time.
         is_late_report = turn.ended_at is not None and step.effective_time <= turn.ended_at
-        if until > grace_end or not is_late_report:
+        is_resumed = transition.trigger is Trigger.GATEWAY_HEARTBEAT  # a reset may be in transit
+        if until > grace_end or not (is_late_report or is_resumed):
             turn = turn._replace(has_returned=True, grace_end=until)
     step.seat.turn = turn._replace(end_snapshots=(), deadline=until)
 

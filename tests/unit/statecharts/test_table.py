@@ -30,7 +30,6 @@ from tests.unit.statecharts.walks import ADDA52, case, find_examples
 
 RESCHEDULING_EFFECTS = (
     timeouts.hold_in_grace,
-    timeouts.stay_returned,
     timers.extend_grace,
     timers.extend_turn,
     timers.pause_timers,
