@@ -406,7 +406,8 @@ class EventRefused(Output):
 
     def id(self) -> str:
         # Include the time: an event that is sent twice is rejected twice.
-        return digest128(self.name, *self.data().values(), self.body_digest, self.at)
+        event = (self.refused_source, self.refused_id, self.subject, self.hand_id, self.turn_id)
+        return digest128(self.name, *event, self.player_id, self.code, self.body_digest, self.at)
 
     def data(self) -> dict[str, Any]:
         optional = {

@@ -137,7 +137,7 @@ MULTIPLE_TURNS: list[Script] = [
     [[0, "player.disconnected", {}], [1, "turn.started", FACING_BET],
      [100, "turn.started", {"hand_id": "h2", **FACING_BET}]],
     _missed_turns(["h1", "h1", "h1", "h2"], "ping-timeout", between={}),
-    _missed_turns(["h1", "h2", "h3", "h4"], "closed",
+    _missed_turns(["h1", "h2", "h4", "h5"], "closed",
              between={"0": [_hand_over("h1")], "1": [_hand_over("h2"), _hand_over("h3")]}),
     _missed_turns(["h1", "h2", "h3"], "kicked",
              between={"0": [["seat.vacated", {}]], "1": [["protection.reset", {}]]}),

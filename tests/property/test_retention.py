@@ -167,7 +167,8 @@ def test_latest_start_is_retained_per_source() -> None:
     for number in range(2, 60):
         harness.wait(harness.now + SECOND)
         harness.send(start(number, harness.now, "/engine-2"))
-    before = len(harness.outputs)
-    harness.send(first)
-    assert harness.outputs[before:] == []
+    # The turn id is forgotten, so this could be a new turn from a clock that has stepped back.
+    rejection = apply_event(harness.shard, replace(first, id="e0"), harness.now).rejection
+    assert rejection is not None
+    assert rejection.code == "out-of-order"
     harness.finish()
