@@ -182,7 +182,7 @@ def resume_grace(step: Step, _transition: Transition) -> None:
 
 def end_grace(step: Step, _transition: Transition) -> None:
     """End the grace period now, after more disconnects than the policy allows."""
-    now = cap_at_pause(step.turn, step.at)
+    now = schedule(step, cap_at_pause(step.turn, step.at))
     step.seat.turn = step.turn._replace(grace_end=now, deadline=now)
 
 

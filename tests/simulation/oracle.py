@@ -34,7 +34,7 @@ from statecharts.messages.outputs import ConnectionStorm, Output, SeatChanged
 from statecharts.model.context import Outage
 from tests.simulation.plan import START
 from tests.simulation.recorder import DeadlinesFired, EventApplied, Operation, OutageApplied
-from tests.simulation.replay import Arrival, Replay
+from tests.simulation.replay import Arrival, Baseline, Replay
 from tests.simulation.world import BACKEND, World
 
 TRACE_ATTRIBUTES = ("traceparent", "tracestate")
@@ -304,7 +304,7 @@ class Oracle:
         for body, count in dead.items():
             if count > copies[body]:
                 self._report(f"{queue}: {count} dead letters of {copies[body]} {body!r}")
-        outputs = Replay(self._world.plan).feed(arrivals)
+        outputs = Baseline(self._world.plan, history.operations).feed(arrivals)
         self._compare(
             queue,
             outputs,

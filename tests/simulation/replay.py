@@ -15,6 +15,7 @@ from actors.worker import messages
 from statecharts.base.time import MILLISECOND, from_seconds
 from statecharts.messages.events import Event
 from statecharts.messages.outputs import EventRefused, Output
+from statecharts.model.context import Outage
 from tests.simulation.plan import Plan
 from tests.simulation.recorder import DeadlinesFired, EventApplied, Operation, OutageApplied
 
@@ -97,6 +98,24 @@ class Replay:
             elif isinstance(operation, DeadlinesFired):
                 self.outputs += self.shard.fire(operation.before)
             elif isinstance(operation, OutageApplied):
-                self.outputs += self.shard.apply_outage(operation.outage, operation.at)
+                self._apply_outage(operation)
                 self._remaining_outages -= 1
             self._position += 1
+
+    def _apply_outage(self, operation: OutageApplied) -> None:
+        self.outputs += self.shard.apply_outage(operation.outage, operation.at)
+
+
+class Baseline(Replay):
+    """A replay in which outages postpone no deadline, but still keep gateways from expiring."""
+
+    _outage = Outage(0, 0)
+
+    def _apply_outage(self, operation: OutageApplied) -> None:
+        self._outage = operation.outage
+        self.shard.gateways.apply_outage(self._outage)
+
+    def _apply(self, arrival: Arrival, event: Event) -> None:
+        super()._apply(arrival, event)
+        if arrival.at * MILLISECOND <= self._outage.end:
+            self.shard.gateways.apply_outage(self._outage)
