@@ -1,7 +1,7 @@
 """Judge decisions by what happened to a player's sockets, not by the events that reported it.
 
-The gateways here follow the integration guide (`deploy/clients/README.md`, "Sessions"), up to the
-limits that it allows. The expected times come from the sockets and the policy's values alone. The
+The gateways here follow the integration guide (`deploy/clients/README.md`, "Timing limits"), up to
+the worst it allows. The expected times come from the sockets and the policy's values alone. The
 player never acts, so a decision's time shows how long they had. Times are in milliseconds.
 """
 
@@ -203,12 +203,16 @@ def play(
         for event in engine_events(policy, turn)
     ]
     until, delays = len(turns) * HAND_TIME, cycle(network.delays)
+    connects: dict[str, int] = {}
     for gateway in assign_gateways(sockets, network):
         for sent, event in gateway_reports(gateway, network, until):
             if sent < min(gateway.crashed, until):
                 message = replace(event, id=f"e{len(deliveries)}")
                 limit = MAX_HEARTBEAT_REPLAY if event.type == "gateway.heartbeat" else NEVER
-                deliveries += [(sent + min(delay, limit), message) for delay in next(delays)]
+                arrivals = [sent + min(delay, limit) for delay in next(delays)]
+                if session := event.data.get("session_id"):  # its events are published in order
+                    arrivals[0] = max(arrivals[0], connects.setdefault(session, arrivals[0]))
+                deliveries += [(arrival, message) for arrival in arrivals]
 
     shard = Shard(POLICIES)
     outputs: list[Output] = []
