@@ -47,6 +47,10 @@ _STATE_LABELS: Mapping[str, str] = {
     State.AUTO_ACTION: "Waiting for engine",
     State.IDLE: "Turn closed",
 }
+_GATEWAY_LABELS = {
+    "gateway.expired": "Gateway expired",
+    "gateway.heartbeat": "Gateway recovered",  # Other heartbeats do not reach a seat.
+}
 _ACTION_ORIGINS = {
     "decision": "as decided",
     "player": "chosen by the player",
@@ -176,6 +180,8 @@ def _event_row(entry: Entry, data: TurnData) -> _Row:
         return _Row(entry["arrival"], "Rejected", details, "yellow")
     if entry["verdict"] == "ignored":
         return _Row(entry["arrival"], "Ignored", name, "dim")
+    if name in _GATEWAY_LABELS:
+        return _Row(entry["arrival"], _GATEWAY_LABELS[name], entry["source"])
     # Ids are shown only if they belong to another turn, hand or player.
     payload = entry["payload"]
     ids = {key: payload[key] for key in ("turn_id", "hand_id", "player_id") if key in payload}

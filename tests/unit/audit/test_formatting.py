@@ -58,6 +58,19 @@ def test_answer_precedes_timeline() -> None:
     ]
 
 
+def test_names_the_gateway_that_expired_and_recovered() -> None:
+    gateway = FOLDED[0].source
+    first, second = (
+        TimedEvent("gateway.heartbeat", at, {"ttl_seconds": ttl}, source=gateway, subject="")
+        for at, ttl in [(19, 2.5), (30, 60)]
+    )
+    rows = render(play(*FOLDED[:2], first, second)).split("\n\n")[-1].splitlines()
+    assert [re.split(r" {2,}", row) for row in rows if "Gateway" in row] == [
+        ["20:15:21.500", "21.2 s", "Gateway expired", gateway],
+        ["20:15:30.000", "29.8 s", "Gateway recovered", gateway],
+    ]
+
+
 def test_documented_example_is_current() -> None:
     page = (Path(__file__).parents[3] / "deploy" / "explain.md").read_text("utf-8")
     assert print_on_terminal(play(*FOLDED), 100) in page
