@@ -207,7 +207,7 @@ class PlayerConnected(SeatEvent):
 
 
 class PlayerDisconnected(SeatEvent):
-    """A session ended. Publish it with the time of the session's last heartbeat."""
+    """A session ended. Publish it with the time of the socket's last pong."""
 
     name = "player.disconnected"
 
