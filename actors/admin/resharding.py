@@ -39,6 +39,7 @@ from actors.worker.options import Options
 from actors.worker.processor import dedup_key
 from actors.worker.ticks import is_tick
 from actors.worker.worker import Worker
+from statecharts.model.clocks import MAX_LATEST
 from statecharts.policies.policy import Policies
 
 WATCH_SECONDS = 3.0
@@ -207,6 +208,8 @@ def repartition(restored: Iterable[Record], new: Layout) -> list[Record]:
     """
     old = list(restored)
     snapshots = [record.changes for record in old]
+    times = (item for snapshot in snapshots for item in snapshot.latest_times)
+    latest_times = dict(sorted(times, key=lambda item: item[1]))
     shared = Record(
         ShardSnapshot(
             {},
@@ -219,6 +222,7 @@ def repartition(restored: Iterable[Record], new: Layout) -> list[Record]:
             gateways=merge_gateways(item for snapshot in snapshots for item in snapshot.gateways),
             # Every shard corrects the same gateway events, so one copy is enough.
             corrections=max((snapshot.corrections for snapshot in snapshots), key=len),
+            latest_times=tuple(latest_times.items())[-MAX_LATEST:],
         ),
         dedup_keys=tuple(dict.fromkeys(key for record in old for key in record.dedup_keys)),
         dedup_window=sum(record.dedup_window for record in old),

@@ -10,12 +10,15 @@ from collections.abc import Iterable
 from enum import IntEnum
 from typing import NamedTuple
 
+from statecharts.base.digests import digest64
 from statecharts.base.states import Trigger
 from statecharts.base.time import SECOND, from_seconds
 from statecharts.messages.errors import EventRejectedError, RejectionCode
 from statecharts.messages.events import Event
 from statecharts.messages.payloads import GatewayHeartbeat
 from statecharts.model.context import Outage, skip_outages
+from statecharts.model.presence import SessionStatus
+from statecharts.model.seat import Seat
 
 MAX_GATEWAYS = 1024
 """The number of gateways whose heartbeats, or whose resets, are remembered."""
@@ -140,6 +143,16 @@ class GatewayMonitor:
             restarted_at + gateway.ttl < (gateway.expires_at or 0) < before
             for gateway in self._gateways.values()
         )
+
+    def pending_expiry(self, seat: Seat, at: int) -> int:
+        """Return when the seat's gateways that are silent since its turn ended expire, or `at`."""
+        if (turn := seat.turn) is None or turn.ended_at is None:
+            return at
+        sources = {item.source for item in seat.sessions if item.status is SessionStatus.LIVE}
+        silent = (item for item in self.snapshot() if item.seen_at <= turn.ended_at)
+        expiries = (item.expires_at or at for item in silent if digest64(item.source) in sources)
+        limit = at + from_seconds(turn.policy.disconnect_report_seconds)
+        return max((expiry for expiry in expiries if expiry <= limit), default=at)
 
     def expire(self, source: str) -> Event:
         """Mark a gateway as expired. Return the input for its seats, dated at its heartbeat."""

@@ -31,7 +31,7 @@ from statecharts.messages.errors import EventRejectedError, RejectionCode
 from statecharts.messages.events import Event
 from statecharts.messages.outputs import EventRefused, Output
 from statecharts.messages.payloads import GatewayReset, TurnStarted
-from statecharts.model.clocks import TOLERANCE, Corrections, correct_timestamp
+from statecharts.model.clocks import TOLERANCE, Corrections, correct_timestamp, record_timestamp
 from statecharts.model.context import Outage, ShardContext
 from statecharts.model.presence import SessionReset
 from statecharts.model.step import OutageDetected, TimerFired
@@ -107,7 +107,7 @@ class Shard:
         self._resets: dict[int, tuple[SessionReset, ...]] = {}
         self._outages: tuple[Outage, ...] = ()
         self._corrections: Corrections = ()
-        self._leading_sources: dict[str, int] = {}
+        self._latest_times: dict[str, int] = {}
         self._watermark = 0
         """The latest arrival time processed."""
 
@@ -249,10 +249,9 @@ class Shard:
         store = self._store
         table = store.ensure_table(event.table_id, arrival).state if event.table_id else None
         known = self._corrections if table is None else table.corrections
-        if event.timestamp < arrival and not known:
-            return event
-        latest = self._leading_sources.get(event.source, 0)
-        if known or event.timestamp > arrival + TOLERANCE:
+        latest = self._latest_times
+        is_behind = any(item.timestamp >= event.timestamp for item in self._corrections)
+        if known or is_behind or table is None or event.timestamp > arrival + TOLERANCE:
             if table is None:
                 # Heartbeats are too frequent for a scan, and are not compared with table events.
                 tables = () if event.name is Trigger.GATEWAY_HEARTBEAT else store.tables.values()
@@ -260,10 +259,9 @@ class Shard:
                 event, self._corrections = correct_timestamp(event, arrival, latest, known, related)
             else:
                 event, known = correct_timestamp(event, arrival, latest, known, self._corrections)
-                store.update_table(event.table_id, table._replace(corrections=known))
-        if event.timestamp >= max(arrival, latest):
-            leading = {name: at for name, at in self._leading_sources.items() if at >= arrival}
-            self._leading_sources = leading | {event.source: event.timestamp}
+                if known != table.corrections:
+                    store.update_table(event.table_id, table._replace(corrections=known))
+        record_timestamp(latest, event)
         return event
 
     def _dispatch(
@@ -416,6 +414,12 @@ class Shard:
     def _fire_timer(
         self, actor: SeatActor, due: int, processed_at: int | None, outputs: list[Output]
     ) -> None:
+        if actor.seat.state is State.BUFFER and any(due == end for _, end in self._outages):
+            # The outage restarted the TTLs, so a crash just before it is still undetected.
+            wait = Outage(due, self.gateways.pending_expiry(actor.seat, due))
+            if wait.end > due:
+                self._step(actor, OutageDetected(wait), due, self.policies.default, outputs)
+                return
         # A simulated timer fires on time, unless the event that set it arrived after it was due.
         fired_at = max(due, self._watermark) if processed_at is None else processed_at
         cause = TimerFired(due, fired_at, actor.seat.timer_trigger)
@@ -555,7 +559,7 @@ class Shard:
         self.storms.recent = snapshot.storms
         self.gateways = GatewayMonitor(snapshot.gateways)
         self._corrections = snapshot.corrections
-        self._leading_sources = dict(snapshot.leading_sources)
+        self._latest_times = dict(snapshot.latest_times)
         self._resets = {}
         for reset in snapshot.resets:
             self._resets[reset.source] = (*self._resets.get(reset.source, ()), reset)
@@ -567,7 +571,7 @@ class Shard:
             seats, tables, resets, self._outages,
             self._store.seq_floor, self._store.last_sweep, self._watermark, self.storms.recent,
             self.gateways.snapshot(),
-            corrections=self._corrections, leading_sources=tuple(self._leading_sources.items()),
+            corrections=self._corrections, latest_times=tuple(self._latest_times.items()),
         )  # fmt: skip
 
 

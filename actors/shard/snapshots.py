@@ -61,7 +61,7 @@ class ShardSnapshot:
         storms: Recent disconnect storms.
         gateways: The gateways that send heartbeats. The journal omits unchanged ones.
         corrections: The timestamps given to future-dated events that have no table.
-        leading_sources: Each source whose latest timestamp has not passed yet, with that timestamp.
+        latest_times: The latest event timestamps (see `clocks.Latest`).
     """
 
     seats: Mapping[SeatKey, SnapshotEntry[Seat] | None]
@@ -74,7 +74,7 @@ class ShardSnapshot:
     storms: tuple[Storm, ...] = ()
     gateways: tuple[Gateway, ...] = ()
     corrections: Corrections = ()
-    leading_sources: tuple[tuple[str, int], ...] = ()
+    latest_times: tuple[tuple[str, int], ...] = ()
 
 
 def dump(snapshot: ShardSnapshot) -> dict[str, Any]:
@@ -150,7 +150,7 @@ def dump_metadata(snapshot: ShardSnapshot) -> dict[str, Any]:
         "storms": snapshot.storms,
         "gateways": snapshot.gateways,
         "corrections": snapshot.corrections,
-        "leading_sources": snapshot.leading_sources,
+        "latest_times": snapshot.latest_times,
     }
 
 
@@ -171,7 +171,7 @@ def load_metadata(
         tuple(Storm(*storm) for storm in data["storms"]),
         _GATEWAYS.validate_python(data["gateways"]),
         corrections=tuple(Correction(*correction) for correction in data["corrections"]),
-        leading_sources=tuple(map(tuple, data["leading_sources"])),
+        latest_times=tuple(map(tuple, data["latest_times"])),
     )
 
 

@@ -1,8 +1,9 @@
 """Correct the timestamps of future-dated events, before anything else compares them.
 
 A source's events are ordered by timestamp, so one dated in the future would override all that
-follow. It is given its arrival time instead. Duplicates are also recognised by timestamp, so the
-correction is stored and repeated for them. Times are microseconds since the Unix epoch.
+follow. It is given its arrival time instead, and new events that arrive later are placed after it.
+Duplicates are also recognised by timestamp, so each correction is stored and repeated for them.
+Times are microseconds since the Unix epoch.
 """
 
 from __future__ import annotations
@@ -20,6 +21,7 @@ from statecharts.messages.events import Event
 TOLERANCE = SECOND
 """Timestamps this far ahead are kept, so that rounding and ordinary skew need no corrections."""
 MAX_CORRECTIONS = 32
+MAX_LATEST = 128
 RETENTION = 86_400 * SECOND
 """How long after its reported time a correction is kept."""
 MAX_REORDERING = 30 * SECOND
@@ -39,17 +41,27 @@ class Correction(NamedTuple):
 
 
 Corrections = tuple[Correction, ...]
+Latest = dict[str, int]
+"""The latest timestamps by source and type or, for corrected events, by source alone."""
+
+
+def record_timestamp(latest: Latest, event: Event) -> None:
+    """Update `latest` with an event that has been corrected if necessary."""
+    key = f"{event.source} {'' if event.clock_error else event.name}"
+    latest[key] = max(event.timestamp, latest.pop(key, 0))
+    if len(latest) > MAX_LATEST:
+        del latest[next(iter(latest))]
 
 
 def correct_timestamp(
-    event: Event, arrival: int, latest: int, known: Corrections, related: Iterable[Correction]
+    event: Event, arrival: int, latest: Latest, known: Corrections, related: Iterable[Correction]
 ) -> tuple[Event, Corrections]:
     """Return the event with a timestamp that is safe to order by, and the new value of `known`.
 
     Args:
         event: The event as it was published.
         arrival: Its arrival time.
-        latest: The latest timestamp among the source's previous events, after correction.
+        latest: The timestamps of previous events.
         known: The corrections of the event's table, or of the shard if it has no table.
         related: The corrections of other events that this one may be compared with.
     """
@@ -65,11 +77,21 @@ def correct_timestamp(
         # Once corrections are evicted, an old event may be a duplicate that is no longer known.
         is_full = len(known) >= MAX_CORRECTIONS
         window = STALE_AFTER if is_full else MAX_REORDERING
-        if is_ahead or (is_full and any(item.timestamp > reported for item in same_source)):
-            timestamp = _place_late_event(reported, same_source, window)
+        future = [item for item in same_source if item.reported > item.timestamp]
+        last = max((item.timestamp for item in same_source), default=0)
+        # An event cannot be a duplicate if it is dated after all others of its type.
+        seen = latest.get(f"{event.source} {event.name}", arrival - STALE_AFTER)
+        if is_ahead or (is_full and last > reported):
+            timestamp = _place_late_event(reported, future, window)
+        is_overtaken = timestamp is None and not is_ahead and seen < reported <= last
+        if is_overtaken:
+            moved = [item for item in same_source if item not in future]
+            placed = _place_late_event(reported, moved, STALE_AFTER) or last + SPACING
+            timestamp = max([placed, *(item.timestamp + 1 for item in future)])
         if timestamp is None:
-            timestamp = max(arrival, latest + SPACING) if is_ahead else reported
-        if is_ahead:
+            own = (at for name, at in latest.items() if name.startswith(f"{event.source} "))
+            timestamp = max(arrival, max(own, default=0) + SPACING) if is_ahead else reported
+        if is_ahead or is_overtaken:
             known = (*(_evict(known) if is_full else known), Correction(*key, timestamp))
     return replace(event, timestamp=timestamp, clock_error=reported - timestamp), known
 

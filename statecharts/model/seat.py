@@ -21,7 +21,7 @@ from statecharts.messages.traces import TraceContext
 from statecharts.model.presence import Sessions
 from statecharts.policies.policy import Policy
 
-SNAPSHOT_VERSION = 4
+SNAPSHOT_VERSION = 5
 
 MAX_TURNS = 32
 MAX_SOURCES = 8

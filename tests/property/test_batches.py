@@ -12,7 +12,7 @@ from contextlib import suppress
 from dataclasses import dataclass, field, replace
 
 import structlog
-from hypothesis import given
+from hypothesis import example, given
 from hypothesis import strategies as st
 
 from actors.broker.slots import BROADCAST_KEY, routing_key
@@ -180,6 +180,10 @@ def to_batches(bodies: Sequence[tuple[bytes, bool]]) -> list[bytes]:
 
 
 @given(GROUPS, st.booleans())
+@example(
+    groups=[Group(0, [(b"\0", True)], BROADCAST_KEY, has_broker_timestamp=False, fails_over=False)],
+    trust_timestamps=False,
+)
 def test_batch_is_equivalent_to_single_events(groups: list[Group], trust_timestamps: bool) -> None:
     options = Options(trust_broker_timestamps=trust_timestamps)
     batched, unbatched = ShardOwner(options), ShardOwner(options)

@@ -26,7 +26,7 @@ from actors.shard.snapshots import SeatKey, ShardSnapshot
 from statecharts.model.seat import SnapshotError
 from statecharts.policies.policy import Policies, Policy
 
-VERSION = 5
+VERSION = 6
 """The format of a record, including its seat snapshots. Other versions are rejected."""
 
 MAX_PART_BYTES = 1 << 20

@@ -168,5 +168,23 @@ class History:
                 timestamp = max([at, *(corrected + 16 for _, _, corrected in earlier)])
             else:
                 timestamp = nearby[before] + 1 if before and after else nearby[after] - after
+        else:
+            timestamp = _after_future_events(event, at, [(item[0], item[2]) for item in earlier])
         self.received.append((event, at, timestamp))
         return replace(event, timestamp=timestamp)
+
+
+def _after_future_events(event: ModelEvent, at: int, earlier: list[tuple[ModelEvent, int]]) -> int:
+    """Return a timestamp that puts the newest event of a type after those dated in the future."""
+    time = event.timestamp
+    seen = [new for old, new in earlier if old.timestamp == new and old.type == event.type]
+    future = [new for old, new in earlier if old.timestamp > new]
+    moved = dict(sorted((old.timestamp - time, new) for old, new in earlier if old.timestamp < new))
+    last = max([0, *future, *moved.values()])
+    if not max(seen, default=at - 600 * SECOND) < time <= last:
+        return time
+    after = min((gap for gap in moved if gap >= 0), default=None)
+    before = max((gap for gap in moved if gap < 0), default=None)
+    if after is None:
+        return last + 16
+    return max(max(future) + 1, moved[before] + 1 if before and after else moved[after] - after)

@@ -110,6 +110,37 @@ def test_duplicates_are_ignored_after_their_corrections_are_evicted(ahead: int) 
     assert run.decisions() == [count + 38]
 
 
+@pytest.mark.parametrize("dated", [1, 4.9, 5])
+@pytest.mark.parametrize(
+    ("future", "correct", "decided"),
+    [
+        ("table.paused", "table.resumed", 29),
+        ("gateway.reset", "player.connected", 29),
+        ("player.disconnected", "player.connected", 29),
+        ("player.connected", "gateway.reset", 44),
+    ],
+)
+def test_correct_event_overrides_future_event_in_the_same_batch(
+    future: str, correct: str, decided: int, dated: float
+) -> None:
+    run = Run()
+    for arrives in (5, 6):
+        run.send(future, 3600, arrives)
+        run.send(correct, dated, arrives)
+    run.send("turn.started", 6, 6)
+    assert run.decisions() == [decided]
+
+
+def test_next_turn_but_not_a_duplicate_overrides_future_events() -> None:
+    run = Run()
+    run.send("player.connected", 4, 4)
+    run.send("player.disconnected", 3600, 5.5)
+    run.send("turn.started", 3600, 5.5)
+    run.send("player.connected", 4, 5.5)
+    run.send("turn.started", 5, 5.5, turn_id="next")
+    assert run.decisions() == [43]
+
+
 @pytest.mark.parametrize("remaining_error", [0, 5])
 def test_turns_are_decided_after_a_clock_is_corrected(remaining_error: int) -> None:
     run = Run()

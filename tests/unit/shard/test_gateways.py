@@ -64,6 +64,19 @@ def test_short_outage_can_restart_a_ttl_only_once(shard: Shard) -> None:
     assert not shard.gateways.is_expiring(START + 9 * SECOND, shard.outages)
 
 
+@pytest.mark.parametrize(("last_heartbeat", "decided"), [(19, 38), (29, 30)])
+def test_outage_does_not_hide_a_crash_from_an_ended_turn(last_heartbeat: int, decided: int) -> None:
+    shard = Shard(load_bundled())
+    apply(shard, 0, "player.connected")
+    apply(shard, 0, "turn.started", to_call=100, contributed=50, pots=[450])
+    heartbeat(shard, 19)
+    shard.fire(START + 21 * SECOND)
+    shard.apply_outage(Outage(START + 21 * SECOND, START + 30 * SECOND), START + 27 * SECOND)
+    heartbeat(shard, last_heartbeat)
+    [decision] = (out for out in shard.fire(START + 99 * SECOND) if isinstance(out, DecisionMade))
+    assert decision.at == START + decided * SECOND
+
+
 def test_only_dead_gateways_are_forgotten(shard: Shard, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("actors.shard.gateways.MAX_GATEWAYS", 2)
     heartbeat(shard, 0, source="/a")
