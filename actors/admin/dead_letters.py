@@ -55,7 +55,7 @@ _DELIVERY_LIMIT_VERSION = 4
 """From this major version, RabbitMQ by default drops a message after 20 redeliveries."""
 _ARGUMENT_MISMATCH = "inequivalent arg"
 _ATTRIBUTES = ("id", "source", "type", "time", "subject")
-_TABLE = re.compile(TABLE_ID_PATTERN, re.ASCII)
+_TABLE = re.compile(TABLE_ID_PATTERN)
 _BROADCASTS = [full_type(name) for name, kind in EVENT_TYPES.items() if kind.scope is Scope.GLOBAL]
 _ANY_SLOT = "0.unreadable"
 """Routing key for a message without a readable table. Any shard can reject it."""

@@ -24,7 +24,8 @@ def slot_of(table_id: str) -> int:
 
 def routing_key(table_id: str) -> str:
     """Return the routing key for a table's events."""
-    return f"{slot_of(table_id)}.{table_id.replace('.', '-')}"
+    # Only the slot affects routing. The id is shortened to fit AMQP's limit of 255 bytes.
+    return f"{slot_of(table_id)}.{table_id[:60].replace('.', '-')}"
 
 
 def is_routed_correctly(key: str, table_id: str) -> bool:

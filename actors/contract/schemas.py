@@ -55,8 +55,8 @@ _TEXT: Schema = {"type": "string", "minLength": 1, "maxLength": MAX_STRING_LENGT
 _SUBJECTS: dict[Scope, Schema] = {
     Scope.SEAT: {
         "type": "string",
-        "pattern": f"^{TABLE_ID_PATTERN}/(10|[1-9])$",
-        "description": "`<table_id>/<seat>`, seats 1 to 10.",
+        "pattern": f"^{TABLE_ID_PATTERN}/(10|[0-9])$",
+        "description": "`<table_id>/<seat>`, seats 0 to 10.",
     },
     Scope.TABLE: {
         "type": "string",
@@ -211,7 +211,7 @@ def _output_subject(output: type[Output]) -> Schema:
     if issubclass(output, EventRefused):
         description = "The rejected event's subject, if it was readable."
         return {"subject": {"type": "string", "description": description}}
-    pattern = f"^{TABLE_ID_PATTERN}/(10|[1-9])$"
+    pattern = f"^{TABLE_ID_PATTERN}/(10|[0-9])$"
     return {
         "subject": {"type": "string", "pattern": pattern, "description": "`<table_id>/<seat>`."}
     }

@@ -495,7 +495,9 @@ class Shard:
     def record_rejection(self, rejection: EventRejectedError, processed_at: int) -> None:
         """Add a message that was rejected before `apply` to its seat's turn history, if any."""
         identity = rejection.identity
-        actor = self._store.actor((identity.table_id or "", identity.seat or 0))
+        if identity.table_id is None or identity.seat is None:
+            return
+        actor = self._store.actor((identity.table_id, identity.seat))
         if self._recorder and actor and actor.history is not None:
             self._recorder.record_undecoded(actor, rejection, processed_at)
             self._store.mark_changed((actor.seat.table_id, actor.seat.number))

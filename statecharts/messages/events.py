@@ -53,9 +53,9 @@ _COMPRESSION_MAGIC = (
 """Magic bytes of common compression formats, used only to improve the error message."""
 CONTENT_TYPE = "application/cloudevents+json"
 
-TABLE_ID_PATTERN = r"[A-Za-z0-9_.:-]{1,64}"
-_SUBJECT_SEAT = re.compile(rf"({TABLE_ID_PATTERN})/(10|[1-9])", re.ASCII)
-_SUBJECT_TABLE = re.compile(rf"({TABLE_ID_PATTERN})", re.ASCII)
+TABLE_ID_PATTERN = r"[^/\x00-\x1f\x7f-\x9f]{1,64}"
+_SUBJECT_SEAT = re.compile(rf"({TABLE_ID_PATTERN})/(10|[0-9])")
+_SUBJECT_TABLE = re.compile(rf"({TABLE_ID_PATTERN})")
 _BY_FULL_TYPE = {full_type(name): event_type for name, event_type in EVENT_TYPES.items()}
 
 
@@ -218,10 +218,10 @@ def _parse_subject(raw: dict[str, Any], event_type: EventType) -> tuple[str, int
     else:
         if match := _SUBJECT_SEAT.fullmatch(text):
             return match[1], int(match[2])
-        expected = "<table_id>/<seat> with a seat from 1 to 10"
+        expected = "<table_id>/<seat> with a seat from 0 to 10"
     detail = (
-        f"subject: {event_type.name} requires {expected}; a table_id has 1 to 64 letters, digits"
-        " or characters from _ . : -"
+        f"subject: {event_type.name} requires {expected}; a table_id has 1 to 64 characters,"
+        " with no slash or control character"
     )
     raise EventRejectedError(RejectionCode.INVALID, detail)
 

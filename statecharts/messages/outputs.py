@@ -23,7 +23,7 @@ from statecharts.policies.rules import Action, Basis, Rule
 SOURCE = "/seatwarden"
 
 Count = Annotated[int, WithJsonSchema({"type": "integer", "minimum": 0})]
-SeatNumber = Annotated[int, WithJsonSchema({"type": "integer", "minimum": 1, "maximum": 10})]
+SeatNumber = Annotated[int, WithJsonSchema({"type": "integer", "minimum": 0, "maximum": 10})]
 
 
 class PolicyRef(BaseModel):

@@ -58,7 +58,7 @@ FIXES: Mapping[Rule, str] = {
     Rule.TOO_LARGE: "Send only the fields in the contract, and split large batches.",
     Rule.MISSING_ID: "Give every event a unique, non-empty string id, such as a UUID.",
     Rule.UNKNOWN_TYPE: "Use seatwarden.<name>.v1 with a name listed by `seatwarden schema`.",
-    Rule.BAD_SUBJECT: "Use <table_id>/<seat> with seats 1 to 10, or <table_id> for table events.",
+    Rule.BAD_SUBJECT: "Use <table_id>/<seat> with seats 0 to 10, or <table_id> for table events.",
     Rule.NAIVE_TIME: "Include a UTC offset, as in 2026-01-31T20:15:00.250Z.",
     Rule.BAD_TIME: "Use an RFC 3339 timestamp, such as 2026-01-31T20:15:00.250Z.",
     Rule.FLOAT_MONEY: 'Send integers in minor units (4550) or decimal strings ("45.50").',
