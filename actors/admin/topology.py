@@ -2,15 +2,25 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import AsyncIterator, Iterator
+from hashlib import sha256
 from typing import NamedTuple
 
 from actors.admin.formatting import pluralize
 from actors.audit.stream import Event, parse_outputs, read_audit
 from actors.broker.slots import BROADCAST_KEY, SLOTS
 from actors.broker.streams import StreamMissingError, find_end_offset
-from actors.broker.topology import EVENTS, PROBE_TYPE, Layout, Retention, shared_topology
-from actors.broker.transport import Binding, Connection, Message, PublishResult, Topology
+from actors.broker.topology import DECISIONS, EVENTS, PROBE_TYPE, Layout, Retention, shared_topology
+from actors.broker.transport import (
+    Binding,
+    Connection,
+    Exchange,
+    Message,
+    PublishResult,
+    Queue,
+    Topology,
+)
 from actors.shard.snapshots import ShardSnapshot
 from actors.worker import layout
 from actors.worker.journal import JournalError, Record, initialize_journal, reader
@@ -19,7 +29,8 @@ from statecharts.base.formatting import escape_unprintable, format_time_of_day
 from statecharts.base.states import State
 from statecharts.base.time import SECOND
 from statecharts.messages.errors import STALE_AFTER
-from statecharts.messages.outputs import SeatChanged
+from statecharts.messages.outputs import SeatChanged, routing_token
+from statecharts.messages.payloads import Producer
 from statecharts.policies.policy import Policies
 
 LOOKBACK = 3600 * SECOND
@@ -114,6 +125,26 @@ async def apply(
         else:
             problems.append(f"{error}; --recreate-journals replaces it, abandoning open turns")
     return changes, problems
+
+
+def backend_queue(role: Producer, source: str) -> str:
+    """Return the name of the queue of the engine or gateway with this `source`."""
+    # AMQP clients accept only a few characters in a queue name, and `%` is not one of them.
+    if re.fullmatch(r"[A-Za-z0-9_.:/@-]{1,96}", source):
+        return f"{role.value}.{source}"
+    return f"{role.value}.#{sha256(source.encode()).hexdigest()[:32]}"
+
+
+def backend_topology(role: Producer, source: str) -> Topology:
+    """Return the queue and bindings of the engine or gateway with this `source`."""
+    queue, token = backend_queue(role, source), routing_token(source)
+    keys = {
+        Producer.ENGINE: [f"*.*.*.*.{token}"],
+        # A player may reconnect through any gateway, so each receives every countdown.
+        Producer.GATEWAY: ["seat.changed.#", f"event.refused.*.*.{token}"],
+    }
+    bindings = tuple(Binding(queue, DECISIONS, key) for key in keys[role])
+    return Topology((Exchange(DECISIONS),), (Queue(queue),), bindings)
 
 
 async def check(connection: Connection, spec: TopologySpec, policies: Policies) -> list[str]:

@@ -9,7 +9,7 @@ from actors.broker.topology import DEAD_LETTERS, DECISIONS, EVENTS
 from actors.contract import examples, schemas
 from actors.contract.messages import BATCH, DEAD_LETTER, OUTPUTS, Schema, describe_model
 from statecharts.messages import batches, events
-from statecharts.messages.outputs import Output, TurnOutput
+from statecharts.messages.outputs import MAX_TOKEN_BYTES, Output, TurnOutput
 from statecharts.messages.payloads import EVENT_TYPES, Scope, full_type
 
 BINDING_VERSION = "0.3.0"
@@ -19,9 +19,17 @@ _SLOT_PARAMETER: Schema = {
     "description": f"`crc32(utf8(table_id)) % {SLOTS}` in decimal: 4 for `table-7`, 55 for `t1`.",
     "examples": ["55"],
 }
+_TOKEN = (
+    "The characters `%.*#` become `%25`, `%2E`, `%2A` and `%23`. If the result is over "
+    f"{MAX_TOKEN_BYTES} bytes, use `%%` and the first 32 hex digits of the original's SHA-256."
+)
 _SEAT_PARAMETERS: Schema = {
-    "table": {"description": "The table id, with dots replaced by `-`.", "examples": ["t1"]},
+    "table": {"description": f"The table id. {_TOKEN}", "examples": ["t1"]},
     "seat": {"description": "The seat number, starting at 1.", "examples": ["4"]},
+    "recipient": {
+        "description": f"The `source` of the turn's engine, or of a rejected event. {_TOKEN}",
+        "examples": ["/engine/1"],
+    },
 }
 
 
@@ -123,12 +131,12 @@ def _channels() -> Schema:
 
 def _output_channel(output: type[Output]) -> Schema:
     always_has_seat = issubclass(output, TurnOutput)
-    note = "" if always_has_seat else " An unknown table or seat is `-`."
+    note = "" if always_has_seat else " An unknown table, seat or recipient is `%`."
     return {
-        "address": f"{output.name}.{{table}}.{{seat}}",
+        "address": f"{output.name}.{{table}}.{{seat}}.{{recipient}}",
         "title": describe_model(output),
-        "description": f"Bind a durable queue of your own to the exchange {DECISIONS} before the "
-        f"first event, with the key `{output.name}.#`.{note}",
+        "description": f"Published to the exchange {DECISIONS}. The binding `*.*.*.*.<recipient>` "
+        f"selects one engine's messages, and `{output.name}.#` all of this type.{note}",
         "parameters": _SEAT_PARAMETERS,
         "messages": _message_references(output.name),
         "bindings": _exchange(DECISIONS),

@@ -592,6 +592,7 @@ def build_rejection_notice(
         at=at,
         table_id=identity.table_id,
         seat=identity.seat,
+        recipient=identity.source,
         refused_source=identity.source,
         refused_id=identity.id,
         hand_id=identity.hand_id,

@@ -6,6 +6,7 @@ duplicates. Class and field docstrings become the descriptions in the JSON Schem
 
 from __future__ import annotations
 
+from hashlib import sha256
 from typing import Annotated, Any, ClassVar, Literal, Self
 
 import pydantic_core
@@ -21,9 +22,26 @@ from statecharts.messages.traces import TraceContext
 from statecharts.policies.rules import Action, Basis, Rule
 
 SOURCE = "/seatwarden"
+MAX_TOKEN_BYTES = 96
+"""Two tokens of this size fit in AMQP's 255-byte routing key."""
+_ESCAPES = str.maketrans({"%": "%25", ".": "%2E", "*": "%2A", "#": "%23"})
 
 Count = Annotated[int, WithJsonSchema({"type": "integer", "minimum": 0})]
 SeatNumber = Annotated[int, WithJsonSchema({"type": "integer", "minimum": 0, "maximum": 10})]
+
+
+def routing_token(value: str | int | None) -> str:
+    """Encode a value as one word of a routing key. Different strings give different words.
+
+    >>> routing_token("/engine/eu.1"), routing_token(0), routing_token(None)
+    ('/engine/eu%2E1', '0', '%')
+    """
+    if value is None:
+        return "%"
+    token = str(value).translate(_ESCAPES)
+    if len(token.encode()) > MAX_TOKEN_BYTES:
+        return "%%" + sha256(str(value).encode()).hexdigest()[:32]
+    return token
 
 
 class PolicyRef(BaseModel):
@@ -56,6 +74,9 @@ class Output(BaseModel):
     trace: TraceContext | None = None
     """The trace context to publish with the message."""
 
+    recipient: str | None = None
+    """The `source` of the turn's engine, or of a rejected event. Only the routing key has it."""
+
     @property
     def subject(self) -> str | None:
         """The CloudEvents subject: `<table_id>/<seat>`, without any part that is unknown."""
@@ -65,12 +86,9 @@ class Output(BaseModel):
 
     @property
     def routing_key(self) -> str:
-        """The routing key: `<name>.<table_id>.<seat>`.
-
-        An unknown table or seat, and any dot in the table id, is replaced with `-`.
-        """
-        table = (self.table_id or "-").replace(".", "-")
-        return f"{self.name}.{table}.{'-' if self.seat is None else self.seat}"
+        """The routing key: `<name>.<table_id>.<seat>.<recipient>`, see `routing_token`."""
+        words = map(routing_token, (self.table_id, self.seat, self.recipient))
+        return ".".join((self.name, *words))
 
     @property
     def span_id(self) -> str:

@@ -120,6 +120,8 @@ class Turn(NamedTuple):
     player_id: str
     kind: str
     policy: SkipValidation[Policy]
+    engine: str
+    """The source that receives the messages about this turn."""
     source: int
     timestamp: int
     """The timestamp of `turn.started`, by its source's clock."""

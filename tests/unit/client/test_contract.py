@@ -136,6 +136,6 @@ def test_decisions_tolerate_new_fields_and_rules(example: dict[str, Any]) -> Non
 
 
 def test_slots_match_the_published_vectors() -> None:
-    for table_id, slot in json.loads((CLIENTS / "slots.json").read_text()):
+    for table_id, slot, *_ in json.loads((CLIENTS / "slots.json").read_text()):
         assert slot_of(table_id) == slot
         assert routing_key(table_id, "engine") == f"{slot}.engine"

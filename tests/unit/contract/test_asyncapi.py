@@ -65,5 +65,6 @@ def test_addresses_match_the_routing_keys(document: dict[str, Any]) -> None:
     for name, outputs in examples.OUTPUT_EXAMPLES.items():
         [channel] = [item for item in channels.values() if item["address"].startswith(f"{name}.")]
         for output in outputs:
-            table, seat = output.table_id or "-", output.seat or "-"
-            assert channel["address"].format(table=table, seat=seat) == output.routing_key
+            table, seat = output.table_id or "%", output.seat or "%"
+            key = channel["address"].format(table=table, seat=seat, recipient="/e")
+            assert key == output.model_copy(update={"recipient": "/e"}).routing_key
