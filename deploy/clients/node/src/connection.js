@@ -1,0 +1,161 @@
+import { once } from 'node:events';
+import amqp from 'amqplib';
+import { ClientError, withTimeout } from './errors.js';
+import { bindingKeys, tokenOf } from './routing.js';
+
+const EVENTS = 'seatwarden.events';
+const OUTPUTS = 'seatwarden.decisions';
+const REPLIES = 'amq.rabbitmq.reply-to';
+const PREFETCH = 1000;
+const ACCESS_REFUSED = 403;
+
+/** Return a ClientError if reconnecting cannot fix an AMQP error, or else undefined. */
+export function permanentError(error, { role, isStarting }) {
+  if (error instanceof ClientError) return error;
+  // amqplib gives handshake errors no code.
+  if (/^Handshake terminated by server: 403/.test(error.message)) {
+    return new ClientError('authentication', 'Check the user name and password in the URL', error);
+  }
+  // A virtual host that is recovering looks the same, so this is permanent only at the start.
+  if (isStarting && /^Expected ConnectionOpenOk/.test(error.message)) {
+    const fix = "Check that the URL's virtual host exists and that the user has access to it";
+    return new ClientError('permission', fix, error);
+  }
+  if (error.code === ACCESS_REFUSED) {
+    return new ClientError('permission', `Connect as a user with ${role} permissions`, error);
+  }
+  if (/user_id property/.test(error.message)) {
+    return new ClientError('permission', 'Set userId to the authenticated user', error);
+  }
+  return undefined;
+}
+
+/** One AMQP connection. Any failure ends it, and the client then opens another. */
+export class Connection {
+  #abort = new AbortController();
+  #returned = new Set();
+  #url;
+  #options;
+  #model;
+  #publisher;
+  #consumer;
+
+  /** Resolves with the error that ended the connection. */
+  ended = once(this.#abort.signal, 'abort').then(() => this.#abort.signal.reason);
+  isOpen = false;
+
+  constructor(url, options) {
+    this.#url = url;
+    this.#options = { userId: decodeURIComponent(url.username) || 'guest', ...options };
+  }
+
+  /** Destroy the socket, without a closing handshake that a dead peer would never answer. */
+  destroy = (error) => {
+    this.isOpen = false;
+    this.#abort.abort(error ?? new Error('The connection closed'));
+  };
+
+  /** Connect and subscribe. A failure is reported through `ended`. */
+  async open(onDelivery, onReply) {
+    await this.#guard(this.#setUp(onDelivery, onReply), 'connection').catch(this.destroy);
+    this.isOpen = !this.#abort.signal.aborted;
+  }
+
+  /** Publish once, and resolve when the message is routed and confirmed. */
+  async send({ id, routingKey, body }, correlationId) {
+    if (!this.isOpen) throw new Error('Not connected');
+    const properties = {
+      persistent: true,
+      mandatory: true,
+      messageId: id,
+      contentType: 'application/cloudevents+json',
+      userId: this.#options.userId,
+      ...(correlationId && { correlationId, replyTo: REPLIES }),
+    };
+    const confirmed = new Promise((resolve) => {
+      this.#publisher.publish(EVENTS, routingKey, body, properties, resolve);
+    });
+    const error = await this.#guard(confirmed, 'publisher confirm');
+    // The broker also confirms an unroutable message, after returning it.
+    if (this.#returned.delete(id)) throw new Error('Unroutable: has the service been started?');
+    if (error) throw error;
+  }
+
+  async close() {
+    if (this.isOpen) {
+      this.isOpen = false;
+      // Closing the channel first flushes its acknowledgements.
+      const closing = this.#consumer.close().then(() => this.#model.close());
+      await this.#guard(Promise.race([closing, this.ended]), 'shutdown').catch(this.destroy);
+    }
+    this.destroy();
+  }
+
+  /** End the connection if the broker does not answer in time. */
+  #guard(promise, name) {
+    return withTimeout(promise, this.#options.timeoutMs, () => {
+      this.destroy(new Error(`The ${name} timed out`));
+      return this.#abort.signal.reason;
+    });
+  }
+
+  async #setUp(onDelivery, onReply) {
+    this.#model = await amqp.connect(this.#url.href, {
+      noDelay: true,
+      clientProperties: { connection_name: this.#options.source },
+      ...this.#options.socketOptions,
+      signal: this.#abort.signal,
+    });
+    this.#model.on('error', this.destroy).on('close', this.destroy);
+    this.#publisher = await this.#model.createConfirmChannel();
+    this.#publisher.on('error', this.destroy);
+    this.#publisher.on('return', (message) => this.#returned.add(message.properties.messageId));
+    await this.#publisher.consume(REPLIES, onReply, { noAck: true });
+
+    const queue = `${this.#options.role}.${tokenOf(this.#options.source)}`;
+    try {
+      await this.#consume(queue, onDelivery);
+    } catch (error) {
+      // The code 404 alone could also mean that the queue's node is down.
+      if (!/NOT_FOUND - no queue/.test(error.message)) throw error;
+      await this.#declare(queue);
+      await this.#consume(queue, onDelivery);
+    }
+  }
+
+  async #openChannel() {
+    const channel = await this.#model.createChannel();
+    return channel.on('error', () => {}); // The failed call rejects with the same error.
+  }
+
+  async #consume(queue, onDelivery) {
+    const channel = await this.#openChannel();
+    await channel.prefetch(PREFETCH);
+    await channel.consume(queue, (message) => {
+      if (!message) return this.destroy(new Error(`The broker cancelled the consumer of ${queue}`));
+      return onDelivery(message, () => {
+        try {
+          channel.ack(message);
+        } catch (error) {
+          this.destroy(error); // The redelivery will be recognised as a duplicate.
+        }
+      });
+    });
+    this.#consumer = channel.on('error', this.destroy);
+  }
+
+  async #declare(queue) {
+    const { role, source } = this.#options;
+    const channel = await this.#openChannel();
+    try {
+      await channel.checkExchange(OUTPUTS); // Otherwise the queue would be left without bindings.
+      await channel.assertQueue(queue, { arguments: { 'x-queue-type': 'quorum' } });
+      for (const key of bindingKeys(role, source)) await channel.bindQueue(queue, OUTPUTS, key);
+    } catch (error) {
+      if (error.code !== ACCESS_REFUSED) throw error;
+      const fix = `ask the operator to run \`seatwarden topology add-${role} ${source}\``;
+      throw new ClientError('permission', `Cannot create the queue ${queue}: ${fix}`, error);
+    }
+    await channel.close();
+  }
+}

@@ -1,0 +1,18 @@
+/** An error with a stable `code`. The README lists the codes. */
+export class ClientError extends Error {
+  name = 'ClientError';
+
+  constructor(code, message, cause) {
+    super(cause ? `${message} (${cause.message || cause.code})` : message, cause && { cause });
+    this.code = code;
+  }
+}
+
+/** Wait for a promise, but reject with the result of `makeError` if it takes too long. */
+export function withTimeout(promise, milliseconds, makeError) {
+  let timer;
+  const timeout = new Promise((_, reject) => {
+    timer = setTimeout(() => reject(makeError()), milliseconds);
+  });
+  return Promise.race([promise, timeout]).finally(() => clearTimeout(timer));
+}

@@ -1,0 +1,144 @@
+// The data of each message. `seatwarden schema TYPE` describes every field.
+
+/** An integer in minor units, or a decimal string such as "0.50". A turn must not mix the two. */
+export type Amount = number | string;
+
+/** Later releases may add values. */
+type Extensible<Known> = Known | (string & {});
+type Table = { table_id: string };
+type Seat = Table & { seat: number };
+type Player = Seat & { player_id: string };
+type Turn = Seat & { hand_id: string; turn_id: string };
+type TurnOutput = Turn & Player & { seq: number };
+type Policy = { name: string; digest: string };
+
+interface TurnSettings extends Turn, Player {
+  turn_seconds: number;
+  format: 'cash' | 'tournament';
+  time_bank_seconds?: number;
+  variant?: string;
+  street?: string;
+  policy?: string;
+  connected?: boolean;
+  stack?: Amount;
+}
+
+export interface BettingTurn extends TurnSettings {
+  kind?: 'betting';
+  to_call: Amount;
+  contributed: Amount;
+  pots: readonly Amount[];
+  big_blind: Amount;
+  contributed_voluntarily?: Amount;
+  protection_left?: number;
+}
+
+export interface DiscardTurn extends TurnSettings {
+  kind: 'discard';
+  cards: readonly string[];
+  chosen?: string;
+}
+
+/** The events that either role can publish. */
+export interface PlayerEvents {
+  'player.away': Player;
+  'player.back': Player;
+  'card.chosen': Seat & { hand_id: string; card: string | null; turn_id?: string };
+}
+
+export interface EngineEvents extends PlayerEvents {
+  'turn.started': BettingTurn | DiscardTurn | (TurnSettings & { kind: 'bring_in' | 'draw' });
+  'turn.acted': Turn & { action?: string; by?: 'player' | 'decision' | 'engine' };
+  'turn.cancelled': Seat & { turn_id: string; hand_id?: string };
+  'turn.extended': Seat & { turn_id: string; seconds: number; hand_id?: string };
+  'seat.vacated': Player;
+  'hand.ended': Table & { hand_id: string; players?: readonly string[] };
+  'table.paused': Table;
+  'table.resumed': Table;
+  'table.closed': Table;
+  'protection.reset': Table & { player_id?: string };
+}
+
+export type State = Extensible<
+  | 'idle'
+  | 'acting'
+  | 'time_bank'
+  | 'buffer'
+  | 'disconnection_grace'
+  | 'returned'
+  | 'discarding'
+  | 'auto_action'
+>;
+
+export interface Decision extends TurnOutput {
+  action: Extensible<'check' | 'fold' | 'discard' | 'post' | 'stand_pat' | 'all_in'>;
+  card?: string;
+  rule: string;
+  basis: 'text' | 'ours';
+  policy: Policy;
+  connected: boolean;
+  deadline: string;
+  to_call: Amount | null;
+  time_bank_used_ms: number;
+  late_ms: number;
+  budget_left_ms?: number;
+  protection_left?: number;
+}
+
+export interface SeatChanged extends TurnOutput {
+  from: State;
+  to: State;
+  trigger: string;
+  until: string | null;
+  connected: boolean;
+  time_bank_used_ms?: number;
+  budget_left_ms?: number;
+}
+
+export interface SeatAdvice extends TurnOutput {
+  policy: Policy;
+  advice: 'sit_out' | 'vacate';
+  when: 'at_once' | 'hand_end';
+  decisions: number;
+  hands: number;
+  at_most_seconds?: number;
+}
+
+export interface TurnUncovered extends TurnOutput {
+  policy: Policy;
+  reason: string;
+}
+
+export interface Refusal extends Partial<Turn & Player> {
+  refused_source: string | null;
+  refused_id: string | null;
+  code: string;
+  detail: string;
+}
+
+/** The arguments of `onEvent`. Ignore types that are not listed here. */
+export type Output =
+  | [type: 'seat.changed', data: SeatChanged]
+  | [type: 'seat.advice', data: SeatAdvice]
+  | [type: 'turn.uncovered', data: TurnUncovered];
+
+export interface SeatState {
+  seat: number;
+  state: State;
+  seq: number;
+  hand_id: string | null;
+  turn_id: string | null;
+  player_id: string | null;
+  engine: string | null;
+  connected: boolean;
+  until: string | null;
+  /** The `decision.made` event, if no engine has applied it yet. */
+  decision: { id: string; time: string; data: Decision } | null;
+}
+
+export interface TableState extends Table {
+  paused: boolean;
+  seats: SeatState[];
+}
+
+export {};

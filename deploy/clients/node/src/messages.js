@@ -1,0 +1,52 @@
+import { randomUUID } from 'node:crypto';
+import { ClientError } from './errors.js';
+import { slotOf } from './routing.js';
+
+const AMOUNTS = ['to_call', 'contributed', 'contributed_voluntarily', 'pots', 'big_blind', 'stack'];
+
+let lastMicroseconds = 0;
+
+/** Return a strictly increasing timestamp, because the service orders events by their time. */
+function timestamp() {
+  lastMicroseconds = Math.max(Date.now() * 1000, lastMicroseconds + 1);
+  const fraction = String(lastMicroseconds % 1000).padStart(3, '0');
+  return new Date(Math.floor(lastMicroseconds / 1000)).toISOString().replace('Z', `${fraction}Z`);
+}
+
+/** The service cannot detect an integer that JavaScript has already rounded. */
+function checkAmounts(data) {
+  for (const field of AMOUNTS) {
+    for (const amount of [data[field] ?? []].flat()) {
+      if (typeof amount === 'string' || Number.isSafeInteger(amount)) continue;
+      const fix = 'use integer numbers below 2**53, or decimal strings such as "0.50"';
+      throw new ClientError('invalid', `${field} is the ${typeof amount} ${amount}: ${fix}`);
+    }
+  }
+}
+
+/** Encode an event once, so that every retry has the same id, time and content. */
+export function encode({ role, source }, type, { table_id, seat, ...data }, time) {
+  const isGlobal = type.startsWith('gateway.');
+  if (!isGlobal && (typeof table_id !== 'string' || !table_id)) {
+    throw new ClientError('invalid', `${type} needs a table_id that is a non-empty string`);
+  }
+  checkAmounts(data);
+  const event = {
+    specversion: '1.0',
+    id: randomUUID(),
+    source,
+    type: `seatwarden.${type}.v1`,
+    time: time?.toISOString() ?? timestamp(),
+    subject: seat === undefined ? table_id : `${table_id}/${seat}`,
+    data,
+  };
+  const routingKey = isGlobal ? 'all' : `${slotOf(table_id)}.${role}`;
+  return { id: event.id, routingKey, body: Buffer.from(JSON.stringify(event)) };
+}
+
+/** Decode an output, shortening its type to a name such as `decision.made`. */
+export function decode(body) {
+  const { id, type, data } = JSON.parse(body);
+  if (!id || !type || !data) throw new Error('id, type or data is missing');
+  return { id, type: type.replace(/^seatwarden\.|\.v1$/g, ''), data };
+}

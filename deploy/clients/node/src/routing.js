@@ -1,0 +1,21 @@
+import { createHash } from 'node:crypto';
+import { crc32 } from 'node:zlib';
+
+const ESCAPES = { '%': '%25', '.': '%2E', '*': '%2A', '#': '%23' };
+const MAX_TOKEN_BYTES = 96;
+
+export function slotOf(tableId) {
+  return crc32(tableId) % 256;
+}
+
+export function tokenOf(text) {
+  const escaped = text.replace(/[%.*#]/g, (character) => ESCAPES[character]);
+  if (Buffer.byteLength(escaped) <= MAX_TOKEN_BYTES) return escaped;
+  return `%%${createHash('sha256').update(text).digest('hex').slice(0, 32)}`;
+}
+
+export function bindingKeys(role, source) {
+  const token = tokenOf(source);
+  if (role === 'engine') return [`*.*.*.*.${token}`];
+  return ['seat.changed.#', `event.refused.*.*.${token}`];
+}
