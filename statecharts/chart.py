@@ -385,6 +385,16 @@ LEFT_TO_ENGINE = (
         when=[Timer.DUE, Decider.ENGINE], effect=turns.close_turn),
 )
 
+FAILOVER = (
+    *internal("table-claimed", TURN_STATES, Trigger.TABLE_CLAIMED,
+        description="an engine took over the turns that started before its claim",
+        effect=turns.apply_claim),
+    *ignore("nothing-to-claim", State.IDLE, Trigger.TABLE_CLAIMED,
+        description="the seat has no turn"),
+    *ignore("table-queried", ALL_STATES, Trigger.TABLE_QUERY,
+        description="a query changes nothing"),
+)
+
 # -- Postponed deadlines ---------------------------------------------------------------------------
 
 CLOCK_CHANGES = (
@@ -545,6 +555,7 @@ SECTIONS = {
     "Away status": AWAY_STATUS,
     "Stud and draw games": STUD_AND_DRAW,
     "Turns left to the engine": LEFT_TO_ENGINE,
+    "Engine failover": FAILOVER,
     "Extensions and pauses": CLOCK_CHANGES,
     "Outages": OUTAGES,
     "Invalid events": INVALID_EVENTS,

@@ -188,7 +188,14 @@ class Resharder:
                 key = dedup_key(delivery, principal)
                 if not (is_tick(delivery) or is_probe(delivery) or key in dedup_keys):
                     headers = relay_headers(principal)
-                    moved = Message(EVENTS, delivery.routing_key, delivery.body, headers=headers)
+                    moved = Message(
+                        EVENTS,
+                        delivery.routing_key,
+                        delivery.body,
+                        headers=headers,
+                        reply_to=delivery.reply_to,
+                        correlation_id=delivery.correlation_id,
+                    )
                     if await connection.publish(moved) is not PublishResult.CONFIRMED:
                         raise ConnectionLostError(
                             f"the new layout is active, but the events left in {queue} could not be"

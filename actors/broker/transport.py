@@ -126,6 +126,8 @@ class Message:
     """The time to live in seconds. An expired message is dropped at the head of the queue."""
     user: str | None = None
     """The `user_id` property. Naming another user closes the connection."""
+    reply_to: str | None = None
+    correlation_id: str | None = None
 
 
 class PublishResult(Enum):
@@ -155,6 +157,8 @@ class Delivery:
     """Whether the message was published as persistent, if known."""
     user: str | None = None
     """The `user_id` property, if the publisher set it. The broker has validated it."""
+    reply_to: str | None = None
+    correlation_id: str | None = None
 
 
 @dataclass(frozen=True, slots=True)

@@ -9,7 +9,7 @@ from actors.broker.topology import DEAD_LETTERS, DECISIONS, EVENTS
 from actors.contract import examples, schemas
 from actors.contract.messages import BATCH, DEAD_LETTER, OUTPUTS, Schema, describe_model
 from statecharts.messages import batches, events
-from statecharts.messages.outputs import MAX_TOKEN_BYTES, Output, TurnOutput
+from statecharts.messages.outputs import MAX_TOKEN_BYTES, Output, TableState, TurnOutput
 from statecharts.messages.payloads import EVENT_TYPES, Scope, full_type
 
 BINDING_VERSION = "0.3.0"
@@ -130,6 +130,14 @@ def _channels() -> Schema:
 
 
 def _output_channel(output: type[Output]) -> Schema:
+    if output is TableState:
+        return {
+            "address": None,
+            "title": describe_model(output),
+            "description": "Sent once to the query's `reply_to`, with its `correlation_id`. "
+            "The reply to a rejected query is `event.refused`.",
+            "messages": _message_references(output.name, "event.refused"),
+        }
     always_has_seat = issubclass(output, TurnOutput)
     note = "" if always_has_seat else " An unknown table, seat or recipient is `%`."
     return {

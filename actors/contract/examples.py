@@ -20,6 +20,8 @@ from statecharts.messages.outputs import (
     PolicyRef,
     SeatAdvice,
     SeatChanged,
+    SeatState,
+    TableState,
     TurnUncovered,
 )
 from statecharts.messages.payloads import EVENT_TYPES, Producer, Scope, full_type
@@ -199,6 +201,11 @@ _UNREADABLE = EventRefused(
     turn_id=None, player_id=None, code=RejectionCode.MALFORMED,
     detail="not a JSON object; send a CloudEvent in structured mode", body_digest="",
 )  # fmt: skip
+_IN_BUFFER = SeatState(
+    seat=4, state=State.BUFFER, seq=2, hand_id="h77", turn_id="h77-12", player_id="p9",
+    engine=ENGINE, connected=False, until=f"{DAY}20:15:23.250000Z", act_by=f"{DAY}20:15:48.250000Z",
+)  # fmt: skip
+_TABLE = TableState(at=_at("20:15:21"), table_id="t1", seat=None, paused=False, seats=(_IN_BUFFER,))
 
 OUTPUT_EXAMPLES: Mapping[str, tuple[Output, ...]] = {
     DecisionMade.name: (_FOLDED, _DISCARDED, _ALL_IN),
@@ -207,6 +214,7 @@ OUTPUT_EXAMPLES: Mapping[str, tuple[Output, ...]] = {
     ConnectionStorm.name: (_GATEWAY_STORM, _SHARD_STORM),
     TurnUncovered.name: (_UNCOVERED,),
     EventRefused.name: (_REJECTED, _UNREADABLE),
+    TableState.name: (_TABLE,),
 }
 """Examples of each output. The schemas infer optional and nullable fields from them.
 

@@ -12,6 +12,7 @@ from statecharts.messages.outputs import (
     Output,
     SeatAdvice,
     SeatChanged,
+    TableState,
     TurnUncovered,
 )
 from statecharts.messages.payloads import EVENT_TYPES
@@ -27,6 +28,7 @@ OUTPUTS: Mapping[str, type[Output]] = {
         ConnectionStorm,
         TurnUncovered,
         EventRefused,
+        TableState,
     )
 }
 BATCH = "batch"

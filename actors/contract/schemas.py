@@ -17,7 +17,14 @@ from statecharts.base.time import RFC3339_PATTERN, SECOND
 from statecharts.messages.batches import MAX_EVENTS
 from statecharts.messages.errors import STALE_AFTER, RejectionCode
 from statecharts.messages.events import MAX_BYTES, MAX_DEPTH, TABLE_ID_PATTERN
-from statecharts.messages.outputs import SOURCE, ConnectionStorm, EventRefused, Output, TurnOutput
+from statecharts.messages.outputs import (
+    SOURCE,
+    ConnectionStorm,
+    EventRefused,
+    Output,
+    TableState,
+    TurnOutput,
+)
 from statecharts.messages.payloads import (
     EVENT_TYPES,
     MAX_STRING_LENGTH,
@@ -208,6 +215,8 @@ def _input_data(event_type: EventType) -> tuple[Schema, bool]:
 def _output_subject(output: type[Output]) -> Schema:
     if issubclass(output, ConnectionStorm):
         return {}
+    if issubclass(output, TableState):
+        return {"subject": {"type": "string", "description": "`<table_id>`."}}
     if issubclass(output, EventRefused):
         description = "The rejected event's subject, if it was readable."
         return {"subject": {"type": "string", "description": description}}

@@ -17,6 +17,7 @@ from enum import StrEnum
 from actors.shard.gateways import MAX_GATEWAYS, GatewayMonitor
 from actors.shard.history import empty_history
 from actors.shard.late_reports import LateReport
+from actors.shard.queries import describe_seat
 from actors.shard.recorder import HistoryRecorder, ReceivedEvent
 from actors.shard.seat_actor import SeatActor
 from actors.shard.snapshots import SeatKey, ShardSnapshot
@@ -29,7 +30,7 @@ from statecharts.base.states import State, Trigger
 from statecharts.machine import Outcome
 from statecharts.messages.errors import EventRejectedError, RejectionCode
 from statecharts.messages.events import Event
-from statecharts.messages.outputs import EventRefused, Output
+from statecharts.messages.outputs import EventRefused, Output, TableState
 from statecharts.messages.payloads import GatewayReset, TurnStarted
 from statecharts.model.clocks import TOLERANCE, Corrections, correct_timestamp, record_timestamp
 from statecharts.model.context import Outage, ShardContext
@@ -133,6 +134,8 @@ class Shard:
         Returns:
             The verdict and the outputs. A rejection is returned, not raised.
         """
+        if event.name is Trigger.TABLE_QUERY:
+            return EventResult(Verdict.APPLIED, [self.query(event, arrival)])
         outputs: list[Output] = []
         while expiry := self.gateways.next_expiry(arrival):
             self._expire_gateway(*expiry, processed_at, outputs)
@@ -161,6 +164,16 @@ class Shard:
         if event.name is Trigger.PLAYER_CONNECTED and result.verdict is Verdict.APPLIED:
             self.gateways.record_connect(event.source, arrival, self._outages)
         return result
+
+    def query(self, event: Event, at: int, *, with_decisions: bool = True) -> TableState:
+        """Return the reply to `table.query`. Nothing changes, and no overdue deadline fires."""
+        table = self._store.tables.get(event.table_id)
+        seats = tuple(
+            describe_seat(actor.seat, self._context(event.table_id), with_decision=with_decisions)
+            for actor in self._store.affected_actors(event)
+        )
+        paused = table is not None and table.state.paused_at is not None
+        return TableState(at=at, table_id=event.table_id, seat=None, paused=paused, seats=seats)
 
     def last_arrival(self, event: Event) -> int:
         """Return the latest arrival time at the tables that an event affects, or 0."""

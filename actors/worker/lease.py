@@ -38,6 +38,7 @@ from actors.worker.mailbox import AdaptiveBatcher, Mailbox, Received, StallDetec
 from actors.worker.options import Options
 from actors.worker.outbox import Outbox
 from actors.worker.processor import DeliveryProcessor
+from actors.worker.replies import ReplyPublisher
 from actors.worker.tasks import unwrap_group
 from actors.worker.telemetry.metrics import Metrics
 from actors.worker.ticks import Ticker, is_tick
@@ -77,6 +78,7 @@ class WorkerContext:
     metrics: Metrics
     name: str
     stall_detector: StallDetector
+    replies: ReplyPublisher
     poison_lock: asyncio.Lock = field(default_factory=asyncio.Lock)
     """Held while a shard processes suspected poison messages."""
     exporter: Exporter | None = None
@@ -353,6 +355,8 @@ class Lease:
         metrics.journal_bytes.inc(size)
         processor.report_committed()
         self._outbox.mark_committed()
+        self._context.replies.send(processor.replies)
+        processor.replies.clear()
         if exporter is not None and spans is not None and (finished := spans.drain()):
             deliveries, end = len(record.dedup_keys), self._context.clock.now()
             exporter.committed(finished, Commit(self._queue, start, end, deliveries, size))

@@ -53,6 +53,10 @@ class Publishers:
         original = delivery.headers.get(ORIGINAL_PUBLISHER_HEADER)
         return user if original is None else str(original)
 
+    def is_engine(self, delivery: Delivery) -> bool:
+        """Return whether the original publisher has the permission `turns`."""
+        return Permission.TURNS in self.allowed.get(self.principal(delivery) or "", ())
+
     def check(self, event: Event, delivery: Delivery) -> None:
         """Check that the event's original publisher may publish it.
 

@@ -25,18 +25,20 @@ from actors.broker.topology import is_probe
 from actors.broker.transport import Delivery, Message
 from actors.shard.shard import Shard, Verdict, build_rejection_notice
 from actors.shard.snapshots import ShardSnapshot
-from actors.worker import messages, ticks
+from actors.worker import messages, replies, ticks
 from actors.worker.journal import Record
 from actors.worker.mailbox import Received
 from actors.worker.options import Options
 from actors.worker.telemetry.metrics import UNDECODED, Metrics, SkipReason
 from actors.worker.ticks import MAX_CLOCK_SKEW, ArrivalTracker
 from statecharts.base.digests import digest128
+from statecharts.base.states import Trigger
 from statecharts.base.time import SECOND, from_seconds, to_rfc3339
 from statecharts.messages.batches import Batch, is_batch, split
 from statecharts.messages.errors import EventRejectedError, RejectionCode
 from statecharts.messages.events import Event, decode
 from statecharts.messages.outputs import ConnectionStorm, DecisionMade, Output, TurnUncovered
+from statecharts.messages.payloads import Producer
 from statecharts.model.context import Outage
 
 POISON_DELIVERY_COUNT = 3
@@ -98,6 +100,8 @@ class DeliveryProcessor:
         self._uncommitted_keys: list[str] = []
         self.events = 0
         """Events processed since the last record, counting each element of a batch."""
+        self.replies: list[Message] = []
+        """Replies to queries. The caller sends them after the commit and clears the list."""
         self._pending_decisions: list[DecisionMade] = []
         self._pending_counts: list[tuple[Counter, tuple[str, ...]]] = []
         """Increments deferred until the commit, so that a retried batch is not counted twice."""
@@ -336,6 +340,8 @@ class DeliveryProcessor:
             except EventRejectedError as rejection:
                 self._skip(delivery, now)
                 return self._reject(extract(), rejection, now, event.name)
+        if event.name is Trigger.TABLE_QUERY:
+            return self._answer(event, extract(), now)
         if not is_routed_correctly(delivery.routing_key, event.table_id):
             if not messages.was_rerouted(delivery):
                 self._count(self._metrics.events, event.name, SkipReason.REROUTED)
@@ -343,6 +349,21 @@ class DeliveryProcessor:
                 return [messages.reroute(extract(), event.table_id, self._principal(delivery))]
             self._count(self._metrics.misrouted)
         return self._apply(event, delivery, extract, now)
+
+    def _answer(self, query: Event, delivery: Delivery, now: int) -> list[Message]:
+        self._skip(delivery, now)
+        try:
+            replies.check_query(query, delivery)
+        except EventRejectedError as rejection:
+            return self._reject(delivery, rejection, now, query.name)
+        # A decision can name a discarded card, which gateways may not read.
+        is_engine = delivery.routing_key.split(".")[1:2] != [Producer.GATEWAY.value] and (
+            self._publishers is None or self._publishers.is_engine(delivery)
+        )
+        state = self.shard.query(query, now, with_decisions=is_engine)
+        self.replies.append(replies.reply_message(delivery, state))
+        self._count(self._metrics.events, query.name, Verdict.APPLIED)
+        return []
 
     def _apply(
         self, event: Event, delivery: Delivery, extract: Callable[[], Delivery], now: int
@@ -394,6 +415,8 @@ class DeliveryProcessor:
         notice = build_rejection_notice(rejection, now, digest128(delivery.body.hex()))
         if self.shard.spans is not None:
             self.shard.spans.record_rejection(notice, rejection, now, now)
+        if replies.can_reply(delivery):
+            self.replies.append(replies.reply_message(delivery, notice))
         return [*self._emit([notice]), *self._dead_letter(delivery, rejection, now, name)]
 
     def _dead_letter(

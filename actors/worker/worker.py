@@ -24,6 +24,7 @@ from actors.worker.layout import LayoutError
 from actors.worker.lease import ActivePolicies, WorkerContext
 from actors.worker.mailbox import StallDetector
 from actors.worker.options import Options
+from actors.worker.replies import ReplyPublisher
 from actors.worker.supervisor import (
     READY_STATES,
     OwnershipState,
@@ -90,6 +91,7 @@ class Worker:
         self.metrics = Metrics()
         self.supervisors: list[ShardSupervisor] = []
         self._transport = transport
+        self._replies = ReplyPublisher(transport, log)
         self._active = ActivePolicies(policies)
         self._clock = clock
         self._options = options
@@ -120,6 +122,7 @@ class Worker:
             async with asyncio.TaskGroup() as tasks:
                 background = [
                     tasks.create_task(self._monitor_readiness()),
+                    tasks.create_task(self._replies.run()),
                     tasks.create_task(self._enforce_stop_timeout(stop)),
                 ]
                 await self._serve(stop)
@@ -181,6 +184,7 @@ class Worker:
             self.metrics,
             self._name,
             stall_detector,
+            self._replies,
             exporter=self._exporter,
         )
         self.supervisors = [

@@ -202,35 +202,35 @@ def decide(step: Step, transition: Transition) -> None:
     step.seat.remember_closed(turn.turn_id, turn.fingerprint)
     if turn.policy.consecutive_grace_seconds and not connected:
         step.account = step.account.after_disconnected_turn(step.at)
+    decision = DecisionMade(
+        at=step.at,
+        table_id=seat.table_id,
+        seat=seat.number,
+        hand_id=turn.hand_id,
+        turn_id=turn.turn_id,
+        player_id=turn.player_id,
+        recipient=turn.engine,
+        seq=seat.next_seq(),
+        action=action,
+        card=_card_to_discard(turn) if action is Action.DISCARD else None,
+        rule=rule,
+        basis=_basis(rule, turn, connected=connected),
+        policy=PolicyRef(name=turn.policy.name, digest=turn.policy.digest),
+        connected=connected,
+        to_call=turn.to_call,
+        time_bank_used_ms=time_bank_used // MILLISECOND,
+        late_ms=max(0, step.timer.fired_at - step.at) // MILLISECOND,
+        budget_left_ms=None if budget_left is None else budget_left // MILLISECOND,
+        protection_left=grace.protection_left(step.account, turn),
+    )
+    step.outputs.append(decision)
     seat.turn = turn._replace(
         deadline=None,
         end_snapshots=(),
         bank_used=time_bank_used,
         charged_from=None,
         away_action_at=None,
-    )
-    step.outputs.append(
-        DecisionMade(
-            at=step.at,
-            table_id=seat.table_id,
-            seat=seat.number,
-            hand_id=turn.hand_id,
-            turn_id=turn.turn_id,
-            player_id=turn.player_id,
-            recipient=turn.engine,
-            seq=seat.next_seq(),
-            action=action,
-            card=_card_to_discard(turn) if action is Action.DISCARD else None,
-            rule=rule,
-            basis=_basis(rule, turn, connected=connected),
-            policy=PolicyRef(name=turn.policy.name, digest=turn.policy.digest),
-            connected=connected,
-            to_call=turn.to_call,
-            time_bank_used_ms=time_bank_used // MILLISECOND,
-            late_ms=max(0, step.timer.fired_at - step.at) // MILLISECOND,
-            budget_left_ms=None if budget_left is None else budget_left // MILLISECOND,
-            protection_left=grace.protection_left(step.account, turn),
-        )
+        decision=decision,
     )
     if not connected or rule is Rule.AWAY_STATUS:
         _advise(step)

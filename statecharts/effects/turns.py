@@ -61,7 +61,7 @@ def open_turn(step: Step, _transition: Transition) -> None:
         player_id=start.player_id,
         kind=start.kind,
         policy=step.policy,
-        engine=step.message.source,
+        engine=step.table.recipient(step.message.source, step.timestamp),
         source=step.source,
         timestamp=step.timestamp,
         started=step.effective_time,
@@ -112,12 +112,18 @@ def publish_uncovered(step: Step, _transition: Transition) -> None:
             hand_id=start.hand_id,
             turn_id=start.turn_id,
             player_id=start.player_id,
-            recipient=step.message.source,
+            recipient=step.table.recipient(step.message.source, step.timestamp),
             seq=step.seat.next_seq(),
             policy=PolicyRef(name=step.policy.name, digest=step.policy.digest),
             reason=step.policy.uncovered_reason(start.format, start.kind, start.variant),
         )
     )
+
+
+def apply_claim(step: Step, _transition: Transition) -> None:
+    """Address the turn's further messages to the engine that claimed the table after its start."""
+    turn = step.turn
+    step.seat.turn = turn._replace(engine=step.table.recipient(turn.engine, turn.timestamp))
 
 
 def _money_in_pot(amounts: Amounts, policy: Policy) -> int:

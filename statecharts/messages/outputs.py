@@ -27,6 +27,7 @@ MAX_TOKEN_BYTES = 96
 _ESCAPES = str.maketrans({"%": "%25", ".": "%2E", "*": "%2A", "#": "%23"})
 
 Count = Annotated[int, WithJsonSchema({"type": "integer", "minimum": 0})]
+Timestamp = Annotated[str, WithJsonSchema({"type": "string", "format": "date-time"})]
 SeatNumber = Annotated[int, WithJsonSchema({"type": "integer", "minimum": 0, "maximum": 10})]
 
 
@@ -388,6 +389,53 @@ class ConnectionStorm(Output):
             "held_until": None if self.held_until is None else to_rfc3339(self.held_until),
             "one_of_them": self.one_of_them,
         }
+
+
+class SeatState(BaseModel):
+    """One seat. If it is idle, every field but `seat`, `state` and `seq` is null."""
+
+    model_config = ConfigDict(frozen=True, use_attribute_docstrings=True)
+
+    seat: SeatNumber
+    """The seat number."""
+    state: State
+    """The current state."""
+    seq: Count
+    """The state includes every message about the seat up to this sequence number."""
+    hand_id: str | None = None
+    """The `hand_id` from `turn.started`."""
+    turn_id: str | None = None
+    """The `turn_id` from `turn.started`."""
+    player_id: str | None = None
+    """The `player_id` from `turn.started`."""
+    engine: str | None = None
+    """The `source` that receives the messages about the turn."""
+    connected: bool | None = None
+    """Whether the player is connected."""
+    until: Timestamp | None = None
+    """The current state's deadline. Null if the turn is decided or the table is paused."""
+    act_by: Timestamp | None = None
+    """When the service will decide the turn if no more events arrive, or null if it will not."""
+    decision: dict[str, Any] | None = None
+    """The unapplied `decision.made` event, with its original id. Always null for a gateway."""
+
+
+class TableState(Output):
+    """The reply to `table.query`."""
+
+    name = "table.state"
+
+    paused: bool
+    """Whether the table is paused."""
+
+    seats: tuple[SeatState, ...]
+    """The known seats in ascending order. Empty for an unknown table."""
+
+    def id(self) -> str:
+        return digest128(self.name, self.model_dump_json(exclude={"trace"}))
+
+    def data(self) -> dict[str, Any]:
+        return self.model_dump(mode="json", include={"table_id", "paused", "seats"})
 
 
 class EventRefused(Output):

@@ -556,6 +556,35 @@ class TableResumed(Payload):
 
 
 @event_type(
+    Trigger.TABLE_CLAIMED,
+    scope=Scope.TABLE,
+    producers={Producer.ENGINE},
+    audit_fields=(),
+    example={},
+)
+class TableClaimed(Payload):
+    """An engine took over the table.
+
+    Its `source` receives further messages about the turns that started up to this event's `time`.
+    A claim is ignored unless it is dated after the table's previous claim.
+    """
+
+
+@event_type(
+    Trigger.TABLE_QUERY,
+    scope=Scope.TABLE,
+    producers={Producer.ENGINE, Producer.GATEWAY},
+    audit_fields=(),
+    example={},
+)
+class TableQuery(Payload):
+    """A request for the table's state.
+
+    The service sends `table.state` to the AMQP `reply_to` address, with the same `correlation_id`.
+    """
+
+
+@event_type(
     Trigger.PROTECTION_RESET,
     scope=Scope.TABLE,
     producers={Producer.ENGINE},

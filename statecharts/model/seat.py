@@ -17,6 +17,7 @@ from pydantic import SkipValidation, TypeAdapter
 
 from statecharts.base.digests import digest64
 from statecharts.base.states import State, Trigger
+from statecharts.messages.outputs import DecisionMade
 from statecharts.messages.traces import TraceContext
 from statecharts.model.presence import Sessions
 from statecharts.policies.policy import Policy
@@ -187,6 +188,8 @@ class Turn(NamedTuple):
     """A hash of the payload of `turn.started`."""
     fingerprint: int = NEVER_STARTED
     """A hash of the payload and the time of `turn.started`."""
+    decision: DecisionMade | None = None
+    """The decision, kept for queries until the engine closes the turn."""
 
     @property
     def next_deadline(self) -> int | None:
@@ -282,6 +285,7 @@ _SEAT_ADAPTER = TypeAdapter(Seat)
 _TURN_ADAPTER = TypeAdapter(Turn)
 _SEAT_FIELDS = tuple(field.name for field in fields(Seat))
 _POLICY_INDEX = Turn._fields.index("policy")
+_DECISION_INDEX = Turn._fields.index("decision")
 
 
 def dump(seat: Seat) -> tuple[Any, ...]:
@@ -291,7 +295,10 @@ def dump(seat: Seat) -> tuple[Any, ...]:
     """
     values = {name: getattr(seat, name) for name in _SEAT_FIELDS}
     if (turn := seat.turn) is not None:
-        values["turn"] = (*turn[:_POLICY_INDEX], turn.policy.digest, *turn[_POLICY_INDEX + 1 :])
+        values["turn"] = dumped = list(turn)
+        dumped[_POLICY_INDEX] = turn.policy.digest
+        if turn.decision is not None:
+            dumped[_DECISION_INDEX] = turn.decision.model_dump(mode="json")
     return SNAPSHOT_VERSION, *values.values()
 
 

@@ -1,7 +1,7 @@
 """The immutable state that the seats of a poker table share.
 
 Ids are stored as digests, and times are microseconds since the Unix epoch. A source is the engine
-or gateway that sent an event. Timestamps are compared only within one source.
+or gateway that sent an event. Timestamps are compared only within one source, except for claims.
 """
 
 from __future__ import annotations
@@ -58,6 +58,13 @@ class ProtectionResetRecord(NamedTuple):
     timestamp: int
 
 
+class Claim(NamedTuple):
+    """A `table.claimed` event."""
+
+    engine: str
+    timestamp: int
+
+
 class Table(NamedTuple):
     """The state of a poker table, apart from its seats."""
 
@@ -74,6 +81,12 @@ class Table(NamedTuple):
     """Recent pauses, merged across sources."""
     corrections: Corrections = ()
     """The timestamps given to recent future-dated events."""
+    claim: Claim | None = None
+    """The latest takeover. Arrival order cannot identify a delayed claim, so its time does."""
+
+    def recipient(self, engine: str, started: int) -> str:
+        """Return the recipient for a turn of `engine`, given the timestamp of its start."""
+        return self.claim.engine if self.claim and self.claim.timestamp >= started else engine
 
     @property
     def paused_at(self) -> int | None:
@@ -102,6 +115,8 @@ def apply_table_event(table: Table, event: Event, effective_time: int, at: int) 
             return _apply_table_closed(table, event, at)
         case Trigger.TABLE_PAUSED | Trigger.TABLE_RESUMED:
             return _update_pause_intervals(_apply_pause_event(table, event, effective_time), at)
+        case Trigger.TABLE_CLAIMED if not table.claim or event.timestamp > table.claim.timestamp:
+            return table._replace(claim=Claim(event.source, event.timestamp))
         case Trigger.PROTECTION_RESET:
             return _apply_protection_reset(table, event, effective_time)
     return table

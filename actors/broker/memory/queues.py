@@ -55,6 +55,8 @@ class Channel(Generic[T]):
                 headers=headers,
                 offset=offset,
                 user=message.user,
+                reply_to=message.reply_to,
+                correlation_id=message.correlation_id,
             )
         )
 

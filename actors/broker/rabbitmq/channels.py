@@ -183,6 +183,8 @@ def _to_properties(message: Message, user: str) -> Basic.Properties:
         message_id=message.id if id_fits else None,
         message_type=message.kind,
         user_id=user if ORIGINAL_PUBLISHER_HEADER in message.headers else message.user,
+        reply_to=message.reply_to,
+        correlation_id=message.correlation_id,
     )
 
 
@@ -202,4 +204,6 @@ def _to_delivery(message: DeliveredMessage) -> Delivery:
         offset=offset if isinstance(offset, int) else None,
         persistent=properties.delivery_mode == _PERSISTENT,
         user=properties.user_id or None,
+        reply_to=properties.reply_to or None,
+        correlation_id=properties.correlation_id or None,
     )

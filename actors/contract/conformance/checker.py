@@ -207,8 +207,8 @@ class Checker:
 
     def _sample_clock(self, event: Event, origin: Origin, arrival: int) -> None:
         lag = arrival - event.timestamp
-        if event.name is Trigger.PLAYER_DISCONNECTED and lag > 0:
-            return  # Disconnects are backdated to the socket's last activity.
+        if event.name in (Trigger.PLAYER_DISCONNECTED, Trigger.TABLE_PAUSED) and lag > 0:
+            return  # These may be backdated to the last activity of a socket or an engine.
         clock = self._clocks.get(origin.source) or _SourceClock(origin, lag)
         clock.samples += 1
         if lag < clock.lag:

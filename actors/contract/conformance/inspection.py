@@ -15,6 +15,7 @@ from actors.broker.slots import BROADCAST_KEY, is_routed_correctly, slot_of
 from actors.broker.transport import Delivery
 from actors.contract.conformance.rules import Role, Rule
 from statecharts.base.digests import digest128
+from statecharts.base.states import Trigger
 from statecharts.messages import batches
 from statecharts.messages.errors import EventRejectedError, RejectionCode
 from statecharts.messages.events import Event, decode
@@ -90,7 +91,7 @@ def _inspect_event(body: bytes, delivery: Delivery) -> Inspection:
         violations += _check_routing(event, delivery.routing_key)
         if isinstance(event.data, BettingTurn):
             violations += _check_amounts(event.data)
-    if delivery.persistent is False:
+    if delivery.persistent is False and not (event and event.name is Trigger.TABLE_QUERY):
         violations.append((Rule.NOT_PERSISTENT, "the delivery mode is not 2"))
     digest = digest128(json.dumps(envelope, sort_keys=True))
     return Inspection(_origin(envelope), digest, event, violations)

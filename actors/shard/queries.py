@@ -1,0 +1,31 @@
+"""The state of a seat, as reported in the reply to `table.query`."""
+
+from statecharts.base.digests import digest64
+from statecharts.base.time import to_rfc3339
+from statecharts.machine import forecast_decision
+from statecharts.messages.outputs import SeatState
+from statecharts.model.context import ShardContext
+from statecharts.model.presence import is_connected
+from statecharts.model.seat import Seat
+
+
+def describe_seat(seat: Seat, context: ShardContext, *, with_decision: bool) -> SeatState:
+    """Return a seat's state, deadlines and, if requested, its unapplied decision."""
+    turn = seat.turn
+    if turn is None:
+        return SeatState(seat=seat.number, state=seat.state, seq=seat.seq)
+    forecast = forecast_decision(seat, context)
+    decision = turn.decision if with_decision else None
+    return SeatState(
+        seat=seat.number,
+        state=seat.state,
+        seq=seat.seq,
+        hand_id=turn.hand_id,
+        turn_id=turn.turn_id,
+        player_id=turn.player_id,
+        engine=turn.engine,
+        connected=is_connected(seat.sessions, digest64(turn.player_id), turn.engine_connected),
+        until=None if seat.deadline is None else to_rfc3339(seat.deadline),
+        act_by=to_rfc3339(forecast.at) if forecast else None,
+        decision=decision.with_trace(turn.trace).cloudevent() if decision else None,
+    )

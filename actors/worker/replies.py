@@ -1,0 +1,92 @@
+"""Replies to queries. Unlike outputs, they are neither journaled, audited nor retried."""
+
+from __future__ import annotations
+
+import asyncio
+import re
+from collections import deque
+from collections.abc import Iterable
+
+from structlog.typing import FilteringBoundLogger
+
+from actors.broker.slots import is_routed_correctly, slot_of
+from actors.broker.transport import Connection, Delivery, Message, Transport, TransportError
+from statecharts.messages.errors import EventRejectedError, RejectionCode
+from statecharts.messages.events import Event
+from statecharts.messages.outputs import Output
+
+MAX_PENDING = 10_000
+CONFIRM_SECONDS = 2.0
+_MAX_PROPERTY_BYTES = 255
+_REPLY_ADDRESS = re.compile(r"(amq[._]|reply\.)[ -~]+")
+"""A worker may write to every queue, so a requester must not be able to name just any."""
+
+
+def can_reply(delivery: Delivery) -> bool:
+    """Return whether a delivery has a permitted reply address."""
+    return (
+        _REPLY_ADDRESS.fullmatch(delivery.reply_to or "") is not None
+        # Replacing invalid UTF-8 may have made the id too long to send back.
+        and len((delivery.correlation_id or "").encode()) <= _MAX_PROPERTY_BYTES
+    )
+
+
+def check_query(query: Event, delivery: Delivery) -> None:
+    """Raise `EventRejectedError` if a query has no permitted reply address or the wrong slot."""
+    if not can_reply(delivery):
+        detail = (
+            "reply_to: set this AMQP property to amq.rabbitmq.reply-to, a server-named queue or a"
+            " queue named reply.<name>; any correlation_id must be UTF-8"
+        )
+    elif not is_routed_correctly(delivery.routing_key, query.table_id):
+        # Rerouting would replace the routing key, whose role limits what the reply reveals.
+        detail = f"routing key: a query for this table needs the slot {slot_of(query.table_id)}"
+    else:
+        return
+    raise EventRejectedError(RejectionCode.INVALID, detail, query.identity)
+
+
+def reply_message(request: Delivery, output: Output) -> Message:
+    """Return the reply to a request for which `can_reply` holds."""
+    address = request.reply_to or ""
+    return Message("", address, output.encode(), correlation_id=request.correlation_id)
+
+
+class ReplyPublisher:
+    """Publishes a worker's replies on a separate connection, which it opens on demand.
+
+    RabbitMQ 3.10 closes the connection that publishes to a malformed direct reply-to address. On
+    the main connection, any requester could thus end all of the worker's leases.
+    """
+
+    def __init__(self, transport: Transport, log: FilteringBoundLogger) -> None:
+        self._transport = transport
+        self._log = log
+        self._pending: deque[Message] = deque(maxlen=MAX_PENDING)
+        self._has_pending = asyncio.Event()
+
+    def send(self, replies: Iterable[Message]) -> None:
+        """Queue replies. Beyond `MAX_PENDING`, the oldest are dropped."""
+        self._pending.extend(replies)
+        if self._pending:
+            self._has_pending.set()
+
+    async def run(self) -> None:
+        """Publish queued replies until cancelled."""
+        connection: Connection | None = None
+        try:
+            while await self._has_pending.wait():
+                replies = list(self._pending)
+                self._pending.clear()
+                self._has_pending.clear()
+                try:
+                    if connection is None or connection.lost.done():
+                        connection = await self._transport.connect()
+                    # The results are no use: RabbitMQ 3.10 returns even a delivered direct reply.
+                    async with asyncio.timeout(CONFIRM_SECONDS):
+                        await asyncio.gather(*map(connection.publish, replies))
+                except (TransportError, TimeoutError) as error:
+                    self._log.warning("reply_failed", reason=str(error) or "not confirmed in time")
+        finally:
+            if connection is not None:
+                await connection.close()

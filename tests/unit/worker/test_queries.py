@@ -1,0 +1,170 @@
+"""Table queries and takeovers."""
+
+import json
+from typing import Any
+from unittest.mock import AsyncMock
+
+import pytest
+
+from actors import policy
+from actors.broker.memory import MemoryTransport
+from actors.broker.topology import AUDIT, EVENTS
+from actors.broker.transport import Delivery, Message, Queue, Topology
+from actors.policy import simulate
+from actors.shard.shard import Shard
+from actors.worker.journal import Journal, LeaseLossReason, LeaseLostError
+from actors.worker.options import Options
+from actors.worker.permissions import parse_publishers
+from statecharts.base.time import SECOND, to_rfc3339
+from statecharts.messages.events import decode
+from statecharts.messages.outputs import DecisionMade
+from tests.support.schemas import strict_validator
+from tests.support.workers import (
+    START,
+    WorkerHarness,
+    encode_event,
+    running_worker,
+    settle,
+    turn_started,
+)
+
+QUERY = encode_event("table.query", "q", {}, "t1")
+TRACE = "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01"
+
+
+async def send(
+    harness: WorkerHarness,
+    body: bytes = QUERY,
+    key: str = "55.engine",
+    user: str = "engine",
+    reply_to: str | None = "reply.test",
+) -> list[Any]:
+    """Publish a message and return the replies to it."""
+    connection = await MemoryTransport(harness.broker, user=user).connect()
+    await connection.declare(Topology(queues=(Queue("reply.test", "private"),)))
+    replies: list[Delivery] = []
+    await connection.consume("reply.test", replies.append, prefetch=0)
+    await connection.publish(
+        Message(EVENTS, key, body, user=user, reply_to=reply_to, correlation_id="c1")
+    )
+    await settle()
+    await harness.advance(0.1)
+    await connection.close()
+    assert all(reply.correlation_id == "c1" for reply in replies)
+    return [json.loads(reply.body) for reply in replies]
+
+
+def claim(source: str, seconds: int) -> bytes:
+    return encode_event("table.claimed", "c", {}, "t1", START + seconds * SECOND, source=source)
+
+
+async def test_reply_has_the_deadlines_and_later_the_original_decision() -> None:
+    async with running_worker() as harness:
+        await harness.start_turn(trace=TRACE, connected=False)
+        [reply] = await send(harness)
+        strict_validator("table.state").validate(reply)
+        [seat] = reply["data"]["seats"]
+        assert (seat["until"], seat["connected"]) == (to_rfc3339(START + 20 * SECOND), False)
+        await harness.advance(39)
+        [decision] = [event for event in harness.outputs if "action" in event["data"]]
+        assert decision["time"] == seat["act_by"]
+        await send(harness, claim("/b", 39))
+        await harness.stop()
+        harness.restart()
+        await harness.advance(2)
+        [reply] = await send(harness)
+        [seat] = reply["data"]["seats"]
+        assert (seat["decision"], seat["engine"], seat["act_by"]) == (decision, "/b", None)
+        await harness.publish("turn.acted", {"hand_id": "h1", "turn_id": "u1", "by": "decision"})
+        [reply] = await send(harness)
+        [seat] = reply["data"]["seats"]
+        assert (seat["state"], seat["decision"]) == ("idle", None)
+
+
+@pytest.mark.parametrize(
+    ("role", "user", "sees_discard"),
+    [("engine", "engine", True), ("gateway", "engine", False), ("engine", "gateway", False)],
+)
+async def test_only_an_engine_sees_a_card(role: str, user: str, *, sees_discard: bool) -> None:
+    options = Options(publishers=parse_publishers("engine:turns,gateway:sessions", "guest"))
+    async with running_worker(options) as harness:
+        await send(harness, turn_started(kind="discard", cards=["As", "Kh", "Qs"], turn_seconds=1))
+        await harness.advance(2)
+        [reply] = await send(harness, key=f"55.{role}", user=user)
+        visible = [card in json.dumps(reply) for card in ("As", "Kh", "Qs")]
+        assert visible == [False, False, sees_discard]
+
+
+@pytest.mark.parametrize("reply_to", [None, AUDIT, "engine./engine", "reply.\ufffd"])
+async def test_forbidden_reply_address_is_refused(reply_to: str | None) -> None:
+    async with running_worker() as harness:
+        await send(harness, reply_to=reply_to)
+        assert [notice["code"] for notice in harness.payloads("event.refused")] == ["invalid"]
+        assert not any(message.correlation_id for message in harness.broker.messages(AUDIT))
+
+
+@pytest.mark.parametrize(
+    ("body", "key"), [(QUERY, "56.engine"), (encode_event("table.query", "q", {}), "55.engine")]
+)
+async def test_refusal_is_the_reply_to_an_invalid_query(body: bytes, key: str) -> None:
+    async with running_worker() as harness:
+        [reply] = await send(harness, body, key)
+        assert reply["data"]["code"] == "invalid"
+
+
+async def test_reply_to_a_vanished_requester_is_not_retried_or_audited() -> None:
+    async with running_worker() as harness:
+        await send(harness, reply_to="reply.gone")
+        await harness.declare(Topology(queues=(Queue("reply.gone"),)))
+        await harness.advance(6)
+        assert harness.broker.messages("reply.gone") == harness.broker.messages(AUDIT) == []
+        assert harness.outputs == []
+
+
+async def test_fenced_worker_does_not_reply(monkeypatch: pytest.MonkeyPatch) -> None:
+    async with running_worker() as harness:
+        error = LeaseLostError(LeaseLossReason.FENCED, "a newer epoch exists")
+        with monkeypatch.context() as patch:
+            patch.setattr(Journal, "commit", AsyncMock(side_effect=error))
+            assert await send(harness) == []
+
+
+@pytest.mark.parametrize("events", [[], [turn_started()]])
+def test_query_changes_nothing(events: list[bytes]) -> None:
+    shard = Shard(policy.load_bundled())
+    for event in events:
+        shard.apply(decode(event), START)
+    before = shard.snapshot()
+    [reply] = shard.apply(decode(QUERY), START + 100 * SECOND).outputs
+    assert len(reply.data()["seats"]) == len(events)
+    assert shard.snapshot() == before
+
+
+@pytest.mark.parametrize(
+    ("events", "recipient"),
+    [
+        pytest.param([turn_started(), claim("/b", 1)], "/b", id="takeover"),
+        pytest.param([claim("/b", 1), turn_started()], "/b", id="delayed start"),
+        pytest.param([claim("/b", -1), turn_started()], "/engine", id="later turn"),
+        pytest.param([turn_started(), claim("/b", -1)], "/engine", id="claim predates turn"),
+        pytest.param([turn_started(), claim("/c", 2), claim("/b", 1)], "/c", id="late claim"),
+        pytest.param([turn_started(), claim("/b", 1), turn_started()], "/b", id="repeated start"),
+        pytest.param([turn_started(), claim("/b", 1), claim("/engine", 2)], "/engine", id="back"),
+        pytest.param(
+            [turn_started(), claim("/b", 1), claim("/c", 2), claim("/b", 1)], "/c", id="duplicate"
+        ),
+    ],
+)
+def test_decision_goes_to_the_latest_owner(events: list[bytes], recipient: str) -> None:
+    outputs = simulate.run_outputs(events, Shard(policy.load_bundled()))
+    decisions = [(item.recipient, item.at) for item in outputs if isinstance(item, DecisionMade)]
+    assert decisions == [(recipient, START + 23 * SECOND)]
+
+
+def test_repeated_future_dated_claim_does_not_take_the_table_back() -> None:
+    shard = Shard(policy.load_bundled())
+    for second, event in enumerate(
+        [turn_started(), claim("/b", 900), claim("/c", 2), claim("/b", 900)]
+    ):
+        shard.apply(decode(event), START + second * SECOND)
+    assert shard.query(decode(QUERY), START).seats[0].engine == "/c"
