@@ -10,8 +10,9 @@ from dataclasses import dataclass
 
 import pytest
 
+from actors.broker.node import Installation
 from tests.support.profiles import configure_hypothesis
-from tests.support.rabbitmq.nodes import BrokerMissingError, Installation, Node, find, running
+from tests.support.rabbitmq.nodes import BrokerMissingError, Node, find
 
 configure_hypothesis()
 
@@ -60,7 +61,7 @@ def shared_node(installation: Installation) -> Iterator[Node]:
 
     Each xdist worker has its own, because tests raise alarms, which affect every virtual host.
     """
-    with running(installation) as node:
+    with Node.running(installation) as node:
         yield node
 
 
@@ -74,5 +75,12 @@ def broker(shared_node: Node) -> Iterator[Broker]:
 @pytest.fixture
 def own_node(installation: Installation) -> Iterator[Node]:
     """Provide a node that the test may kill and restart."""
-    with running(installation) as node:
+    with Node.running(installation) as node:
         yield node
+
+
+@pytest.fixture(scope="session")
+def seatwarden_environment(installation: Installation) -> dict[str, str]:
+    """Run the client's `seatwarden` fixture on the RabbitMQ under test."""
+    # A stall on a busy machine must not count as an outage, which would move deadlines.
+    return {"PATH": installation.search_path, "SEATWARDEN_OUTAGE_THRESHOLD_SECONDS": "60"}

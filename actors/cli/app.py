@@ -41,6 +41,7 @@ HELP_SECTIONS = {
         "policy": "actors.cli.policy:policy",
     },
     "For backend developers": {
+        "dev": "actors.cli.dev:dev",
         "schema": "actors.cli.schema:schema",
         "conform": "actors.cli.conform:conform",
     },

@@ -15,7 +15,7 @@ from rich.console import Console
 
 from tests.bench import baselines, latency, shard, throughput
 from tests.bench.report import BenchmarkError, Result, summarize
-from tests.support.rabbitmq.nodes import BrokerMissingError, Node, find, running
+from tests.support.rabbitmq.nodes import BrokerMissingError, Node, find
 from tests.support.workload import DisconnectStorm, MixedWorkload
 
 EXECUTABLE = Path(sys.executable).with_name("seatwarden")
@@ -64,7 +64,7 @@ class Benchmark:
     @cached_property
     def node(self) -> Node:
         """A private broker, started on first use."""
-        node = self.cleanup.enter_context(running(find()))
+        node = self.cleanup.enter_context(Node.running(find()))
         sys.stdout.write(f"RabbitMQ {node.version}\n")
         return node
 

@@ -18,12 +18,12 @@ from urllib.request import ProxyHandler, build_opener
 import pika
 from prometheus_client.parser import text_string_to_metric_families
 
+from actors.broker.node import free_ports
 from actors.broker.topology import DECISIONS, Layout
 from actors.policy import load_bundled, simulate
 from actors.shard.shard import Shard
 from tests.bench.report import BenchmarkError
 from tests.support.rabbitmq.nodes import Node
-from tests.support.rabbitmq.ports import free_ports
 from tests.support.workload import TimedEvent
 
 LAYOUT = Layout(generation=1, shards=8)

@@ -5,12 +5,12 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Callable
 
+from actors.broker.node import LOCALHOST
 from actors.broker.rabbitmq import RabbitTransport
 from actors.broker.slots import routing_key
 from actors.broker.topology import DECISIONS, EVENTS
 from actors.broker.transport import Binding, Message, PublishResult, Queue, Topology
 from tests.support.rabbitmq.nodes import Node
-from tests.support.rabbitmq.ports import LOCALHOST
 from tests.support.service import Service
 from tests.support.telemetry import HttpResponse, http_request, samples
 from tests.support.workers import turn_started

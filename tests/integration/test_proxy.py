@@ -6,7 +6,7 @@ from dataclasses import dataclass
 
 import pytest
 
-from tests.support.rabbitmq.ports import LOCALHOST
+from actors.broker.node import LOCALHOST
 from tests.support.rabbitmq.proxy import Proxy
 
 DELAY_SECONDS = 0.2

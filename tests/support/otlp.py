@@ -12,7 +12,7 @@ import pytest
 from opentelemetry.proto.collector.trace.v1.trace_service_pb2 import ExportTraceServiceRequest
 from opentelemetry.proto.trace.v1.trace_pb2 import Span
 
-from tests.support.rabbitmq.ports import LOCALHOST
+from actors.broker.node import LOCALHOST
 
 SECRET = "hunter2"  # noqa: S105 - test value
 """A credential that must not leak into logs or spans."""

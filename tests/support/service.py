@@ -11,7 +11,7 @@ from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
 from typing import Any, Self
 
-from tests.support.rabbitmq.nodes import ProcessGroup
+from actors.broker.node import ProcessGroup
 
 TIMEOUT_SECONDS = 60
 ROOT = Path(__file__).parents[2]
@@ -99,11 +99,11 @@ class Service:
 
     def freeze(self) -> None:
         """Suspend the process. Its connection stays open."""
-        self._started.freeze()
+        os.killpg(self.pid, signal.SIGSTOP)
 
     def thaw(self) -> None:
         """Resume after `freeze`."""
-        self._started.thaw()
+        os.killpg(self.pid, signal.SIGCONT)
 
     def log_lines(self) -> list[dict[str, Any]]:
         """Return the log, across restarts. A line that is not JSON becomes `{"text": line}`."""

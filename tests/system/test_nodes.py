@@ -8,21 +8,14 @@ from pathlib import Path
 
 import pytest
 
-from tests.support.rabbitmq.nodes import (
-    BrokerMissingError,
-    Installation,
-    Node,
-    NodeError,
-    find,
-    running,
-    wait_until,
-)
+from actors.broker.node import Installation, NodeError, wait_until
+from tests.support.rabbitmq.nodes import BrokerMissingError, Node, find
 from tests.support.service import ROOT
 
 DIE_WITH_A_FROZEN_NODE = """
 import os, signal
-from tests.support.rabbitmq.nodes import find, running
-with running(find()) as node:
+from tests.support.rabbitmq.nodes import Node, find
+with Node.running(find()) as node:
     node.freeze()
     print(node.directory.parent, flush=True)
     os.kill(os.getpid(), signal.SIGKILL)
@@ -63,7 +56,7 @@ def test_erlang_errors_are_raised(shared_node: Node) -> None:
 def test_failed_start_reports_the_log(installation: Installation) -> None:
     with (
         pytest.raises(NodeError, match="failed_to_prepare_configuration"),
-        running(installation, "no_such_key = 1\n"),
+        Node.running(installation, "no_such_key = 1\n"),
     ):
         pass
 

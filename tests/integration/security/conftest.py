@@ -8,9 +8,9 @@ from pathlib import Path
 
 import pytest
 
+from actors.broker.node import Installation, free_ports
 from tests.support.rabbitmq.certificates import CertificateAuthority
-from tests.support.rabbitmq.nodes import Installation, Node, running
-from tests.support.rabbitmq.ports import free_ports
+from tests.support.rabbitmq.nodes import Node
 
 KEY_PASSWORD = "pl@nted key p4ss"  # noqa: S105 - protects a generated test key
 
@@ -52,5 +52,5 @@ def tls_broker(installation: Installation, authority: CertificateAuthority) -> I
     config = _CONFIG.format(
         port=port, ca=authority.certificate, certificate=server.certificate, key=server.key
     )
-    with running(installation, config) as node:
+    with Node.running(installation, config) as node:
         yield TlsBroker(node, port, authority)

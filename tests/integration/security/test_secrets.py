@@ -12,6 +12,7 @@ from urllib.parse import quote
 import pytest
 
 from actors.broker.clock import SystemClock
+from actors.broker.node import LOCALHOST, free_ports
 from actors.broker.rabbitmq import RabbitTransport
 from actors.broker.slots import routing_key
 from actors.broker.topology import EVENTS
@@ -29,7 +30,6 @@ from tests.integration.security.conftest import KEY_PASSWORD, TlsBroker
 from tests.support.cli import invoke
 from tests.support.otlp import otlp_collector
 from tests.support.rabbitmq.certificates import CertificateAuthority, KeyPair
-from tests.support.rabbitmq.ports import LOCALHOST, free_ports
 from tests.support.service import Service
 from tests.support.workers import TURN, encode_event
 

@@ -5,7 +5,8 @@ from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass
 
-from tests.support.rabbitmq.nodes import Installation, Node, home, wait_until
+from actors.broker.node import Installation, home, wait_until
+from tests.support.rabbitmq.nodes import Node
 
 # Partition handling matches deploy/rabbitmq/rabbitmq.conf.
 _CONFIG = """

@@ -8,7 +8,7 @@ import struct
 from collections import deque
 from typing import Self
 
-from tests.support.rabbitmq.ports import LOCALHOST, free_ports
+from actors.broker.node import LOCALHOST, free_ports
 
 _RESET_ON_CLOSE = struct.pack("ii", 1, 0)
 

@@ -6,8 +6,8 @@ from pathlib import Path
 
 import pytest
 
+from actors.broker.node import Installation
 from tests.support.rabbitmq.cluster import Cluster, clustered
-from tests.support.rabbitmq.nodes import Installation
 from tests.system.chaos.harness import FIRST_SHARD_QUEUE, Harness
 from tests.system.chaos.plans import mixed_turns
 

@@ -10,9 +10,9 @@ from typing import Literal
 import aio_pika
 import pytest
 
+from actors.broker.node import is_open
 from statecharts.base.time import SECOND, from_rfc3339
 from tests.support.rabbitmq.nodes import Node
-from tests.support.rabbitmq.ports import is_open
 from tests.support.rabbitmq.proxy import Proxy
 from tests.system.chaos.backend import now
 from tests.system.chaos.harness import FIRST_SHARD_QUEUE, TIMEOUT_SECONDS, Harness

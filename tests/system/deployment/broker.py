@@ -11,8 +11,8 @@ from dataclasses import dataclass
 from pathlib import Path
 from urllib.parse import quote
 
-from tests.support.rabbitmq.nodes import TIMESTAMPS_CONFIG, Installation, Node, home
-from tests.support.rabbitmq.ports import LOCALHOST, free_ports
+from actors.broker.node import LOCALHOST, TIMESTAMPS_CONFIG, Installation, free_ports, home
+from tests.support.rabbitmq.nodes import Node
 
 RABBITMQ = Path(__file__).parents[3] / "deploy" / "rabbitmq"
 VHOST = "seatwarden"

@@ -4,8 +4,8 @@ from collections.abc import Iterator
 
 import pytest
 
+from actors.broker.node import Installation
 from tests.support.cli import invoke
-from tests.support.rabbitmq.nodes import Installation
 from tests.system.deployment.broker import DEFINITIONS, VHOST, DeployedBroker, deploy
 
 

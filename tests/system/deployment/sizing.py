@@ -19,11 +19,11 @@ from urllib.request import urlopen
 
 import aio_pika
 
+from actors.broker.node import LOCALHOST, free_ports
 from actors.broker.slots import slot_of
 from actors.broker.topology import EVENTS
 from tests.support.cli import invoke
 from tests.support.rabbitmq.nodes import find
-from tests.support.rabbitmq.ports import LOCALHOST, free_ports
 from tests.support.service import Service
 from tests.system.deployment.broker import DeployedBroker, deploy
 

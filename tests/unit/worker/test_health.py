@@ -11,10 +11,10 @@ import pytest
 import structlog
 from starlette.responses import Response
 
+from actors.broker.node import LOCALHOST
 from actors.broker.transport import ConnectionLostError
 from actors.worker import health
 from actors.worker.telemetry.endpoint import listen
-from tests.support.rabbitmq.ports import LOCALHOST
 from tests.support.telemetry import health_server, http_request, samples
 from tests.support.workers import JOURNAL, running_worker, settle
 

@@ -6,10 +6,10 @@ import socket
 
 import pytest
 
+from actors.broker.node import LOCALHOST
 from actors.cli.settings import SettingsError, load_settings
 from actors.worker.telemetry.endpoint import ListenError, listen
 from tests.support.cli import invoke
-from tests.support.rabbitmq.ports import LOCALHOST
 from tests.support.service import Service
 
 UNREACHABLE_BROKER = "amqp://127.0.0.1:1/"

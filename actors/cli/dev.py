@@ -1,0 +1,230 @@
+"""The `dev` command: a broker, a worker and the console for local development."""
+
+from __future__ import annotations
+
+import asyncio
+import json
+import os
+import signal
+import sys
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager, nullcontext
+from dataclasses import dataclass
+from importlib.util import find_spec
+from typing import Annotated
+
+import typer
+from pydantic import BaseModel, Field, ValidationError
+from structlog.typing import FilteringBoundLogger
+
+from actors.admin.connection import BROKER_ERRORS, with_connection
+from actors.admin.owners import read_ownership
+from actors.broker import tls
+from actors.broker.address import redact_url
+from actors.broker.clock import SystemClock
+from actors.broker.node import LOCALHOST, Node, NodeError, find_installation
+from actors.broker.topology import WORKERS
+from actors.broker.transport import Connection, Transport
+from actors.cli.common import EXIT_FAILURE, PolicyDirectoryOption, PolicyOption, exit_with_error
+from actors.cli.connection import JsonOption, create_transport, require_policies, require_settings
+from actors.cli.console import DEFAULT_PORT, REQUIRED_PACKAGES
+from actors.cli.settings import Settings
+from actors.policy.scaling import scale_policies
+from actors.worker import layout
+from actors.worker.supervisor import REBALANCE_SECONDS
+from actors.worker.tasks import run_unless_stopped, unwrap_group
+from actors.worker.telemetry.endpoint import ListenError, listen
+from actors.worker.telemetry.logs import create_logger
+from actors.worker.worker import Worker
+from statecharts.messages.errors import format_errors
+from statecharts.policies.policy import Policies
+
+MAX_TIME_SCALE = 1000
+SCALED_WORKER = "seatwarden-dev-scaled"
+"""The name under which a worker with shortened durations appears in the journals."""
+_SIGNALS = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
+_ERRORS = (*BROKER_ERRORS, NodeError)
+_SHARED_VHOST = (
+    "other workers use this virtual host or have used it, and --time-scale would shorten their"
+    " players' grace periods; use an empty virtual host, or omit --amqp"
+)
+
+
+class Request(BaseModel, extra="forbid"):
+    """The options that each line of `--stdin` can set."""
+
+    amqp_url: str | None = None
+    policy: str | None = None
+    time_scale: float = Field(1, ge=1, le=MAX_TIME_SCALE)
+
+
+def dev(
+    *,
+    amqp_url: Annotated[
+        str | None,
+        typer.Option("--amqp", metavar="URL", help="Use this broker instead of a private one."),
+    ] = None,
+    port: Annotated[
+        int | None,
+        typer.Option(min=1024, max=65_535, help="The private broker's port. Default: a free one."),
+    ] = None,
+    time_scale: Annotated[
+        float,
+        typer.Option(
+            min=1,
+            max=MAX_TIME_SCALE,
+            help="Divide policy durations by this. Your engine sets turn_seconds and time banks.",
+        ),
+    ] = 1,
+    policy: PolicyOption = None,
+    policy_directory: PolicyDirectoryOption = None,
+    as_json: JsonOption = False,
+    stdin: Annotated[
+        bool,
+        typer.Option(
+            "--stdin", help="For test runners: restart for each JSON line of input, until it ends."
+        ),
+    ] = False,
+) -> None:
+    """Run a private RabbitMQ, a worker and the console until interrupted."""
+    if amqp_url and port:
+        exit_with_error("--port is for the private broker; omit it or --amqp")
+    if stdin and sys.stdin.seekable():
+        exit_with_error("--stdin needs a pipe as standard input")
+    # The environment may describe a real broker, whose credentials do not suit a private one.
+    unset = () if amqp_url else ("amqp_password_file", "publishers", *tls.SETTINGS.values())
+    settings = require_settings(
+        amqp_url or f"amqp://{LOCALHOST}",
+        policy=policy,
+        policies=policy_directory,
+        shards=os.environ.get("SEATWARDEN_SHARDS", "1"),
+        **dict.fromkeys(unset, ""),
+    )
+    require_policies(settings)  # before the slow start of the broker
+    log = create_logger(settings.log_format, settings.log_level)
+    for number in _SIGNALS:
+        signal.signal(number, lambda *_: sys.exit())
+    log.info("starting", broker=redact_url(amqp_url) if amqp_url else "private")
+    try:
+        with nullcontext() if amqp_url else Node.running(find_installation(), port=port) as node:
+            url = node.url if node else settings.amqp_url
+            request = Request(amqp_url=url, time_scale=time_scale)
+            asyncio.run(DevServer(settings, node, log, as_json).run(request, stdin=stdin))
+    except _ERRORS as error:
+        exit_with_error(str(error), EXIT_FAILURE)
+
+
+@dataclass
+class DevServer:
+    """Runs a worker and a console, and replaces them on request."""
+
+    settings: Settings
+    node: Node | None
+    log: FilteringBoundLogger
+    as_json: bool
+
+    async def run(self, first: Request, *, stdin: bool) -> None:
+        """Serve until a signal arrives or, with `stdin`, the input ends."""
+        loop, lines = asyncio.get_running_loop(), asyncio.StreamReader()
+        for number in _SIGNALS:
+            loop.add_signal_handler(number, lines.feed_eof)
+        if stdin:
+            await loop.connect_read_pipe(lambda: asyncio.StreamReaderProtocol(lines), sys.stdin)
+        request: Request | None = first
+        try:
+            async with asyncio.TaskGroup() as tasks:
+                while request:
+                    stop = asyncio.Event()
+                    tasks.create_task(self._serve_vhost(request, stop))
+                    line = await lines.readline()
+                    stop.set()  # The next worker does not wait for this one's clean-up.
+                    request = _parse_request(line, first) if line else None
+        except ExceptionGroup as errors:
+            raise unwrap_group(errors, (*_ERRORS, typer.Exit)) from None
+
+    async def _serve_vhost(self, request: Request, stop: asyncio.Event) -> None:
+        if request.amqp_url:
+            await self._serve(request.amqp_url, request, stop)
+        elif self.node:
+            name = await asyncio.to_thread(self.node.add_vhost)
+            await self._serve(self.node.url + name, request, stop)
+            await asyncio.to_thread(self.node.delete_vhost, name)
+        else:
+            exit_with_error("--stdin: with --amqp, each line needs an amqp_url")
+
+    async def _serve(self, url: str, request: Request, stop: asyncio.Event) -> None:
+        overrides = {"amqp_url": url, "policy": request.policy or self.settings.policy}
+        settings = self.settings.model_copy(update=overrides)
+        policies = scale_policies(require_policies(settings), request.time_scale)
+        transport, is_scaled = create_transport(settings, "dev"), request.time_scale != 1
+        name = SCALED_WORKER if is_scaled else f"dev-{os.getpid()}"
+        worker = Worker(transport, policies, SystemClock(), settings.options, self.log, name)
+
+        async def announce_and_monitor(connection: Connection, console_url: str | None) -> None:
+            await worker.ready.wait()
+            self._announce(url, console_url, policies.default.name, request.time_scale)
+            while True:
+                await asyncio.sleep(REBALANCE_SECONDS)
+                if self.node:
+                    self.node.check_running()
+                if is_scaled and await _count_workers(connection) > 1:
+                    exit_with_error(_SHARED_VHOST, EXIT_FAILURE)
+
+        async def serve(connection: Connection) -> None:
+            if is_scaled and await _has_other_workers(connection):
+                exit_with_error(_SHARED_VHOST, EXIT_FAILURE)
+            async with self._console(transport, policies) as console, asyncio.TaskGroup() as tasks:
+                tasks.create_task(worker.run(stop))
+                await run_unless_stopped(announce_and_monitor(connection, console), stop)
+
+        await with_connection(transport, serve)
+
+    @asynccontextmanager
+    async def _console(self, transport: Transport, policies: Policies) -> AsyncIterator[str | None]:
+        """Serve the console, if it is installed, and yield its URL."""
+        if not all(map(find_spec, REQUIRED_PACKAGES)):
+            yield None
+            return
+        from actors.console.access import Access  # noqa: PLC0415 - needs the http extra
+        from actors.console.app import serve_console  # noqa: PLC0415 - needs the http extra
+
+        try:
+            listener = listen(LOCALHOST, DEFAULT_PORT)
+        except ListenError:
+            listener = listen(LOCALHOST, 0)
+        access = Access(LOCALHOST, None)
+        async with serve_console(listener, access, transport, policies, SystemClock(), self.log):
+            yield f"http://{LOCALHOST}:{listener.getsockname()[1]}"
+
+    def _announce(self, url: str, console_url: str | None, policy: str, time_scale: float) -> None:
+        url = url if self.node else redact_url(url)
+        if self.as_json:
+            urls = {"amqp_url": url, "console_url": console_url}
+            typer.echo(json.dumps({**urls, "policy": policy, "time_scale": time_scale}))
+            return
+        console = console_url or "not available without the http extra: pip install '.[http]'"
+        if time_scale != 1:
+            policy += f", {time_scale:g} times faster (turn_seconds still comes from your engine)"
+        typer.echo(f"Broker   {url}\nConsole  {console}\nPolicy   {policy}\nPress Ctrl-C to stop.")
+
+
+def _parse_request(line: bytes, first: Request) -> Request:
+    try:
+        options = Request.model_validate_json(line).model_dump(exclude_unset=True)
+    except ValidationError as error:
+        exit_with_error("; ".join(format_errors(error, "--stdin")))
+    return first.model_copy(update={"amqp_url": None, **options})
+
+
+async def _count_workers(connection: Connection) -> int:
+    stats = await connection.queue_stats(WORKERS)
+    return stats.consumers if stats else 0
+
+
+async def _has_other_workers(connection: Connection) -> bool:
+    """Return whether a worker is running, or an ordinary one was the last to own a shard."""
+    active = await layout.find(connection)
+    if active is None:
+        return False
+    workers, shards = await read_ownership(connection, active)
+    return workers > 0 or any(s.owner and s.owner.worker != SCALED_WORKER for s in shards)

@@ -1,0 +1,230 @@
+"""A pytest plugin whose `seatwarden` fixture gives each test a running service.
+
+One `seatwarden dev` process serves the whole session. Each test gets a new virtual host and worker.
+"""
+
+from __future__ import annotations
+
+import base64
+import json
+import os
+import selectors
+import shutil
+import subprocess
+import sys
+import sysconfig
+from collections.abc import Iterator, Mapping
+from contextlib import ExitStack, closing, contextmanager, suppress
+from dataclasses import dataclass
+from pathlib import Path
+from urllib.parse import unquote, urlsplit
+from urllib.request import Request, urlopen
+from uuid import uuid4
+
+import pytest
+
+_TIMEOUT_SECONDS = 150
+_OPTIONS = {
+    "policy": ("", "the default policy: a name, or a file relative to pytest's rootdir"),
+    "time_scale": ("20", "divide the durations of policies by this"),
+    "amqp_url": ("", "use this broker instead of a private one"),
+    "management_url": ("", "that broker's management API (default: port 15672 of its host)"),
+    "command": ("seatwarden", "the name or path of the seatwarden command"),
+}
+
+
+@dataclass(frozen=True)
+class Seatwarden:
+    """A running service that no other test uses.
+
+    Attributes:
+        amqp_url: The URL for engines and gateways.
+        console_url: The web console, or None if the service lacks the `http` extra.
+        policy: The name of the default policy.
+        time_scale: The factor by which policy durations are divided.
+    """
+
+    amqp_url: str
+    console_url: str | None
+    policy: str
+    time_scale: float
+
+
+def pytest_addoption(parser: pytest.Parser) -> None:
+    """Register the `seatwarden_*` configuration options."""
+    for name, (default, description) in _OPTIONS.items():
+        parser.addini(f"seatwarden_{name}", description, default=default)
+
+
+def pytest_configure(config: pytest.Config) -> None:
+    """Register the `seatwarden` marker."""
+    config.addinivalue_line(
+        "markers", "seatwarden(policy=..., time_scale=...): configure the service for this test"
+    )
+
+
+@pytest.fixture(scope="session")
+def seatwarden_environment() -> Mapping[str, str]:
+    """Override this fixture to pass variables, such as `SEATWARDEN_POLICIES`, to the service."""
+    return {}
+
+
+@pytest.fixture(scope="session")
+def _seatwarden_process(
+    pytestconfig: pytest.Config,
+    tmp_path_factory: pytest.TempPathFactory,
+    seatwarden_environment: Mapping[str, str],
+) -> Iterator[_DevProcess]:
+    log = tmp_path_factory.mktemp("seatwarden") / "log"
+    with closing(_DevProcess(pytestconfig, seatwarden_environment, log)) as process:
+        process.start()
+        yield process
+
+
+@pytest.fixture
+def seatwarden(
+    request: pytest.FixtureRequest, _seatwarden_process: _DevProcess
+) -> Iterator[Seatwarden]:
+    """Provide a running service on an empty virtual host. Its log appears in failure reports."""
+    options: dict[str, object] = {}
+    for marker in request.node.iter_markers("seatwarden"):
+        if marker.args or marker.kwargs.keys() - {"policy", "time_scale"}:
+            pytest.fail("the seatwarden marker takes only policy= and time_scale=", pytrace=False)
+        options = {**marker.kwargs, **options}  # The closest marker comes first.
+    yield _seatwarden_process.new_service(options)
+    sys.stderr.write(_seatwarden_process.read_log())
+
+
+class _DevProcess:
+    """A `seatwarden dev --stdin` process. It also exits when pytest is killed."""
+
+    def __init__(self, config: pytest.Config, environment: Mapping[str, str], log: Path) -> None:
+        self._options: dict[str, str] = {
+            name: config.getini(f"seatwarden_{name}") for name in _OPTIONS
+        }
+        self._root = config.rootpath
+        # With PYTHONPATH, the backend's own `actors` module would replace the service's.
+        inherited = {
+            name: value
+            for name, value in os.environ.items()
+            if name != "PYTHONPATH" and not name.startswith("SEATWARDEN_")
+        }
+        self._environment = {**inherited, "SEATWARDEN_LOG_FORMAT": "console", **environment}
+        self._log = log
+        self._log_offset = 0
+        self._process: subprocess.Popen[bytes] | None = None
+        self._vhosts = ExitStack()
+
+    def start(self) -> None:
+        """Start the process and wait until it is ready."""
+        path = os.pathsep.join([sysconfig.get_path("scripts"), *os.get_exec_path()])
+        name = self._options["command"]
+        command = shutil.which(self._root / name if os.sep in name else name, path=path)
+        if command is None:
+            pytest.fail(
+                f"the command {name} was not found: install the service with"
+                " `pipx install 'path/to/seatwarden[http]'`, or set seatwarden_command",
+                pytrace=False,
+            )
+        flags = {
+            "--time-scale": self._options["time_scale"],
+            "--policy": self._options["policy"],
+            "--amqp": self._new_vhost(),
+        }
+        arguments = [f"{flag}={value}" for flag, value in flags.items() if value]
+        with self._log.open("ab") as log:
+            self._process = subprocess.Popen(  # noqa: S603 - configured by the user
+                [command, "dev", "--json", "--stdin", *arguments],
+                bufsize=0,
+                cwd=self._root,
+                env=self._environment,
+                stdin=subprocess.PIPE,
+                stdout=subprocess.PIPE,
+                stderr=log,
+                start_new_session=True,  # Ctrl-C must leave the service up for test teardown.
+            )
+        self._exchange("")
+
+    def new_service(self, options: Mapping[str, object]) -> Seatwarden:
+        """Replace the worker with one on a new virtual host."""
+        if self._process is None or self._process.poll() is not None:
+            self.close()
+            self.start()
+        with self._vhosts.pop_all():
+            url = self._new_vhost()
+            line = json.dumps({**options, "amqp_url": url}, default=os.fspath)
+            reply = json.loads(self._exchange(line + "\n"))
+        return Seatwarden(
+            url or reply["amqp_url"], reply["console_url"], reply["policy"], reply["time_scale"]
+        )
+
+    def read_log(self) -> str:
+        """Return what the process has logged since the last call."""
+        with self._log.open("rb") as log:
+            log.seek(self._log_offset)
+            text, self._log_offset = log.read(), log.tell()
+        return text.decode(errors="replace")
+
+    def close(self) -> None:
+        """Stop the process and delete its virtual host."""
+        process, self._process = self._process, None
+        with self._vhosts:
+            if process is not None:
+                with process:
+                    try:
+                        process.communicate(timeout=_TIMEOUT_SECONDS)
+                    finally:
+                        process.kill()
+
+    def _exchange(self, line: str) -> bytes:
+        """Send a line and return the reply. Without one, stop the process and fail the test."""
+        process, reply = self._process, b""
+        try:
+            if process and process.stdin and process.stdout:
+                with selectors.DefaultSelector() as selector, suppress(BrokenPipeError):
+                    process.stdin.write(line.encode())
+                    selector.register(process.stdout, selectors.EVENT_READ)
+                    if selector.select(_TIMEOUT_SECONDS):
+                        reply = process.stdout.readline()
+        finally:
+            if not reply:  # Also after an interruption, or the next test would get this reply.
+                self.close()
+        if not reply:
+            pytest.fail(f"`seatwarden dev` did not become ready:\n{self.read_log()}", pytrace=False)
+        return reply
+
+    def _new_vhost(self) -> str | None:
+        """Return the URL of a new virtual host on the configured broker, if there is one."""
+        if url := self._options["amqp_url"]:
+            return self._vhosts.enter_context(_vhost(url, self._options["management_url"]))
+        return None
+
+
+@contextmanager
+def _vhost(amqp_url: str, management_url: str) -> Iterator[str]:
+    """Create a temporary virtual host through the management API, and yield its URL."""
+    broker, name = urlsplit(amqp_url), f"seatwarden-test-{uuid4().hex}"
+    scheme, port = ("https", 15671) if broker.scheme == "amqps" else ("http", 15672)
+    api = management_url.rstrip("/") or f"{scheme}://{broker.hostname}:{port}"
+    login = unquote(f"{broker.username or 'guest'}:{broker.password or 'guest'}")
+    headers = {
+        "authorization": f"Basic {base64.b64encode(login.encode()).decode()}",
+        "content-type": "application/json",
+    }
+
+    def call(method: str) -> None:
+        try:
+            request = Request(f"{api}/api/vhosts/{name}", b"{}", headers, method=method)  # noqa: S310
+            urlopen(request, timeout=_TIMEOUT_SECONDS).close()  # noqa: S310 - the user's own URL
+        except (OSError, ValueError) as error:
+            raise pytest.fail.Exception(
+                f"cannot manage virtual hosts at {api}: {error}. seatwarden_amqp_url needs the"
+                " management plugin (see seatwarden_management_url) and an administrator's login",
+                pytrace=False,
+            ) from None
+
+    call("PUT")  # RabbitMQ gives the creator full permissions.
+    try:
+        yield broker._replace(path=f"/{name}").geturl()
+    finally:
+        call("DELETE")
