@@ -1,6 +1,11 @@
 // A minimal backend: it plays one turn in which the player disconnects, and applies the decision.
 //
-//	go mod tidy && go run . amqp://user:password@host/vhost
+//	go mod tidy && go run . ENGINE_URL [GATEWAY_URL]
+//
+// With the bundled broker users, give each role its own URL, and create the queues first:
+//
+//	seatwarden topology add-engine /engines/example-go
+//	seatwarden topology add-gateway /gateways/example-go
 package main
 
 import (
@@ -8,68 +13,103 @@ import (
 	"crypto/rand"
 	"encoding/hex"
 	"fmt"
+	"log"
 	"os"
 	"sync"
+	"time"
 )
 
-const table = "example-go"
+const (
+	table = "example-go"
+	seat  = table + "/1"
+)
 
 func main() {
-	if len(os.Args) != 2 {
-		fmt.Fprintln(os.Stderr, "usage: backend amqp://user:password@host/vhost")
+	if len(os.Args) < 2 || len(os.Args) > 3 {
+		fmt.Fprintln(os.Stderr, "usage: backend ENGINE_URL [GATEWAY_URL]")
 		os.Exit(2)
 	}
-	if err := run(os.Args[1]); err != nil {
-		fmt.Fprintln(os.Stderr, err)
-		os.Exit(1)
+	ctx := context.Background()
+	engineClient, err := newClient(os.Args[1], "engine", "/engines/example-go")
+	check(err)
+	gatewayClient, err := newClient(os.Args[len(os.Args)-1], "gateway", "/gateways/example-go")
+	check(err)
+	engine, gateway := &publisher{client: engineClient}, &publisher{client: gatewayClient}
+
+	hand, turn := newID(), newID() // Never reuse these ids.
+	closed := make(chan bool)
+	isOpen := true // Only the engine's consumer uses this.
+	listen(ctx, engineClient, func(o output) {
+		if o.Type != "seatwarden.decision.made.v1" || o.Data.TurnID != turn || !isOpen {
+			return // This also ignores duplicates and decisions for closed turns.
+		}
+		isOpen = false
+		fmt.Printf("%s, by the rule %s\n", o.Data.Action, o.Data.Rule)
+		check(engine.publish(ctx, event{"turn.acted", seat, time.Now(), map[string]any{
+			"hand_id": hand, "turn_id": turn, "action": o.Data.Action, "by": "decision",
+		}}))
+		close(closed)
+	})
+	listen(ctx, gatewayClient, func(output) {}) // A real gateway shows seat.changed countdowns.
+	stopGateway := startGateway(ctx, gatewayClient)
+	defer stopGateway()
+
+	session := map[string]any{"player_id": "p9", "session_id": newID()}
+	check(gateway.publish(ctx, event{"player.connected", seat, time.Now(), session}))
+	check(engine.publish(ctx, event{"turn.started", seat, time.Now(), map[string]any{
+		"hand_id": hand, "turn_id": turn, "player_id": "p9", "turn_seconds": 2, "format": "cash",
+		"to_call": 100, "contributed": 0, "pots": []int{150}, "big_blind": 100,
+	}}))
+	lastPong := time.Now() // A real gateway pings each socket every second.
+	check(gateway.publish(ctx, event{"player.disconnected", seat, lastPong, session}))
+	<-closed
+	ended := map[string]any{"hand_id": hand}
+	check(engine.publish(ctx, event{"hand.ended", table, time.Now(), ended}))
+}
+
+// listen handles a client's outputs in the background, and returns once its queue exists.
+func listen(ctx context.Context, c client, handle func(output)) {
+	subscribed := make(chan bool)
+	var first sync.Once
+	ready := func() { first.Do(func() { close(subscribed) }) }
+	go func() {
+		check(retry(ctx, "the consumer", func() error { return c.consume(ctx, handle, ready) }))
+	}()
+	<-subscribed
+}
+
+// startGateway ends the sessions of a previous run, and sends heartbeats until stop is called.
+func startGateway(ctx context.Context, c client) (stop func()) {
+	p := &publisher{client: c} // A separate publisher, so that no retry delays a heartbeat.
+	reset := func() {
+		data := map[string]any{"gateway": c.source}
+		check(p.publish(ctx, event{"gateway.reset", "", time.Now(), data}))
+	}
+	reset()
+	check(p.heartbeat(ctx))
+	done := make(chan bool)
+	go func() {
+		ticker := time.NewTicker(time.Second)
+		defer ticker.Stop()
+		for {
+			select {
+			case <-ticker.C:
+				check(p.heartbeat(ctx))
+			case <-done:
+				return
+			}
+		}
+	}()
+	return func() {
+		done <- true
+		reset()
 	}
 }
 
-func run(url string) error {
-	ctx, stop := context.WithCancel(context.Background())
-	defer stop()
-	engine := &publisher{url: url, source: "/engines/example", role: "engine"}
-	gateway := &publisher{url: url, source: "/gateways/example", role: "gateway"}
-
-	hand := newID() // Turn ids derive from this and must never be reused.
-	turn, session := hand+"-1", newID()
-	ready, closed := make(chan bool), make(chan bool)
-	var first sync.Once
-	isOpen := true // Only the consumer goroutine uses this.
-
-	apply := func(d decision) error {
-		if d.TurnID != turn || !isOpen {
-			return nil // Ignore duplicates and decisions for other turns.
-		}
-		fmt.Printf("%s, by the rule %s\n", d.Action, d.Rule)
-		err := engine.publish(ctx, "turn.acted", d.TableID, d.Seat, map[string]any{
-			"hand_id": d.HandID, "turn_id": d.TurnID, "action": d.Action, "by": "decision",
-		})
-		if err == nil {
-			isOpen = false
-			close(closed)
-		}
-		return err
-	}
-	go readDecisions(ctx, url, "example."+hand, apply, func() { first.Do(func() { close(ready) }) })
-	<-ready // The queue must exist before the first turn starts.
-
-	player := map[string]any{"player_id": "p9", "session_id": session}
-	if err := gateway.publish(ctx, "player.connected", table, 1, player); err != nil {
-		return err
-	}
-	err := engine.publish(ctx, "turn.started", table, 1, map[string]any{
-		"hand_id": hand, "turn_id": turn, "player_id": "p9", "turn_seconds": 2, "format": "cash",
-		"to_call": 100, "contributed": 0, "pots": []int{150}, "big_blind": 100,
-	})
+func check(err error) {
 	if err != nil {
-		return err
+		log.Fatal(err)
 	}
-	if err := gateway.publish(ctx, "player.disconnected", table, 1, player); err != nil {
-		return err
-	}
-	<-closed
-	return engine.publish(ctx, "hand.ended", table, 0, map[string]any{"hand_id": hand})
 }
 
 func newID() string {

@@ -4,6 +4,8 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"log"
+	"strings"
 	"sync"
 	"time"
 
@@ -14,8 +16,7 @@ const confirmTimeout = 10 * time.Second
 
 // publisher sends the events of one source, retrying each until the broker confirms it.
 type publisher struct {
-	url, source string
-	role        string // The routing key suffix: "engine" or "gateway".
+	client
 
 	mu         sync.Mutex // Allows one message in flight, so retries cannot reorder events.
 	connection *amqp.Connection
@@ -25,64 +26,85 @@ type publisher struct {
 	lost       chan *amqp.Error
 }
 
-// publish returns once the event is routed and confirmed. Use seat 0 for a table event.
-func (p *publisher) publish(ctx context.Context, name, table string, seat int, data any) error {
-	subject := table
-	if seat != 0 {
-		subject = fmt.Sprintf("%s/%d", table, seat)
-	}
-	id := newID()
-	// Encode once, so that retries have the same id and time.
-	body, err := json.Marshal(map[string]any{
-		"specversion": "1.0",
-		"id":          id,
-		"source":      p.source,
-		"type":        "seatwarden." + name + ".v1",
-		"time":        time.Now().UTC().Format(time.RFC3339Nano),
-		"subject":     subject,
-		"data":        data,
-	})
+// event is an input. Its subject is "<table>/<seat>", "<table>", or empty for a whole gateway.
+type event struct {
+	name, subject string
+	time          time.Time
+	data          map[string]any
+}
+
+// publish returns once the event is routed and confirmed, or the broker has denied access.
+func (p *publisher) publish(ctx context.Context, e event) error {
+	key, message, err := p.encode(e) // Encode once, so that retries have the same id.
 	if err != nil {
 		return err
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	for delay := 100 * time.Millisecond; ; delay = nextDelay(delay) {
-		if err = p.try(ctx, table, id, body); err == nil {
-			return nil
-		}
-		if ctx.Err() != nil {
-			return ctx.Err()
-		}
-		fmt.Printf("retrying %s: %v\n", name, err)
-		time.Sleep(delay)
-	}
+	return retry(ctx, e.name, func() error { return p.send(ctx, key, message) })
 }
 
-func (p *publisher) try(ctx context.Context, table, id string, body []byte) error {
+// heartbeat makes a single attempt, because a delayed heartbeat could hide a crash. It returns
+// only errors that the next heartbeat would also have.
+func (p *publisher) heartbeat(ctx context.Context) error {
+	data := map[string]any{"ttl_seconds": 2.5}
+	key, message, err := p.encode(event{"gateway.heartbeat", "", time.Now(), data})
+	if err != nil {
+		return err
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if err = p.send(ctx, key, message); err != nil && !isDenied(err) {
+		log.Println("skipping a heartbeat:", err)
+		return nil
+	}
+	return err
+}
+
+func (p *publisher) encode(e event) (key string, message amqp.Publishing, err error) {
+	message = amqp.Publishing{
+		ContentType:  "application/cloudevents+json",
+		DeliveryMode: amqp.Persistent,
+		MessageId:    newID(),
+	}
+	envelope := map[string]any{
+		"specversion": "1.0",
+		"id":          message.MessageId,
+		"source":      p.source,
+		"type":        "seatwarden." + e.name + ".v1",
+		"time":        e.time.UTC().Format(time.RFC3339Nano),
+		"data":        e.data,
+	}
+	key = "all"
+	if e.subject != "" {
+		table, _, _ := strings.Cut(e.subject, "/")
+		key = fmt.Sprintf("%d.%s", slotOf(table), p.role)
+		envelope["subject"] = e.subject
+	}
+	message.Body, err = json.Marshal(envelope)
+	return key, message, err
+}
+
+func (p *publisher) send(ctx context.Context, key string, message amqp.Publishing) error {
 	if err := p.connect(); err != nil {
 		return err
 	}
-	key := fmt.Sprintf("%d.%s", slotOf(table), p.role)
-	err := p.channel.PublishWithContext(ctx, "seatwarden.events", key, true, false, amqp.Publishing{
-		ContentType:  "application/cloudevents+json",
-		DeliveryMode: amqp.Persistent,
-		MessageId:    id,
-		Body:         body,
-	})
+	message.UserId = p.user
+	err := p.channel.PublishWithContext(ctx, "seatwarden.events", key, true, false, message)
 	if err != nil {
 		return err
 	}
 	select {
 	case confirmation, isOpen := <-p.confirmed:
 		if !isOpen {
-			return fmt.Errorf("channel closed")
+			if cause := <-p.lost; cause != nil {
+				return cause
+			}
+			return amqp.ErrClosed
 		}
 		if !confirmation.Ack {
 			return fmt.Errorf("rejected by the broker: is a queue full?")
 		}
-	case <-p.lost:
-		return fmt.Errorf("connection lost")
 	case <-time.After(confirmTimeout):
 		p.connection.Close() // Retry on a new connection.
 		return fmt.Errorf("timed out waiting for a confirm")
@@ -104,7 +126,7 @@ func (p *publisher) connect() error {
 	if p.connection != nil {
 		p.connection.Close()
 	}
-	connection, err := amqp.DialConfig(p.url, amqp.Config{Heartbeat: 5 * time.Second})
+	connection, err := p.dial()
 	if err != nil {
 		return err
 	}
@@ -117,15 +139,8 @@ func (p *publisher) connect() error {
 		return err
 	}
 	p.connection, p.channel = connection, channel
-	p.lost = connection.NotifyClose(make(chan *amqp.Error, 1))
+	p.lost = channel.NotifyClose(make(chan *amqp.Error, 1))
 	p.confirmed = channel.NotifyPublish(make(chan amqp.Confirmation, 1))
 	p.returned = channel.NotifyReturn(make(chan amqp.Return, 1))
 	return nil
-}
-
-func nextDelay(delay time.Duration) time.Duration {
-	if delay *= 2; delay > 2*time.Second {
-		return 2 * time.Second
-	}
-	return delay
 }

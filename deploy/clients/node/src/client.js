@@ -103,8 +103,9 @@ export class Client {
       const asking = this.#outgoing.drain(table_id).then(() => this.#retry('The query', ask));
       const problem = `No state received for table ${table_id}: check that a worker is running`;
       const { type, data } = decode(await this.#limit(Promise.race([reply, asking]), problem));
-      if (type === 'event.refused') throw new ClientError('invalid', data.detail);
-      return data;
+      if (type !== 'event.refused') return data;
+      const code = data.code === 'forbidden-publisher' ? 'permission' : 'invalid';
+      throw new ClientError(code, `The query was refused: ${data.detail}`);
     } finally {
       this.#queries.delete(id);
     }

@@ -1,7 +1,7 @@
 import { once } from 'node:events';
 import amqp from 'amqplib';
 import { ClientError, withTimeout } from './errors.js';
-import { bindingKeys, tokenOf } from './routing.js';
+import { bindingKeys, queueName } from './routing.js';
 
 const EVENTS = 'seatwarden.events';
 const OUTPUTS = 'seatwarden.decisions';
@@ -112,7 +112,7 @@ export class Connection {
     this.#publisher.on('return', (message) => this.#returned.add(message.properties.messageId));
     await this.#publisher.consume(REPLIES, onReply, { noAck: true });
 
-    const queue = `${this.#options.role}.${tokenOf(this.#options.source)}`;
+    const queue = queueName(this.#options.role, this.#options.source);
     try {
       await this.#consume(queue, onDelivery);
     } catch (error) {

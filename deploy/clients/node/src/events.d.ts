@@ -130,9 +130,12 @@ export interface SeatState {
   turn_id: string | null;
   player_id: string | null;
   engine: string | null;
-  connected: boolean;
+  connected: boolean | null;
+  /** The end of the current state. */
   until: string | null;
-  /** The `decision.made` event, if no engine has applied it yet. */
+  /** When the service will act if nothing else happens. */
+  act_by: string | null;
+  /** The `decision.made` event, if no engine has applied it yet. Always null for a gateway. */
   decision: { id: string; time: string; data: Decision } | null;
 }
 

@@ -101,10 +101,13 @@ export class ClientError extends Error {
   readonly code: 'authentication' | 'permission' | 'invalid' | 'buffer-full' | 'timeout' | 'closed';
 }
 
+/** Return the name of a source's queue. */
+export function queueName(role: 'engine' | 'gateway', source: string): string;
+
 /** Return a table's slot, the first word of an event's routing key. */
 export function slotOf(tableId: string): number;
 
-/** Return a table id or source as it appears in queue names and output routing keys. */
+/** Return a table id or source as it appears in output routing keys. */
 export function tokenOf(text: string): string;
 
 export {};

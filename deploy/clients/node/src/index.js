@@ -1,4 +1,4 @@
 export { Engine } from './engine.js';
 export { ClientError } from './errors.js';
 export { Gateway } from './gateway.js';
-export { slotOf, tokenOf } from './routing.js';
+export { queueName, slotOf, tokenOf } from './routing.js';

@@ -4,6 +4,8 @@ import { crc32 } from 'node:zlib';
 const ESCAPES = { '%': '%25', '.': '%2E', '*': '%2A', '#': '%23' };
 const MAX_TOKEN_BYTES = 96;
 
+const digest = (text) => createHash('sha256').update(text).digest('hex').slice(0, 32);
+
 export function slotOf(tableId) {
   return crc32(tableId) % 256;
 }
@@ -11,7 +13,11 @@ export function slotOf(tableId) {
 export function tokenOf(text) {
   const escaped = text.replace(/[%.*#]/g, (character) => ESCAPES[character]);
   if (Buffer.byteLength(escaped) <= MAX_TOKEN_BYTES) return escaped;
-  return `%%${createHash('sha256').update(text).digest('hex').slice(0, 32)}`;
+  return `%%${digest(text)}`;
+}
+
+export function queueName(role, source) {
+  return /^[\w.:/@-]{1,96}$/.test(source) ? `${role}.${source}` : `${role}.#${digest(source)}`;
 }
 
 export function bindingKeys(role, source) {

@@ -6,19 +6,20 @@ import (
 	"testing"
 )
 
-func TestSlotOf(t *testing.T) {
+func TestRoutingVectors(t *testing.T) {
 	text, err := os.ReadFile("../slots.json")
 	if err != nil {
 		t.Fatal(err)
 	}
-	var vectors [][2]any
+	var vectors [][4]any
 	if err := json.Unmarshal(text, &vectors); err != nil {
 		t.Fatal(err)
 	}
 	for _, vector := range vectors {
-		table, slot := vector[0].(string), uint32(vector[1].(float64))
-		if got := slotOf(table); got != slot {
-			t.Errorf("%s: got %d, want %d", table, got, slot)
+		name := vector[0].(string)
+		got := [4]any{name, float64(slotOf(name)), tokenOf(name), queueName("engine", name)}
+		if got != vector {
+			t.Errorf("got %v, want %v", got, vector)
 		}
 	}
 }
