@@ -1,41 +1,49 @@
-"""The example backends play against the real service and pass `seatwarden conform`."""
+"""The example backends and the Node.js client, against the real service."""
 
 import asyncio
 import json
 import os
+import re
 import shutil
+import subprocess
 import sys
 from asyncio.subprocess import PIPE
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Iterator
 from pathlib import Path
-from typing import Any
-from urllib.parse import urlsplit
 
 import pytest
 
+from actors.broker.node import Installation
 from tests.conftest import Broker
+from tests.support.cli import invoke
 from tests.support.clients import CLIENTS, EXAMPLE_OUTPUT, run
 from tests.support.service import Service
+from tests.system.deployment.broker import DeployedBroker, deploy
 
 DEBIAN_GOPATH = Path("/usr/share/gocode")
+NPM_OPTIONS = ("--ignore-scripts", "--no-audit", "--prefer-offline")
+# A stall on a busy machine must not count as an outage, which would move deadlines.
+SETTINGS = {"SEATWARDEN_OUTAGE_THRESHOLD_SECONDS": "60", "SEATWARDEN_SHARDS": "2"}
 
 
-@pytest.fixture(scope="module")
-def node_project(tmp_path_factory: pytest.TempPathFactory) -> Path:
-    """Provide a copy of the Node.js examples with their dependencies installed."""
+def report_missing(requirement: str) -> None:
+    report = pytest.fail if os.environ.get("CI") == "true" else pytest.skip
+    report(f"needs {requirement}")
+
+
+@pytest.fixture
+def node_package(tmp_path: Path) -> Path:
+    """Provide a copy of the Node.js client, as in a fresh checkout."""
     if shutil.which("npm") is None:
-        report = pytest.fail if os.environ.get("CI") == "true" else pytest.skip
-        report("needs Node.js 18 or later, with npm")
-    root = tmp_path_factory.mktemp("clients")
-    shutil.copytree(CLIENTS, root, dirs_exist_ok=True)
-    run("npm", "ci", "--ignore-scripts", "--no-audit", "--prefer-offline", cwd=root / "node")
-    return root / "node"
+        report_missing("Node.js 20.15 or later, with npm")
+    ignore = shutil.ignore_patterns("node_modules")
+    return shutil.copytree(CLIENTS / "node", tmp_path / "package", ignore=ignore)
 
 
 @pytest.fixture
 def go_binary(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     if not (shutil.which("go") and (DEBIAN_GOPATH / "src/github.com/rabbitmq").is_dir()):
-        pytest.skip("needs Debian's golang-go and golang-github-rabbitmq-amqp091-go-dev")
+        report_missing("Debian's golang-go and golang-github-rabbitmq-amqp091-go-dev")
     monkeypatch.setenv("GO111MODULE", "off")
     monkeypatch.setenv("GOPATH", str(DEBIAN_GOPATH))
     run("go", "build", "-o", tmp_path / "backend", ".", cwd=CLIENTS / "go")
@@ -44,17 +52,33 @@ def go_binary(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
 
 @pytest.fixture
 async def url(broker: Broker) -> AsyncIterator[str]:
-    """Provide the URL of a running service, then check that the example's queue is temporary."""
-    # A stall on a busy machine must not count as an outage, which would move deadlines.
-    async with Service(broker.url, {"SEATWARDEN_OUTAGE_THRESHOLD_SECONDS": "60"}) as service:
+    """Provide the URL of a running service, for a user who may create queues."""
+    async with Service(broker.url, SETTINGS) as service:
         await service.wait_for("ready")
         yield broker.url
-    vhost = urlsplit(broker.url).path.removeprefix("/")
-    listing = broker.node.ctl("list_queues", "--silent", "-p", vhost, "name", "arguments")
-    for queue in listing.splitlines():
-        if not queue.startswith("seatwarden."):
-            assert queue.startswith("example.")
-            assert "x-expires" in queue
+
+
+@pytest.fixture(scope="module")
+def deployed_node(installation: Installation) -> Iterator[DeployedBroker]:
+    with deploy(installation) as deployed:
+        for command in (
+            ("apply",),
+            ("add-engine", "/engines/1", "/engines/é.2", "/engines/example-go"),
+            ("add-gateway", "/gateways/1", "/gateways/example-go"),
+        ):
+            arguments = ("topology", *command, "--amqp", deployed.url("operator"))
+            result = invoke(*arguments, SEATWARDEN_SHARDS=SETTINGS["SEATWARDEN_SHARDS"])
+            assert result.exit_code == 0, result.output
+        yield deployed
+
+
+@pytest.fixture
+async def deployed(deployed_node: DeployedBroker) -> AsyncIterator[DeployedBroker]:
+    """Provide a broker with the bundled users, and a worker that checks each event's user."""
+    publishers = {"SEATWARDEN_PUBLISHERS": "engine:turns,gateway:sessions"}
+    async with Service(deployed_node.url("seatwarden"), SETTINGS | publishers) as service:
+        await service.wait_for("ready")
+        yield deployed_node
 
 
 async def run_with_conform(url: str, *command: str | Path, cwd: Path) -> str:
@@ -75,34 +99,48 @@ async def run_with_conform(url: str, *command: str | Path, cwd: Path) -> str:
     return output
 
 
-def decisions(json_lines: str) -> list[dict[str, Any]]:
-    """Return the decisions among some outputs, without their measured latency."""
-    events = [json.loads(line) for line in json_lines.splitlines()]
-    return [
-        {**event, "data": {**event["data"], "late_ms": 0}}
-        for event in sorted(events, key=lambda event: event["id"])
-        if event["type"] == "seatwarden.decision.made.v1"
-    ]
-
-
 async def test_python_example(url: str) -> None:
     output = await run_with_conform(url, sys.executable, "example.py", url, cwd=CLIENTS / "python")
     assert output == EXAMPLE_OUTPUT
 
 
-async def test_node_example(node_project: Path, url: str) -> None:
-    run("node", "--test", cwd=node_project)
-    output = await run_with_conform(url, "node", "backend.mjs", url, cwd=node_project)
-    assert output == EXAMPLE_OUTPUT
+async def test_node_quick_start_and_types(node_package: Path, url: str, tmp_path: Path) -> None:
+    readme = (node_package / "README.md").read_text()
+    (install,) = re.findall(r"\$ (npm install.*) path/", readme)
+    (example,) = re.findall(r"```js\n(.*?)```", readme, re.DOTALL)
+    project = tmp_path / "project"
+    project.mkdir()
+    (project / "package.json").write_text("{}")
+    (project / "example.mjs").write_text(example)
+    run(*install.split(), node_package, *NPM_OPTIONS, cwd=project)
+    assert await run_with_conform(url, "node", "example.mjs", url, cwd=project) == EXAMPLE_OUTPUT
+
+    run("npm", "ci", *NPM_OPTIONS, cwd=node_package)
+    options = ("--noEmit", "--strict", "--checkJs", "--module", "nodenext", "--lib", "es2022")
+    files = ("test/types.mts", project / "example.mjs")
+    run("node_modules/.bin/tsc", *options, *files, cwd=node_package)
 
 
-async def test_node_hand_gets_the_simulated_decisions(node_project: Path, url: str) -> None:
-    received = await run_with_conform(url, "node", "hand.mjs", url, "sent.jsonl", cwd=node_project)
-    simulated = run(sys.executable, "-m", "actors", "simulate", "sent.jsonl", cwd=node_project)
-    assert decisions(received) == decisions(simulated) != []
+async def test_node_client(
+    node_package: Path, deployed: DeployedBroker, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    for user in ("engine", "gateway", "operator"):
+        monkeypatch.setenv(f"{user.upper()}_URL", deployed.url(user))
+    monkeypatch.setenv("VECTORS", str(CLIENTS / "slots.json"))
+    run("npm", "ci", *NPM_OPTIONS, cwd=node_package)
+    run("node", "test/client.test.mjs", cwd=node_package)
 
 
 async def test_go_example(go_binary: Path, url: str) -> None:
     run("go", "vet", ".", cwd=CLIENTS / "go")
     run("go", "test", ".", cwd=CLIENTS / "go")
     assert await run_with_conform(url, go_binary, url, cwd=CLIENTS / "go") == EXAMPLE_OUTPUT
+
+
+def test_go_example_with_the_bundled_users(go_binary: Path, deployed: DeployedBroker) -> None:
+    engine, gateway = deployed.url("engine"), deployed.url("gateway")
+    assert run(go_binary, engine, gateway, cwd=CLIENTS) == EXAMPLE_OUTPUT
+    for denied in (gateway, deployed.url("engine", "wrong")):
+        result = subprocess.run([go_binary, denied], capture_output=True, timeout=60, check=False)
+        assert result.returncode == 1
+        assert b"(403)" in result.stderr

@@ -1,4 +1,4 @@
-// tests/system/clients/test_node.py runs this against a worker and the bundled broker users.
+// tests/system/clients/test_examples.py runs this against a worker and the bundled broker users.
 import assert from 'node:assert/strict';
 import { randomUUID } from 'node:crypto';
 import { once } from 'node:events';
