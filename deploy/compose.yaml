@@ -3,6 +3,7 @@
 #
 #   python3 deploy/rabbitmq/passwords.py deploy/secrets
 #   docker compose -f deploy/compose.yaml up --build --detach
+#   docker compose -f deploy/compose.yaml run --rm operator topology add-engine /engines/1
 #
 # Ports are bound to loopback: 5672 (RabbitMQ), 8642 (console), 9090 (Prometheus), 3000 (Grafana).
 # A single broker node can lose data: see "Failures and backups" in deploy/README.md.
@@ -88,6 +89,18 @@ services:
       interval: 30s
       timeout: 6s
 
+  # For commands only: `up` does not start it. Workers may not create the backends' queues.
+  operator:
+    <<: *worker
+    profiles: [commands]
+    restart: "no"
+    command: [doctor]
+    environment:
+      <<: *settings
+      SEATWARDEN_AMQP_URL: amqp://operator@broker:5672/seatwarden
+      SEATWARDEN_AMQP_PASSWORD_FILE: /run/secrets/operator
+    secrets: [operator]
+
   prometheus:
     <<: *hardened
     image: prom/prometheus:v3.5.0
@@ -145,5 +158,6 @@ volumes:
 secrets:
   definitions: {file: ./secrets/definitions.json}
   seatwarden: {file: ./secrets/seatwarden}
+  operator: {file: ./secrets/operator}
   console: {file: ./secrets/console}
   grafana: {file: ./secrets/grafana}

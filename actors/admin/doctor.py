@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import asyncio
 import re
+import shlex
 from collections.abc import AsyncIterator, Awaitable, Callable, Mapping
 from enum import StrEnum
 from typing import NamedTuple
@@ -22,10 +23,10 @@ from actors.admin.connection import (
 )
 from actors.admin.formatting import pluralize
 from actors.admin.owners import Ownership, ShardStatus
-from actors.audit.stream import AuditScan, TimeRange, scan_decisions
+from actors.audit.stream import TimeRange, scan_decisions
 from actors.broker.clock import Clock
 from actors.broker.streams import StreamMissingError
-from actors.broker.topology import AUDIT, DEAD_LETTERS, DECISIONS, EVENTS, LAYOUT, PROBE_TYPE
+from actors.broker.topology import AUDIT, DEAD_LETTERS, EVENTS, LAYOUT, PROBE_TYPE
 from actors.broker.transport import (
     AuthenticationError,
     ConnectError,
@@ -39,10 +40,13 @@ from actors.broker.transport import (
     TransportError,
     VhostAccessError,
 )
+from actors.shard.shard import ENGINE_TIMEOUT, find_unapplied
 from actors.worker import layout
+from actors.worker.journal import JournalError
 from actors.worker.options import Options
 from actors.worker.ticks import MAX_CLOCK_SKEW
-from statecharts.base.time import MILLISECOND, SECOND, from_rfc3339
+from statecharts.base.time import MILLISECOND, SECOND
+from statecharts.messages.payloads import Producer
 from statecharts.policies.policy import Policies
 
 MIN_VERSION = (3, 10)
@@ -53,11 +57,8 @@ SKEW_WARNING = SECOND // 2
 STALLED_SECONDS = 10
 """A shard counts as stalled after this long without processing a clock tick."""
 LOOKBACK_MINUTES = 10
-ENGINE_TIMEOUT = 30 * SECOND
-"""How long an engine may take to report that it applied a decision."""
 MAX_AUDIT_MESSAGES = 20_000
-MIN_DECISIONS = 3
-"""With fewer unapplied decisions than this, the finding is only a warning."""
+MAX_SEATS_SHOWN = 5
 _ACCESS_REFUSED = "ACCESS_REFUSED"
 _TIMESTAMP_HEADER = "timestamp_in_ms"
 _FORGED_TIMESTAMP = 1
@@ -72,6 +73,7 @@ _TIMESTAMP_RISK = "a slow or restarting worker can affect whether an action coun
 _SYNC_CLOCKS = "Synchronize the clocks of the workers, the broker and this machine with NTP."
 _SEE_LOG = "Check the broker's log."
 _LOOKBACK = f"in the last {LOOKBACK_MINUTES} minutes"
+_UNAPPLIED = f"unapplied after {ENGINE_TIMEOUT // SECOND} s"
 _BROKER, _USER, _VHOST = "broker", "credentials", "virtual host"
 
 
@@ -421,50 +423,56 @@ def _topology_remedy(line: str) -> str:
 
 
 async def check_decisions(connection: Connection, context: CheckContext) -> list[Finding]:
-    """Check that engines have closed the turns of recent decisions."""
-    now = context.clock.now()
-    scan = await _scan_audit(connection, now)
-    if scan is None:
+    """Check that engines have closed the turns that were decided."""
+    active = await layout.find(connection)
+    if active is None:
         return []
-    # After a partial scan, the latest turns may have been closed in the unread messages.
-    known_until = now if scan.is_complete else min(now, scan.latest)
-    due = [
-        decision
-        for decision in scan.decisions()
-        if from_rfc3339(decision.event["time"]) <= known_until - ENGINE_TIMEOUT
-    ]
-    unacknowledged = [decision for decision in due if not decision.is_acknowledged]
-    if not due:
-        message = f"not checked: no decisions older than {ENGINE_TIMEOUT // SECOND} s {_LOOKBACK}"
-        return [Finding("decisions", Level.OK, message)]
-    if not unacknowledged:
-        message = f"{len(due)} of {len(due)} acknowledged by an engine {_LOOKBACK}"
-        return [Finding("decisions", Level.OK, message)]
-    all_unacknowledged = len(unacknowledged) == len(due) >= MIN_DECISIONS
-    level = Level.ERROR if all_unacknowledged else Level.WARNING
-    first, last = (
-        unacknowledged[0].event["data"]["deadline"],
-        unacknowledged[-1].event["data"]["deadline"],
-    )
+    by_engine: dict[str, list[str]] = {}
+    findings = []
+    for journal in map(active.journal, range(active.shards)):
+        try:
+            state = await topology.read_journal(connection, journal, context.policies)
+        except JournalError:
+            remedy = "Resolve the journal errors above."
+            findings.append(Finding("decisions", Level.WARNING, f"{journal} not checked", remedy))
+            continue
+        seats = (entry.value for entry in state.changes.seats.values() if entry)
+        for engine, waiting in find_unapplied(seats, state.last_heartbeat or 0).items():
+            subjects = (f"{seat.table_id}/{seat.number}" for seat in waiting)
+            by_engine.setdefault(engine, []).extend(subjects)
+    findings += [await _diagnose_engine(connection, *item) for item in sorted(by_engine.items())]
+    return findings or [Finding("decisions", Level.OK, f"none {_UNAPPLIED}")]
+
+
+async def _diagnose_engine(connection: Connection, engine: str, subjects: list[str]) -> Finding:
+    queue = topology.backend_queue(Producer.ENGINE, engine)
+    stats = await connection.queue_stats(queue)
+    add = f"`seatwarden topology add-engine {shlex.quote(engine)}`"
+    if stats is None:
+        cause, remedy = "does not exist", f"Run {add}."
+    elif not stats.consumers:
+        cause, remedy = "has no consumer", "Start the engine, or have another claim its tables."
+    else:
+        cause = f"has {pluralize(stats.consumers, 'consumer')}"
+        remedy = (
+            "Check that only one process uses this source, and that it publishes `turn.acted`.\n"
+            f"To restore the queue's binding, run {add}."
+        )
     message = (
-        f"{len(unacknowledged)} of {len(due)} not acknowledged by an engine {_LOOKBACK}"
-        f" (deadlines {first} to {last})"
+        f"engine {engine} has {pluralize(len(subjects), 'decision')} {_UNAPPLIED},"
+        f" including at {', '.join(subjects[:MAX_SEATS_SHOWN])};\nits queue {queue} {cause}"
     )
-    remedy = (
-        f"Check that the engines' queue is bound to {DECISIONS} with `decision.made.#`.\n"
-        "Workers log `decision_unroutable` if no queue is bound.\n"
-        "Check that an engine consumes the queue and publishes `turn.acted`.\n"
-        f"List the decisions with `seatwarden explain --unapplied --since {first}`;"
-        " add --json for the original messages."
-    )
-    return [Finding("decisions", level, message, remedy)]
+    remedy += "\nThen have the engine query its tables for the decisions that it missed."
+    return Finding("decisions", Level.ERROR, message, remedy)
 
 
 async def check_policies(connection: Connection, context: CheckContext) -> list[Finding]:
     """Check that recent turns used the configured policies."""
-    scan = await _scan_audit(connection, context.clock.now())
-    if scan is None:
-        return []
+    since = context.clock.now() - LOOKBACK_MINUTES * 60 * SECOND
+    try:
+        scan = await scan_decisions(connection, TimeRange(since), MAX_AUDIT_MESSAGES)
+    except StreamMissingError:
+        return []  # reported by check_topology
     check = "policy usage"
     if not scan.policies:
         return [Finding(check, Level.OK, f"not checked: no turns closed {_LOOKBACK}")]
@@ -491,15 +499,6 @@ async def check_policies(connection: Connection, context: CheckContext) -> list[
         )
         return [Finding(check, Level.WARNING, message, remedy)]
     return [Finding(check, Level.OK, "recent turns used the configured policies")]
-
-
-async def _scan_audit(connection: Connection, now: int) -> AuditScan | None:
-    try:
-        return await scan_decisions(
-            connection, TimeRange(now - LOOKBACK_MINUTES * 60 * SECOND), MAX_AUDIT_MESSAGES
-        )
-    except StreamMissingError:
-        return None  # reported by check_topology
 
 
 CHECKS: Mapping[str, Check] = {

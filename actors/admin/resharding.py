@@ -163,7 +163,13 @@ class Resharder:
                 await journal.close()
         for shard, record in enumerate(restored):
             await self._forward_remaining(connection, old.queue(shard), set(record.dedup_keys))
-            await connection.delete(old.queue(shard))
+            if not await connection.delete(old.queue(shard)):
+                self._log.error(
+                    "old_queue_not_deleted",
+                    queue=old.queue(shard),
+                    hint="it has a consumer or messages, which no worker will process;"
+                    " inspect it, then run `rabbitmqctl delete_queue`",
+                )
         return new
 
     def _principal(self, delivery: Delivery) -> str | None:

@@ -225,16 +225,25 @@ async def _recreate_journal(connection: Connection, active: Layout, shard: int, 
     await initialize_journal(connection, active.journal(shard), empty, overwrite=True)
 
 
-async def _check_journal(connection: Connection, journal: str, policies: Policies) -> str | None:
+async def read_journal(connection: Connection, journal: str, policies: Policies) -> Record:
+    """Return a shard's committed state, without taking ownership.
+
+    Raises:
+        JournalError: If the journal is missing, empty or unreadable.
+    """
     if await connection.queue_stats(journal) is None:
-        return f"the journal {journal} is missing"
+        raise JournalError(f"the journal {journal} is missing")
     last = await reader.find_last_record(
         connection, journal, await find_end_offset(connection, journal)
     )
     if last is None:
-        return f"the journal {journal} is empty"
+        raise JournalError(f"the journal {journal} is empty")
+    return (await reader.restore(connection, journal, last, policies)).record
+
+
+async def _check_journal(connection: Connection, journal: str, policies: Policies) -> str | None:
     try:
-        await reader.restore(connection, journal, last, policies)
+        await read_journal(connection, journal, policies)
     except JournalError as error:
         return str(error)
     return None

@@ -114,8 +114,6 @@ class AuditScan:
         self._late_reports = LateReportIndex()
         self.latest = 0
         """The latest event time seen."""
-        self.is_complete = True
-        """False if reading stopped at the message limit."""
         self.policies: Counter[tuple[str, str]] = Counter()
         """Record counts by policy name and digest."""
         self.defaults: Counter[tuple[str, str]] = Counter()
@@ -220,10 +218,7 @@ async def scan_decisions(
         async for delivery in deliveries:
             scan.add(delivery)
             count += 1
-            if scan.is_past_range:
-                break
-            if count == limit:
-                scan.is_complete = False
+            if scan.is_past_range or count == limit:
                 break
     return scan
 

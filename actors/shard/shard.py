@@ -27,6 +27,7 @@ from actors.shard.storms import DISCONNECT_TRIGGERS, StormDetector
 from actors.shard.timeline import Timeline
 from statecharts.base.digests import digest64
 from statecharts.base.states import State, Trigger
+from statecharts.base.time import MILLISECOND, SECOND
 from statecharts.machine import Outcome
 from statecharts.messages.errors import EventRejectedError, RejectionCode
 from statecharts.messages.events import Event
@@ -35,6 +36,7 @@ from statecharts.messages.payloads import GatewayReset, TurnStarted
 from statecharts.model.clocks import TOLERANCE, Corrections, correct_timestamp, record_timestamp
 from statecharts.model.context import Outage, ShardContext
 from statecharts.model.presence import SessionReset
+from statecharts.model.seat import Seat
 from statecharts.model.step import OutageDetected, TimerFired
 from statecharts.model.table import apply_table_event
 from statecharts.model.transitions import Ignored
@@ -43,6 +45,8 @@ from statecharts.policies.policy import Policies, Policy
 MAX_RESETS = 4
 """The number of resets remembered per gateway."""
 MAX_OUTAGES = 16
+ENGINE_TIMEOUT = 30 * SECOND
+"""How long an engine may take to close a decided turn before it is reported."""
 DUPLICATE_REASON = "duplicate or outdated table event"
 
 
@@ -120,6 +124,13 @@ class Shard:
     def state_counts(self) -> Counter[State]:
         """The number of seats in each state."""
         return self._store.state_counts
+
+    def unapplied(self, now: int) -> dict[str, list[Seat]]:
+        """Return the result of `find_unapplied` for this shard's seats."""
+        tables = self._store.tables.values() if self.state_counts[State.AUTO_ACTION] else ()
+        return find_unapplied(
+            (actor.seat for table in tables for actor in table.seats.values()), now
+        )
 
     # -- Inputs
 
@@ -588,6 +599,17 @@ class Shard:
             self.gateways.snapshot(),
             corrections=self._corrections, latest_times=tuple(self._latest_times.items()),
         )  # fmt: skip
+
+
+def find_unapplied(seats: Iterable[Seat], now: int) -> dict[str, list[Seat]]:
+    """Return, by engine, the seats whose turn is still open `ENGINE_TIMEOUT` after its decision."""
+    by_engine: dict[str, list[Seat]] = {}
+    for seat in seats:
+        if seat.turn and (decision := seat.turn.decision):
+            made_at = decision.at + decision.late_ms * MILLISECOND
+            if now - made_at >= ENGINE_TIMEOUT:
+                by_engine.setdefault(seat.turn.engine, []).append(seat)
+    return by_engine
 
 
 def build_rejection_notice(

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import asyncio
 import socket
+from collections import Counter
 from collections.abc import AsyncIterator, Coroutine, Iterator
 from contextlib import asynccontextmanager, contextmanager
 from importlib.metadata import version
@@ -32,6 +33,7 @@ SHUTDOWN_SECONDS = 1
 """Seconds that requests in progress may take to finish at shutdown."""
 KEEP_ALIVE_SECONDS = 5
 MAX_CONNECTIONS = 1000
+MAX_ENGINE_LABELS = 100
 BACKLOG_POLL_SECONDS = 10.0
 BACKLOG_RETRY_SECONDS = 1.0
 BACKLOG_EXPIRY_SECONDS = 60.0
@@ -162,6 +164,10 @@ def _update_gauges(worker: Worker) -> None:
     for ownership in OwnershipState:
         metrics.shards.labels(ownership).set(sum(shard.state is ownership for shard in shards))
     metrics.unconfirmed.set(sum(shard.unconfirmed for shard in shards))
+    unapplied = sum((Counter(shard.unapplied) for shard in shards), Counter[str]())
+    metrics.unapplied.clear()
+    for engine, count in unapplied.most_common(MAX_ENGINE_LABELS):
+        metrics.unapplied.labels(engine).set(count)
     metrics.ready.set(worker.readiness.is_ready)
     metrics.connected.set(worker.is_connected)
     metrics.blocked.set(worker.is_blocked)

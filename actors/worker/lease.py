@@ -186,6 +186,15 @@ class Lease:
         return self._processor.shard.state_counts if self._is_restored else {}
 
     @property
+    def unapplied(self) -> Mapping[str, int]:
+        """The number of overdue decisions by engine. Empty until the shard is restored."""
+        if not self._is_restored:
+            return {}
+        # Use the shard's time: during a backlog, the engine's report may still be in the queue.
+        by_engine = self._processor.shard.unapplied(self._processor.last_heartbeat or 0)
+        return {engine: len(seats) for engine, seats in by_engine.items()}
+
+    @property
     def unconfirmed(self) -> int:
         """The number of unconfirmed outbox messages. Zero until the shard is restored."""
         return len(self._outbox) if self._is_restored else 0

@@ -2,6 +2,10 @@
 
 from __future__ import annotations
 
+import re
+
+import pydantic_core
+
 from actors.broker.slots import BROADCAST_KEY, routing_key
 from actors.broker.topology import DEAD_LETTER_EXCHANGE, DECISIONS, EVENTS
 from actors.broker.transport import ORIGINAL_PUBLISHER_HEADER, Delivery, Headers, Message
@@ -23,6 +27,7 @@ MAX_TIMESTAMP_LENGTH = 64
 PUBLISHER = "publisher"
 """Dead-letter header with the authenticated broker user that published the event."""
 
+_SOURCE = re.compile(rb'"source"\s*:\s*("(?:[^"\\]|\\.){1,2048}+")')
 _ROUTINE_CHANGES = ({State.IDLE, State.ACTING}, {State.IDLE, State.DISCARDING})
 
 
@@ -40,6 +45,15 @@ def should_publish(output: Output, *, all_changes: bool) -> bool:
 def output_message(output: Output) -> Message:
     """Return the message that publishes an output."""
     return Message(DECISIONS, output.routing_key, output.encode(), id=output.id())
+
+
+def find_sender(body: bytes) -> str | None:
+    """Return the first `source` in a body that could not be parsed, to address its refusal."""
+    match = _SOURCE.search(body, 0, batches.MAX_BYTES)
+    try:
+        return str(pydantic_core.from_json(match[1])) if match else None
+    except ValueError:
+        return None
 
 
 def dead_letter(

@@ -186,7 +186,7 @@ class Outbox:
                     "decision_unroutable",
                     exchange=DECISIONS,
                     key=message.routing_key,
-                    hint="bind a queue to the exchange",
+                    hint="run `seatwarden topology add-engine SOURCE`",
                 )
             return True
         return result is PublishResult.CONFIRMED

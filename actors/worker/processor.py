@@ -413,6 +413,8 @@ class DeliveryProcessor:
         """Reject a message that was not applied to the shard."""
         self.shard.record_rejection(rejection, now)
         notice = build_rejection_notice(rejection, now, digest128(delivery.body.hex()))
+        if notice.recipient is None:
+            notice = notice.model_copy(update={"recipient": messages.find_sender(delivery.body)})
         if self.shard.spans is not None:
             self.shard.spans.record_rejection(notice, rejection, now, now)
         if replies.can_reply(delivery):

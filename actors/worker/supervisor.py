@@ -131,6 +131,11 @@ class ShardSupervisor:
         return self._lease.seats if self._lease else {}
 
     @property
+    def unapplied(self) -> Mapping[str, int]:
+        """The number of overdue decisions by engine."""
+        return self._lease.unapplied if self._lease else {}
+
+    @property
     def unconfirmed(self) -> int:
         """The number of unconfirmed outbox messages."""
         return self._lease.unconfirmed if self._lease else 0

@@ -33,6 +33,13 @@ groups:
           summary: "{{ $labels.instance }} has made decisions that matched no queue."
           runbook: deploy/README.md#decisionsunroutable
 
+      - alert: DecisionsUnapplied
+        expr: sum by (engine) (seatwarden_unapplied_decisions) > 0
+        labels: {severity: page}
+        annotations:
+          summary: "{{ $labels.engine }} has left {{ $value }} decisions unapplied for over 30 seconds."
+          runbook: deploy/README.md#decisionsunapplied
+
       - alert: DecisionsLate
         expr: >-
           histogram_quantile(0.99, sum by (le)

@@ -129,6 +129,7 @@ class Metrics:
         self.unconfirmed = gauge(
             "unconfirmed_messages", "Outbox messages without a publisher confirm"
         )
+        self.unapplied = gauge("unapplied_decisions", "Decisions no engine applied", ["engine"])
         self.ready = gauge("ready", "Whether the worker is ready")
         self.connected = gauge("connected", "Whether the worker is connected to the broker")
         self.blocked = gauge("blocked", "Whether the broker has blocked the connection")

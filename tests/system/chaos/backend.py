@@ -98,7 +98,9 @@ class Backend:
     async def __aenter__(self) -> Self:
         connection = await self._ensure_connected()
         queues = (Queue(OUTPUT_QUEUE), Queue(EVENT_QUEUE))
-        bindings = (Binding(OUTPUT_QUEUE, DECISIONS), Binding(EVENT_QUEUE, EVENTS))
+        keys = ("*.*.*.*./engines/chaos", "event.refused.#", "connection.storm.#")
+        outputs = (Binding(OUTPUT_QUEUE, DECISIONS, key) for key in keys)
+        bindings = (*outputs, Binding(EVENT_QUEUE, EVENTS))
         await connection.declare(Topology(shared_topology().exchanges, queues, bindings))
         self._spawn(self._consume(OUTPUT_QUEUE, self._on_output))
         self._spawn(self._consume(EVENT_QUEUE, self._on_event))

@@ -25,7 +25,7 @@ tests:
       - {series: 'seatwarden_decision_lateness_seconds_bucket{instance="w1", until="confirmed", le="0.01"}', values: 0+99.5x60}
       - {series: 'seatwarden_decision_lateness_seconds_bucket{instance="w1", until="confirmed", le="5"}', values: 0+100x60}
       - {series: 'seatwarden_decision_lateness_seconds_bucket{instance="w1", until="confirmed", le="+Inf"}', values: 0+100x60}
-      - {series: 'rabbitmq_detailed_queue_consumers{queue="engine.decisions", vhost="seatwarden"}', values: 2x60}
+      - {series: 'rabbitmq_detailed_queue_consumers{queue="engine./engines/1", vhost="seatwarden"}', values: 2x60}
       - {series: 'rabbitmq_detailed_queue_consumers{queue="reader.decisions", vhost="seatwarden"}', values: 0x60}
       - {series: 'rabbitmq_disk_space_available_bytes{instance="b1"}', values: 80000000000x60}
       - {series: 'rabbitmq_disk_space_available_limit_bytes{instance="b1"}', values: 4000000000x60}
@@ -36,6 +36,7 @@ tests:
       - {eval_time: 20m, alertname: WorkerNotReady}
       - {eval_time: 20m, alertname: ShardsUnowned}
       - {eval_time: 20m, alertname: DecisionsUnroutable}
+      - {eval_time: 20m, alertname: DecisionsUnapplied}
       - {eval_time: 20m, alertname: DecisionsLate}
       - {eval_time: 20m, alertname: BrokerBlocked}
       - {eval_time: 20m, alertname: BacklogHigh}
@@ -155,7 +156,7 @@ tests:
     interval: 30s
     input_series:
       - {series: 'seatwarden_shards{instance="w1", state="live"}', values: 8x60}
-      - {series: 'rabbitmq_detailed_queue_consumers{queue="engine.decisions"}', values: 2x4 0x30}
+      - {series: 'rabbitmq_detailed_queue_consumers{queue="engine./engines/1"}', values: 2x4 0x30}
       - {series: 'rabbitmq_disk_space_available_bytes{instance="b1"}', values: 80000000000x4 11000000000x30}
       - {series: 'rabbitmq_disk_space_available_limit_bytes{instance="b1"}', values: 4000000000x40}
     promql_expr_test:
@@ -168,3 +169,14 @@ tests:
         exp_samples:
           - {labels: '{alertname="NoEngineConsumers"}', value: 1}
           - {labels: '{alertname="BrokerDiskLow"}', value: 1}
+
+  - name: an engine leaves decisions unapplied, then catches up
+    interval: 30s
+    input_series:
+      - {series: 'seatwarden_unapplied_decisions{instance="w1", engine="a"}', values: _x4 1x4 stale}
+      - {series: 'seatwarden_unapplied_decisions{instance="w2", engine="a"}', values: _x4 2x4 stale}
+    promql_expr_test:
+      - expr: count by (engine) (ALERTS{alertname="DecisionsUnapplied", alertstate="firing"})
+        eval_time: 2m
+        exp_samples: [{labels: '{engine="a"}', value: 1}]
+      - {expr: 'ALERTS{alertname="DecisionsUnapplied"}', eval_time: 5m}

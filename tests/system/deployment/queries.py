@@ -64,7 +64,7 @@ async def exported_metrics() -> ExportedMetrics:
     async with running_worker() as harness:
         await harness.start_turn("u1", to_call=0, turn_seconds=1)
         await harness.start_turn("u2", subject="t2/1", format="tournament")
-        await harness.advance(2)
+        await harness.advance(40)  # until the decision counts as unapplied
         page = await scrape(harness.worker)
     exported: dict[str, dict[str, set[str]]] = {}
     for name, labels in samples(page):

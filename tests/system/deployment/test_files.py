@@ -134,7 +134,7 @@ def test_secrets_are_generated_and_mounted() -> None:
     for service in config["services"].values():
         for item in service.get("secrets", ()):
             assert (item["source"] if isinstance(item, dict) else item) in config["secrets"]
-    for name in (*WORKERS, "console"):
+    for name in (*WORKERS, "console", "operator"):
         environment = config["services"][name]["environment"]
         files = {value for key, value in environment.items() if key.endswith("_FILE")}
         assert files == {f"/run/secrets/{item}" for item in config["services"][name]["secrets"]}
@@ -176,7 +176,7 @@ def test_containers_are_hardened() -> None:
         assert service["read_only"] is True, name
         assert service["cap_drop"] == ["ALL"], name
         assert service["security_opt"] == ["no-new-privileges:true"], name
-        assert service["restart"] == "unless-stopped", name
+        assert service["restart"] == ("no" if name == "operator" else "unless-stopped"), name
         assert re.search(r":v?\d+\.\d+\.\d+$", service["image"]), name
         assert "mem_limit" in service, name
     for name in ("broker", "prometheus", "grafana"):

@@ -32,7 +32,7 @@ SERVICE_QUEUES = (
     DEAD_LETTERS,
 )
 BACKEND_USERS = ("engine", "gateway", "reader")
-BACKEND_QUEUES = ("engine.decisions", "reader.decisions")
+BACKEND_QUEUES = ("engine./engine/1", "gateway./gateway/1", "reader.decisions")
 ENGINE_KEYS = ("4.engine", "255.engine.ring-3.t1")
 GATEWAY_KEYS = ("4.gateway", "0.gateway.eu-1", "all")
 OTHER_KEYS = (
@@ -157,8 +157,9 @@ async def test_backends_cannot_declare_or_bind(connection: AbstractConnection, u
             await channel.queue_declare(name, durable=True)
         async with refused(connection) as channel:
             await channel.exchange_declare(name, exchange_type="topic", durable=True)
-    async with refused(connection) as channel:
-        await channel.queue_bind(f"{user}.decisions", EVENTS, "#")
+    for exchange in (EVENTS, DECISIONS):
+        async with refused(connection) as channel:
+            await channel.queue_bind(BACKEND_QUEUES[BACKEND_USERS.index(user)], exchange, "#")
     for source in (DECISIONS, "amq.topic"):
         async with refused(connection) as channel:
             await channel.exchange_bind(EVENTS, source, "#")
@@ -167,19 +168,22 @@ async def test_backends_cannot_declare_or_bind(connection: AbstractConnection, u
 @pytest.mark.parametrize(
     ("user", "readable"),
     [
-        ("engine", ("engine.decisions",)),
-        ("gateway", ()),
+        ("engine", ("engine./engine/1",)),
+        ("gateway", ("gateway./gateway/1",)),
         ("reader", ("reader.decisions",)),
         ("seatwarden", SERVICE_QUEUES),
         ("operator", SERVICE_QUEUES),
     ],
 )
-async def test_queue_access(connection: AbstractConnection, readable: tuple[str, ...]) -> None:
+async def test_queue_access(
+    connection: AbstractConnection, user: str, readable: tuple[str, ...]
+) -> None:
     for queue in SERVICE_QUEUES + BACKEND_QUEUES:
         async with allowed(connection) if queue in readable else refused(connection) as channel:
             await channel.basic_consume(queue, AsyncMock())
     for queue in BACKEND_QUEUES:
-        async with refused(connection) as channel:
+        may_delete = user == "operator" and queue != "reader.decisions"
+        async with allowed(connection) if may_delete else refused(connection) as channel:
             await channel.queue_delete(queue)
 
 

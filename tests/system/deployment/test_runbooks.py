@@ -12,8 +12,7 @@ import pytest
 
 from actors.broker.rabbitmq import RabbitTransport
 from actors.broker.slots import slot_of
-from actors.broker.topology import DECISIONS
-from tests.system.deployment.broker import DEFINITIONS, VHOST, DeployedBroker
+from tests.system.deployment.broker import DeployedBroker
 
 README = (Path(__file__).parents[3] / "deploy" / "README.md").read_text()
 QUEUE = "seatwarden.shard.1.0"
@@ -48,20 +47,6 @@ async def test_find_and_close_an_unexpected_consumer(deployed: DeployedBroker) -
     await asyncio.to_thread(deployed.node.ctl, close[1], pid, "tests")
     assert "tests" in await asyncio.wait_for(connection.lost, 10)
     await connection.close()
-
-
-def test_import_restores_a_deleted_queue(
-    deployed: DeployedBroker,
-) -> None:
-    bindings, imports = commands("DecisionsUnroutable")[:2]
-    listing = bindings[1 : bindings.index("|")]
-    before = deployed.node.ctl(*listing)
-    assert f"{DECISIONS}\tdecision.made.#\tengine.decisions" in before
-    deployed.node.ctl("delete_queue", "engine.decisions", "-p", VHOST)
-    assert "engine.decisions" not in deployed.node.ctl(*listing)
-    assert imports[:2] == ["rabbitmqctl", "import_definitions"]
-    deployed.node.ctl(imports[1], f"{deployed.folder}/{DEFINITIONS}")
-    assert sorted(deployed.node.ctl(*listing).splitlines()) == sorted(before.splitlines())
 
 
 def test_list_queue_sizes(deployed: DeployedBroker) -> None:

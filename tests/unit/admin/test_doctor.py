@@ -1,21 +1,21 @@
-"""The `doctor` checks that read the audit stream, on the in-memory broker."""
+"""The `doctor` checks of decisions and policies, on the in-memory broker."""
 
 from __future__ import annotations
 
 import pytest
 
 from actors import policy as policies
-from actors.admin import doctor
 from actors.admin.doctor import CheckContext, Finding, Level, check_decisions, check_policies
+from actors.admin.topology import backend_topology
 from actors.broker.clock import VirtualClock
 from actors.broker.memory import MemoryBroker, MemoryTransport
 from actors.shard.shard import Shard
 from actors.worker.options import Options
 from statecharts.base.time import SECOND
+from statecharts.messages.payloads import Producer
 from statecharts.policies.policy import Policies
 from tests.support.audit import audit_with
 from tests.support.histories import (
-    DECISION_APPLIED,
     FOLDED,
     FREE_CHECK,
     START,
@@ -23,6 +23,8 @@ from tests.support.histories import (
     TimedEvent,
     play,
 )
+from tests.support.telemetry import samples, scrape
+from tests.support.workers import JOURNAL, WorkerHarness, running_worker
 
 
 def context(seconds: float = 120, policy_set: Policies | None = None) -> CheckContext:
@@ -33,55 +35,45 @@ def context(seconds: float = 120, policy_set: Policies | None = None) -> CheckCo
     )
 
 
-def unapplied_decision(turn: str) -> ShardDriver:
-    return play(TimedEvent("turn.started", 0, {**FREE_CHECK, "turn_id": turn}))
-
-
 def with_custom_default(name: str = "night") -> Policies:
     policy = policies.parse(f"name: {name}\ngrace: [{{seconds: 9}}]\n", "custom.yaml")
     return Policies({**policies.load_bundled().by_name, policy.name: policy}, policy.name)
 
 
-async def decisions_finding(*shards: ShardDriver, seconds: float = 120) -> Finding:
-    [finding] = await check_decisions(await audit_with(*shards), context(seconds))
-    return finding
+async def unapplied(harness: WorkerHarness) -> tuple[Finding, list[str]]:
+    """Return doctor's finding, and the engines that the alert's metric names."""
+    [finding] = await check_decisions(await MemoryTransport(harness.broker).connect(), context())
+    page = samples(await scrape(harness.worker))
+    return finding, [dict(labels)["engine"] for name, labels in page if "unapplied" in name]
 
 
-async def test_applied_decisions_are_ok() -> None:
-    finding = await decisions_finding(play(*FOLDED))
-    assert finding.level is Level.OK
-    assert "1 of 1" in finding.message
+@pytest.mark.parametrize("closing", ["turn.acted", "turn.cancelled", "hand.ended", "table.closed"])
+async def test_decision_is_reported_until_its_turn_is_closed(closing: str) -> None:
+    async with running_worker() as harness:  # Its queue is bound to `#`, like a reader's.
+        await harness.start_turn(to_call=0, turn_seconds=1)
+        await harness.advance(30)
+        finding, engines = await unapplied(harness)
+        assert (finding.level, engines) == (Level.OK, [])
+        await harness.advance(5)
+        finding, engines = await unapplied(harness)
+        assert (finding.level, engines) == (Level.ERROR, ["/engine"])
+        assert "t1/1" in finding.message
+        assert "add-engine /engine" in finding.remedy
+        await harness.declare(backend_topology(Producer.ENGINE, "/engine"))
+        assert "add-engine" not in (await unapplied(harness))[0].remedy
+
+        data = {"hand_id": "h1", "turn_id": "u1", "action": "fold", "by": "engine"}
+        await harness.publish(closing, data, subject="t1/1" if "turn" in closing else "t1")
+        await harness.advance(1)
+        finding, engines = await unapplied(harness)
+        assert (finding.level, engines) == (Level.OK, [])
 
 
-async def test_all_decisions_unacknowledged_is_an_error() -> None:
-    finding = await decisions_finding(*(unapplied_decision(f"u{number}") for number in range(4)))
-    assert finding.level is Level.ERROR
-    assert "4 of 4" in finding.message
-    assert "2026-03-01T20:15:20.000000Z" in finding.message
-    assert "decision.made.#" in finding.remedy
-    assert "`seatwarden explain --unapplied --since 2026-03-01T20:15:20" in finding.remedy
-
-
-async def test_few_unacknowledged_decisions_are_a_warning() -> None:
-    some = await decisions_finding(play(*FOLDED), unapplied_decision("u"))
-    assert some.level is Level.WARNING
-    assert "1 of 2" in some.message
-    only = await decisions_finding(unapplied_decision("u"))
-    assert only.level is Level.WARNING
-
-
-async def test_very_recent_and_old_decisions_are_ignored() -> None:
-    shards = [unapplied_decision(f"u{number}") for number in range(4)]
-    for seconds in (20 + 29, 20 + 601):
-        finding = await decisions_finding(*shards, seconds=seconds)
-        assert finding.level is Level.OK
-        assert "not checked" in finding.message
-
-
-async def test_partial_scan_reports_no_false_errors(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(doctor, "MAX_AUDIT_MESSAGES", 2)
-    shards = [unapplied_decision(f"u{number}") for number in range(4)]
-    assert (await decisions_finding(*shards)).level is Level.OK
+async def test_decisions_are_not_ok_without_a_journal() -> None:
+    async with running_worker() as harness:
+        await harness.stop()
+        harness.broker.delete(JOURNAL)
+        assert (await unapplied(harness))[0].level is Level.WARNING
 
 
 async def test_unknown_policy_is_a_warning() -> None:
@@ -136,9 +128,3 @@ async def test_empty_or_missing_audit_stream() -> None:
     connection = await MemoryTransport(MemoryBroker()).connect()
     assert not await check_policies(connection, context())
     assert not await check_decisions(connection, context())
-
-
-async def test_turn_closed_by_the_engine_counts_as_acknowledged() -> None:
-    acted = TimedEvent("turn.acted", 22, {**DECISION_APPLIED, "by": "engine"})
-    finding = await decisions_finding(play(TimedEvent("turn.started", 0, FREE_CHECK), acted))
-    assert finding.level is Level.OK

@@ -3,14 +3,18 @@
 from __future__ import annotations
 
 import asyncio
+from unittest.mock import AsyncMock
 
 import pytest
+import structlog
+from structlog.testing import LogCapture
 
 from actors import policy as policies
 from actors.admin import resharding
 from actors.admin.owners import read_ownership
 from actors.admin.resharding import Resharder, ReshardError
 from actors.broker.memory import MemoryTransport
+from actors.broker.memory.client import MemoryConnection
 from actors.broker.topology import Layout
 from actors.worker import layout
 from tests.support.workers import WorkerHarness, running_worker, settle
@@ -59,6 +63,16 @@ async def test_repeated_resharding_decides_a_turn_once() -> None:
         await harness.worker.ready.wait()
         await harness.advance(60)
         assert [turn for turn, *_ in harness.decisions()] == ["u1"]
+
+
+async def test_undeleted_queue_is_reported(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(MemoryConnection, "delete", AsyncMock(return_value=False))
+    async with running_worker() as harness:
+        await harness.stop()
+        harness.log = structlog.wrap_logger(None, processors=[log := LogCapture()])
+        assert await make_resharder(harness).run(2) == Layout(2, 2)
+    [entry] = [entry for entry in log.entries if entry["event"] == "old_queue_not_deleted"]
+    assert entry["queue"] == Layout(1, 1).queue(0)
 
 
 async def test_running_worker_prevents_resharding() -> None:

@@ -1,0 +1,56 @@
+"""The queues of engines and gateways, with the shipped users and policies."""
+
+import asyncio
+
+import pytest
+
+from actors.admin.topology import backend_queue
+from actors.broker.rabbitmq import RabbitTransport
+from actors.broker.topology import DECISIONS
+from actors.broker.transport import Delivery, Message, PublishResult
+from statecharts.messages.outputs import routing_token
+from statecharts.messages.payloads import Producer
+from tests.support.cli import invoke
+from tests.system.deployment.broker import DeployedBroker
+
+
+async def publish(deployed: DeployedBroker, name: str, bodies: list[tuple[str, bytes]]) -> None:
+    """Publish an output for each pair of recipient and body, as a worker would."""
+    connection = await RabbitTransport(deployed.url("seatwarden")).connect()
+    for recipient, body in bodies:
+        message = Message(DECISIONS, f"{name}.t1.1.{routing_token(recipient)}", body)
+        assert await connection.publish(message) is PublishResult.CONFIRMED
+    await connection.close()
+
+
+async def peek(deployed: DeployedBroker, role: Producer, source: str) -> bytes:
+    """Receive a queue's first message and disconnect without acknowledging it."""
+    connection = await RabbitTransport(deployed.url(role.value)).connect()
+    deliveries: asyncio.Queue[Delivery] = asyncio.Queue()
+    await connection.consume(backend_queue(role, source), deliveries.put_nowait, prefetch=1)
+    delivery = await asyncio.wait_for(deliveries.get(), 30)
+    await connection.close()
+    return delivery.body
+
+
+@pytest.mark.parametrize("role", Producer)
+async def test_any_source_gets_its_own_messages(deployed: DeployedBroker, role: Producer) -> None:
+    sources = ["a.b", "a-b", "a%2Eb", "#", "*", "桌", "桌" * 40]
+    command = ("topology", f"add-{role.value}", "--amqp", deployed.url("operator"))
+    assert (await asyncio.to_thread(invoke, *command, "")).exit_code == 2
+    assert (await asyncio.to_thread(invoke, *command, *sources, *sources)).exit_code == 0
+    await publish(deployed, "event.refused", [(source, source.encode()) for source in sources])
+    assert [(await peek(deployed, role, source)).decode() for source in sources] == sources
+
+
+async def test_decision_survives_a_crash_loop(deployed: DeployedBroker) -> None:
+    await publish(deployed, "decision.made", [("/engine/1", b"fold")])
+    for _ in range(25):
+        assert await peek(deployed, Producer.ENGINE, "/engine/1") == b"fold"
+
+
+async def test_full_gateway_queue_drops_only_its_own_messages(deployed: DeployedBroker) -> None:
+    bodies = [("/engine/1", bytes([number]) * 2**20) for number in range(20)]
+    await publish(deployed, "seat.changed", bodies)
+    assert (await peek(deployed, Producer.GATEWAY, "/gateway/1"))[0] > 0
+    assert (await peek(deployed, Producer.ENGINE, "/engine/1"))[0] == 0
