@@ -19,17 +19,19 @@ from actors.broker.rabbitmq import RabbitTransport
 from actors.broker.topology import EVENTS
 from actors.broker.transport import Message
 from actors.worker.ticks import Tick
+from seatwarden_client.events import PlayerConnected, PlayerDisconnected
 from statecharts.base.time import SECOND, from_seconds
 from tests.bench import harness
 from tests.bench.report import BenchmarkError, Result
+from tests.support.clients import open_engine
 from tests.support.rabbitmq.nodes import Node
 from tests.support.workload import MixedWorkload, TimedEvent
 
 CLIENT_MODELS: dict[str, type[client.InputEvent]] = {
     "seatwarden.turn.started.v1": client.BettingTurn,
     "seatwarden.turn.acted.v1": client.TurnActed,
-    "seatwarden.player.connected.v1": client.PlayerConnected,
-    "seatwarden.player.disconnected.v1": client.PlayerDisconnected,
+    "seatwarden.player.connected.v1": PlayerConnected,
+    "seatwarden.player.disconnected.v1": PlayerDisconnected,
 }
 
 
@@ -58,7 +60,7 @@ def measure(
 async def _fill(url: str, events: Sequence[TimedEvent], ticks: range, *, batch: bool) -> None:
     connection = await RabbitTransport(url).connect()
     try:
-        async with client.Publisher(url, "/engines/ring-3", role="engine", batch=True) as publisher:
+        async with open_engine(url, batch=True) as publisher:
 
             def publish(event: TimedEvent) -> Awaitable[object]:
                 if batch:
@@ -77,7 +79,7 @@ async def _fill(url: str, events: Sequence[TimedEvent], ticks: range, *, batch: 
         await connection.close()
 
 
-def _publish_with_client(publisher: client.Publisher, event: TimedEvent) -> Awaitable[str]:
+def _publish_with_client(publisher: client.Engine, event: TimedEvent) -> Awaitable[str]:
     envelope = json.loads(event.body)
     table_id, seat = envelope["subject"].split("/")
     fields = {**envelope["data"], "table_id": table_id, "seat": int(seat)}

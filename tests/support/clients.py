@@ -2,11 +2,12 @@
 
 import asyncio
 import subprocess
-from collections.abc import AsyncIterator, Callable
-from contextlib import asynccontextmanager, suppress
+from collections.abc import Callable
 from pathlib import Path
+from typing import Unpack
+from unittest.mock import AsyncMock
 
-from seatwarden_client import DecisionConsumer
+from seatwarden_client import Engine, Options
 
 CLIENTS = Path(__file__).parents[2] / "deploy" / "clients"
 EXAMPLE_OUTPUT = "fold, by the rule nothing-in-pot\n"
@@ -19,17 +20,9 @@ async def until(condition: Callable[[], object]) -> None:
             await asyncio.sleep(0.005)
 
 
-@asynccontextmanager
-async def consuming(consumer: DecisionConsumer) -> AsyncIterator[None]:
-    """Run a consumer for the duration of the block, which starts once it has subscribed."""
-    task = asyncio.create_task(consumer.run())
-    try:
-        await until(consumer.ready.is_set)
-        yield
-    finally:
-        task.cancel()
-        with suppress(asyncio.CancelledError):
-            await task
+def open_engine(url: str | list[str], **options: Unpack[Options]) -> Engine:
+    """Return an engine that discards its decisions."""
+    return Engine(url, "/engine/1", on_decision=AsyncMock(), **options)
 
 
 def run(*command: str | Path, cwd: Path) -> str:

@@ -11,7 +11,7 @@ TABLE, SEAT, PLAYER = "example-python", 1, "p9"
 
 async def main(url: str) -> None:
     """Act as both the engine and the gateway."""
-    hand_id, turn_id, session_id = uuid4().hex, uuid4().hex, uuid4().hex
+    hand_id, turn_id = uuid4().hex, uuid4().hex
     turn_closed = asyncio.Event()
 
     async def apply(decision: sw.Decision) -> None:
@@ -22,18 +22,10 @@ async def main(url: str) -> None:
         turn_closed.set()
 
     async with (
-        sw.Publisher(url, "/engines/example", role="engine") as engine,
-        sw.Publisher(url, "/gateways/example", role="gateway") as gateway,
-        asyncio.TaskGroup() as tasks,
+        sw.Engine(url, "/engines/example-python", on_decision=apply) as engine,
+        sw.Gateway(url, "/gateways/example-python") as gateway,
     ):
-        # A temporary queue for this run. A real engine uses a fixed name and no expiry.
-        consumer = sw.DecisionConsumer(url, f"example.{hand_id}", apply, expires_seconds=30)
-        consuming = tasks.create_task(consumer.run())
-        await consumer.ready.wait()  # The queue must exist before the first turn starts.
-
-        await gateway.publish(
-            sw.PlayerConnected(table_id=TABLE, seat=SEAT, player_id=PLAYER, session_id=session_id)
-        )
+        session = gateway.connect(TABLE, SEAT, PLAYER)
         await engine.publish(
             sw.BettingTurn(
                 table_id=TABLE,
@@ -49,15 +41,10 @@ async def main(url: str) -> None:
                 big_blind=100,
             )
         )
-        await gateway.publish(
-            sw.PlayerDisconnected(
-                table_id=TABLE, seat=SEAT, player_id=PLAYER, session_id=session_id
-            )
-        )
+        await session.disconnect()
 
         await turn_closed.wait()
         await engine.publish(sw.HandEnded(table_id=TABLE, hand_id=hand_id))
-        consuming.cancel()
 
 
 if __name__ == "__main__":

@@ -9,18 +9,19 @@ import pytest
 from aio_pika import Message
 from aio_pika.abc import AbstractChannel
 
-from actors.broker.topology import DECISIONS
+from actors.broker.topology import DECISIONS, EVENTS
 from seatwarden_client import (
     Decision,
-    DecisionConsumer,
+    Engine,
     MemoryIdStore,
     OutputEvent,
-    QueueNotFoundError,
+    TableClosed,
 )
-from tests.support.clients import consuming, until
+from tests.support.clients import open_engine, until
 from tests.support.rabbitmq.proxy import Proxy
 
-QUEUE = "engine.decisions"
+SOURCE = "/engine/1"
+QUEUE = f"engine.{SOURCE}"
 SCHEMAS = files("actors.contract") / "files"
 
 
@@ -53,12 +54,15 @@ async def send(
     exchange = await channel.get_exchange(DECISIONS)
     for event_id in ids:
         body = json.dumps({**event, "id": event_id}).encode()
-        await exchange.publish(Message(body), f"{name}.{table}.1")
+        await exchange.publish(Message(body), f"{name}.{table}.1.{SOURCE}")
 
 
-async def test_duplicates_are_acknowledged_and_skipped(url: str, channel: AbstractChannel) -> None:
+async def test_duplicates_are_acknowledged_and_skipped(
+    url: str, channel: AbstractChannel, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("seatwarden_client._consumer.PREFETCH", 1)
     handler = Handler()
-    async with consuming(DecisionConsumer(url, QUEUE, handler, prefetch=1)):
+    async with Engine(url, SOURCE, on_decision=handler):
         await send(channel, "a", "a", "b", "a", "c")
         await handler.wait_for("c")
     assert handler.started == ["a", "b", "c"]
@@ -66,7 +70,7 @@ async def test_duplicates_are_acknowledged_and_skipped(url: str, channel: Abstra
 
 async def test_slow_handler_blocks_only_its_table(url: str, channel: AbstractChannel) -> None:
     handler = Handler()
-    async with consuming(DecisionConsumer(url, QUEUE, handler)):
+    async with Engine(url, SOURCE, on_decision=handler):
         await send(channel, "slow", "next")
         await send(channel, "other", table="t2")
         await handler.wait_for("other")
@@ -79,7 +83,7 @@ async def test_connection_loss_neither_repeats_nor_reorders(
     url: str, proxy: Proxy, channel: AbstractChannel
 ) -> None:
     handler = Handler()
-    async with consuming(DecisionConsumer(url, QUEUE, handler)):
+    async with Engine(url, SOURCE, on_decision=handler):
         await send(channel, "slow", "a", "b")
         await until(lambda: handler.started)
         proxy.cut()
@@ -94,7 +98,7 @@ async def test_failing_handler_is_retried_in_order(
     url: str, channel: AbstractChannel, caplog: pytest.LogCaptureFixture
 ) -> None:
     handler = Handler(RuntimeError("engine is busy"), asyncio.CancelledError())
-    async with consuming(DecisionConsumer(url, QUEUE, handler)):
+    async with Engine(url, SOURCE, on_decision=handler):
         await send(channel, "a", "b")
         await handler.wait_for("b")
     assert handler.started == ["a", "a", "a", "b"]
@@ -105,7 +109,7 @@ async def test_failing_store_does_not_repeat_a_decision(url: str, channel: Abstr
     handler, store = Handler(), AsyncMock(MemoryIdStore)
     store.contains.return_value = False
     store.add.side_effect = [OSError(), None]
-    async with consuming(DecisionConsumer(url, QUEUE, handler, store=store)):
+    async with Engine(url, SOURCE, on_decision=handler, store=store):
         await send(channel, "a")
         await until(lambda: store.add.await_count == 2)
     assert handler.started == ["a"]
@@ -113,11 +117,11 @@ async def test_failing_store_does_not_repeat_a_decision(url: str, channel: Abstr
 
 async def test_restart_handles_only_unfinished_events(url: str, channel: AbstractChannel) -> None:
     first, second, store = Handler(), Handler(), MemoryIdStore()
-    async with consuming(DecisionConsumer(url, QUEUE, first, store=store)):
+    async with Engine(url, SOURCE, on_decision=first, store=store):
         await send(channel, "a", "slow", "a", "b")
         await until(lambda: "slow" in first.started)
     second.release.set()
-    async with consuming(DecisionConsumer(url, QUEUE, second, store=store, declare=False)):
+    async with Engine(url, SOURCE, on_decision=second, store=store):
         await second.wait_for("slow")
         await second.wait_for("b")
     assert sorted(second.started) == ["b", "slow"]
@@ -127,10 +131,7 @@ async def test_other_outputs_and_malformed_messages(
     url: str, channel: AbstractChannel, caplog: pytest.LogCaptureFixture
 ) -> None:
     handler, events = Handler(), asyncio.Queue[OutputEvent]()
-    consumer = DecisionConsumer(
-        url, QUEUE, handler, on_event=events.put, binding_keys=["#"], prefetch=1
-    )
-    async with consuming(consumer):
+    async with Engine(url, SOURCE, on_decision=handler, on_event=events.put):
         await channel.default_exchange.publish(Message(b"\xff"), QUEUE)
         await send(channel, "a", name="seat.changed")
         await until(events.qsize)
@@ -143,14 +144,18 @@ async def test_deleted_queue_is_declared_again(
     url: str, channel: AbstractChannel, caplog: pytest.LogCaptureFixture
 ) -> None:
     handler = Handler()
-    consumer = DecisionConsumer(url, QUEUE, handler)
-    async with consuming(consumer):
+    async with Engine(url, SOURCE, on_decision=handler) as engine:
+        await (await channel.declare_queue(exclusive=True)).bind(EVENTS, "#")
         await channel.queue_delete(QUEUE)
-        await until(lambda: "reconnecting" in caplog.text and consumer.ready.is_set())
+        await until(lambda: "cancelled the consumer" in caplog.text)
+        await engine.publish(TableClosed(table_id="t1"))  # Confirmed after the reconnect.
         await send(channel, "a")
         await handler.wait_for("a")
 
 
-async def test_missing_queue_is_an_error_without_declare(url: str) -> None:
-    with pytest.raises(QueueNotFoundError):
-        await asyncio.wait_for(DecisionConsumer(url, QUEUE, Handler(), declare=False).run(), 30)
+async def test_unhandled_refusal_is_logged(
+    url: str, channel: AbstractChannel, caplog: pytest.LogCaptureFixture
+) -> None:
+    async with open_engine(url):
+        await send(channel, "a", name="event.refused")
+        await until(lambda: "was refused" in caplog.text)

@@ -2,6 +2,7 @@
 
 import asyncio
 import json
+from contextlib import ExitStack
 from datetime import UTC, datetime, timedelta
 from unittest.mock import patch
 from urllib.parse import urlsplit
@@ -10,21 +11,22 @@ import aio_pika
 import pytest
 from aio_pika.abc import AbstractChannel, AbstractIncomingMessage, AbstractQueue
 
-from actors.broker.topology import EVENTS
+from actors.broker.topology import DECISIONS, EVENTS
 from seatwarden_client import (
     BufferFullError,
-    GatewayReset,
+    ClientClosedError,
+    Engine,
+    Gateway,
     HandEnded,
-    Publisher,
-    PublisherClosedError,
     TableClosed,
+    UnavailableError,
 )
 from statecharts.messages import batches
-from tests.support.clients import until
+from tests.conftest import Broker
+from tests.support.clients import open_engine, until
 from tests.support.rabbitmq.nodes import Node
 from tests.support.rabbitmq.proxy import Proxy
 
-SOURCE = "/engines/1"
 EVENT = TableClosed(table_id="t1")
 TABLES = ("t1", "t2", "t3")
 
@@ -47,7 +49,11 @@ async def drain(queue: AbstractQueue) -> list[AbstractIncomingMessage]:
     return messages
 
 
-def publish_rounds(publisher: Publisher, rounds: int) -> list[asyncio.Future[str]]:
+def names(messages: list[AbstractIncomingMessage]) -> list[str]:
+    return [json.loads(message.body)["type"].split(".")[2] for message in messages]
+
+
+def publish_rounds(publisher: Engine, rounds: int) -> list[asyncio.Future[str]]:
     return [publisher.publish(TableClosed(table_id=table)) for table in TABLES * rounds]
 
 
@@ -60,20 +66,76 @@ async def assert_complete_and_ordered(queue: AbstractQueue, ids: list[str]) -> N
         assert received == ids[index :: len(TABLES)]
 
 
-async def test_routing_and_properties(url: str, queue: AbstractQueue) -> None:
-    user = urlsplit(url).username
-    async with Publisher(url, SOURCE, role="gateway", user_id=user) as publisher:
-        assert await publisher.publish(EVENT, event_id="e1") == "e1"
-        await publisher.publish(GatewayReset(gateway=SOURCE))
-        first, second = await drain(queue)
-    assert (first.routing_key, second.routing_key) == ("55.gateway", "all")
+async def test_gateway_lifecycle(url: str, queue: AbstractQueue) -> None:
+    async with Gateway(url, "/gateway/1", heartbeat_seconds=100, max_pending=2) as gateway:
+        session, other = gateway.connect("t1", 1, "p1"), gateway.connect("t1", 1, "p1")
+        assert session.id != other.id
+        with patch("seatwarden_client.client.monotonic", side_effect=[0, 3600]):
+            session.pong()
+            assert session.disconnect("") is session.disconnect()  # Although the buffer is full.
+        await gateway.flush()
+    messages = await drain(queue)
+    assert names(messages) == ["reset", "heartbeat", *["connected"] * 2, "disconnected", "reset"]
+    assert {message.routing_key for message in messages} == {"55.gateway", "all"}
+    age = datetime.now(UTC) - datetime.fromisoformat(json.loads(messages[4].body)["time"])
+    assert age // timedelta(hours=1) == 1
+    first = messages[0]
     assert first.delivery_mode == aio_pika.DeliveryMode.PERSISTENT
     assert first.content_type == "application/cloudevents+json"
-    assert first.user_id == user
+    assert first.user_id == urlsplit(url).username
+
+
+async def test_heartbeats_wait_for_a_stuck_disconnect(url: str, channel: AbstractChannel) -> None:
+    queue = await bound_queue(channel, "all")
+    async with Gateway(url, "/gateway/1", heartbeat_seconds=0.01) as gateway:
+        gateway.connect("t1", 1, "p1").disconnect().cancel()
+        await asyncio.sleep(0.2)
+        assert names(await drain(queue)) == ["reset", "heartbeat"]
+        repaired = datetime.now(UTC)
+        await queue.bind(EVENTS, "#")
+        async with queue.iterator(no_ack=True) as incoming:
+            messages = [await anext(incoming) for _ in range(3)]
+    assert names(messages) == ["connected", "disconnected", "heartbeat"]
+    assert datetime.fromisoformat(json.loads(messages[2].body)["time"]) > repaired
+
+
+async def test_heartbeats_are_not_replayed(url: str, proxy: Proxy, queue: AbstractQueue) -> None:
+    async with Gateway(url, "/gateway/1", heartbeat_seconds=0.01):
+        await proxy.refuse()
+        await asyncio.sleep(0.2)
+        await queue.purge()
+        restored = datetime.now(UTC)
+        await proxy.restore()
+        async with queue.iterator(no_ack=True) as incoming:
+            heartbeat = json.loads((await anext(incoming)).body)
+    assert datetime.fromisoformat(heartbeat["time"]) > restored
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("idle", [False, True])
+async def test_missing_confirms_cause_failover(
+    url: str, broker: Broker, proxy: Proxy, queue: AbstractQueue, idle: bool
+) -> None:
+    async with open_engine([f"{url}?heartbeat=600", broker.url], confirm_seconds=1) as engine:
+        proxy.blackhole()
+        if idle:
+            await until(lambda: "no confirm" in str(engine.last_error))
+        ids = await asyncio.wait_for(asyncio.gather(*publish_rounds(engine, 5)), 60)
+    await assert_complete_and_ordered(queue, ids)
+
+
+@pytest.mark.usefixtures("queue")
+async def test_query_and_start_time_out(url: str, proxy: Proxy) -> None:
+    async with open_engine(url) as engine:
+        with pytest.raises(UnavailableError):
+            await engine.query("t1", timeout_seconds=0.05)
+    await proxy.refuse()
+    with pytest.raises(UnavailableError):
+        await open_engine(url, start_seconds=0.05).__aenter__()
 
 
 async def test_order_survives_connection_loss(url: str, proxy: Proxy, queue: AbstractQueue) -> None:
-    async with Publisher(url, SOURCE, role="engine") as publisher:
+    async with open_engine(url) as publisher:
         confirmations = publish_rounds(publisher, 20)
         for index in (5, 20, 35):
             await confirmations[index]
@@ -84,7 +146,7 @@ async def test_order_survives_connection_loss(url: str, proxy: Proxy, queue: Abs
 
 @pytest.mark.slow
 async def test_heartbeats_detect_a_dead_link(url: str, proxy: Proxy, queue: AbstractQueue) -> None:
-    async with Publisher(f"{url}?heartbeat=1", SOURCE, role="engine") as publisher:
+    async with open_engine(f"{url}?heartbeat=1", confirm_seconds=600) as publisher:
         confirmations = publish_rounds(publisher, 5)
         await confirmations[0]
         proxy.blackhole()
@@ -95,23 +157,24 @@ async def test_heartbeats_detect_a_dead_link(url: str, proxy: Proxy, queue: Abst
 
 @pytest.mark.usefixtures("queue")
 async def test_broker_alarm_does_not_block_close(url: str, shared_node: Node) -> None:
-    async with Publisher(url, SOURCE, role="engine") as publisher:
-        await publisher.publish(EVENT)
-        with shared_node.alarm():
-            publish_rounds(publisher, 100)
-            assert await asyncio.wait_for(publisher.close(0.2), 30) > 0
+    with ExitStack() as stack:
+        async with open_engine(url, drain_seconds=0.2) as publisher:
+            stack.enter_context(shared_node.alarm())
+            confirmations = publish_rounds(publisher, 100)
+    assert isinstance(confirmations[-1].exception(), ClientClosedError)
 
 
 async def test_order_survives_a_broker_crash(own_node: Node) -> None:
     async with await aio_pika.connect(own_node.url) as connection:
         channel = await connection.channel()
         await channel.declare_exchange(EVENTS, "topic", durable=True)
+        await channel.declare_exchange(DECISIONS, "topic", durable=True)
         queue = await channel.declare_queue(
             "events", durable=True, arguments={"x-queue-type": "quorum"}
         )
         await queue.bind(EVENTS, "#")
-    await asyncio.to_thread(own_node.restart)  # Flushes the topology to disk on RabbitMQ 3.
-    async with Publisher(own_node.url, SOURCE, role="engine") as publisher:
+    async with open_engine(own_node.url) as publisher:
+        await asyncio.to_thread(own_node.restart)  # Flushes the topology to disk on RabbitMQ 3.
         confirmations = publish_rounds(publisher, 20)
         await confirmations[5]
         own_node.kill()
@@ -126,7 +189,7 @@ async def test_order_survives_a_broker_crash(own_node: Node) -> None:
 async def test_batch_is_resent_unchanged_after_a_lost_confirm(
     url: str, proxy: Proxy, queue: AbstractQueue
 ) -> None:
-    async with Publisher(url, SOURCE, role="engine", batch=True) as publisher:
+    async with open_engine(url, batch=True) as publisher:
         await publisher.publish(EVENT)
         await queue.purge()
         proxy.delay(0.5)
@@ -146,7 +209,7 @@ async def test_unroutable_event_blocks_only_its_table(
     url: str, channel: AbstractChannel, caplog: pytest.LogCaptureFixture
 ) -> None:
     queue = await bound_queue(channel, "4.#")
-    async with Publisher(url, SOURCE, role="engine") as publisher:
+    async with open_engine(url) as publisher:
         blocked = [publisher.publish(EVENT) for _ in range(2)]
         await until(lambda: "unroutable" in caplog.text)
         other_id = await publisher.publish(TableClosed(table_id="table-7"))
@@ -163,7 +226,7 @@ async def test_nack_is_retried(
         exclusive=True, arguments={"x-max-length": 1, "x-overflow": "reject-publish"}
     )
     await queue.bind(EVENTS, "#")
-    async with Publisher(url, SOURCE, role="engine") as publisher:
+    async with open_engine(url) as publisher:
         await publisher.publish(EVENT)
         confirmation = publisher.publish(EVENT)
         await until(lambda: "rejected" in caplog.text)
@@ -176,8 +239,8 @@ async def test_waits_for_the_broker_and_the_exchange(
     url: str, proxy: Proxy, channel: AbstractChannel
 ) -> None:
     await channel.exchange_delete(EVENTS)
-    await proxy.refuse()
-    async with Publisher(url, SOURCE, role="engine") as publisher:
+    async with open_engine(url) as publisher:
+        await proxy.refuse()
         confirmation = publisher.publish(EVENT)
         await until(lambda: publisher.last_error)
         await proxy.restore()
@@ -192,21 +255,20 @@ async def test_waits_for_the_broker_and_the_exchange(
 async def test_unresponsive_broker_fills_the_buffer_and_does_not_block_close(
     url: str, proxy: Proxy
 ) -> None:
-    async with Publisher(url, SOURCE, role="engine", max_pending=3) as publisher:
+    async with open_engine(url, max_pending=3, drain_seconds=0.05) as publisher:
         await publisher.publish(EVENT)
         proxy.blackhole()
         confirmations = publish_rounds(publisher, 1)
         with pytest.raises(BufferFullError):
             publisher.publish(EVENT)
-        assert await publisher.close(0.05) == 3
-    with pytest.raises(PublisherClosedError):
+    with pytest.raises(ClientClosedError):
         await confirmations[0]
-    with pytest.raises(PublisherClosedError):
+    with pytest.raises(ClientClosedError):
         publisher.publish(EVENT)
 
 
 async def test_cancelling_does_not_withdraw_the_event(url: str, queue: AbstractQueue) -> None:
-    async with Publisher(url, SOURCE, role="engine") as publisher:
+    async with open_engine(url) as publisher:
         publisher.publish(EVENT).cancel()
     assert len(await drain(queue)) == 1
 
@@ -216,7 +278,7 @@ async def test_batches_respect_the_service_limits(
     url: str, queue: AbstractQueue, count: int, players: int
 ) -> None:
     event = HandEnded(table_id="t1", hand_id="h1", players=["p" * 256] * players)
-    async with Publisher(url, SOURCE, role="engine", batch=True) as publisher:
+    async with open_engine(url, batch=True) as publisher:
         ids = await asyncio.gather(*(publisher.publish(event) for _ in range(count)))
     first, second = await drain(queue)
     assert first.content_type == batches.CONTENT_TYPE
@@ -225,12 +287,18 @@ async def test_batches_respect_the_service_limits(
     assert [item["id"] for item in json.loads(first.body) + json.loads(second.body)] == ids
 
 
-async def test_time_increases_when_the_clock_is_set_back(url: str, queue: AbstractQueue) -> None:
+@pytest.mark.parametrize(("step", "expected"), [(0, 1e-6), (-0.5, 1e-6), (-3600, -3600)])
+async def test_time_follows_only_large_backward_steps(
+    url: str, queue: AbstractQueue, step: float, expected: float
+) -> None:
     now = datetime.now(UTC)
-    async with Publisher(url, SOURCE, role="engine") as publisher:
-        with patch("seatwarden_client.publisher.datetime", resolution=datetime.resolution) as clock:
-            clock.now.side_effect = [now, now - timedelta(hours=1)]
+    async with open_engine(url) as publisher:
+        with patch(
+            "seatwarden_client._publisher.datetime", resolution=datetime.resolution
+        ) as clock:
+            clock.now.side_effect = [now, now + timedelta(seconds=step)]
             publisher.publish(EVENT)
             publisher.publish(EVENT)
     first, second = (json.loads(message.body)["time"] for message in await drain(queue))
-    assert now == datetime.fromisoformat(first) < datetime.fromisoformat(second)
+    assert now == datetime.fromisoformat(first)
+    assert datetime.fromisoformat(second) == now + timedelta(seconds=expected)

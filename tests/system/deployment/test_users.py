@@ -12,16 +12,10 @@ import pytest
 
 from actors.broker.slots import slot_of
 from actors.broker.topology import EVENTS
-from seatwarden_client import (
-    BettingTurn,
-    Decision,
-    DecisionConsumer,
-    GatewayReset,
-    PlayerDisconnected,
-    Publisher,
-    TableClosed,
-)
+from seatwarden_client import AccessDeniedError, BettingTurn, Decision, Engine, Gateway
+from seatwarden_client.events import GatewayReset
 from tests.support.cli import invoke
+from tests.support.clients import open_engine
 from tests.support.service import Service
 from tests.system.deployment.broker import VHOST, DeployedBroker
 
@@ -101,22 +95,19 @@ async def test_full_turn_with_restricted_users(deployed: DeployedBroker) -> None
     }
     start = datetime.now(UTC).isoformat()
     decisions: asyncio.Queue[Decision] = asyncio.Queue()
-    consumer = DecisionConsumer(
-        deployed.url("engine"), "engine.decisions", decisions.put, declare=False
-    )
     async with (
         running_worker(deployed, settings),
-        Publisher(deployed.url("engine"), "/engines/1", role="engine") as engine,
-        Publisher(deployed.url("gateway"), "/gateways/1", role="gateway") as gateway,
+        Engine(deployed.url("engine"), "/engine/1", on_decision=decisions.put) as engine,
+        Gateway(deployed.url("gateway"), "/gateway/1") as gateway,
     ):
-        async with asyncio.timeout(60), asyncio.TaskGroup() as tasks:
-            consuming = tasks.create_task(consumer.run())
-            await gateway.publish(GatewayReset(gateway="/gateways/1"))
-            await gateway.publish(PlayerDisconnected(table_id="t1", seat=1, **SESSION))
-            await engine.publish(BettingTurn(table_id="t1", seat=1, **TURN))
-            decision = await decisions.get()
-            await engine.publish(decision.applied())
-            consuming.cancel()
+        await gateway.connect("t1", 1, "p1").disconnect()
+        await engine.publish(BettingTurn(table_id="t1", seat=1, **TURN))
+        decision = await asyncio.wait_for(decisions.get(), 60)
+        async with Engine(deployed.url("engine"), "/engine/2", on_decision=decisions.put) as other:
+            (seat,) = (await other.claim("t1")).seats
+            assert (seat.engine, seat.decision) == ("/engine/2", decision)
+            await other.publish(decision.applied())
+        assert (await gateway.query("t1")).seats[0].state == "idle"
         assert decision.rule == "nothing-in-pot"
         await receive(deployed, "decision.made", action="fold")
         await receive(deployed, "seat.changed", to="idle")
@@ -160,16 +151,32 @@ async def test_redrive_does_not_bypass_publisher_roles(deployed: DeployedBroker)
     )
 
 
-async def test_client_logs_a_forbidden_routing_key(
-    deployed: DeployedBroker, caplog: pytest.LogCaptureFixture
+@pytest.mark.parametrize(
+    ("old", "new", "source", "user_id", "cause"),
+    [
+        ("@", "wrong@", "/gateway/1", None, "login"),
+        (f"/{VHOST}", "/missing", "/gateway/1", None, "virtual host 'missing'"),
+        ("", "", "/gateway/9", None, "topology add-gateway /gateway/9"),
+        ("", "", "/gateway/1", "engine", "user_id"),
+    ],
+)
+async def test_client_raises_if_denied_on_start(
+    deployed: DeployedBroker, *, old: str, new: str, source: str, user_id: str | None, cause: str
 ) -> None:
-    publisher = Publisher(deployed.url("engine"), "/engines/1", role="gateway")
-    await publisher.__aenter__()
-    publisher.publish(TableClosed(table_id="t1"))
-    async with asyncio.timeout(60):
-        while "ACCESS_REFUSED" not in caplog.text:  # noqa: ASYNC110 - a log cannot be awaited
-            await asyncio.sleep(0.01)
-    assert await publisher.close(0) == 1
+    gateway = Gateway(deployed.url("gateway").replace(old, new), source, user_id=user_id)
+    with pytest.raises(AccessDeniedError, match=cause):
+        await gateway.__aenter__()
+
+
+async def test_forbidden_routing_key_interrupts_the_client(deployed: DeployedBroker) -> None:
+    async def publish_without_awaiting() -> None:
+        async with open_engine(deployed.url("engine")) as engine:
+            engine.publish(GatewayReset(gateway="/gateway/1"))
+            await asyncio.sleep(60)
+            pytest.fail("the block was not interrupted")
+
+    with pytest.raises(AccessDeniedError, match="topic 'all'"):
+        await publish_without_awaiting()
 
 
 def test_operator_can_run_conformance_checks(deployed: DeployedBroker) -> None:

@@ -9,10 +9,10 @@ import pytest
 from jsonschema import Draft202012Validator
 from pydantic import ValidationError
 
-import seatwarden_client
 from actors.broker.slots import slot_of
-from seatwarden_client import Decision, HandEnded, InputEvent, OutputEvent
-from seatwarden_client.publisher import encode, routing_key
+from seatwarden_client import Decision, HandEnded, InputEvent, OutputEvent, events, outputs
+from seatwarden_client._consumer import queue_name, token
+from seatwarden_client._publisher import encode, routing_key
 from statecharts.messages.errors import EventRejectedError
 from statecharts.messages.events import decode
 from tests.support.clients import CLIENTS
@@ -26,8 +26,8 @@ OUTPUTS = sorted(name for name in SCHEMAS if "const" in SCHEMAS[name]["propertie
 INPUTS = sorted(SCHEMAS.keys() - OUTPUTS)
 MODELS = {
     (model.name, getattr(model, "kind", None)): model
-    for model in vars(seatwarden_client).values()
-    if isinstance(model, type) and issubclass(model, InputEvent) and model is not InputEvent
+    for model in vars(events).values()
+    if isinstance(model, type) and issubclass(model, InputEvent) and not model.__subclasses__()
 }
 BOUNDARY_VALUES: list[object] = [
     *(None, True, -1, 0, 1, 1.5, 600, 601, 10**6 + 1, 10**9 + 1, 10**18 - 1, 10**18),
@@ -120,15 +120,18 @@ def test_invalid_envelope_is_rejected(argument: str, value: Any) -> None:
 @pytest.mark.parametrize("name", OUTPUTS)
 def test_outputs_are_parsed(name: str) -> None:
     for example in SCHEMAS[name]["examples"]:
-        event = OutputEvent.model_validate(example)
-        assert (event.name, event.data) == (name, example["data"])
+        event = outputs.decode(json.dumps(example).encode())
+        assert (event.name, event.event_id) == (name, example["id"])
+        assert event.model_dump(by_alias=True).keys() >= example["data"].keys()
+        assert (type(event) is OutputEvent) == (name == "connection.storm")
 
 
 @pytest.mark.parametrize("example", SCHEMAS["decision.made"]["examples"])
 def test_decisions_tolerate_new_fields_and_rules(example: dict[str, Any]) -> None:
     data = {**example["data"], "rule": "new-rule", "new_field": 1}
-    decision = Decision.from_event(OutputEvent.model_validate({**example, "data": data}))
-    fields = decision.model_dump(exclude={"event_id", "deadline"})
+    decision = outputs.decode(json.dumps({**example, "data": data}).encode())
+    assert isinstance(decision, Decision)
+    fields = decision.model_dump(exclude={"event_id", "name", "time", "deadline"})
     assert fields == {field: data.get(field) for field in fields}
     acted = decision.applied()
     assert (acted.subject, acted.turn_id) == (example["subject"], data["turn_id"])
@@ -136,6 +139,7 @@ def test_decisions_tolerate_new_fields_and_rules(example: dict[str, Any]) -> Non
 
 
 def test_slots_match_the_published_vectors() -> None:
-    for table_id, slot, *_ in json.loads((CLIENTS / "slots.json").read_text()):
+    for table_id, slot, word, queue in json.loads((CLIENTS / "slots.json").read_text()):
         assert slot_of(table_id) == slot
         assert routing_key(table_id, "engine") == f"{slot}.engine"
+        assert (token(table_id), queue_name("engine", table_id)) == (word, queue)

@@ -2,13 +2,13 @@
 
 import pytest
 
-from seatwarden_client import MemoryIdStore, Publisher
+from seatwarden_client import Gateway, MemoryIdStore
 
 
 @pytest.mark.parametrize("url", ["http://u:secret@host", "amqp://u:secret/x@host", "amqp://", ""])
 def test_invalid_url_is_rejected_without_showing_the_password(url: str) -> None:
     with pytest.raises(ValueError, match="URL") as raised:
-        Publisher(url, "/engines/1", role="engine")
+        Gateway(["amqp://host", url], "/gateways/1")
     assert "secret" not in str(raised.value)
     assert raised.value.__context__ is None
 

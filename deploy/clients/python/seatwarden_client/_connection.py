@@ -1,24 +1,31 @@
-"""Reconnection with backoff, shared by the publisher and the consumer.
+"""Reconnection with backoff and failover.
 
-Both must act on a lost connection to keep each table in order, so they use plain connections
-instead of the transparent recovery of `aio_pika.connect_robust`.
+The publisher and the consumer must act on a lost connection to keep each table in order, so they
+use a plain connection instead of the transparent recovery of `aio_pika.connect_robust`.
 """
 
 import asyncio
 import logging
 import random
-from collections.abc import Awaitable, Callable, Iterable
+from collections.abc import Awaitable, Callable, Iterable, Sequence
 from typing import NoReturn
-from urllib.parse import parse_qs, urlsplit
+from urllib.parse import parse_qs, unquote, urlsplit
 
 import aio_pika
-from aio_pika.abc import AbstractChannel
-from aio_pika.exceptions import CONNECTION_EXCEPTIONS
+from aio_pika.abc import AbstractChannel, AbstractConnection
+from aio_pika.exceptions import (
+    CONNECTION_EXCEPTIONS,
+    AuthenticationError,
+    ChannelPreconditionFailed,
+    InvalidFrameError,
+    ProbableAuthenticationError,
+)
+from aiormq.exceptions import ChannelAccessRefused
 
-from seatwarden_client.errors import ClientError
+from seatwarden_client.errors import AccessDeniedError
 
 HEARTBEAT_SECONDS = 5
-CONNECT_TIMEOUT_SECONDS = 10
+CONNECT_TIMEOUT_SECONDS = 5
 MIN_DELAY_SECONDS = 0.1
 
 log = logging.getLogger("seatwarden_client")
@@ -41,34 +48,41 @@ class Backoff:
         self._delay = min(self._max_seconds, 2 * self._delay)
 
 
-class Session:
-    """One connection's channel, and the first error that made it unusable."""
+class Link:
+    """One connection, its publishing channel, and the first error that made it unusable."""
 
-    def __init__(self, channel: AbstractChannel) -> None:
+    def __init__(
+        self, connection: AbstractConnection, channel: AbstractChannel, user: str | None
+    ) -> None:
+        self.connection = connection
         self.channel = channel
+        self.user = user
         self._error: asyncio.Future[BaseException] = asyncio.Future()
         channel.close_callbacks.add(lambda _, error: self.fail(error))
 
     @property
     def failed(self) -> bool:
-        """Whether the session has ended."""
+        """Whether the link has ended."""
         return self._error.done()
 
     def fail(self, error: BaseException | None) -> None:
-        """End the session, which causes a reconnect."""
+        """End the link, which causes a reconnect."""
         if not self.failed:
             self._error.set_result(error or ConnectionError("channel closed"))
 
     async def wait(self) -> NoReturn:
-        """Wait until the session fails, and raise its error."""
+        """Wait until the link fails, and raise its error."""
         raise await self._error
 
 
 class Connector:
-    """Opens a new session whenever the previous one fails."""
+    """Opens a link to the next URL whenever the previous one fails."""
 
-    def __init__(self, url: str, name: str) -> None:
-        self._url = _prepare_url(url)
+    def __init__(self, url: str | Sequence[str], name: str) -> None:
+        self.urls = [_prepare_url(item) for item in ([url] if isinstance(url, str) else url)]
+        if not self.urls:
+            raise ValueError("at least one broker URL is required")
+        self._refused_urls: set[str] = set()
         self._name = f"seatwarden client {name}"
         self._backoff = Backoff()
         self.last_error: str | None = None
@@ -78,30 +92,56 @@ class Connector:
         self._backoff.reset()
         self.last_error = None
 
-    async def run(self, use_session: Callable[[Session], Awaitable[None]]) -> NoReturn:
-        """Call `use_session` for each connection, until cancelled or it raises `ClientError`."""
+    async def run(self, use_link: Callable[[Link], Awaitable[None]]) -> NoReturn:
+        """Call `use_link` for each connection, until cancelled or access is denied."""
         while True:
-            try:
-                connection = await aio_pika.connect(
-                    self._url,
-                    timeout=CONNECT_TIMEOUT_SECONDS,
-                    client_properties={"connection_name": self._name},
-                )
-                async with connection:
-                    await use_session(Session(await connection.channel(on_return_raises=True)))
-            except ClientError:
-                raise
-            except (Exception, asyncio.CancelledError) as error:  # noqa: BLE001 - logged, retried
-                raise_if_cancelled()
-                self._report(error)
+            for url in self.urls:
+                try:
+                    await self._connect(url, use_link)
+                except AccessDeniedError:
+                    raise
+                except (Exception, asyncio.CancelledError) as error:
+                    raise_if_cancelled()
+                    if reason := self._denial_reason(url, error):
+                        raise AccessDeniedError(reason) from error
+                    expected = isinstance(error, (*CONNECTION_EXCEPTIONS, asyncio.CancelledError))
+                    self.report(f"{type(error).__name__}: {error}", None if expected else error)
             await self._backoff.sleep()
 
-    def _report(self, error: BaseException) -> None:
-        description = f"{type(error).__name__}: {error}"
+    async def _connect(self, url: str, use_link: Callable[[Link], Awaitable[None]]) -> None:
+        connection = await aio_pika.connect(
+            url, timeout=CONNECT_TIMEOUT_SECONDS, client_properties={"connection_name": self._name}
+        )
+        self._refused_urls.clear()
+        async with connection:
+            async with asyncio.timeout(CONNECT_TIMEOUT_SECONDS):
+                channel = await connection.channel(on_return_raises=True)
+            await use_link(Link(connection, channel, unquote(urlsplit(url).username or "") or None))
+
+    def _denial_reason(self, url: str, error: BaseException) -> str | None:
+        """Return the cause and the fix of an error that retrying cannot resolve."""
+        match error:
+            case AuthenticationError() | ProbableAuthenticationError():
+                return f"the login was refused; check the URL's user and password: {error}"
+            case ChannelAccessRefused():
+                return f"{error}; connect as a broker user with the permissions of this role"
+            case ChannelPreconditionFailed() if "user_id" in str(error):
+                return f"{error}; pass the authenticated user's name as user_id"
+            case InvalidFrameError() if "Connection.OpenOk" in str(error):
+                # aiormq drops the reply code, and a virtual host can be down on only one node.
+                self._refused_urls.add(url)
+                if self._refused_urls.issuperset(self.urls):
+                    vhost = unquote(urlsplit(url).path[1:]) or "/"
+                    return (
+                        f"the virtual host {vhost!r} was refused; "
+                        "check that it exists and that the user has permissions on it"
+                    )
+        return None
+
+    def report(self, description: str, traceback: BaseException | None = None) -> None:
+        """Log a temporary failure, unless it repeats the previous one."""
         if description != self.last_error:
-            expected = isinstance(error, (*CONNECTION_EXCEPTIONS, asyncio.CancelledError))
-            traceback = None if expected else error
-            log.warning("%s: reconnecting after %s", self._name, description, exc_info=traceback)
+            log.warning("%s: %s; retrying", self._name, description, exc_info=traceback)
         self.last_error = description
 
 

@@ -9,9 +9,13 @@ class BufferFullError(ClientError):
     """Too many events are unconfirmed. The new event was not queued."""
 
 
-class PublisherClosedError(ClientError):
-    """The publisher is not open, or was closed before the event was confirmed."""
+class ClientClosedError(ClientError):
+    """The client is not open, or was closed before the event was confirmed."""
 
 
-class QueueNotFoundError(ClientError):
-    """The queue does not exist, and the consumer is configured not to declare it."""
+class AccessDeniedError(ClientError):
+    """The broker refused the login, the virtual host, a routing key or the queue."""
+
+
+class UnavailableError(ClientError, TimeoutError):
+    """The broker or the service did not respond in time."""

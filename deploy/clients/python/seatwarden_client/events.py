@@ -1,11 +1,10 @@
-"""Models of the events that a backend publishes and receives.
+"""Models of the events that a backend publishes.
 
 The service's JSON Schemas (`seatwarden schema NAME`) describe every field.
 """
 
 import re
 from collections.abc import Sequence
-from datetime import datetime
 from fractions import Fraction
 from typing import Annotated, Any, ClassVar, Literal, Self
 
@@ -207,7 +206,7 @@ class PlayerConnected(SeatEvent):
 
 
 class PlayerDisconnected(SeatEvent):
-    """A session ended. Publish it with the time of the socket's last pong."""
+    """A session ended."""
 
     name = "player.disconnected"
 
@@ -267,6 +266,18 @@ class TableResumed(TableEvent):
     name = "table.resumed"
 
 
+class TableClaimed(TableEvent):
+    """The publishing engine took over the table's open turns."""
+
+    name = "table.claimed"
+
+
+class TableQuery(TableEvent):
+    """A request for the table's state."""
+
+    name = "table.query"
+
+
 class ProtectionReset(TableEvent):
     """All-in protection was restored for one player or, by default, for the whole table."""
 
@@ -289,61 +300,3 @@ class GatewayHeartbeat(InputEvent):
     name = "gateway.heartbeat"
 
     ttl_seconds: TurnSeconds
-
-
-class OutputEvent(BaseModel):
-    """Any CloudEvent that the service publishes."""
-
-    model_config = ConfigDict(frozen=True)
-
-    id: str
-    type: str
-    time: datetime
-    subject: str | None = None
-    data: dict[str, Any]
-
-    @property
-    def name(self) -> str:
-        """The event type without its prefix and version, such as `seat.changed`."""
-        return self.type.removeprefix("seatwarden.").removesuffix(".v1")
-
-
-class Decision(BaseModel):
-    """The action to take for a player whose time has run out.
-
-    Unknown fields are ignored, and `action` and `rule` are plain strings, because a newer service
-    may add to them.
-    """
-
-    model_config = ConfigDict(frozen=True)
-
-    event_id: str
-    table_id: str
-    seat: int
-    hand_id: str
-    turn_id: str
-    player_id: str
-    action: str
-    rule: str
-    connected: bool
-    deadline: datetime
-    late_ms: int
-    card: str | None = None
-    to_call: int | str | None = None
-    time_bank_used_ms: int = 0
-
-    @classmethod
-    def from_event(cls, event: OutputEvent) -> Self:
-        """Parse a `decision.made` event."""
-        return cls.model_validate({**event.data, "event_id": event.id})
-
-    def applied(self) -> TurnActed:
-        """Return the event to publish once the engine has applied this decision."""
-        return TurnActed(
-            table_id=self.table_id,
-            seat=self.seat,
-            hand_id=self.hand_id,
-            turn_id=self.turn_id,
-            action=self.action,
-            by="decision",
-        )

@@ -1,0 +1,291 @@
+"""Confirmed publishing that keeps each table's events in order across connection failures."""
+
+import asyncio
+import json
+from collections import deque
+from contextlib import suppress
+from dataclasses import dataclass, field
+from datetime import UTC, datetime, timedelta
+from itertools import islice
+from typing import Literal, NamedTuple
+from uuid import uuid4
+from zlib import crc32
+
+from aio_pika import DeliveryMode, Message
+from aio_pika.abc import AbstractIncomingMessage
+from aio_pika.exceptions import DeliveryError, PublishError
+
+from seatwarden_client._connection import (
+    Backoff,
+    Connector,
+    Link,
+    cancel_all,
+    raise_if_cancelled,
+)
+from seatwarden_client.errors import BufferFullError, ClientError
+from seatwarden_client.events import (
+    MAX_STRING_LENGTH,
+    GatewayReset,
+    InputEvent,
+    PlayerDisconnected,
+    TableEvent,
+    TableQuery,
+)
+
+EXCHANGE = "seatwarden.events"
+REPLY_QUEUE = "amq.rabbitmq.reply-to"
+CONTENT_TYPE = "application/cloudevents+json"
+QUERY_RETRY_SECONDS = 2
+CLOCK_TOLERANCE = timedelta(seconds=1)
+SLOTS = 256
+MAX_EVENT_BYTES = 64 * 1024
+MAX_BATCH_BYTES = 1024 * 1024
+MAX_BATCH_EVENTS = 256
+
+Role = Literal["engine", "gateway"]
+
+
+def routing_key(table_id: str | None, role: Role) -> str:
+    """Return the routing key for a table, or for every shard if `table_id` is `None`."""
+    return "all" if table_id is None else f"{crc32(table_id.encode()) % SLOTS}.{role}"
+
+
+def encode(event: InputEvent, source: str, event_id: str, time: datetime) -> bytes:
+    """Serialize an event as a structured-mode CloudEvent.
+
+    Raises:
+        ValueError: If an attribute is invalid or the event exceeds the service's size limit.
+
+    """
+    for name, value in (("source", source), ("event_id", event_id)):
+        if not 0 < len(value) <= MAX_STRING_LENGTH:
+            raise ValueError(f"{name} must have 1 to {MAX_STRING_LENGTH} characters")
+    if time.utcoffset() is None:
+        raise ValueError("time must be timezone-aware")
+    envelope = {
+        "specversion": "1.0",
+        "id": event_id,
+        "source": source,
+        "type": f"seatwarden.{event.name}.v1",
+        "time": time.astimezone(UTC).isoformat(),
+        "datacontenttype": "application/json",
+        "data": event.payload(),
+    }
+    if isinstance(event, TableEvent):
+        envelope["subject"] = event.subject
+    body = json.dumps(envelope, ensure_ascii=False, separators=(",", ":")).encode()
+    if len(body) > MAX_EVENT_BYTES:
+        raise ValueError(f"the event has {len(body)} bytes; the limit is {MAX_EVENT_BYTES}")
+    return body
+
+
+class _PendingEvent(NamedTuple):
+    id: str
+    body: bytes
+    confirmation: asyncio.Future[str]
+    settled: asyncio.Event  # Unlike the confirmation, the caller cannot cancel it.
+
+
+@dataclass
+class _TableBuffer:
+    """A table's unconfirmed events, of which the first `in_flight` form the current message."""
+
+    events: deque[_PendingEvent] = field(default_factory=deque)
+    in_flight: int = 0
+
+    def current_message(self, max_events: int) -> tuple[bytes, str]:
+        """Return the body and content type to send. They do not change until `confirm`."""
+        if not self.in_flight:
+            size = 1
+            for event in islice(self.events, max_events):
+                size += len(event.body) + 1
+                if size > MAX_BATCH_BYTES:
+                    break
+                self.in_flight += 1
+        if self.in_flight == 1:
+            return self.events[0].body, CONTENT_TYPE
+        bodies = (event.body for event in islice(self.events, self.in_flight))
+        return b"[" + b",".join(bodies) + b"]", "application/cloudevents-batch+json"
+
+    def confirm(self) -> int:
+        """Resolve and remove the events in flight, and return their number."""
+        count, self.in_flight = self.in_flight, 0
+        for _ in range(count):
+            event = self.events.popleft()
+            event.settled.set()
+            if not event.confirmation.done():
+                event.confirmation.set_result(event.id)
+        return count
+
+
+class Publisher:
+    """Publishes events and retries them until the broker confirms them.
+
+    Each table has at most one message in flight, so a retry cannot reorder a table's events.
+    """
+
+    def __init__(
+        self,
+        connector: Connector,
+        role: Role,
+        source: str,
+        *,
+        user_id: str | None = None,
+        confirm_seconds: float = 5,
+        max_pending: int = 10_000,
+        batch: bool = False,
+    ) -> None:
+        self.pending = 0
+        self._connector = connector
+        self._source = source
+        self._role = role
+        self._user_id = user_id
+        self._confirm_seconds = confirm_seconds
+        self._max_pending = max_pending
+        self._batch_size = MAX_BATCH_EVENTS if batch else 1
+        self._last_time = datetime.min.replace(tzinfo=UTC)
+        self._buffers: dict[str | None, _TableBuffer] = {}
+        self._replies: dict[str, asyncio.Queue[bytes]] = {}
+        self._link: Link | None = None
+        self._senders: set[asyncio.Task[None]] = set()
+
+    async def attach(self, link: Link) -> None:
+        """Start sending on a new link."""
+        replies = await link.channel.get_queue(REPLY_QUEUE, ensure=False)
+        await replies.consume(self._receive_reply, no_ack=True)
+        self._link = link
+        for table_id in list(self._buffers):
+            self._start_sender(link, table_id)
+
+    async def detach(self) -> None:
+        """Stop sending. Unconfirmed events wait for the next link."""
+        self._link = None
+        await cancel_all(self._senders)
+
+    def publish(
+        self, event: InputEvent, *, time: datetime | None = None, event_id: str | None = None
+    ) -> asyncio.Future[str]:
+        """Queue an event behind the earlier events of its table."""
+        # A dropped disconnect would leave the player connected. Open sessions bound their number.
+        if self.pending >= self._max_pending and not isinstance(
+            event, PlayerDisconnected | GatewayReset
+        ):
+            cause = f" ({self._connector.last_error})" if self._connector.last_error else ""
+            raise BufferFullError(f"{self.pending} events are unconfirmed{cause}")
+        if event_id is None:
+            event_id = uuid4().hex
+        body = encode(event, self._source, event_id, time or self._now())
+
+        table_id = event.table_id if isinstance(event, TableEvent) else None
+        confirmation: asyncio.Future[str] = asyncio.Future()
+        buffer = self._buffers.setdefault(table_id, _TableBuffer())
+        buffer.events.append(_PendingEvent(event_id, body, confirmation, asyncio.Event()))
+        self.pending += 1
+        if len(buffer.events) == 1 and self._link is not None:
+            self._start_sender(self._link, table_id)
+        return confirmation
+
+    async def flush(self) -> None:
+        """Wait for the events that are queued now, but not for later ones."""
+        for event in [buffer.events[-1] for buffer in self._buffers.values()]:
+            await event.settled.wait()
+
+    async def send_once(self, event: InputEvent, correlation_id: str | None = None) -> bool:
+        """Send an event without buffering or retrying it, and return whether it was confirmed."""
+        if (link := self._link) is None:
+            return False
+        message = Message(
+            encode(event, self._source, uuid4().hex, self._now()),
+            content_type=CONTENT_TYPE,
+            correlation_id=correlation_id,
+            reply_to=REPLY_QUEUE if correlation_id else None,
+        )
+        table_id = event.table_id if isinstance(event, TableEvent) else None
+        try:
+            return await self._send(link, message, routing_key(table_id, self._role))
+        except (Exception, asyncio.CancelledError) as error:  # noqa: BLE001 - the connector's job
+            raise_if_cancelled()
+            link.fail(error)
+            return False
+
+    async def request(self, query: TableQuery) -> bytes:
+        """Send a query after its table's queued events, and repeat it until there is a reply."""
+        if buffer := self._buffers.get(query.table_id):
+            await buffer.events[-1].settled.wait()
+        correlation_id = uuid4().hex
+        replies = self._replies[correlation_id] = asyncio.Queue()
+        try:
+            while True:
+                await self.send_once(query, correlation_id)
+                with suppress(TimeoutError):  # Replies are lost with a connection or a worker.
+                    async with asyncio.timeout(QUERY_RETRY_SECONDS):
+                        return await replies.get()
+        finally:
+            del self._replies[correlation_id]
+
+    async def _receive_reply(self, message: AbstractIncomingMessage) -> None:
+        if replies := self._replies.get(message.correlation_id or ""):
+            replies.put_nowait(message.body)
+
+    def _now(self) -> datetime:
+        # The service orders a source's events by time, so a small backward step is smoothed over.
+        # A larger one is followed, or a corrected clock would leave events dated in the future.
+        now = datetime.now(UTC)
+        if now <= self._last_time < now + CLOCK_TOLERANCE:
+            now = self._last_time + datetime.resolution
+        self._last_time = now
+        return now
+
+    def _start_sender(self, link: Link, table_id: str | None) -> None:
+        def on_done(task: asyncio.Task[None]) -> None:
+            self._senders.discard(task)
+            if task.cancelled():
+                link.fail(ConnectionError("a publish was interrupted"))
+            elif error := task.exception():
+                link.fail(error)
+
+        sender = asyncio.create_task(self._send_table(link, table_id))
+        self._senders.add(sender)
+        sender.add_done_callback(on_done)
+
+    async def _send_table(self, link: Link, table_id: str | None) -> None:
+        buffer, key = self._buffers[table_id], routing_key(table_id, self._role)
+        while buffer.events:
+            body, content_type = buffer.current_message(self._batch_size)
+            backoff = Backoff(max_seconds=2)
+            while not await self._send(link, Message(body, content_type=content_type), key):
+                await backoff.sleep()
+            self.pending -= buffer.confirm()
+        del self._buffers[table_id]
+
+    async def _send(self, link: Link, message: Message, key: str) -> bool:
+        """Return whether the broker accepted a message. Connection and channel errors propagate."""
+        message.delivery_mode = DeliveryMode.PERSISTENT
+        message.user_id = self._user_id or link.user
+        exchange = await link.channel.get_exchange(EXCHANGE, ensure=False)
+        try:
+            async with asyncio.timeout(self._confirm_seconds):
+                await exchange.publish(message, key, mandatory=True)
+        except TimeoutError:
+            # A partitioned node keeps its connections open but confirms nothing.
+            raise ConnectionError(f"no confirm within {self._confirm_seconds} seconds") from None
+        except PublishError:
+            self._connector.report("a message was unroutable (has the service been started?)")
+        except DeliveryError:
+            self._connector.report("a message was rejected (is a queue full?)")
+        else:
+            self._connector.mark_healthy()
+            return True
+        return False
+
+    def fail_pending(self, error: ClientError) -> None:
+        """Discard the unconfirmed events, and raise an error from their futures."""
+        for buffer in self._buffers.values():
+            for event in buffer.events:
+                event.settled.set()
+                if not event.confirmation.done():
+                    event.confirmation.set_exception(error)
+                    # Awaiting is optional, so prevent "exception was never retrieved".
+                    event.confirmation.exception()
+        self._buffers.clear()
+        self.pending = 0

@@ -1,0 +1,164 @@
+"""Models of the events that a backend receives.
+
+A newer service may add fields and values, so unknown fields are kept in `model_extra`, and states,
+rules and codes are plain strings.
+"""
+
+from datetime import datetime
+from typing import Any
+
+from pydantic import BaseModel, ConfigDict, Field, field_validator
+
+from seatwarden_client.events import TurnActed
+
+
+class OutputEvent(BaseModel):
+    """Any event that the service publishes. `name` is its short type, such as `seat.changed`."""
+
+    model_config = ConfigDict(frozen=True, extra="allow")
+
+    event_id: str
+    name: str
+    time: datetime
+    table_id: str | None = None
+
+
+class TurnOutput(OutputEvent):
+    """Base class of the outputs that concern one turn. `seq` orders a seat's outputs."""
+
+    table_id: str
+    seat: int
+    hand_id: str
+    turn_id: str
+    player_id: str
+    seq: int
+
+
+class Decision(TurnOutput):
+    """The action to take for a player whose time has run out."""
+
+    action: str
+    rule: str
+    connected: bool
+    deadline: datetime
+    late_ms: int
+    card: str | None = None
+    to_call: int | str | None = None
+    time_bank_used_ms: int = 0
+
+    def applied(self) -> TurnActed:
+        """Return the event to publish once the engine has applied this decision."""
+        return TurnActed(
+            table_id=self.table_id,
+            seat=self.seat,
+            hand_id=self.hand_id,
+            turn_id=self.turn_id,
+            action=self.action,
+            by="decision",
+        )
+
+
+class SeatChanged(TurnOutput):
+    """The seat's state or deadline changed. `until` is `None` if no timer is running."""
+
+    from_: str = Field(alias="from")
+    to: str
+    trigger: str
+    until: datetime | None
+    connected: bool
+    time_bank_used_ms: int | None = None
+    budget_left_ms: int | None = None
+
+
+class SeatAdvice(TurnOutput):
+    """The player reached the policy's absence limit, and should sit out or leave the seat."""
+
+    advice: str
+    when: str
+    decisions: int
+    hands: int
+    at_most_seconds: float | None = None
+
+
+class TurnUncovered(TurnOutput):
+    """The service will not decide this turn, so the engine must time it out."""
+
+    reason: str
+
+
+class EventRefused(OutputEvent):
+    """The service rejected the event with the id `refused_id`."""
+
+    refused_source: str | None
+    refused_id: str | None
+    code: str
+    detail: str
+    seat: int | None = None
+    hand_id: str | None = None
+    turn_id: str | None = None
+    player_id: str | None = None
+
+
+class SeatState(BaseModel):
+    """One seat of a `TableState`.
+
+    Attributes:
+        until: When the current state ends.
+        act_by: When the service will decide the turn if nothing else happens.
+        decision: The decision that no engine has applied yet. Gateways do not receive it.
+    """
+
+    model_config = OutputEvent.model_config
+
+    seat: int
+    state: str
+    seq: int
+    hand_id: str | None
+    turn_id: str | None
+    player_id: str | None
+    engine: str | None
+    connected: bool | None
+    until: datetime | None
+    act_by: datetime | None
+    decision: Decision | None
+
+    @field_validator("decision", mode="before")
+    @classmethod
+    def _unwrap_decision(cls, value: object) -> object:
+        is_envelope = isinstance(value, dict) and "data" in value
+        return _Envelope.model_validate(value).unwrap() if is_envelope else value
+
+
+class TableState(OutputEvent):
+    """The reply to a query. An unknown table has no seats."""
+
+    table_id: str
+    paused: bool
+    seats: list[SeatState]
+
+
+_MODELS: dict[str, type[OutputEvent]] = {
+    "decision.made": Decision,
+    "event.refused": EventRefused,
+    "seat.advice": SeatAdvice,
+    "seat.changed": SeatChanged,
+    "table.state": TableState,
+    "turn.uncovered": TurnUncovered,
+}
+
+
+class _Envelope(BaseModel):
+    id: str
+    type: str
+    time: datetime
+    data: dict[str, Any]
+
+    def unwrap(self) -> OutputEvent:
+        name = self.type.removeprefix("seatwarden.").removesuffix(".v1")
+        fields = {**self.data, "event_id": self.id, "name": name, "time": self.time}
+        return _MODELS.get(name, OutputEvent).model_validate(fields)
+
+
+def decode(body: bytes) -> OutputEvent:
+    """Parse a CloudEvent into the model for its type, or raise `ValidationError`."""
+    return _Envelope.model_validate_json(body).unwrap()
