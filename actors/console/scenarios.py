@@ -43,7 +43,7 @@ STEP_DEFAULTS: dict[str, Json] = {
 Amount = (
     Annotated[int, Field(strict=True)]
     | Annotated[float, Field(strict=True, allow_inf_nan=False)]
-    | Annotated[str, Field(max_length=32)]
+    | Annotated[str, Field(max_length=64)]
 )
 Name = Annotated[str, Field(max_length=256)]
 

@@ -8,7 +8,7 @@ from __future__ import annotations
 import math
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
-from decimal import ROUND_HALF_EVEN, Decimal
+from fractions import Fraction
 from heapq import nsmallest
 from typing import Any
 
@@ -169,11 +169,13 @@ def _in_big_blinds(pot: int, big_blind: int) -> str | None:
 
     >>> _in_big_blinds(1250, 100), _in_big_blinds(100, 300), _in_big_blinds(0, 0)
     ('12.5', '0.33', None)
+    >>> len(_in_big_blinds(10**37, 1))
+    38
     """
     if not big_blind:
         return None
-    size = (Decimal(pot) / big_blind).quantize(Decimal("0.01"), ROUND_HALF_EVEN)
-    return f"{size.normalize():f}"
+    whole, hundredths = divmod(round(Fraction(100 * pot, big_blind)), 100)
+    return f"{whole}.{hundredths:02}".rstrip("0").rstrip(".")
 
 
 # Shards and outages

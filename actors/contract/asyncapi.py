@@ -41,7 +41,8 @@ def document() -> Schema:
             "title": "seatwarden",
             "version": "1",
             "description": "Applies a poker room's disconnection policy to players who disconnect "
-            "during their turn. Every message is a CloudEvent 1.0 in structured JSON mode. Later "
+            "during their turn. Every message is a CloudEvent 1.0 in structured JSON mode; inputs "
+            "may also use binary mode. Later "
             "versions may add fields and message types, so ignore unknown ones. The service also "
             "enforces these rules, which the schemas cannot "
             f"express: {'; '.join(schemas.EXTRA_CONSTRAINTS)}.",

@@ -193,7 +193,8 @@ _SHARD_STORM = ConnectionStorm(
 _REJECTED = EventRefused(
     at=_at("20:15:00.262"), table_id="t1", seat=4, refused_source=ENGINE, refused_id="9f2c-0",
     hand_id="h77", turn_id="h77-12", player_id="p9", code=RejectionCode.INVALID,
-    detail='data.to_call: must be an integer in minor units or a decimal string such as "0.50"',
+    detail='data.to_call: must be an integer in minor units or a decimal string such as "0.50"'
+    ", not a JSON float",
     body_digest="",
 )  # fmt: skip
 _UNREADABLE = EventRefused(

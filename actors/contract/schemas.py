@@ -13,10 +13,11 @@ from pydantic import TypeAdapter
 
 from actors.contract import examples
 from actors.contract.messages import BATCH, DEAD_LETTER, OUTPUTS, Schema, describe_model
+from statecharts.base import money
 from statecharts.base.time import RFC3339_PATTERN, SECOND
 from statecharts.messages.batches import MAX_EVENTS
 from statecharts.messages.errors import STALE_AFTER, RejectionCode
-from statecharts.messages.events import MAX_BYTES, MAX_DEPTH, TABLE_ID_PATTERN
+from statecharts.messages.events import BLANK, MAX_BYTES, MAX_DEPTH, TABLE_ID_PATTERN
 from statecharts.messages.outputs import (
     SOURCE,
     ConnectionStorm,
@@ -30,6 +31,7 @@ from statecharts.messages.payloads import (
     MAX_STRING_LENGTH,
     TURN_MODELS,
     EventType,
+    Payload,
     Scope,
     TurnStarted,
     full_type,
@@ -43,6 +45,8 @@ EXTRA_CONSTRAINTS = (
     f"keys and strings have at most {MAX_STRING_LENGTH} characters, even in unknown fields",
     "a timestamp is a valid date and time in the years 1970 to 8999, with no leap second",
     "an integer is not written as 100.0 or 1e2",
+    f"a decimal string has at most {money.MAX_DIGITS} digits and {money.MAX_LENGTH} decimal places",
+    "`data_base64` holds a valid payload",
     "`contributed` does not exceed the sum of `pots`",
     "a chosen card is one that the player holds (`unknown-card`)",
     f"`turn.started` arrives within {STALE_AFTER // SECOND} seconds of its `time` (`stale`)",
@@ -57,6 +61,7 @@ _INPUT_TIME: Schema = {
     "pattern": f"^{RFC3339_PATTERN}$",
 }
 
+_BLANK: Schema = {"enum": list(BLANK)}
 _TEXT: Schema = {"type": "string", "minLength": 1, "maxLength": MAX_STRING_LENGTH}
 
 _SUBJECTS: dict[Scope, Schema] = {
@@ -125,21 +130,29 @@ def input_schema(name: str) -> Schema:
         },
         "tracestate": {"description": "W3C Trace Context vendor data, propagated to outputs."},
         "arrival": {
-            **_INPUT_TIME,
+            **_or_blank(_INPUT_TIME),
             "description": "The arrival time in simulations (default: `time`). Workers ignore it.",
         },
-        "data": data,
+        "data": _or_blank(data),
+        "data_base64": {
+            "type": ["string", "null"],
+            "description": "The payload as Base64-encoded JSON, instead of `data`.",
+        },
     }
     required = ["specversion", "id", "source", "type", "time"]
     required += [] if subject is None else ["subject"]
-    required += ["data"] if needs_data else []
-    return _object_schema(
+    sources = [
+        {"required": ["data"], "properties": {"data": {"type": "object"}}},
+        {"required": ["data_base64"], "properties": {"data_base64": {"not": _BLANK}}},
+    ]
+    schema = _object_schema(
         full_type(name),
         describe_model(event_type.model),
         properties,
         required,
         examples.input_examples(name),
     )
+    return schema | ({"oneOf": sources} if needs_data else {"not": {"allOf": sources}})
 
 
 def batch_schema() -> Schema:
@@ -203,13 +216,25 @@ def dead_letter_schema() -> Schema:
 def _input_data(event_type: EventType) -> tuple[Schema, bool]:
     """Return the payload schema and whether the payload is required."""
     if event_type.model is TurnStarted:
-        kinds = [_simplify(model.model_json_schema()) for model in TURN_MODELS.values()]
+        kinds = [_payload(model) for model in TURN_MODELS.values()]
         return {"description": "The fields depend on `kind`.", "oneOf": kinds}, True
-    data = _simplify(event_type.model.model_json_schema())
+    data = _payload(event_type.model)
     del data["description"]  # The envelope already has it.
-    if data.get("required"):
-        return data, True
-    return _nullable(data), False
+    return data, bool(data.get("required"))
+
+
+def _payload(model: type[Payload]) -> Schema:
+    schema = _simplify(model.model_json_schema())
+    for name in schema["properties"].keys() - schema.get("required", ()):
+        schema["properties"][name] = _or_blank(_non_nullable(schema["properties"][name]))
+    return schema
+
+
+def _or_blank(schema: Schema) -> Schema:
+    """Allow null and the empty string, keeping annotations at the top level."""
+    inner = dict(schema)
+    outer = {name: inner.pop(name) for name in ("description", "default") if name in inner}
+    return {"anyOf": [inner, _BLANK], **outer}
 
 
 def _output_subject(output: type[Output]) -> Schema:

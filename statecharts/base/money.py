@@ -9,13 +9,19 @@ from __future__ import annotations
 import re
 from collections.abc import Iterable, Mapping
 from fractions import Fraction
+from functools import lru_cache
 from typing import Any
 
-MAX_DIGITS = 18
+MAX_DIGITS = 38
 MAX_LENGTH = 256
 
-_DECIMAL_PATTERN = r"[0-9]+(\.[0-9]+)?"
+_DECIMAL_PATTERN = r"(\+?([0-9]+(\.[0-9]*)?|\.[0-9]+)|-0(\.0*)?)([eE][+-]?[0-9]{1,4})?"
 _DECIMAL = re.compile(_DECIMAL_PATTERN, re.ASCII)
+_NEGATIVE = "must not be negative"
+_OUT_OF_RANGE = (
+    f"must be below 1E+{MAX_DIGITS}, with at most {MAX_DIGITS} significant digits"
+    f" and {MAX_LENGTH} decimal places"
+)
 
 SCHEMA: Mapping[str, Any] = {
     "type": ["integer", "string"],
@@ -23,17 +29,13 @@ SCHEMA: Mapping[str, Any] = {
     "maximum": 10**MAX_DIGITS - 1,
     "maxLength": MAX_LENGTH,
     "pattern": f"^{_DECIMAL_PATTERN}$",
-    "allOf": [{"pattern": rf"^[0.]*([0-9]\.?){{0,{MAX_DIGITS}}}$"}],
 }
-"""The JSON Schema of an amount.
-
-A second pattern limits the significant digits, because some validators do not support lookahead.
-"""
+"""The JSON Schema of an amount. It cannot express the limits on the value of a string."""
 NULLABLE_SCHEMA: Mapping[str, Any] = {"anyOf": [SCHEMA, {"type": "null"}]}
 POSITIVE_SCHEMA: Mapping[str, Any] = {
     **SCHEMA,
     "minimum": 1,
-    "allOf": [*SCHEMA["allOf"], {"pattern": "[1-9]"}],
+    "allOf": [{"pattern": "^[+0.]*[1-9]"}],
 }
 
 
@@ -43,28 +45,38 @@ def validate_amount(amount: object) -> int | str:
     Raises:
         ValueError: If it has the wrong type or format, is negative, or has too many digits.
     """
-    if isinstance(amount, bool) or not isinstance(amount, int | str):
-        msg = 'must be an integer in minor units or a decimal string such as "0.50"'
-        raise ValueError(msg)  # noqa: TRY004 - pydantic reports ValueError as invalid input
-    if isinstance(amount, int):
-        if amount < 0:
-            msg = "must not be negative"
-            raise ValueError(msg)
-        digits = str(amount) if amount < 10**MAX_DIGITS else "9" * (MAX_DIGITS + 1)
-    else:
-        if not _DECIMAL.fullmatch(amount):
-            msg = 'must be digits with an optional fraction, such as "0.50"'
-            raise ValueError(msg)
-        digits = amount.replace(".", "").lstrip("0")
-    if len(digits) > MAX_DIGITS:
-        msg = f"must have at most {MAX_DIGITS} significant digits"
+    if isinstance(amount, str):
+        _parse(amount)
+    elif type(amount) is not int:
+        cause = ", not a JSON float" if isinstance(amount, float) else ""
+        msg = f'must be an integer in minor units or a decimal string such as "0.50"{cause}'
         raise ValueError(msg)
+    elif not 0 <= amount < 10**MAX_DIGITS:
+        raise ValueError(_NEGATIVE if amount < 0 else _OUT_OF_RANGE)
     return amount
+
+
+@lru_cache(maxsize=1024)  # Each amount is read several times, and blinds recur.
+def _parse(amount: str) -> tuple[int, int]:
+    """Return a decimal string as an integer and its decimal places, or raise ValueError."""
+    if not _DECIMAL.fullmatch(amount):
+        msg = 'must be a decimal such as "0.50" or "1E+2", with an exponent of at most 4 digits'
+        raise ValueError(_NEGATIVE if amount.startswith("-") else msg)
+    mantissa, _, exponent = amount.lower().partition("e")
+    whole, _, fraction = mantissa.partition(".")
+    padded = (whole + fraction).lstrip("+-0")
+    if not (digits := padded.rstrip("0")):
+        return 0, 0
+    places = len(fraction) - int(exponent or 0) - (len(padded) - len(digits))
+    zeros = max(0, -places)
+    if len(digits) + zeros > MAX_DIGITS or places > MAX_LENGTH:
+        raise ValueError(_OUT_OF_RANGE)
+    return int(digits + "0" * zeros), max(0, places)
 
 
 def is_zero(amount: int | str) -> bool:
     """Return whether an amount is zero."""
-    return not str(amount).strip("0.")
+    return (amount if isinstance(amount, int) else _parse(amount)[0]) == 0
 
 
 def validate_same_unit(amounts: Iterable[int | str]) -> None:
@@ -97,7 +109,7 @@ def add_same_unit_constraint(schema: dict[str, Any]) -> None:
     ]
 
 
-_MINOR_UNITS = {"not": {"type": "string"}}
+_MINOR_UNITS = {"not": {"type": "string", "minLength": 1}}
 _DECIMAL_STRINGS = {"anyOf": [{"not": {"type": "integer"}}, {"const": 0}]}
 
 
@@ -109,9 +121,7 @@ def _has_amount(schema: Mapping[str, Any]) -> bool:
 
 def common_scale(amounts: Iterable[int | str]) -> int:
     """Return the largest number of decimal places among the amounts."""
-    return max(
-        (_decimal_places(amount) for amount in amounts if isinstance(amount, str)), default=0
-    )
+    return max((_parse(amount)[1] for amount in amounts if isinstance(amount, str)), default=0)
 
 
 def to_integer(amount: int | str, scale: int) -> int:
@@ -120,17 +130,8 @@ def to_integer(amount: int | str, scale: int) -> int:
     >>> to_integer("0.5", 2), to_integer(0, 2), to_integer(150, 0)
     (50, 0, 150)
     """
-    if isinstance(amount, int):
-        return amount * _power_of_ten(scale)
-    return int(amount.replace(".", "")) * _power_of_ten(scale - _decimal_places(amount))
-
-
-def _power_of_ten(exponent: int) -> int:
-    return int(10**exponent)
-
-
-def _decimal_places(amount: str) -> int:
-    return len(amount.partition(".")[2])
+    value, places = (amount, 0) if isinstance(amount, int) else _parse(amount)
+    return int(value * 10 ** (scale - places))
 
 
 def in_big_blinds(pot: int, big_blind: int) -> Fraction:

@@ -3,12 +3,14 @@
 from __future__ import annotations
 
 import re
+from base64 import b64decode
 from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any
 
 import pydantic_core
 from pydantic import ValidationError
+from pydantic.alias_generators import to_snake
 
 from statecharts.base.states import Trigger
 from statecharts.base.time import from_rfc3339
@@ -51,6 +53,14 @@ _COMPRESSION_MAGIC = (
     (b"PK\x03\x04", "zip"),
 )
 """Magic bytes of common compression formats, used only to improve the error message."""
+_ENCODING_MAGIC = (
+    (b"\xef\xbb\xbf", "starts with a byte order mark"),
+    (b"\xff\xfe", "encoded in UTF-16"),
+    (b"{\x00", "encoded in UTF-16"),
+    (b"\x00\x53", "an AMQP 1.0 map, list or other typed value instead of a string"),
+)
+BLANK = (None, "")
+"""The values that mean an optional attribute or field is absent."""
 CONTENT_TYPE = "application/cloudevents+json"
 
 TABLE_ID_PATTERN = r"[^/\x00-\x1f\x7f-\x9f]{1,64}"
@@ -154,7 +164,7 @@ def check_size(body: bytes) -> None:
 
 
 def from_json_value(raw: object) -> Event:
-    """Decode an event from parsed JSON. This removes the trace attributes from `raw`.
+    """Decode an event from parsed JSON. This modifies `raw`.
 
     Raises:
         EventRejectedError: As for `decode`.
@@ -165,6 +175,8 @@ def from_json_value(raw: object) -> Event:
         )
     trace = _pop_trace(raw)
     try:
+        if "data_base64" in raw or isinstance(raw.get("data"), str):
+            raw["data"] = _decode_data(raw.get("data"), raw.pop("data_base64", None))
         _check_limits(raw, 1)
         return _parse_event(raw, trace)
     except EventRejectedError as rejection:
@@ -176,6 +188,27 @@ def _pop_trace(raw: dict[str, Any]) -> TraceContext | None:
     """Remove and parse the trace attributes, which are exempt from the string and depth limits."""
     traceparent, tracestate = raw.pop("traceparent", None), raw.pop("tracestate", None)
     return None if traceparent is None else traces.parse_trace_context(traceparent, tracestate)
+
+
+def _decode_data(data: object, encoded: object) -> object:
+    """Return the payload from `data` or `data_base64`, before the string limit is applied."""
+    if encoded in BLANK:
+        if not isinstance(data, str) or not data:
+            return None if data in BLANK else data
+        detail = "data: must be a JSON object, not a string; do not serialize it twice"
+        raise EventRejectedError(RejectionCode.INVALID, detail)
+    if data not in BLANK:
+        raise EventRejectedError(RejectionCode.INVALID, "data: send it or data_base64, not both")
+    try:
+        body = b64decode(encoded, validate=True)  # type: ignore[arg-type] # TypeError is handled
+    except (TypeError, ValueError):
+        detail = "data_base64: must be standard Base64, with padding and without line breaks"
+        raise EventRejectedError(RejectionCode.INVALID, detail) from None
+    try:
+        return pydantic_core.from_json(body, allow_inf_nan=False)
+    except ValueError as error:
+        cause = _json_error(body, str(error))
+        raise EventRejectedError(cause.code, f"data: {cause.detail}") from None
 
 
 def _parse_event(raw: dict[str, Any], trace: TraceContext | None) -> Event:
@@ -201,7 +234,7 @@ def _parse_event(raw: dict[str, Any], trace: TraceContext | None) -> Event:
         table_id=table_id,
         seat=seat,
         data=_parse_payload(raw, event_type.model),
-        arrival=_parse_time(raw, "arrival") if "arrival" in raw else None,
+        arrival=None if raw.get("arrival") in BLANK else _parse_time(raw, "arrival"),
         trace=trace,
     )
 
@@ -241,15 +274,27 @@ def _parse_payload(raw: dict[str, Any], model: type[Payload]) -> Payload:
     if not isinstance(data, dict):
         raise EventRejectedError(RejectionCode.INVALID, "data: must be a JSON object")
     if model is TurnStarted:
-        kind = data.get("kind", "betting")
+        kind = "betting" if data.get("kind") in BLANK else data["kind"]
         if not isinstance(kind, str) or kind not in TURN_MODELS:
             detail = f"data.kind: must be one of {', '.join(TURN_MODELS)}"
             raise EventRejectedError(RejectionCode.INVALID, detail)
         model = TURN_MODELS[kind]
     try:
         return model.model_validate(data)
+    except ValidationError:  # Looking for blanks only now keeps ordinary events fast.
+        return _validate_without_blanks(data, model)
+
+
+def _validate_without_blanks(data: dict[str, Any], model: type[Payload]) -> Payload:
+    required = {name for name, field in model.model_fields.items() if field.is_required()}
+    data = {name: value for name, value in data.items() if name in required or value not in BLANK}
+    try:
+        return model.model_validate(data)
     except ValidationError as error:
-        raise EventRejectedError(RejectionCode.INVALID, _describe_errors(error)) from None
+        detail = _describe_errors(error)
+        if (required - data.keys()).intersection(map(to_snake, data)):
+            detail += "; field names must be in snake_case"
+        raise EventRejectedError(RejectionCode.INVALID, detail) from None
 
 
 def _describe_errors(error: ValidationError) -> str:
@@ -291,6 +336,8 @@ def _check_limits(value: dict[str, Any] | list[Any], depth: int) -> None:
         if isinstance(item, str):
             if len(item) > MAX_STRING_LENGTH:
                 detail = f"a string has {len(item)} characters; the limit is {MAX_STRING_LENGTH}"
+                if isinstance(value, dict) and item not in value:
+                    detail = f"{next(key for key in value if value[key] is item)!r}: {detail}"
                 raise EventRejectedError(RejectionCode.TOO_LARGE, detail)
         elif isinstance(item, dict | list):
             _check_limits(item, depth + 1)
@@ -308,6 +355,9 @@ def _json_error(body: bytes, description: str) -> EventRejectedError:
         if body.startswith(magic):
             detail = f"compressed ({name}): compression is not supported; send plain JSON in UTF-8"
             return EventRejectedError(RejectionCode.MALFORMED, detail)
+    for magic, cause in _ENCODING_MAGIC:
+        if body.startswith(magic):
+            return EventRejectedError(RejectionCode.MALFORMED, f"{cause}; send plain JSON in UTF-8")
     return EventRejectedError(RejectionCode.MALFORMED, f"not JSON in UTF-8: {description}")
 
 

@@ -18,6 +18,7 @@ from typing import Annotated, Any, Literal, NamedTuple, Self, TypeVar
 from pydantic import (
     AfterValidator,
     BaseModel,
+    BeforeValidator,
     ConfigDict,
     Field,
     JsonValue,
@@ -417,8 +418,11 @@ class CardChosen(HandPayload):
     The choice can be made before or during the discard turn.
     """
 
-    card: Card | None
-    """One of the discard turn's `cards`, or null to withdraw an earlier choice."""
+    card: Annotated[
+        Card | None,
+        BeforeValidator(lambda card: None if card == "" else card, Card | Literal[""] | None),
+    ]
+    """One of the discard turn's `cards`, or null or an empty string to withdraw a choice."""
 
     turn_id: Id | None = None
     """The id of the discard turn, if it has started."""

@@ -165,7 +165,7 @@ def test_string_length_limit(length: int, letter: str) -> None:
     )
 
 
-@pytest.mark.parametrize("digits", [18, 19, 309, 400, 4_300, 4_301, 20_000])
+@pytest.mark.parametrize("digits", [38, 39, 309, 400, 4_300, 4_301, 20_000])
 @pytest.mark.parametrize("field", ["to_call", "turn_seconds", "time_bank_seconds", "big_blind"])
 def test_number_length_limit(digits: int, field: str) -> None:
     data = {**START_OF_TURN.data, field: "NUMBER"}
@@ -174,7 +174,7 @@ def test_number_length_limit(digits: int, field: str) -> None:
         code = rejection_code(body.replace('"NUMBER"', number).encode())
         assert code in ("invalid", "too-large", None)
         assert (code == "too-large") == (digits > MAX_DIGITS and number.lstrip("-").isdigit())
-        assert code or number == "9" * 18 or "." in number
+        assert code or number == "9" * 38 or "." in number
 
 
 # -- Time
@@ -266,7 +266,7 @@ def invalid_messages(event: dict[str, Any]) -> Iterator[tuple[str, bytes]]:
             yield "malformed", json.dumps({**event, name: value}).encode()
     for type_ in ("seatwarden.turn.started.v2", "turn.started", "seatwarden.decision.made.v1"):
         yield "unknown-type", json.dumps({**event, "type": type_}).encode()
-    for subject in (None, "", "t1", "t1/0", "t1/11", "t1/1/1", "t 1/1", "t1/1\n", "t" * 65 + "/1"):
+    for subject in (None, "", "t1", "t1/11", "t1/1/1", "t\t/1", "t1/1\n", "t" * 65 + "/1"):
         yield "invalid", json.dumps({**event, "subject": subject}).encode()
     invalid_payloads: tuple[object, ...] = (None, [], "x", {})
     for data in invalid_payloads:

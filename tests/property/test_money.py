@@ -15,28 +15,32 @@ from tests.property.model import SECOND
 
 DIGITS = st.text("0123456789", min_size=1, max_size=20)
 DECIMALS = st.builds(
-    lambda whole, fraction: f"{whole}.{fraction}" if fraction else whole,
+    lambda whole, fraction, tail: (f"{whole}.{fraction}" if fraction else whole) + tail,
     DIGITS,
     DIGITS | st.just(""),
+    st.sampled_from(["", "", "0" * 40, "E+2", "e-08", "e20", "E-250"]),
 )
 EDGE_CASES = st.sampled_from(
     ["", ".", "1.", ".5", "+1", "-1", "-0", "1e3", "1,5", " 1", "1 ", "1\n", "٣", "５", "²", "0x1",
-     "1_000", "NaN", "Infinity", "1.2.3", "0" * 250 + "1", "0." + "0" * 250 + "1", "9" * 18,
-     "9" * 19, "1" + "0" * 17, "1" + "0" * 18, "0." + "9" * 19]
+     "1_000", "NaN", "Infinity", "1.2.3", "0" * 250 + "1", "0." + "0" * 250 + "1", "9" * 38,
+     "9" * 39, "1" + "0" * 37, "1" + "0" * 38, "0." + "9" * 39]
 )  # fmt: skip
-AMOUNTS = st.integers(-2, 10**19) | DECIMALS | EDGE_CASES | st.floats() | st.booleans() | st.none()
+AMOUNTS = st.integers(-2, 10**39) | DECIMALS | EDGE_CASES | st.floats() | st.booleans() | st.none()
 
 
 def is_amount(value: object) -> bool:
-    """Apply the contract independently: not negative, no floats, at most 18 significant digits."""
-    if isinstance(value, bool) or not isinstance(value, int | str):
+    """Apply the contract independently: not negative, no floats, at most 38 digits."""
+    if type(value) not in (int, str) or not re.fullmatch(r"[-+0-9.eE]+", str(value)):
         return False
-    if isinstance(value, str) and not re.fullmatch(r"[0-9]+(\.[0-9]+)?", value):
+    try:
+        exact = Fraction(str(value))
+    except ValueError:
         return False
-    return str(value)[0] != "-" and len(str(value).replace(".", "").lstrip("0")) <= 18
+    scaled = exact * 10**256
+    return 0 <= exact < 10**38 and scaled.denominator == 1 and len(str(scaled).strip("0")) <= 38
 
 
-@given(AMOUNTS | st.text())
+@given(AMOUNTS | st.text(st.characters(exclude_characters="-eE")))
 def test_amount_validation(value: object) -> None:
     try:
         amount = validate_amount(value)
@@ -85,7 +89,7 @@ def test_betting_turn_amounts_are_validated_and_exact(money: Any) -> None:
     assert grace == (15 if exact < 5 * Fraction(big_blind) else 25) * SECOND
 
 
-@given(st.integers(1, 10**18), st.integers(-1, 1))
+@given(st.integers(1, 10**37), st.integers(-1, 1))
 def test_grace_threshold_is_exact_for_large_blinds(blind: int, offset: int) -> None:
     pot = 5 * blind + offset
     assert (in_big_blinds(pot, blind) < 5) == (offset < 0)

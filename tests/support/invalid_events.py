@@ -51,7 +51,7 @@ def _envelope_cases() -> Iterator[Case]:
     ):
         yield f"the time {time!r}", with_attributes(time=time)
         yield f"the arrival {time!r}", with_attributes(arrival=time)
-    for subject in ("t1", "t1/0", "t1/11", "t1/04", "/4", "t1/4/4", "t 1/4", "t1/4\n", "é/4",
+    for subject in ("t1", "t1/-1", "t1/11", "t1/04", "/4", "t1/4/4", "t\t1/4", "t1/4\n", "t1/٤",
                     "t" * 65 + "/4"):  # fmt: skip
         yield f"the subject {subject!r}", with_attributes(subject=subject)
     yield "table event with a seat subject", {**with_data("hand.ended"), "subject": "t1/4"}
@@ -62,23 +62,22 @@ def _turn_cases() -> Iterator[Case]:
                  "contributed", "pots", "big_blind"):  # fmt: skip
         yield f"a turn without {name}", with_data("turn.started", **{name: ...})
         yield f"a turn with null as {name}", with_data("turn.started", **{name: None})
-    for name in ("hand_id", "turn_id", "player_id", "variant", "street", "policy"):
         yield f"empty {name}", with_data("turn.started", **{name: ""})
+    for name in ("hand_id", "turn_id", "player_id", "variant", "street", "policy"):
         yield f"a number as {name}", with_data("turn.started", **{name: 7})
         yield f"long {name}", with_data("turn.started", **{name: "x" * 257})
     for seconds in (0, -1, 600.5, 1e9, "20", True, [20]):
         yield f"{seconds!r} seconds", with_data("turn.started", turn_seconds=seconds)
         yield f"extension of {seconds!r} seconds", with_data("turn.extended", seconds=seconds)
     yield "unknown format", with_data("turn.started", format="sng")
-    for kind in ("fold", None, 1, ["betting"]):
+    for kind in ("fold", 0, 1, ["betting"]):
         yield f"kind {kind!r}", with_data("turn.started", kind=kind)
     for connected in (1, "true", "yes"):
         yield f"connected {connected!r}", with_data("turn.started", connected=connected)
 
 
 def _amount_cases() -> Iterator[Case]:
-    for amount in (0.5, -1, "-1", "1e3", "1,5", ".5", "5.", "", " 1", "+1", True, [1], 10**18,
-                   "1" * 19, "1." + "2" * 18, "٣", "0" * 257):  # fmt: skip
+    for amount in (0.5, -1, "-1", "1e", "1,5", ".", " 1", True, [1], 10**38, "٣", "0" * 257):
         for name in ("to_call", "contributed", "big_blind", "stack", "contributed_voluntarily"):
             yield f"{amount!r} as {name}", with_data("turn.started", **{name: amount})
         yield f"{amount!r} in a pot", with_data("turn.started", pots=[450, amount])
@@ -88,7 +87,7 @@ def _amount_cases() -> Iterator[Case]:
     yield "zero big blind", with_data("turn.started", big_blind=0)
     yield (
         "zero big blind, in decimals",
-        with_data("turn.started", to_call="0", contributed="0", pots=["0"], big_blind="0.00"),
+        with_data("turn.started", to_call="0", contributed="0", pots=["0"], big_blind="0E-8"),
     )
     yield "no pots", with_data("turn.started", pots=[])
 
@@ -96,7 +95,7 @@ def _amount_cases() -> Iterator[Case]:
 def _betting_cases() -> Iterator[Case]:
     for pots in (450, {"main": 450}, [[450]], [None]):
         yield f"pots {pots!r}", with_data("turn.started", pots=pots)
-    for bank in (-1, "30", 10**9 + 1, None, True):
+    for bank in (-1, "30", 10**9 + 1, True):
         yield f"a time bank of {bank!r}", with_data("turn.started", time_bank_seconds=bank)
     for uses in (-1, 1.5, "1", 1_000_001, True):
         yield f"protection {uses!r}", with_data("turn.started", protection_left=uses)
@@ -107,16 +106,15 @@ def _card_cases() -> Iterator[Case]:
     for cards in (["As"], [], ["As"] * 2, ["As", ""], ["As", "x" * 9], ["As", 7], "As7d", None,
                   [f"#{number}" for number in range(6)]):  # fmt: skip
         yield f"cards {cards!r}", {**discard, "data": {**discard["data"], "cards": cards}}
-    yield "empty chosen card", {**discard, "data": {**discard["data"], "chosen": ""}}
+    yield "a number as chosen", {**discard, "data": {**discard["data"], "chosen": 0}}
     yield "missing card", with_data("card.chosen", card=...)
     yield "a long card", with_data("card.chosen", card="x" * 9)
 
 
 def _optional_field_cases() -> Iterator[Case]:
     yield "unknown value of by", with_data("turn.acted", by="house")
-    yield "by null", with_data("turn.acted", by=None)
     yield "sole as a string", with_data("player.connected", sole="true")
-    yield "sole as null", with_data("player.connected", sole=None)
+    yield "sole as 0", with_data("player.connected", sole=0)
     yield "players as a string", with_data("hand.ended", players="p9")
     yield "players with null", with_data("hand.ended", players=["p9", None])
 
@@ -128,7 +126,9 @@ def _payload_cases() -> Iterator[Case]:
         for data in non_objects:
             yield f"{name} with the data {data!r}", {**with_data(name), "data": data}
         first = examples.input_examples(name)[0]
-        required = message_validator(name).schema["properties"]["data"].get("required", ())
+        required = (
+            message_validator(name).schema["properties"]["data"]["anyOf"][0].get("required", ())
+        )
         for field in required:
             remaining = {key: value for key, value in first["data"].items() if key != field}
             yield f"{name} without {field}", {**first, "data": remaining}

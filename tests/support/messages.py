@@ -34,13 +34,13 @@ def batch(*elements: bytes) -> bytes:
 
 # Favour a few ids and seats, so that the events of one run interact.
 IDS = st.sampled_from(["h1"] * 12 + ["h2", "x" * 256, "é", "𝟙", " ", "\x00", "a/b", '"', "#"])
-SUBJECTS = st.sampled_from(["t1/1"] * 6 + ["t1/2", "t2/1", "T.x:_-/10", "t" * 64 + "/1"])
+SUBJECTS = st.sampled_from(["t1/1"] * 6 + ["t1/2", "t2/1", "T.x:_-/10", "🂡" * 64 + "/0"])
 TIMESTAMPS = (st.integers(-10, 10) | st.sampled_from([-700, -600, 3600])).map(
     lambda offset: to_rfc3339(START + offset * SECOND)
 )
-INTEGERS = st.sampled_from([0, 1, 50, 100, 499, 500, 10**18 - 1])
+INTEGERS = st.sampled_from([0, 1, 50, 100, 499, 500, 10**38 - 1])
 DECIMALS = st.sampled_from(
-    ["0", "0.0", "00.50", "0.50", "1", "999999999999999999", "0." + "0" * 200 + "1", "5.00"]
+    ["0", "0.0", "00.50", "0.50", "1", "9" * 38, "0E-8", "1E+2", "1e-256", "5.00"]
 )
 
 
@@ -75,7 +75,7 @@ BETTING = st.builds(
         TURN, optional={**TURN_OPTIONS, "time_bank_seconds": st.sampled_from([0, 0.5, 30, 86400])}
     ),
     amounts(INTEGERS) | amounts(DECIMALS),
-    st.sampled_from([1, 100, 10**18 - 1]),
+    st.sampled_from([1, 100, 10**38 - 1]),
 )
 CARDS = st.lists(
     st.sampled_from(["As", "Kd", "7c", "#1", "é"]), min_size=2, max_size=5, unique=True
@@ -131,7 +131,7 @@ TEXT = st.text(st.characters(exclude_categories=()), max_size=12) | st.sampled_f
 NUMBERS = (
     st.integers()
     | st.floats()
-    | st.sampled_from([10**18, -(10**18), 2**63, 2**64, 10**309, -0.0, 1e308, 5e-324, 10**4000])
+    | st.sampled_from([10**38, -(10**38), 2**63, 2**64, 10**309, -0.0, 1e308, 5e-324, 10**4000])
 )
 JSON_VALUES = st.recursive(
     st.none() | st.booleans() | NUMBERS | TEXT,

@@ -192,10 +192,11 @@ class WorkerHarness:
         )
         await self.publish_raw(body, key or routing_key(subject.partition("/")[0]))
 
-    async def publish_raw(self, body: bytes, key: str) -> None:
+    async def publish_raw(self, body: bytes, key: str, **headers: str) -> None:
         """Publish a message body and let the worker process it."""
         assert self._backend is not None
-        assert await self._backend.publish(Message(EVENTS, key, body)) is PublishResult.CONFIRMED
+        message = Message(EVENTS, key, body, headers=headers)
+        assert await self._backend.publish(message) is PublishResult.CONFIRMED
         await settle()
 
     async def forge_tick(self, body: bytes) -> None:

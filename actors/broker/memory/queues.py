@@ -8,6 +8,7 @@ from dataclasses import dataclass
 from itertools import islice, takewhile
 from typing import Generic, TypeVar
 
+from actors.broker.content_modes import to_structured
 from actors.broker.transport import Delivery, Headers, Message, Queue, StreamPosition
 
 T = TypeVar("T")
@@ -49,7 +50,7 @@ class Channel(Generic[T]):
                 tag=self._last_tag,
                 exchange=message.exchange,
                 routing_key=message.routing_key,
-                body=message.body,
+                body=to_structured(message.body, headers),
                 redelivered=redelivered,
                 kind=message.kind,
                 headers=headers,

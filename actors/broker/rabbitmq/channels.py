@@ -12,6 +12,7 @@ from aiormq.exceptions import ChannelInvalidStateError, DeliveryError, PublishEr
 from pamqp.commands import Basic
 from pamqp.common import FieldTable
 
+from actors.broker.content_modes import to_structured
 from actors.broker.rabbitmq.session import Session
 from actors.broker.transport import (
     ORIGINAL_PUBLISHER_HEADER,
@@ -197,7 +198,7 @@ def _to_delivery(message: DeliveredMessage) -> Delivery:
         tag=message.delivery_tag or 0,
         exchange=message.exchange or "",
         routing_key=message.routing_key or "",
-        body=message.body,
+        body=to_structured(message.body, headers),
         redelivered=bool(message.redelivered),
         kind=properties.message_type,
         headers={name: value for name, value in headers.items() if isinstance(value, str | int)},

@@ -24,6 +24,15 @@ export function post(path, body, action = null) {
   return request(path, { method: "POST", headers, body: JSON.stringify(body) });
 }
 
+/** Parse JSON, keeping large amounts as text because a JavaScript number would round them. */
+function parseExactly(text) {
+  return JSON.parse(text, (_, value, context) =>
+    typeof value === "number" && value > Number.MAX_SAFE_INTEGER
+      ? (context?.source ?? value)
+      : value,
+  );
+}
+
 async function request(path, options) {
   let response;
   try {
@@ -35,7 +44,7 @@ async function request(path, options) {
       "Check the console process and the network.",
     );
   }
-  const body = await response.json().catch(() => null);
+  const body = await response.text().then(parseExactly).catch(() => null);
   if (response.ok && body !== null) return body;
   if (response.status === 401) throw new ApiError(401, "Session expired");
   const message = body?.error?.detail ?? `Unexpected response (HTTP ${response.status})`;

@@ -32,7 +32,6 @@ _RULES_BY_CODE = {
 _AMOUNT_FIELDS = ("to_call", "contributed", "pots", "big_blind", "stack", "contributed_voluntarily")
 _AMOUNT_ERROR = re.compile(rf"data\.(amounts|{'|'.join(_AMOUNT_FIELDS)})\b")
 _NAIVE_TIME = re.compile(r"\d{4}-\d{2}-\d{2}[Tt ]\d{2}:\d{2}(:\d{2}([.,]\d+)?)?")
-_ATTRIBUTE_HEADER = re.compile(r"(?:cloudevents[:_]|ce[-_])(\w+)")
 
 
 @dataclass(frozen=True, slots=True)
@@ -81,12 +80,7 @@ def _inspect_event(body: bytes, delivery: Delivery) -> Inspection:
     try:
         event = decode(body)
     except EventRejectedError as rejection:
-        attributes = _header_attributes(delivery)
-        if "specversion" in attributes and "specversion" not in envelope:
-            envelope = {**attributes, "data": envelope}
-            violations.append((Rule.BINARY_MODE, "the attributes are in the message headers"))
-        else:
-            violations.append((_classify(rejection, envelope), rejection.detail))
+        violations.append((_classify(rejection, envelope), rejection.detail))
     else:
         violations += _check_routing(event, delivery.routing_key)
         if isinstance(event.data, BettingTurn):
@@ -104,15 +98,6 @@ def _parse_object(body: bytes) -> dict[str, Any]:
     except ValueError:
         return {}
     return value if isinstance(value, dict) else {}
-
-
-def _header_attributes(delivery: Delivery) -> dict[str, str]:
-    """Return the CloudEvents attributes of a binary-mode message."""
-    return {
-        match[1]: str(value)
-        for name, value in delivery.headers.items()
-        if (match := _ATTRIBUTE_HEADER.fullmatch(name.lower()))
-    }
 
 
 def _origin(envelope: dict[str, Any]) -> Origin:

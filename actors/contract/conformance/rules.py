@@ -27,7 +27,6 @@ class Rule(StrEnum):
     """Rule ids, in report order."""
 
     MALFORMED = "malformed"
-    BINARY_MODE = "binary-mode"
     TOO_LARGE = "too-large"
     MISSING_ID = "missing-id"
     UNKNOWN_TYPE = "unknown-type"
@@ -54,7 +53,6 @@ class Rule(StrEnum):
 
 FIXES: Mapping[Rule, str] = {
     Rule.MALFORMED: "Send a CloudEvents 1.0 event as a UTF-8 JSON object, or an array of them.",
-    Rule.BINARY_MODE: "Use structured mode: put the attributes and the data in the message body.",
     Rule.TOO_LARGE: "Send only the fields in the contract, and split large batches.",
     Rule.MISSING_ID: "Give every event a unique, non-empty string id, such as a UUID.",
     Rule.UNKNOWN_TYPE: "Use seatwarden.<name>.v1 with a name listed by `seatwarden schema`.",

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+from base64 import b64decode
 from typing import Any
 
 import pydantic_core
@@ -103,7 +104,8 @@ def _check_lossless(event: Event, body: bytes) -> None:
     subject = event.table_id if event.seat is None else f"{event.table_id}/{event.seat}"
     if event.table_id and original["subject"] != subject:
         raise FuzzError(f"{original['subject']!r} became {subject!r}")
-    data = original.get("data") or {}
+    data = original.get("data") or json.loads(b64decode(original.get("data_base64") or "e30="))
+    data = {name: value for name, value in (data or {}).items() if value not in (None, "")}
     for name in type(event.data).model_fields:
         if name in data and _normalize(data[name]) != (decoded := getattr(event.data, name)):
             raise FuzzError(f"{name}: {data[name]!r} became {decoded!r}")

@@ -103,7 +103,6 @@ VIOLATIONS: list[tuple[Rule, list[Timed]]] = [
     (Rule.MALFORMED, [(0, delivery(b"[{"))]),
     (Rule.MALFORMED, [(0, delivery(b""))]),
     (Rule.MALFORMED, [(0, replace(delivery({}), kind=PROBE_TYPE))]),
-    (Rule.BINARY_MODE, [(0, replace(delivery({}), headers={"cloudEvents:specversion": "1.0"}))]),
     (Rule.TOO_LARGE, [start(street="x" * 257)]),
     (Rule.TOO_LARGE, [(0, delivery([{}] * 257))]),
     (Rule.MISSING_ID, [start(id=7)]),

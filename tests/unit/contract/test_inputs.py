@@ -23,6 +23,8 @@ DECODER_ONLY_ERRORS = (
     "nested deeper than 16",
     "characters; the limit is 256",
     "1970",
+    "significant digits",
+    "Base64",
     "leap second",
     "a decimal string such as",  # 100.0, an integer to JSON Schema
     "a valid integer",
@@ -57,6 +59,10 @@ def decoder_only_cases() -> Iterator[tuple[str, Event]]:
         yield "a valid date and time", with_attributes(time=time)
     yield "an integer is not written as 100.0", with_data("turn.started", to_call=100.0)
     yield "an integer is not written as 100.0", with_data("turn.started", protection_left=1.0)
+    yield "`data_base64`", with_attributes(data=..., data_base64="?")
+    for amount in ("1E+38", "1e-257", "1e9999", "0." + "1" * 39):
+        money = {"to_call": amount, "contributed": 0, "pots": [0], "big_blind": "1"}
+        yield "a decimal string", with_data("turn.started", **money)
     yield "`contributed`", with_data("turn.started", contributed=571)
 
 
@@ -91,15 +97,15 @@ def unusual_events() -> Iterator[Event]:
     yield with_attributes(time="2026-03-01T20:15:00-23:59")
     yield with_attributes(arrival="2026-03-01T20:15:00+05:30")
     yield with_data("turn.started", more="is ignored", to_call=0, stack=0)
-    yield with_data("turn.started", to_call=10**18 - 1, turn_seconds=1e-9)
-    for amount in ("000.50", "0." + "0" * 230 + "1", "0" * 256, "999999999999999999", "1.0"):
+    yield with_data("turn.started", to_call=10**38 - 1, turn_seconds=1e-9)
+    for amount in ("000.50", "0." + "0" * 230 + "1", "0" * 256, "9" * 38, "-0.0", "0E-8", ".5e+2"):
         money = {"to_call": amount, "contributed": 0, "pots": ["0"], "big_blind": "1"}
         yield with_data("turn.started", **money, stack=amount)
     yield with_data(
         "turn.started", variant=None, street=None, policy=None, connected=None, stack=None
     )
     yield with_data("card.chosen", card=None, turn_id=None)
-    yield with_data("hand.ended", players=None)
+    yield with_data("card.chosen", card="")
     yield with_data("hand.ended", players=[])
     for name in ("table.closed", "table.paused", "table.resumed", "protection.reset"):
         for data in ({}, None, {"more": 1}):

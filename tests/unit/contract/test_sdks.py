@@ -8,6 +8,7 @@ from dataclasses import replace
 from datetime import datetime
 from typing import Any
 
+from cloudevents.core.bindings import amqp, rabbitmq
 from cloudevents.core.bindings.rabbitmq import (
     RabbitMQMessage,
     from_structured,
@@ -17,6 +18,7 @@ from cloudevents.core.formats.json import JSONFormat
 from cloudevents.core.v1.event import CloudEvent
 
 from actors import policy as policies
+from actors.broker import content_modes
 from actors.broker.transport import Message
 from actors.contract import examples
 from actors.policy import simulate
@@ -63,6 +65,14 @@ def test_decodes_sdk_events() -> None:
     assert {item.content_type for item in messages} == {Message("", "", b"").content_type}
     assert all(is_valid(json.loads(item.body)) for item in messages)
     assert_equal_to_examples(decode(item.body) for item in messages)
+
+
+def test_decodes_binary_mode_sdk_events() -> None:
+    for event in EVENTS:
+        old = rabbitmq.to_binary(to_sdk_event(event), JSONFormat())
+        new = amqp.to_binary(to_sdk_event(event), JSONFormat())
+        for parts in ((old.body, old.headers), (new.application_data, new.application_properties)):
+            assert decode(content_modes.to_structured(*parts)) == decode_dict(event)
 
 
 def test_decodes_a_batch_of_sdk_events() -> None:

@@ -56,22 +56,20 @@ def test_pot_in_big_blinds_is_exact() -> None:
     assert in_big_blinds(1, 3) == Fraction(1, 3)
 
 
-@pytest.mark.parametrize(
-    "amount", [True, None, 0.5, -7, "-1", "1.", ".5", "1e3", "+1", " 1", "٣", ""]
-)
+@pytest.mark.parametrize("amount", [True, None, 0.5, -7, "-1", ".", "1e", " 1", "٣", ""])
 def test_invalid_amounts(amount: object) -> None:
     with pytest.raises(ValueError, match=r"must"):
         money.validate_amount(amount)
 
 
-@pytest.mark.parametrize("amount", [10**18, "1" * 19, "0." + "1" * 19])
-def test_amounts_over_18_digits_are_rejected(amount: object) -> None:
-    with pytest.raises(ValueError, match="18"):
+@pytest.mark.parametrize("amount", [10**38, "1" * 39, "0." + "1" * 39])
+def test_amounts_over_38_digits_are_rejected(amount: object) -> None:
+    with pytest.raises(ValueError, match="38"):
         money.validate_amount(amount)
 
 
-@pytest.mark.parametrize("amount", [10**18 - 1, "0" * 40 + "1" * 18, "0." + "0" * 30 + "1" * 17])
-def test_amounts_up_to_18_digits_are_accepted(amount: object) -> None:
+@pytest.mark.parametrize("amount", [10**38 - 1, "0" * 40 + "1" * 38, "0." + "0" * 30 + "1" * 17])
+def test_amounts_up_to_38_digits_are_accepted(amount: object) -> None:
     assert money.validate_amount(amount) == amount
 
 

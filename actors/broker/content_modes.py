@@ -1,0 +1,60 @@
+"""Convert AMQP 1.0 bodies and binary-mode CloudEvents to structured mode.
+
+Transports convert each message on receipt. The body alone then holds the whole event, which
+deduplication, rerouting, resharding and dead letters rely on. Validation is left to the decoder.
+"""
+
+import json
+import re
+from base64 import b64encode
+from collections.abc import Mapping
+from contextlib import suppress
+from datetime import UTC, datetime
+
+import pydantic_core
+
+_MAX_BYTES = 1 << 20
+"""A larger body is rejected anyway, and converting it could exceed the broker's size limit."""
+_ATTRIBUTE = re.compile(r"(?:cloudevents[_:]|ce[-_])(?!data$)([a-z0-9]+)", re.IGNORECASE)
+_AMQP_VALUE = re.compile(rb"\x00\x53\x77(?:[\xa0\xa1](.)|[\xb0\xb1](.{4})|\x40)", re.DOTALL)
+"""The start of an `amqp-value` section: bytes or a string with a short or long length, or null.
+
+RabbitMQ unwraps only `data` sections for AMQP 0-9-1 consumers.
+"""
+
+
+def to_structured(body: bytes, headers: Mapping[str, object]) -> bytes:
+    """Return the body in structured mode, or unchanged if there is nothing to convert.
+
+    >>> to_structured(b'{"player_id": "p9"}', {"cloudEvents_id": "7"})
+    b'{"id": "7", "data": {"player_id": "p9"}}'
+    """
+    if section := _AMQP_VALUE.match(body):
+        body = body[section.end() :][: int.from_bytes(section[1] or section[2] or b"")]
+    if not headers or len(body) > _MAX_BYTES:
+        return body
+    attributes = {
+        match[1].lower(): _format_attribute(match[1].lower(), value)
+        for name, value in headers.items()
+        if (match := _ATTRIBUTE.fullmatch(name)) and value is not None
+    }
+    if not attributes:
+        return body
+    envelope = json.dumps(attributes, sort_keys=True).encode().removesuffix(b"}")
+    try:
+        data = pydantic_core.from_json(body, allow_inf_nan=False)
+    except ValueError:  # Keep the envelope readable, so that the publisher gets the rejection.
+        return b'%s, "data_base64": "%s"}' % (envelope, b64encode(body))
+    if isinstance(data, list) or (isinstance(data, dict) and "specversion" in data):
+        return body  # A structured message may repeat its attributes as headers.
+    return b'%s, "data": %s}' % (envelope, body)
+
+
+def _format_attribute(name: str, value: object) -> str:
+    # The Python SDK sends milliseconds. Any other unit is out of range, and the decoder rejects it.
+    if name == "time" and isinstance(value, int) and value > 1 << 32:
+        with suppress(ValueError, OverflowError, OSError):
+            value = datetime.fromtimestamp(value / 1000, UTC)
+    if isinstance(value, datetime):
+        return value.isoformat()
+    return value.decode(errors="replace") if isinstance(value, bytes | bytearray) else str(value)
