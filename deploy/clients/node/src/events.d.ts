@@ -78,6 +78,7 @@ export interface Decision extends TurnOutput {
   policy: Policy;
   connected: boolean;
   deadline: string;
+  /** As the turn's engine sent it. JavaScript rounds an integer above 2**53. */
   to_call: Amount | null;
   time_bank_used_ms: number;
   late_ms: number;
