@@ -2,6 +2,8 @@
 .NOTPARALLEL:
 # The tests start many Python processes, which would each recompile everything they import.
 unexport PYTHONDONTWRITEBYTECODE
+# tests/setup.sh installs Node.js here if the system has no recent version.
+export PATH := $(or $(SEATWARDEN_TEST_CACHE),$(HOME)/.cache/seatwarden)/node/bin:$(PATH)
 
 # Each pytest worker runs its own RabbitMQ node. Many tests mostly wait, so three suit two cores.
 JOBS ?= 3
@@ -10,13 +12,17 @@ INSTALL := .venv/bin/uv pip install --quiet --python .venv
 COMPILE := .venv/bin/uv pip compile --quiet --universal --python-version 3.11 --generate-hashes \
 	--no-emit-index-url --custom-compile-command "make lock" pyproject.toml
 
-.PHONY: help demo test test-all browser chaos sim fuzz bench lint audit lock diagrams schemas clean
+.PHONY: help demo reference test test-all clients browser chaos sim fuzz bench lint audit lock diagrams schemas clean
 
 help: ## Show this list
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "make %-9s %s\n", $$1, $$2 }' Makefile
 
 demo: .venv/demo ## Play the demo; needs only Python (ARGS=--console adds the web console)
 	@.venv/bin/seatwarden demo $(ARGS)
+
+reference: .venv/demo ## Run the reference backend; needs Node.js and RabbitMQ
+	@cd deploy/clients/reference && npm ci --no-audit --no-fund --loglevel=error >&2 && \
+		PATH="$(CURDIR)/.venv/bin:$$PATH" node run.js $(ARGS)
 
 test: .venv/ready ## Run the fast tests, installing RabbitMQ if necessary
 	@tests/setup.sh rabbitmq
@@ -25,11 +31,15 @@ test: .venv/ready ## Run the fast tests, installing RabbitMQ if necessary
 # Chaos tests run separately: on an overloaded machine a slow worker looks like a failed one.
 test-all: export SEATWARDEN_TEST_LONG = 1
 test-all: .venv/ready ## Run every test, on RabbitMQ 4.2 and 3.10
-	@tests/setup.sh rabbitmq-4.2 rabbitmq-3.10 browser tools
+	@tests/setup.sh rabbitmq-4.2 rabbitmq-3.10 browser clients tools
 	SEATWARDEN_TEST_RABBITMQ=4.2 $(PYTEST) --ignore tests/system/chaos
 	SEATWARDEN_TEST_RABBITMQ=4.2 $(PYTEST) tests/system/chaos
 	SEATWARDEN_TEST_RABBITMQ=3.10 $(PYTEST) -m broker tests/integration tests/system/deployment
 	SEATWARDEN_TEST_RABBITMQ=3.10 $(PYTEST) tests/system/chaos
+
+clients: .venv/ready ## Test the Node.js client, the examples and the reference backend
+	@tests/setup.sh rabbitmq clients
+	$(PYTEST) tests/system/clients $(ARGS)
 
 browser: .venv/ready ## Test the web console in Chromium
 	@tests/setup.sh rabbitmq browser

@@ -7,6 +7,7 @@
 #   rabbitmq-4.2    from conda-forge with micromamba, into SEATWARDEN_TEST_CACHE; needs no root
 #   rabbitmq-3.10   Debian 12's package
 #   browser         Chromium, Graphviz and a font with Arial's metrics
+#   clients         Node.js, Go and Go's AMQP library
 #   tools           Graphviz, Node.js, promtool and systemd-analyze
 #
 # Debian packages are installed only for root. A component that cannot be installed is reported and
@@ -27,6 +28,11 @@ has() {
 
 has_font() {
     has fc-match && fc-match --format '%{family}' Arial | grep -qE 'Arial|Liberation Sans|Arimo'
+}
+
+# The client needs zlib.crc32, which Debian 12's Node.js lacks.
+has_node() {
+    has npm && node -e 'process.exit(zlib.crc32 ? 0 : 1)'
 }
 
 # has_rabbitmq [VERSION]
@@ -69,13 +75,18 @@ apt_install_server() {
     if [ -d /run/systemd/system ]; then systemctl --quiet disable --now "$1"; fi
 }
 
-conda_install_rabbitmq() {
+# conda_install FOLDER PACKAGE
+conda_install() {
     has micromamba || return 1
-    incomplete_prefix=$cache/rabbitmq-4.2
-    echo "Installing RabbitMQ 4.2 in $incomplete_prefix"
+    incomplete_prefix=$cache/$1
+    echo "Installing $2 in $incomplete_prefix"
     quietly micromamba create --yes --prefix "$incomplete_prefix" \
-        --override-channels --channel conda-forge rabbitmq-server=4.2.5 || return 1
+        --override-channels --channel conda-forge "$2" || return 1
     incomplete_prefix=
+}
+
+conda_install_rabbitmq() {
+    conda_install rabbitmq-4.2 rabbitmq-server=4.2.5
 }
 
 # missing WHAT REMEDY
@@ -116,6 +127,14 @@ for component; do
         require dot graphviz
         has_font || apt_install fontconfig fonts-liberation ||
             missing "A font with Arial's metrics" "install the package fonts-liberation"
+        ;;
+    clients)
+        has_node || conda_install node nodejs=22 || { apt_install npm && has_node; } ||
+            missing "Node.js 20.15 or later" "install it, or install micromamba and run this again"
+        require go golang-go
+        library=golang-github-rabbitmq-amqp091-go-dev
+        [ -d /usr/share/gocode/src/github.com/rabbitmq ] || apt_install $library ||
+            missing "Go's AMQP library" "install the package $library"
         ;;
     tools)
         require dot graphviz

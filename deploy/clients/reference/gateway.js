@@ -1,0 +1,68 @@
+// A gateway: relays messages between players and engines, and reports presence to seatwarden.
+// Players connect to /<table>/<seat> and observers to /<table>.
+import { Gateway } from 'seatwarden-client';
+import { WebSocket, WebSocketServer } from 'ws';
+
+const { url, source, engineAddresses } = JSON.parse(process.env.CONFIG);
+const viewers = new Map(); // socket -> table id
+const tables = new Map(); // table id -> its latest turn and the socket of its engine
+const logError = (error) => console.error(`${source}: ${error.message}`);
+
+function send(socket, message) {
+  if (socket?.readyState === WebSocket.OPEN) socket.send(JSON.stringify(message));
+}
+
+function broadcast(message) {
+  for (const [socket, tableId] of viewers) if (tableId === message.table_id) send(socket, message);
+}
+
+function connectEngine(address) {
+  const engine = new WebSocket(`ws+unix://${address}`);
+  engine.on('message', (text) => {
+    const message = JSON.parse(text);
+    if (message.type === 'turn') tables.set(message.table_id, { turn: message, engine });
+    broadcast(message);
+  });
+  engine.on('close', () => setTimeout(connectEngine, 200, address));
+  engine.on('error', (error) => {
+    if (error.syscall !== 'connect') logError(error); // The engine may be starting.
+  });
+}
+
+async function accept(socket, request) {
+  const [, table_id, seatName] = request.url.split('/');
+  viewers.set(socket, table_id);
+  socket.on('close', () => viewers.delete(socket));
+  socket.on('error', logError);
+  if (tables.has(table_id)) send(socket, tables.get(table_id).turn);
+  if (!seatName) return; // Observers have no session.
+
+  // A real gateway authenticates the player here. watch() pings the socket and reports its end.
+  const seat = Number(seatName);
+  seatwarden.watch(socket, `${table_id}-player-${seat}`).join(table_id, seat);
+  socket.on('message', (text) => {
+    const [turn_id, action] = String(text).split(' ');
+    send(tables.get(table_id)?.engine, { table_id, seat, turn_id, action });
+  });
+
+  // A reconnecting player has missed the countdowns that were broadcast.
+  const { seats } = await seatwarden.query(table_id);
+  send(socket, { type: 'countdowns', seats: seats.filter(({ until }) => until) });
+}
+
+const seatwarden = new Gateway({
+  url,
+  source,
+  onEvent(type, { table_id, seat, seq, to, until }) {
+    if (type !== 'seat.changed') return;
+    broadcast({ type: 'countdown', table_id, seat, seq, state: to, until });
+  },
+  onRefusal: ({ code, detail }) => console.error(`${source}: event refused (${code}): ${detail}`),
+});
+
+process.on('disconnect', () => process.exit());
+await seatwarden.start(); // Closes this source's earlier sessions and starts the heartbeats.
+engineAddresses.forEach(connectEngine);
+const server = new WebSocketServer({ host: '127.0.0.1', port: 0 });
+server.on('connection', (socket, request) => accept(socket, request).catch(logError));
+server.on('listening', () => process.send(`ws://127.0.0.1:${server.address().port}`));

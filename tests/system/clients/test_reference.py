@@ -1,0 +1,119 @@
+"""The reference backend plays through failures, and its bots check the outcome."""
+
+import asyncio
+import json
+import os
+import shutil
+import sys
+from asyncio.subprocess import PIPE
+from collections.abc import AsyncIterator
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from actors.broker.node import Installation
+from tests.support.cli import invoke
+from tests.support.clients import CLIENTS
+from tests.support.profiles import LONG
+from tests.support.service import Service
+from tests.support.tools import run_tool
+from tests.system.deployment.broker import deploy
+
+SETTINGS = {"SEATWARDEN_SHARDS": "2", "SEATWARDEN_PUBLISHERS": "engine:turns,gateway:sessions"}
+
+
+@pytest.fixture
+def project(tmp_path: Path) -> Path:
+    """Provide a copy of the reference backend with its dependencies installed."""
+    ignore = shutil.ignore_patterns("node_modules")
+    for name in ("node", "reference"):
+        shutil.copytree(CLIENTS / name, tmp_path / name, ignore=ignore)
+    run_tool("npm", "ci", "--no-audit", "--prefer-offline", cwd=tmp_path / "reference")
+    return tmp_path / "reference"
+
+
+@pytest.fixture
+async def deployment(installation: Installation) -> AsyncIterator[list[str]]:
+    """Run a worker with the bundled broker users, and provide the options to connect to it."""
+    with deploy(installation) as broker:
+        for command in (
+            ["apply"],
+            ["add-engine", "/engines/1", "/engines/2"],
+            ["add-gateway", "/gateways/1", "/gateways/2"],
+        ):
+            arguments = ("topology", *command, "--amqp", broker.url("operator"))
+            result = await asyncio.to_thread(invoke, *arguments, SEATWARDEN_SHARDS="2")
+            assert result.exit_code == 0, result.output
+        async with Service(broker.url("seatwarden"), SETTINGS) as worker:
+            await worker.wait_for("ready")
+            yield ["--amqp", broker.url("engine"), "--gateway-amqp", broker.url("gateway")]
+
+
+async def play(project: Path, *options: str) -> Any:
+    """Run the backend and return its verdict. The bots' record is kept in the project."""
+    environment = {**os.environ, "PATH": f"{Path(sys.executable).parent}:{os.environ['PATH']}"}
+    command = ("node", "run.js", "--record", "record.json", *options)
+    process = await asyncio.create_subprocess_exec(
+        *command, cwd=project, env=environment, stdout=PIPE
+    )
+    try:
+        output, _ = await asyncio.wait_for(process.communicate(), 600)
+    finally:
+        if process.returncode is None:
+            process.terminate()
+            await process.wait()
+    sys.stdout.write(output.decode())
+    verdict = json.loads(output)
+    assert process.returncode == bool(verdict["violations"])
+    return verdict
+
+
+async def test_failures_cause_no_violations(project: Path, deployment: list[str]) -> None:
+    turns, tables = (2000, 40) if LONG else (150, 16)
+    verdict = await play(project, *deployment, f"--turns={turns}", f"--tables={tables}")
+    assert verdict["violations"] == []
+    assert verdict["counts"]["turns"] >= turns
+    assert all(verdict["counts"].values())
+
+
+@pytest.mark.usefixtures("installation")
+async def test_gateway_without_heartbeats_denies_a_grace_period(project: Path) -> None:
+    """This also covers the default command, which starts `seatwarden dev`."""
+    gateway = project / "gateway.js"
+    gateway.write_text("Gateway.prototype._publishOnce = async () => {};\n" + gateway.read_text())
+    verdict = await play(project)
+    assert {violation["code"] for violation in verdict["violations"]} == {"denied_grace"}
+
+
+@pytest.mark.parametrize(
+    ("entry", "change", "codes"),
+    [
+        ("turn", {}, set()),
+        ("turn", {"legal": ["check", "fold"]}, {"illegal_action"}),
+        ("action", {"action": "call"}, {"illegal_action"}),
+        ("action", {"by": "player"}, {"illegal_action"}),
+        ("decision", {"engine": "b"}, {"misrouted_decision"}),
+        ("decision", {"at": 21_999}, {"denied_grace"}),
+        ("turn", {"pots": [500]}, {"denied_grace"}),
+        ("action", {"by": "engine"}, {"hung_table"}),
+        ("turn", {"at": -60_000}, {"hung_table"}),
+        ("restart", {"at": 10_000}, {"timeout_while_engine_down"}),
+    ],
+)
+def test_judge(entry: str, change: dict[str, Any], codes: set[str]) -> None:
+    betting = {"to_call": 50, "contributed": 50, "pots": [150], "big_blind": 100}
+    entries: dict[str, dict[str, Any]] = {
+        "turn": {"at": 0, "started": 0, "turn_seconds": 4, "legal": ["call", "fold"], **betting},
+        "offline": {"at": 300, "cause": "closed"},
+        "decision": {"at": 22_000, "action": "fold"},
+        "action": {"at": 22_000, "action": "fold", "by": "decision"},
+        "restart": {"at": 23_000},
+    }
+    entries[entry] |= change
+    common = {"table_id": "t", "seat": 0, "turn_id": "1", "engine": "a"}
+    record = json.dumps([{"type": name, **common, **data} for name, data in entries.items()])
+    script = f"""import {{ judge }} from './judge.js';
+        console.log(JSON.stringify(judge({record}, ['t'], 23000).violations));"""
+    output = run_tool("node", "--input-type=module", "-e", script, cwd=CLIENTS / "reference")
+    assert {violation["code"] for violation in json.loads(output)} == codes
