@@ -6,7 +6,7 @@ import { graceMs } from './judge.js';
 
 const THINK_MS = 300;
 const SHORT_ABSENCE_MS = 10_000; // Ends during the grace period.
-const LONG_ABSENCE_MS = 34_000; // Outlasts it.
+export const LONG_ABSENCE_MS = 34_000; // Outlasts it.
 const FAULTS = [
   ['closed', LONG_ABSENCE_MS],
   ['half_open', SHORT_ABSENCE_MS],

@@ -6,7 +6,7 @@ import { tmpdir } from 'node:os';
 import { createInterface } from 'node:readline';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
-import { Bot, observe } from './bots.js';
+import { Bot, LONG_ABSENCE_MS, observe } from './bots.js';
 import { SEATS } from './hand.js';
 import { graceMs, judge } from './judge.js';
 
@@ -38,8 +38,9 @@ function supervise(child, name) {
 }
 
 async function startSeatwarden() {
+  const env = { SEATWARDEN_LOG_LEVEL: 'warning', ...process.env };
   const stdio = ['pipe', 'pipe', 'inherit'];
-  const child = spawn('seatwarden', ['dev', '--json', '--stdin'], { stdio });
+  const child = spawn('seatwarden', ['dev', '--json', '--stdin'], { env, stdio });
   const [line] = await once(createInterface(supervise(child, 'seatwarden').stdout), 'line');
   const { amqp_url, console_url } = JSON.parse(line);
   console.error(`Watch the tables at ${console_url}`);
@@ -111,14 +112,15 @@ const bots = tableIds.flatMap((id) => SEATS.map((seat) => new Bot(id, seat, addr
 for (const bot of bots) bot.connect();
 const engines = await Promise.all([1, 2].map(startEngine));
 
-// Kill a gateway for good, just when one of its players has a grace period to lose.
+// Kill a gateway for good, just when one of its players has a grace period to lose. That player
+// is on the first engine, so that the restart below cannot replace their turn.
 await playUntil(({ turns }) => turns >= options.turns / 3);
-for (const bot of bots) {
+for (const bot of bots.filter(({ tableId }) => tablesOf(1).includes(tableId))) {
   bot.on('turn', (turn) => {
     if (bot.gateway !== addresses[1] || !graceMs(turn) || Date.now() > turn.started + 500) return;
     addresses.pop();
     gateways[1].kill();
-    bot.drop('gateway_killed');
+    bot.drop('gateway_killed', LONG_ABSENCE_MS);
   });
 }
 await playUntil((counts) => counts.grace_after_gateway_killed && counts.turns >= options.turns / 2);
