@@ -15,6 +15,7 @@ from typing import Any
 MAX_DIGITS = 38
 MAX_LENGTH = 256
 
+_LIMIT = 10**MAX_DIGITS
 _DECIMAL_PATTERN = r"(\+?([0-9]+(\.[0-9]*)?|\.[0-9]+)|-0(\.0*)?)([eE][+-]?[0-9]{1,4})?"
 _DECIMAL = re.compile(_DECIMAL_PATTERN, re.ASCII)
 _NEGATIVE = "must not be negative"
@@ -26,7 +27,7 @@ _OUT_OF_RANGE = (
 SCHEMA: Mapping[str, Any] = {
     "type": ["integer", "string"],
     "minimum": 0,
-    "maximum": 10**MAX_DIGITS - 1,
+    "maximum": _LIMIT - 1,
     "maxLength": MAX_LENGTH,
     "pattern": f"^{_DECIMAL_PATTERN}$",
 }
@@ -51,7 +52,7 @@ def validate_amount(amount: object) -> int | str:
         cause = ", not a JSON float" if isinstance(amount, float) else ""
         msg = f'must be an integer in minor units or a decimal string such as "0.50"{cause}'
         raise ValueError(msg)
-    elif not 0 <= amount < 10**MAX_DIGITS:
+    elif not 0 <= amount < _LIMIT:
         raise ValueError(_NEGATIVE if amount < 0 else _OUT_OF_RANGE)
     return amount
 
@@ -59,6 +60,9 @@ def validate_amount(amount: object) -> int | str:
 @lru_cache(maxsize=1024)  # Each amount is read several times, and blinds recur.
 def _parse(amount: str) -> tuple[int, int]:
     """Return a decimal string as an integer and its decimal places, or raise ValueError."""
+    whole, _, fraction = amount.partition(".")
+    if len(plain := whole + fraction) <= MAX_DIGITS and plain.isascii() and plain.isdigit():
+        return int(plain), len(fraction)  # A shortcut for the usual form.
     if not _DECIMAL.fullmatch(amount):
         msg = 'must be a decimal such as "0.50" or "1E+2", with an exponent of at most 4 digits'
         raise ValueError(_NEGATIVE if amount.startswith("-") else msg)

@@ -30,8 +30,20 @@ MODELS = {
     if isinstance(model, type) and issubclass(model, InputEvent) and not model.__subclasses__()
 }
 BOUNDARY_VALUES: list[object] = [
-    *(None, True, -1, 0, 1, 1.5, 600, 601, 10**6 + 1, 10**9 + 1, 10**18 - 1, 10**18),
-    *("", "0", "0.50", "1e3", "1\n", "9" * 19, "x" * 9, "x" * 256, "x" * 257),
+    *(None, True, -1, 0, 1, 1.5, 600, 601, 10**6 + 1, 10**9 + 1, 10**38 - 1, 10**38),
+    *(
+        "",
+        "0",
+        "0.50",
+        "1e3",
+        "1\n",
+        "0E-8",
+        "1E+38",
+        "0." + "9" * 39,
+        "x" * 9,
+        "x" * 256,
+        "x" * 257,
+    ),
     *("cash", "tournament", "player", "decision", "engine"),
     *([], [1], [1000], [1000.0], ["1000"], ["As", "As"], ["As", "Kd"], list("abcdef")),
 ]
@@ -94,11 +106,11 @@ def test_client_and_service_accept_the_same_values(name: str) -> None:
 
 
 @pytest.mark.parametrize(
-    "subject", ["t1/0", "t1/11", "t1", "/1", "a b/1", "t\n/1", "x" * 65 + "/1"]
+    "subject", ["t1/0", "桌/1", "t1/11", "t1", "/1", "a b/1", "t\n/1", "x" * 65 + "/1"]
 )
-def test_invalid_subject_is_rejected(subject: str) -> None:
+def test_client_and_service_accept_the_same_subjects(subject: str) -> None:
     event = {**SCHEMAS["turn.acted"]["examples"][0], "subject": subject}
-    assert not client_accepts("turn.acted", event)
+    assert client_accepts("turn.acted", event) == service_accepts(event)
 
 
 @pytest.mark.parametrize(

@@ -11,15 +11,17 @@ from typing import Annotated, Any, ClassVar, Literal, Self
 from pydantic import AfterValidator, BaseModel, ConfigDict, Field, model_validator
 
 MAX_STRING_LENGTH = 256
-MAX_AMOUNT_DIGITS = 18
+MAX_AMOUNT_DIGITS = 38
+_DECIMAL = re.compile(r"(\+?([0-9]+(\.[0-9]*)?|\.[0-9]+)|-0(\.0*)?)([eE][+-]?[0-9]{1,4})?")
 
 
 def _check_amount(amount: int | str) -> int | str:
     text = str(amount)
-    if len(text) > MAX_STRING_LENGTH or not re.fullmatch(r"[0-9]+(\.[0-9]+)?", text):
+    if len(text) > MAX_STRING_LENGTH or not (match := _DECIMAL.fullmatch(text)):
         raise ValueError('must be a non-negative integer or a decimal string such as "0.50"')
-    if len(text.replace(".", "").lstrip("0")) > MAX_AMOUNT_DIGITS:
-        raise ValueError(f"must have at most {MAX_AMOUNT_DIGITS} significant digits")
+    digits = match[1].replace(".", "").strip("+-0")
+    if len(digits) > MAX_AMOUNT_DIGITS or Fraction(amount) >= 10**MAX_AMOUNT_DIGITS:
+        raise ValueError(f"must have at most {MAX_AMOUNT_DIGITS} digits")
     return amount
 
 
@@ -38,6 +40,17 @@ class InputEvent(BaseModel):
     name: ClassVar[str]
     """The event type without its prefix and version, such as `turn.started`."""
 
+    @model_validator(mode="before")
+    @classmethod
+    def _drop_blanks(cls, data: object) -> object:
+        """Treat None and the empty string in an optional field as absent, as the service does."""
+        if not isinstance(data, dict):
+            return data
+        optional = {name for name, field in cls.model_fields.items() if not field.is_required()}
+        return {
+            key: data[key] for key in data if key not in optional or data[key] not in (None, "")
+        }
+
     def payload(self) -> dict[str, Any]:
         """Return the CloudEvent's `data` attribute."""
         return self.model_dump(mode="json", exclude_defaults=True, exclude={"table_id", "seat"})
@@ -46,7 +59,7 @@ class InputEvent(BaseModel):
 class TableEvent(InputEvent):
     """Base class of the events that concern one table."""
 
-    table_id: Annotated[str, Field(pattern=r"^[A-Za-z0-9_.:-]{1,64}$")]
+    table_id: Annotated[str, Field(pattern=r"^[^/\x00-\x1f\x7f-\x9f]{1,64}$")]
 
     @property
     def subject(self) -> str:
@@ -57,7 +70,7 @@ class TableEvent(InputEvent):
 class SeatEvent(TableEvent):
     """Base class of the events that concern one seat."""
 
-    seat: Annotated[int, Field(ge=1, le=10)]
+    seat: Annotated[int, Field(ge=0, le=10)]
 
     @property
     def subject(self) -> str:
@@ -191,7 +204,7 @@ class CardChosen(SeatEvent):
     name = "card.chosen"
 
     hand_id: Identifier
-    card: Card | None
+    card: Card | Literal[""] | None
     turn_id: Identifier | None = None
 
 
