@@ -102,13 +102,14 @@ async def test_heartbeats_wait_for_a_stuck_disconnect(url: str, channel: Abstrac
 async def test_heartbeats_are_not_replayed(url: str, proxy: Proxy, queue: AbstractQueue) -> None:
     async with Gateway(url, "/gateway/1", heartbeat_seconds=0.01):
         await proxy.refuse()
+        time = refused = datetime.now(UTC)
         await asyncio.sleep(0.2)
-        await queue.purge()
         restored = datetime.now(UTC)
         await proxy.restore()
         async with queue.iterator(no_ack=True) as incoming:
-            heartbeat = json.loads((await anext(incoming)).body)
-    assert datetime.fromisoformat(heartbeat["time"]) > restored
+            while time <= refused:
+                time = datetime.fromisoformat(json.loads((await anext(incoming)).body)["time"])
+    assert time > restored
 
 
 @pytest.mark.slow
