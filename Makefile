@@ -37,9 +37,9 @@ test-all: .venv/ready ## Run every test, on RabbitMQ 4.2 and 3.10
 	SEATWARDEN_TEST_RABBITMQ=3.10 $(PYTEST) -m broker tests/integration tests/system/deployment
 	SEATWARDEN_TEST_RABBITMQ=3.10 $(PYTEST) tests/system/chaos
 
-clients: .venv/ready ## Test the Node.js client, the examples and the reference backend
+clients: .venv/ready ## Test the Node.js client, AMQP 1.0, the examples and the reference backend
 	@tests/setup.sh rabbitmq clients
-	$(PYTEST) tests/system/clients $(ARGS)
+	$(PYTEST) tests/system/clients tests/system/contract $(ARGS)
 
 browser: .venv/ready ## Test the web console in Chromium
 	@tests/setup.sh rabbitmq browser
