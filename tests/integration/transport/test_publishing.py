@@ -38,6 +38,15 @@ async def test_unroutable_message_is_returned(harness: Harness) -> None:
     assert await connection.publish(EVENT) is PublishResult.CONFIRMED
 
 
+async def test_reply_properties_are_delivered(harness: Harness) -> None:
+    connection, inbox = await harness.connect(), Inbox(harness)
+    await connection.declare(EVENTS)
+    await connection.publish(replace(EVENT, reply_to="reply.1", correlation_id="c1"))
+    await connection.consume("shard", inbox, prefetch=0)
+    [delivery] = await inbox.receive(1)
+    assert (delivery.reply_to, delivery.correlation_id) == ("reply.1", "c1")
+
+
 async def test_full_queue_nacks_until_drained(harness: Harness) -> None:
     connection = await harness.connect()
     await connection.declare(Topology(queues=(Queue("bounded", max_length=10),)))

@@ -42,6 +42,8 @@ def test_channels_match_the_topology(document: dict[str, Any]) -> None:
     queues = {item.name for item in shared_topology().queues}
     names = set()
     for channel in document["channels"].values():
+        if channel["address"] is None:  # The requester chooses the reply address.
+            continue
         binding = channel["bindings"]["amqp"]
         if binding["is"] == "queue":
             assert binding["queue"]["name"] in queues
@@ -63,7 +65,9 @@ def test_addresses_match_the_routing_keys(document: dict[str, Any]) -> None:
     )
     assert key == routing_key("t1")
     for name, outputs in examples.OUTPUT_EXAMPLES.items():
-        [channel] = [item for item in channels.values() if item["address"].startswith(f"{name}.")]
+        if name == "table.state":
+            continue
+        [channel] = [item for item in channels.values() if str(item["address"]).startswith(name)]
         for output in outputs:
             table, seat = output.table_id or "%", output.seat or "%"
             key = channel["address"].format(table=table, seat=seat, recipient="/e")

@@ -339,7 +339,8 @@ def test_permitted_users_by_event_type(name: Trigger) -> None:
             publishers.check(event, Delivery(1, EVENTS, KEY, b"", user=user))
             permitted.add(user)
     both, sessions = {"engine", "gateway"}, {"gateway"}
-    expected = both if name in PLAYER_EVENTS else sessions if name in SESSION_EVENTS else {"engine"}
+    shared = {*PLAYER_EVENTS, Trigger.TABLE_QUERY}
+    expected = both if name in shared else sessions if name in SESSION_EVENTS else {"engine"}
     assert permitted == expected
 
 
