@@ -3,7 +3,7 @@ import { setMaxListeners } from 'node:events';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Connection, permanentError } from './connection.js';
 import { ClientError, withTimeout } from './errors.js';
-import { decode, encode } from './messages.js';
+import { checkTableId, decode, encode } from './messages.js';
 
 const REMEMBERED_IDS = 100_000;
 const QUERY_RETRY_MS = 2000;
@@ -89,14 +89,14 @@ export class Client {
 
   async query(table_id) {
     this.#checkRunning();
-    const message = encode(this.#options, 'table.query', { table_id });
+    checkTableId(table_id);
     const id = randomUUID();
     const reply = new Promise((resolve) => this.#queries.set(id, resolve));
-    // A reply is lost if the connection or the worker fails, so the request is repeated.
+    // A reply is lost if the connection or the worker fails, so ask again, with a new event id.
     const ask = async () => {
       const connection = await this.#connected(() => this.#queries.has(id));
       if (!this.#queries.has(id)) return undefined;
-      await connection.send(message, id);
+      await connection.send(encode(this.#options, 'table.query', { table_id }), id);
       return withTimeout(reply, QUERY_RETRY_MS, () => new Error('No reply'));
     };
     try {

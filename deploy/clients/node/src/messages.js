@@ -24,12 +24,17 @@ function checkAmounts(data) {
   }
 }
 
+/** A slash would turn part of the id into a seat number. The service checks everything else. */
+export function checkTableId(tableId) {
+  if (typeof tableId !== 'string' || !/^[^/]+$/.test(tableId)) {
+    throw new ClientError('invalid', `table_id is ${tableId}: use a non-empty string without "/"`);
+  }
+}
+
 /** Encode an event once, so that every retry has the same id, time and content. */
 export function encode({ role, source }, type, { table_id, seat, ...data }, time) {
   const isGlobal = type.startsWith('gateway.');
-  if (!isGlobal && (typeof table_id !== 'string' || !table_id)) {
-    throw new ClientError('invalid', `${type} needs a table_id that is a non-empty string`);
-  }
+  if (!isGlobal) checkTableId(table_id);
   checkAmounts(data);
   const event = {
     specversion: '1.0',
