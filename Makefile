@@ -39,7 +39,7 @@ test-all: .venv/ready ## Run every test, on RabbitMQ 4.2 and 3.10
 
 clients: .venv/ready ## Test the Node.js client, AMQP 1.0, the examples and the reference backend
 	@tests/setup.sh rabbitmq clients
-	$(PYTEST) tests/system/clients tests/system/contract $(ARGS)
+	$(PYTEST) tests/system/clients tests/system/contract tests/system/contract $(ARGS)
 
 browser: .venv/ready ## Test the web console in Chromium
 	@tests/setup.sh rabbitmq browser

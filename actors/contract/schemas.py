@@ -233,7 +233,7 @@ def _payload(model: type[Payload]) -> Schema:
 def _or_blank(schema: Schema) -> Schema:
     """Allow null and the empty string, keeping annotations at the top level."""
     inner = dict(schema)
-    outer = {name: inner.pop(name) for name in ("description", "default") if name in inner}
+    outer: Schema = {name: inner.pop(name) for name in ("description", "default") if name in inner}
     return {"anyOf": [inner, _BLANK], **outer}
 
 
