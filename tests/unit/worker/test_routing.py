@@ -34,13 +34,14 @@ async def test_each_backend_receives_its_own_messages_after_a_restart() -> None:
         for engine in "ab":
             await harness.declare(backend_topology(Producer.ENGINE, engine))
         turn = {**TURN, "turn_id": "u1", "turn_seconds": 1, "to_call": 0}
-        for source, name, subject, data in [
+        events: list[tuple[str, str, str, dict[str, object]]] = [
             ("a", "turn.started", "t1/1", turn),
             ("g", "player.disconnected", "t1/1", {"player_id": "p1", "session_id": "s1"}),
             ("g", "player.connected", "t1/1", {}),
             ("b", "turn.started", "t2/1", {**turn, "format": "tournament"}),
             ("b", "turn.started", "t1/2", turn),
-        ]:
+        ]
+        for source, name, subject, data in events:
             await harness.publish(name, data, subject=subject, attributes={"source": source})
         await harness.stop()
         harness.restart()

@@ -323,7 +323,7 @@ async def test_every_metric_is_documented_with_its_labels() -> None:
     async with running_worker() as harness:
         await harness.start_turn("u1", to_call=0, turn_seconds=1)
         await harness.start_turn("u2", subject="t2/1", format="tournament")
-        await harness.advance(2)
+        await harness.advance(60)
         page = await scrape(harness.worker)
     exported = {}
     for family in text_string_to_metric_families(page.decode()):
