@@ -28,10 +28,11 @@ def install_client(target: Path) -> None:
     shutil.unpack_archive(wheel, target, "zip")
 
 
-def test_wheel_is_typed_and_has_two_dependencies(tmp_path: Path) -> None:
+def test_wheel_is_typed_and_has_few_dependencies(tmp_path: Path) -> None:
     install_client(tmp_path)
     (package,) = distributions(path=[str(tmp_path)])
-    assert {Requirement(line).name for line in package.requires or ()} == {"aio-pika", "pydantic"}
+    names = {Requirement(line).name for line in package.requires or ()}
+    assert names == {"aio-pika", "aiormq", "pydantic"}
     assert (tmp_path / "seatwarden_client" / "py.typed").exists()
 
 
