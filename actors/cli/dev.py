@@ -89,7 +89,7 @@ def dev(
     """Run a private RabbitMQ, a worker and the console until interrupted."""
     if amqp_url and port:
         exit_with_error("--port is for the private broker; omit it or --amqp")
-    if stdin and sys.stdin.seekable():
+    if stdin and (sys.stdin.seekable() or sys.stdin.isatty()):
         exit_with_error("--stdin needs a pipe as standard input")
     # The environment may describe a real broker, whose credentials do not suit a private one.
     unset = () if amqp_url else ("amqp_password_file", "publishers", *tls.SETTINGS.values())

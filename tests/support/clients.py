@@ -1,7 +1,9 @@
 """Helpers for testing the clients in deploy/clients."""
 
 import asyncio
+import shutil
 import subprocess
+import sys
 from collections.abc import Callable
 from pathlib import Path
 from typing import Unpack
@@ -32,3 +34,19 @@ def run(*command: str | Path, cwd: Path) -> str:
     )
     assert result.returncode == 0, result.stdout + result.stderr
     return result.stdout
+
+
+def install_client(target: Path) -> None:
+    run(
+        sys.executable,
+        "-m",
+        "hatchling",
+        "build",
+        "-t",
+        "wheel",
+        "-d",
+        target,
+        cwd=CLIENTS / "python",
+    )
+    (wheel,) = target.glob("*.whl")
+    shutil.unpack_archive(wheel, target, "zip")

@@ -3,13 +3,12 @@
 import signal
 import subprocess
 import sys
-from contextlib import suppress
 from pathlib import Path
 
 import pytest
 
-from actors.broker.node import Installation, NodeError, wait_until
-from tests.support.rabbitmq.nodes import BrokerMissingError, Node, find
+from actors.broker.node import Installation, NodeError, find_installation, wait_until
+from tests.support.rabbitmq.nodes import BrokerMissingError, Node, find, is_in_use
 from tests.support.service import ROOT
 
 DIE_WITH_A_FROZEN_NODE = """
@@ -20,15 +19,6 @@ with Node.running(find()) as node:
     print(node.directory.parent, flush=True)
     os.kill(os.getpid(), signal.SIGKILL)
 """
-
-
-def is_in_use(directory: str) -> bool:
-    """Return whether any process has the directory in its environment."""
-    for environment in Path("/proc").glob("[0-9]*/environ"):
-        with suppress(OSError):  # the process has exited, or belongs to another user
-            if directory.encode() in environment.read_bytes():
-                return True
-    return False
 
 
 def test_newest_version_is_the_default(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -42,6 +32,19 @@ def test_newest_version_is_the_default(tmp_path: Path, monkeypatch: pytest.Monke
     assert find().version == (9, 9)
     with pytest.raises(BrokerMissingError):
         find("9.1")
+
+
+@pytest.mark.parametrize("layout", ["Cellar/rabbitmq/9.1.0", "lib/rabbitmq"], ids=["brew", "conda"])
+def test_installation_on_path_is_preferred(
+    layout: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    root = tmp_path / layout
+    for folder in ("plugins/rabbit-9.1.0", "sbin"):
+        (root / folder).mkdir(parents=True)
+    (root / "sbin/rabbitmq-server").touch(0o700)
+    (tmp_path / "rabbitmq-server").symlink_to(root / "sbin/rabbitmq-server")
+    monkeypatch.setenv("PATH", str(tmp_path))
+    assert find_installation() == Installation((9, 1), root)
 
 
 def test_node_runs_the_selected_version(shared_node: Node, installation: Installation) -> None:
