@@ -32,6 +32,7 @@ def run_pytest(tmp_path: Path, installation: Installation) -> Pytest:
     install_client(tmp_path)
     (tmp_path / "actors.py").write_text("OWNER = 'backend'")
     (tmp_path / "house.yaml").write_text("name: house\ngrace: []")
+    (tmp_path / "pytest.ini").write_text("[pytest]\nasyncio_default_fixture_loop_scope = function")
     environment = {"PYTHONPATH": ".", "PATH": installation.search_path, "TMPDIR": str(tmp_path)}
 
     def run(tests: str, *arguments: str) -> subprocess.CompletedProcess[str]:

@@ -1,25 +1,28 @@
 """The client's presence defaults against a running service."""
 
 import asyncio
+from urllib.parse import urlsplit
 
 import pytest
 
 from seatwarden_client import BettingTurn, Decision, Engine, Gateway
-from tests.conftest import Broker
+from seatwarden_client.testing import Seatwarden
 from tests.support.rabbitmq.proxy import Proxy
-from tests.support.service import Service
 
 
 @pytest.mark.slow
-async def test_only_the_player_of_a_dead_gateway_gets_grace(
-    broker: Broker, url: str, proxy: Proxy
-) -> None:
+@pytest.mark.seatwarden(time_scale=1)
+async def test_only_the_player_of_a_dead_gateway_gets_grace(seatwarden: Seatwarden) -> None:
     decisions = asyncio.Queue[Decision]()
+    url = seatwarden.amqp_url
+    port = urlsplit(url).port or 0
     async with (
-        Service(broker.url, {}),
-        Engine(broker.url, "/engines/é.1", on_decision=decisions.put) as engine,
-        Gateway(broker.url, "/gateways/live") as live,
-        Gateway(url, "/gateways/dead", drain_seconds=0) as dead,
+        Proxy(port) as proxy,
+        Engine(url, "/engines/é.1", on_decision=decisions.put) as engine,
+        Gateway(url, "/gateways/live") as live,
+        Gateway(
+            url.replace(f":{port}", f":{proxy.port}"), "/gateways/dead", drain_seconds=0
+        ) as dead,
     ):
         for table_id, gateway in (("live", live), ("dead", dead)):
             gateway.connect(table_id, 1, "p1")

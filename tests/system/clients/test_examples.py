@@ -14,7 +14,7 @@ from pathlib import Path
 import pytest
 
 from actors.broker.node import Installation
-from tests.conftest import Broker
+from seatwarden_client.testing import Seatwarden
 from tests.support.cli import invoke
 from tests.support.clients import CLIENTS, EXAMPLE_OUTPUT, run
 from tests.support.service import Service
@@ -24,6 +24,8 @@ DEBIAN_GOPATH = Path("/usr/share/gocode")
 NPM_OPTIONS = ("--ignore-scripts", "--no-audit", "--prefer-offline")
 # A stall on a busy machine must not count as an outage, which would move deadlines.
 SETTINGS = {"SEATWARDEN_OUTAGE_THRESHOLD_SECONDS": "60", "SEATWARDEN_SHARDS": "2"}
+
+pytestmark = pytest.mark.seatwarden(time_scale=1)
 
 
 def report_missing(requirement: str) -> None:
@@ -51,11 +53,9 @@ def go_binary(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
 
 
 @pytest.fixture
-async def url(broker: Broker) -> AsyncIterator[str]:
+def url(seatwarden: Seatwarden) -> str:
     """Provide the URL of a running service, for a user who may create queues."""
-    async with Service(broker.url, SETTINGS) as service:
-        await service.wait_for("ready")
-        yield broker.url
+    return seatwarden.amqp_url
 
 
 @pytest.fixture(scope="module")
