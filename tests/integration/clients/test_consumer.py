@@ -68,6 +68,15 @@ async def test_duplicates_are_acknowledged_and_skipped(
     assert handler.started == ["a", "b", "c"]
 
 
+async def test_plain_functions_are_called_once(url: str, channel: AbstractChannel) -> None:
+    handled: list[OutputEvent] = []
+    async with Engine(url, SOURCE, on_decision=handled.append, on_event=handled.append):
+        await send(channel, "a", name="seat.changed")
+        await send(channel, "b", "c")
+        await until(lambda: len(handled) >= 3)
+    assert [event.event_id for event in handled] == ["a", "b", "c"]
+
+
 async def test_slow_handler_blocks_only_its_table(url: str, channel: AbstractChannel) -> None:
     handler = Handler()
     async with Engine(url, SOURCE, on_decision=handler):

@@ -2,9 +2,10 @@
 
 import asyncio
 from abc import ABC, abstractmethod
-from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
+from collections.abc import AsyncIterator, Callable, Sequence
 from contextlib import AbstractAsyncContextManager, AsyncExitStack, asynccontextmanager
 from datetime import UTC, datetime, timedelta
+from inspect import isawaitable
 from time import monotonic
 from types import TracebackType
 from typing import ClassVar, Self, TypedDict, Unpack
@@ -19,7 +20,7 @@ from seatwarden_client._connection import (
     cancel_all,
     log,
 )
-from seatwarden_client._consumer import Consumer, Handler, IdStore
+from seatwarden_client._consumer import Consumer, IdStore
 from seatwarden_client._publisher import Publisher, Role
 from seatwarden_client.errors import (
     AccessDeniedError,
@@ -54,7 +55,7 @@ class Options(TypedDict, total=False):
         batch: Whether to send a table's waiting events as one message. Off by default.
     """
 
-    on_event: Handler | None
+    on_event: Callable[[OutputEvent], object] | None
     store: IdStore | None
     user_id: str | None
     start_seconds: float
@@ -62,6 +63,12 @@ class Options(TypedDict, total=False):
     drain_seconds: float
     max_pending: int
     batch: bool
+
+
+async def _maybe_await(result: object) -> None:
+    """Finish a handler's call. Awaiting a plain result would raise, and so repeat the handler."""
+    if isawaitable(result):
+        await result
 
 
 class Client(ABC):
@@ -78,7 +85,7 @@ class Client(ABC):
         url: str | Sequence[str],
         source: str,
         *,
-        on_event: Handler | None = None,
+        on_event: Callable[[OutputEvent], object] | None = None,
         store: IdStore | None = None,
         user_id: str | None = None,
         start_seconds: float = 30,
@@ -266,7 +273,7 @@ class Client(ABC):
         elif isinstance(event, TurnUncovered):
             log.warning("the engine must time out turn %s: %s", event.turn_id, event.reason)
         if self._on_event is not None:
-            await self._on_event(event)
+            await _maybe_await(self._on_event(event))
 
 
 class Engine(Client):
@@ -286,7 +293,7 @@ class Engine(Client):
         url: str | Sequence[str],
         source: str,
         *,
-        on_decision: Callable[[Decision], Awaitable[None]],
+        on_decision: Callable[[Decision], object],
         **options: Unpack[Options],
     ) -> None:
         super().__init__(url, source, **options)
@@ -317,7 +324,7 @@ class Engine(Client):
 
     async def _handle(self, event: OutputEvent) -> None:
         if isinstance(event, Decision):
-            await self._on_decision(event)
+            await _maybe_await(self._on_decision(event))
         else:
             await super()._handle(event)
 
