@@ -43,7 +43,7 @@ async function startSeatwarden() {
   const child = spawn('seatwarden', ['dev', '--json', '--stdin'], { env, stdio });
   const [line] = await once(createInterface(supervise(child, 'seatwarden').stdout), 'line');
   const { amqp_url, console_url } = JSON.parse(line);
-  console.error(`Watch the tables at ${console_url}`);
+  if (console_url) console.error(`Watch the tables at ${console_url}`);
   return amqp_url;
 }
 
