@@ -116,7 +116,7 @@ def console(
 def require_console_packages() -> None:
     """Exit with installation instructions if the console's dependencies are missing."""
     if not all(find_spec(name) for name in REQUIRED_PACKAGES):
-        exit_with_error("the console needs the http extra: pip install '.[http]'")
+        exit_with_error("the console needs the http extra: pip install 'path/to/seatwarden[http]'")
 
 
 async def _serve(settings: Settings, options: ConsoleSettings) -> None:

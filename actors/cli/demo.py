@@ -68,7 +68,7 @@ def demo(
     1 if an event is rejected or a decision differs from that of `seatwarden simulate`.
     """
     if find_spec("pokerkit") is None:
-        exit_with_error("the demo needs PokerKit: pip install '.[demo]'")
+        exit_with_error("the demo needs PokerKit: pip install 'path/to/seatwarden[demo]'")
     if amqp and speed:
         exit_with_error("--speed cannot be used with --amqp, which always runs in real time")
     if every_turn and tables:

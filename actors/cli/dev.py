@@ -202,7 +202,7 @@ class DevServer:
             urls = {"amqp_url": url, "console_url": console_url}
             typer.echo(json.dumps({**urls, "policy": policy, "time_scale": time_scale}))
             return
-        console = console_url or "not available without the http extra: pip install '.[http]'"
+        console = console_url or "needs the http extra: pip install 'path/to/seatwarden[http]'"
         if time_scale != 1:
             policy += f", {time_scale:g} times faster (turn_seconds still comes from your engine)"
         typer.echo(f"Broker   {url}\nConsole  {console}\nPolicy   {policy}\nPress Ctrl-C to stop.")

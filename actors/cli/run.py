@@ -104,13 +104,15 @@ def _require_worker_settings(amqp_url: str | None = None, **flags: object) -> Se
     """Return the settings, or exit if they need an optional dependency that is missing."""
     settings = require_settings(amqp_url, **flags)
     if settings.health and not can_serve_http():
-        exit_with_error("SEATWARDEN_HEALTH requires optional dependencies: pip install '.[http]'")
+        exit_with_error("SEATWARDEN_HEALTH needs an extra: pip install 'path/to/seatwarden[http]'")
     if settings.loop == "uvloop" and find_spec("uvloop") is None:
         exit_with_error(
-            "SEATWARDEN_LOOP=uvloop requires an optional dependency: pip install '.[uvloop]'"
+            "SEATWARDEN_LOOP=uvloop needs an extra: pip install 'path/to/seatwarden[uvloop]'"
         )
     if settings.traces and not can_trace():
-        exit_with_error("SEATWARDEN_TRACES requires optional dependencies: pip install '.[traces]'")
+        exit_with_error(
+            "SEATWARDEN_TRACES needs an extra: pip install 'path/to/seatwarden[traces]'"
+        )
     return settings
 
 

@@ -77,7 +77,7 @@ def test_missing_extra(command: str, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("actors.cli.console.REQUIRED_PACKAGES", ("not_installed",))
     result = invoke(*command.split())
     assert result.exit_code == 2
-    assert ".[http]" in result.stderr
+    assert "seatwarden[http]" in result.stderr
 
 
 @pytest.mark.parametrize("option", ["--speed=2", "--amqp=amqp://127.0.0.1:1/"])

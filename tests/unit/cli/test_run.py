@@ -222,7 +222,7 @@ def test_uvloop_setting_requires_the_package(monkeypatch: pytest.MonkeyPatch) ->
     monkeypatch.setattr(run, "find_spec", lambda _: None)
     result = CliRunner().invoke(app, ["run"], env={"SEATWARDEN_LOOP": "uvloop"})
     assert result.exit_code == 2
-    assert "pip install '.[uvloop]'" in result.output
+    assert "pip install 'path/to/seatwarden[uvloop]'" in result.output
 
 
 def test_unknown_event_loop_is_rejected(tmp_path: Path) -> None:

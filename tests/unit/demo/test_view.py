@@ -192,4 +192,4 @@ def test_missing_pokerkit(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setitem(sys.modules, "pokerkit", None)
     result = run_demo()
     assert result.exit_code == 2
-    assert ".[demo]" in result.stderr
+    assert "seatwarden[demo]" in result.stderr

@@ -68,5 +68,5 @@ def test_missing_extra_is_reported(monkeypatch: pytest.MonkeyPatch) -> None:
     )
     result = invoke("config", SEATWARDEN_HEALTH="127.0.0.1:8641")
     assert result.exit_code == 2
-    assert "pip install '.[http]'" in result.stderr
+    assert "pip install 'path/to/seatwarden[http]'" in result.stderr
     assert invoke("config").exit_code == 0

@@ -357,7 +357,7 @@ def test_missing_extra_is_reported(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("actors.worker.telemetry.TRACING_MODULES", ("missing_module.sdk",))
     result = invoke("config", SEATWARDEN_TRACES="otlp")
     assert result.exit_code == 2
-    assert "pip install '.[traces]'" in result.stderr
+    assert "pip install 'path/to/seatwarden[traces]'" in result.stderr
     assert invoke("config").exit_code == 0
 
 
