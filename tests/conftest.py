@@ -82,5 +82,4 @@ def own_node(installation: Installation) -> Iterator[Node]:
 @pytest.fixture(scope="session")
 def seatwarden_environment(installation: Installation) -> dict[str, str]:
     """Run the client's `seatwarden` fixture on the RabbitMQ under test."""
-    # A stall on a busy machine must not count as an outage, which would move deadlines.
-    return {"PATH": installation.search_path, "SEATWARDEN_OUTAGE_THRESHOLD_SECONDS": "60"}
+    return {"PATH": installation.search_path}

@@ -24,6 +24,8 @@ from uuid import uuid4
 import pytest
 
 _TIMEOUT_SECONDS = 150
+# A stall on a busy machine must not count as an outage, which would move deadlines.
+_SETTINGS = {"SEATWARDEN_OUTAGE_THRESHOLD_SECONDS": "60", "SEATWARDEN_LOG_FORMAT": "console"}
 _OPTIONS = {
     "policy": ("", "the default policy: a name, or a file relative to pytest's rootdir"),
     "time_scale": ("20", "divide the durations of policies by this"),
@@ -109,7 +111,7 @@ class _DevProcess:
             for name, value in os.environ.items()
             if name != "PYTHONPATH" and not name.startswith("SEATWARDEN_")
         }
-        self._environment = {**inherited, "SEATWARDEN_LOG_FORMAT": "console", **environment}
+        self._environment = {**inherited, **_SETTINGS, **environment}
         self._log = log
         self._log_offset = 0
         self._process: subprocess.Popen[bytes] | None = None
