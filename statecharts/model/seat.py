@@ -295,7 +295,7 @@ def dump(seat: Seat) -> tuple[Any, ...]:
     """
     values = {name: getattr(seat, name) for name in _SEAT_FIELDS}
     if (turn := seat.turn) is not None:
-        values["turn"] = dumped = list(turn)
+        values["turn"] = dumped = list[object](turn)
         dumped[_POLICY_INDEX] = turn.policy.digest
         if turn.decision is not None:
             dumped[_DECISION_INDEX] = turn.decision.model_dump(mode="json")
