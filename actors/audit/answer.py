@@ -11,7 +11,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 from typing import Any
 
-from actors.audit.stream import Ending, find_decision, find_ending
+from actors.audit.facts import STORM_HOLDS, Ending, find_decision, find_ending
 from actors.shard.late_reports import ENTRY_KIND, TOO_LATE
 from actors.shard.timeline import session_digest
 from statecharts.base.digests import digest64
@@ -55,7 +55,6 @@ _REASONS: Mapping[str, str] = {
     Rule.RIGHTMOST_CARD: "time ran out with no card selected, and this was the rightmost card",
 }
 _GRACE_RULES = (Rule.GRACE_EXPIRED, Rule.CHECK_AFTER_GRACE)
-_STORM_HOLDS = ("storm-hold-in-grace", "storm-hold-at-turn-end")
 _MINIMUM_TIME = "minimum-time"
 _GATEWAY_FAILURES: Mapping[str, str] = {
     Trigger.GATEWAY_RESET: " when their gateway failed",
@@ -126,7 +125,7 @@ def _describe_decision(
     card = f" {decision['card']}" if "card" in decision else ""
     deadline = format_time_of_day(decision["deadline"])
     reason = _REASONS.get(rule, f"rule {rule} applied")
-    extra = _find_transition(entries, *_STORM_HOLDS, _MINIMUM_TIME)
+    extra = _find_transition(entries, *STORM_HOLDS, _MINIMUM_TIME)
     if extra is not None and extra["from"] != extra["to"] and rule in _GRACE_RULES:
         # The extra time used the grace state, but the player had no grace period.
         reason = "the player was still disconnected when the extra time ran out"
@@ -274,7 +273,7 @@ def _describe_postponements(entries: list[Entry]) -> Iterator[str]:
     if (minimum := _find_transition(entries, _MINIMUM_TIME)) and minimum["until"]:
         until = format_time_of_day(minimum["until"])
         yield f"A reconnect shortly before the turn ended gave the player until {until} to act."
-    hold = _find_transition(entries, *_STORM_HOLDS)
+    hold = _find_transition(entries, *STORM_HOLDS)
     if hold is not None and hold["until"]:
         period = "grace period" if hold["from"] == hold["to"] else "turn"
         yield (
