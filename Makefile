@@ -24,14 +24,14 @@ reference: .venv/demo ## Run the reference backend; needs Node.js and RabbitMQ
 	@cd deploy/clients/reference && npm ci --no-audit --no-fund --loglevel=error >&2 && \
 		PATH="$(CURDIR)/.venv/bin:$$PATH" node run.js $(ARGS)
 
-test: .venv/ready ## Run the fast tests, installing RabbitMQ if necessary
-	@tests/setup.sh rabbitmq
+test: .venv/ready ## Run the fast tests, installing RabbitMQ and PostgreSQL if necessary
+	@tests/setup.sh rabbitmq postgresql
 	$(PYTEST) -m "not slow" tests/integration tests/simulation tests/property tests/unit $(ARGS)
 
 # Chaos tests run separately: on an overloaded machine a slow worker looks like a failed one.
 test-all: export SEATWARDEN_TEST_LONG = 1
 test-all: .venv/ready ## Run every test, on RabbitMQ 4.2 and 3.10
-	@tests/setup.sh rabbitmq-4.2 rabbitmq-3.10 browser clients tools
+	@tests/setup.sh rabbitmq-4.2 rabbitmq-3.10 postgresql browser clients tools
 	SEATWARDEN_TEST_RABBITMQ=4.2 $(PYTEST) --ignore tests/system/chaos
 	SEATWARDEN_TEST_RABBITMQ=4.2 $(PYTEST) tests/system/chaos
 	SEATWARDEN_TEST_RABBITMQ=3.10 $(PYTEST) -m broker tests/integration tests/system/deployment
@@ -46,7 +46,7 @@ browser: .venv/ready ## Test the web console in Chromium
 	$(PYTEST) tests/system/browser $(ARGS)
 
 chaos: .venv/ready ## Kill, freeze and disconnect real workers and brokers
-	@tests/setup.sh rabbitmq
+	@tests/setup.sh rabbitmq postgresql
 	$(PYTEST) tests/system/chaos $(ARGS)
 
 sim: .venv/ready ## Run the crash simulation with many seeds (SEEDS=n, FROM=n)
@@ -57,7 +57,7 @@ fuzz: .venv/ready ## Fuzz the decoder and the worker loop (MINUTES=n each)
 	.venv/bin/python -m tests.property.fuzz loop --minutes $(or $(MINUTES),10)
 
 bench: .venv/ready ## Run the benchmark
-	@tests/setup.sh rabbitmq
+	@tests/setup.sh rabbitmq postgresql
 	.venv/bin/python -m tests.bench $(ARGS)
 
 lint: .venv/ready ## Check style, types, import contracts and generated files
@@ -73,8 +73,8 @@ audit: .venv/ready ## Check the locked dependencies for known vulnerabilities
 
 lock: .venv/created ## Update the lock files from pyproject.toml (ARGS=--upgrade for new releases)
 	$(COMPILE) --all-extras --group dev --output-file requirements.lock $(ARGS)
-	$(COMPILE) --extra http --extra traces --constraint requirements.lock --no-annotate \
-		--output-file deploy/requirements.lock
+	$(COMPILE) --extra http --extra postgres --extra traces --constraint requirements.lock \
+		--no-annotate --output-file deploy/requirements.lock
 
 diagrams: .venv/ready ## Regenerate the statechart diagrams
 	.venv/bin/seatwarden diagram --write

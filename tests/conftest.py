@@ -1,18 +1,20 @@
-"""The Hypothesis profile and RabbitMQ fixtures.
+"""The Hypothesis profile, and the RabbitMQ and database fixtures.
 
-A run tests one version: the one in `SEATWARDEN_TEST_RABBITMQ`, or else the newest installed.
+A run tests one RabbitMQ: the one in `SEATWARDEN_TEST_RABBITMQ`, or else the newest installed.
 """
 
 import logging
-import os
 from collections.abc import Iterator
 from dataclasses import dataclass
+from pathlib import Path
 
 import pytest
 
 from actors.broker.node import Installation
+from tests.support.postgres import Postgres, find_postgres
 from tests.support.profiles import configure_hypothesis
 from tests.support.rabbitmq.nodes import BrokerMissingError, Node, find
+from tests.support.tools import skip_or_fail
 
 configure_hypothesis()
 
@@ -50,9 +52,7 @@ def installation() -> Installation:
     try:
         return find()
     except BrokerMissingError as error:
-        if os.environ.get("CI") == "true":
-            pytest.fail(str(error))
-        pytest.skip(str(error))
+        skip_or_fail(str(error))
 
 
 @pytest.fixture(scope="session")
@@ -83,3 +83,22 @@ def own_node(installation: Installation) -> Iterator[Node]:
 def seatwarden_environment(installation: Installation) -> dict[str, str]:
     """Run the client's `seatwarden` fixture on the RabbitMQ under test."""
     return {"PATH": installation.search_path}
+
+
+@pytest.fixture(scope="session")
+def postgres() -> Iterator[Postgres]:
+    """Provide a server for the whole run. A test that stops it must start it again."""
+    programs = find_postgres()
+    if programs is None:
+        skip_or_fail("PostgreSQL is not installed; run `tests/setup.sh postgresql`")
+    with Postgres.running(programs) as server:
+        yield server
+
+
+@pytest.fixture(params=["sqlite", "postgresql"])
+def archive_url(request: pytest.FixtureRequest, tmp_path: Path) -> str:
+    """Provide the URL of an empty database of each kind."""
+    if request.param == "sqlite":
+        return f"sqlite:///{tmp_path / 'archive.db'}"
+    server: Postgres = request.getfixturevalue("postgres")
+    return server.create_database()

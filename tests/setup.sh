@@ -6,6 +6,7 @@
 #   rabbitmq        the version in SEATWARDEN_TEST_RABBITMQ, or else any version
 #   rabbitmq-4.2    from conda-forge with micromamba, into SEATWARDEN_TEST_CACHE; needs no root
 #   rabbitmq-3.10   Debian 12's package
+#   postgresql      Debian's package for root, otherwise from conda-forge
 #   browser         Chromium, Graphviz and a font with Arial's metrics
 #   clients         Node.js, Go and Go's AMQP library
 #   tools           Graphviz, Node.js, promtool and systemd-analyze
@@ -45,6 +46,12 @@ try:
 except BrokerMissingError:
     sys.exit(1)
 print(f"Using RabbitMQ {found} in {found.root}")' "$@"
+}
+
+has_postgresql() {
+    .venv/bin/python -c '
+from tests.support.postgres import find_postgres
+raise SystemExit(find_postgres() is None)'
 }
 
 # Run a command and show its output only if it fails.
@@ -121,6 +128,12 @@ for component; do
     rabbitmq-*)
         has_rabbitmq "${component#rabbitmq-}" ||
             missing "$component" "put its rabbitmq-server on PATH"
+        ;;
+    postgresql)
+        # Root runs the server as another user, which cannot read an installation in root's home.
+        has_postgresql || apt_install_server postgresql ||
+            { [ "$(id -u)" != 0 ] && conda_install postgresql postgresql; } ||
+            missing PostgreSQL "install the package postgresql"
         ;;
     browser)
         require chromium chromium

@@ -4,10 +4,18 @@ import os
 import shutil
 import subprocess
 from pathlib import Path
+from typing import NoReturn
 
 import pytest
 
 TIMEOUT_SECONDS = 300
+
+
+def skip_or_fail(reason: str) -> NoReturn:
+    """Skip a test that lacks a program, or fail it if `CI=true`."""
+    if os.environ.get("CI") == "true":
+        pytest.fail(reason)
+    pytest.skip(reason)
 
 
 def run_tool(program: str | Path, *arguments: str | Path, cwd: Path | None = None) -> str:
@@ -17,10 +25,7 @@ def run_tool(program: str | Path, *arguments: str | Path, cwd: Path | None = Non
     installed, the test is skipped, or fails if `CI=true`.
     """
     if isinstance(program, str) and not shutil.which(program):
-        reason = f"{program} is not installed; run `tests/setup.sh tools`"
-        if os.environ.get("CI") == "true":
-            pytest.fail(reason)
-        pytest.skip(reason)
+        skip_or_fail(f"{program} is not installed; run `tests/setup.sh tools`")
     environment = {
         name: value
         for name, value in os.environ.items()
