@@ -1,0 +1,81 @@
+"""The audit stream's messages: gzip-compressed JSON arrays of CloudEvents.
+
+A message holds the outputs, turn histories and late reports of one commit. It starts with the text
+of every policy that they name, so it stays complete when older messages expire.
+"""
+
+from __future__ import annotations
+
+import zlib
+from collections.abc import Mapping, Sequence
+from functools import lru_cache
+from typing import Any
+
+import pydantic_core
+import yaml
+
+from actors.broker.topology import AUDIT
+from actors.broker.transport import Message
+from statecharts.messages.outputs import SOURCE
+from statecharts.policies.policy import Policy
+
+KIND = "seatwarden.records"
+"""The AMQP type. Readers skip messages of other types."""
+POLICY_TYPE = "seatwarden.policy.v1"
+MAX_BYTES = 4 << 20
+"""The limit on a message's uncompressed size."""
+_GZIP = 16 + zlib.MAX_WBITS
+
+
+def encode(records: Sequence[Mapping[str, Any]], policies: Mapping[str, Policy]) -> list[Message]:
+    """Pack CloudEvents into messages, in order.
+
+    Args:
+        records: The CloudEvents.
+        policies: The policies that they name, by digest.
+    """
+    if not records:
+        return []
+    named = {ref["digest"] for record in records if (ref := record["data"].get("policy"))}
+    texts = [_policy_record(policies[digest]) for digest in sorted(named & policies.keys())]
+    body = pydantic_core.to_json([*texts, *records])
+    if len(body) > MAX_BYTES and (half := len(records) // 2):
+        return encode(records[:half], policies) + encode(records[half:], policies)
+    return [Message("", AUDIT, zlib.compress(body, wbits=_GZIP), "application/gzip", KIND)]
+
+
+def decode(body: bytes) -> list[Any]:
+    """Return the records in a message, without validating them.
+
+    Raises:
+        ValueError: If the body is not a compressed JSON array of at most `MAX_BYTES`.
+    """
+    decompressor = zlib.decompressobj(_GZIP)
+    try:
+        text = decompressor.decompress(body, MAX_BYTES + 1)
+    except zlib.error as error:
+        raise ValueError(f"the message is not valid gzip: {error}") from None
+    if len(text) > MAX_BYTES:
+        raise ValueError(f"the message expands to more than {MAX_BYTES} bytes")
+    if not decompressor.eof or decompressor.unused_data:
+        raise ValueError("the message is truncated or has trailing bytes")
+    if isinstance(records := pydantic_core.from_json(text, allow_inf_nan=False), list):
+        return records
+    raise ValueError("the message is not a JSON array")
+
+
+def _policy_record(policy: Policy) -> dict[str, Any]:
+    # Include the defaults, which a later version may change.
+    text = _to_yaml(policy.model_dump_json())
+    return {
+        "specversion": "1.0",
+        "id": policy.digest,
+        "source": SOURCE,
+        "type": POLICY_TYPE,
+        "data": {"name": policy.name, "digest": policy.digest, "text": text},
+    }
+
+
+@lru_cache
+def _to_yaml(document: str) -> str:
+    return yaml.safe_dump(pydantic_core.from_json(document), sort_keys=False, allow_unicode=True)
