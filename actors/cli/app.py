@@ -30,6 +30,7 @@ HELP_SECTIONS = {
         "reshard": "actors.cli.admin:reshard",
         "topology": "actors.cli.admin:topology_app",
         "dead-letters": "actors.cli.dead_letters:dead_letters",
+        "archive": "actors.cli.archive:archive_app",
     },
     "For support staff": {
         "explain": "actors.cli.explain:explain",

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import re
 from collections.abc import Iterable
 from difflib import get_close_matches
 from pathlib import Path
@@ -93,6 +94,10 @@ class Settings(BaseSettings):
     """Maximum age of records in the audit stream."""
     audit_gib: int = Field(DEFAULT_RETENTION.gib, ge=1, le=1_000_000)
     """Maximum size of the audit stream in GiB. A closed turn takes about 2 KB."""
+    archive_url_file: Path | None = None
+    """File containing the archive's URL, which is used unless `archive_url` is set."""
+    archive_url: str | None = Field(None, validate_default=True, repr=False)
+    """The archive: the path of an SQLite file, or a PostgreSQL URL. Workers do not use it."""
     all_changes: bool = False
     """Also publish `seat.changed` for changes between `idle` and `acting` or `discarding`."""
     reconnect_timeout_seconds: float = Field(300.0, ge=0, le=86_400, allow_inf_nan=False)
@@ -112,6 +117,7 @@ class Settings(BaseSettings):
     @field_validator(
         "amqp_password_file",
         *SETTINGS.values(),
+        "archive_url_file",
         "publishers",
         "policies",
         "ready_file",
@@ -148,6 +154,12 @@ class Settings(BaseSettings):
         if problem := find_url_error(url):
             raise ValueError(problem)
         return url
+
+    @field_validator("archive_url")
+    @classmethod
+    def _read_archive_url(cls, url: str | None, info: ValidationInfo) -> str | None:
+        file = info.data.get("archive_url_file")
+        return url or (_read_password(file, "URL") if file else None)
 
     @field_validator("publishers")
     @classmethod
@@ -216,11 +228,13 @@ class Settings(BaseSettings):
         return parse_publishers(text, url_user(self.amqp_url))
 
     def without_secrets(self) -> dict[str, Any]:
-        """Return the settings by name, with the broker password redacted."""
-        return {**self.model_dump(), "amqp_url": redact_url(self.amqp_url)}
+        """Return the settings by name, with passwords redacted."""
+        secret = r"(?<=password=).*|(?<=:)(?!//).*(?=@)"
+        archive = self.archive_url and re.sub(secret, "***", self.archive_url)
+        return {**self.model_dump(), "amqp_url": redact_url(self.amqp_url), "archive_url": archive}
 
 
-def _read_password(file: Path) -> str:
+def _read_password(file: Path, content: str = "password") -> str:
     """Read a password file. Errors never include the file's content."""
     try:
         lines = file.read_text().splitlines()
@@ -229,7 +243,7 @@ def _read_password(file: Path) -> str:
     except UnicodeDecodeError:
         raise ValueError(f"{file} is not a text file") from None
     if len(lines) != 1 or not lines[0]:
-        raise ValueError(f"{file} must contain only the password, on one line")
+        raise ValueError(f"{file} must contain only the {content}, on one line")
     return lines[0]
 
 

@@ -1,0 +1,138 @@
+"""Append records to the archive's hash chain, and read their bodies back."""
+
+from __future__ import annotations
+
+import hashlib
+import json
+import re
+import secrets
+import zlib
+from collections.abc import Iterable, Mapping
+from itertools import islice
+from typing import Any
+
+import pydantic_core
+import sqlalchemy as sa
+
+from actors.audit.database import ArchiveError
+from actors.audit.schema import players, records, state
+
+Record = Mapping[str, Any]
+"""A new record: `id`, `kind`, `time`, a JSON `body`, and any of `player_id` and other columns."""
+
+GENESIS = bytes(32)
+"""The `prev_hash` of the first record."""
+ERASED = "[erased]"
+"""Shown in place of an erased player id."""
+_BATCH_SIZE = 500
+_EMPTY_ROW = dict.fromkeys(records.c.keys())
+_SCALARS = sorted(_EMPTY_ROW.keys() - {"body", "prev_hash", "hash"})
+# Quotes inside JSON strings are escaped, so this matches only keys.
+_PLAYER_ID = re.compile(rb'(?<=[{,]"player_id":)"(?:[^"\\]|\\.)*"')
+
+
+def record_hash(row: Mapping[Any, Any]) -> bytes:
+    """Return the SHA-256 of all other columns. Nulls are left out, so that columns can be added."""
+    values = {name: row[name] for name in _SCALARS if row[name] is not None}
+    text = json.dumps(values, separators=(",", ":"))
+    return hashlib.sha256(row["prev_hash"] + text.encode() + row["body"]).digest()
+
+
+def player_ref(player_id: str, salt: bytes) -> str:
+    """Return the commitment that stands for a player in records."""
+    return hashlib.sha256(salt.hex().encode() + b":" + player_id.encode()).hexdigest()[:32]
+
+
+def append(connection: sa.Connection, new: Iterable[Record]) -> int:
+    """Append records, ignoring those whose id is already stored.
+
+    Args:
+        connection: A transaction from `Archive.write`.
+        new: The records. Each `player_id`, also inside a body, is replaced by its reference.
+
+    Returns:
+        The number of records stored.
+    """
+    start, head = connection.execute(sa.select(state.c.head_seq, state.c.head_hash)).one()
+    seq = start
+    encoded = ({**record, "body": pydantic_core.to_json(record["body"])} for record in new)
+    while batch := list(islice(encoded, _BATCH_SIZE)):
+        unique: dict[str, Record] = {}
+        for record in batch:
+            unique.setdefault(record["id"], record)
+        for id_ in connection.scalars(sa.select(records.c.id).where(records.c.id.in_(unique))):
+            del unique[id_]
+        refs = _register_players(connection, unique.values())
+        rows = []
+        for entry in unique.values():
+            seq += 1
+            row = {**_EMPTY_ROW, **entry, "seq": seq, "prev_hash": head}
+            if (player := row.pop("player_id", None)) is not None:
+                row["player_ref"] = refs[player]
+            row["body"] = zlib.compress(_replace_players(entry["body"], refs))
+            row["hash"] = head = record_hash(row)
+            rows.append(row)
+        if rows:
+            connection.execute(records.insert(), rows)
+    connection.execute(state.update().values(head_seq=seq, head_hash=head))
+    return int(seq - start)
+
+
+def load_bodies(connection: sa.Connection, bodies: Iterable[bytes]) -> list[Any]:
+    """Decode values of the `body` column, restoring each player id or replacing it with `ERASED`.
+
+    Raises:
+        ArchiveError: If a body is damaged.
+    """
+    try:
+        texts = [zlib.decompress(body) for body in bodies]
+        refs = {ref for text in texts for ref in _find_players(text)}
+        ids = _look_up(connection, players.c.ref, players.c.player_id, refs)
+        return [pydantic_core.from_json(_replace_players(text, ids)) for text in texts]
+    except (zlib.error, TypeError, ValueError) as error:
+        raise ArchiveError(
+            "archive_damaged", f"a record is damaged: {error}; run `seatwarden archive verify`"
+        ) from error
+
+
+def _register_players(connection: sa.Connection, batch: Iterable[Record]) -> dict[str, str]:
+    """Return the references of all players in the records, creating the missing ones."""
+    ids = {
+        id_
+        for record in batch
+        for id_ in (record.get("player_id"), *_find_players(record["body"]))
+        if id_ is not None
+    }
+    refs = _look_up(connection, players.c.player_id, players.c.ref, ids)
+    rows = []
+    for id_ in ids - refs.keys():
+        salt = secrets.token_bytes(16)
+        refs[id_] = player_ref(id_, salt)
+        rows.append({"ref": refs[id_], "player_id": id_, "salt": salt})
+    if rows:
+        connection.execute(players.insert(), rows)
+    return refs
+
+
+def _look_up(
+    connection: sa.Connection,
+    key: sa.ColumnElement[str],
+    value: sa.ColumnElement[str],
+    keys: set[str],
+) -> dict[str, str]:
+    found: dict[str, str] = {}
+    remaining = iter(keys)
+    while batch := list(islice(remaining, _BATCH_SIZE)):
+        found.update(connection.execute(sa.select(key, value).where(key.in_(batch))).all())
+    return found
+
+
+def _find_players(body: bytes) -> list[str]:
+    return [pydantic_core.from_json(text) for text in _PLAYER_ID.findall(body)]
+
+
+def _replace_players(body: bytes, names: Mapping[str, str]) -> bytes:
+    return _PLAYER_ID.sub(
+        lambda match: pydantic_core.to_json(names.get(pydantic_core.from_json(match[0]), ERASED)),
+        body,
+    )

@@ -1,0 +1,232 @@
+"""Connections and transactions for the archive, on SQLite or PostgreSQL."""
+
+from __future__ import annotations
+
+import os
+import re
+import sqlite3
+import threading
+import time
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
+from pathlib import Path
+from typing import Self
+
+import sqlalchemy as sa
+
+from actors.audit.schema import REVISION
+
+TIMEOUT_SECONDS = 10
+"""How long to wait for a connection or for the write lock."""
+_ADVISORY_LOCK = int.from_bytes(b"seatward")
+_MIGRATION_LOCK = threading.Lock()  # Alembic keeps its context in global variables.
+_EXPECTED = "expected a file path or postgresql://user:password@host/database"
+
+
+class ArchiveError(Exception):
+    """The archive cannot be used. Only the code `archive_unavailable` is worth a retry."""
+
+    def __init__(self, code: str, message: str) -> None:
+        super().__init__(f"{message} ({code})")
+        self.code = code
+
+
+class Archive:
+    """An archive database, which connects on first use. Threads may share it.
+
+    Args:
+        url: The path of an SQLite file, or an SQLite or PostgreSQL URL.
+        writable: Whether to allow writes. Otherwise the database itself refuses them.
+
+    Attributes:
+        name: The path or URL, without secrets.
+        path: The SQLite file, or None for PostgreSQL.
+
+    Raises:
+        ArchiveError: If the URL is invalid or the driver is not installed.
+    """
+
+    def __init__(self, url: str | Path, *, writable: bool = False) -> None:
+        address = _parse_url(str(url))
+        self.path: Path | None = None
+        if address.drivername == "sqlite":
+            self.path = Path(str(address.database)).absolute()
+            self.name = str(self.path)
+            self.engine = _sqlite_engine(self.path, writable=writable)
+        else:
+            self.name = address.set(query={}).render_as_string(hide_password=True)
+            self.engine = _postgres_engine(address, writable=writable)
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.close()
+
+    def close(self) -> None:
+        """Close the idle connections."""
+        self.engine.dispose()
+
+    @contextmanager
+    def read(self) -> Iterator[sa.Connection]:
+        """Provide a transaction that sees one snapshot. Database errors become `ArchiveError`."""
+        with self._transaction(
+            "BEGIN" if self.path else "SET TRANSACTION ISOLATION LEVEL REPEATABLE READ, READ ONLY"
+        ) as connection:
+            yield connection
+
+    @contextmanager
+    def write(self) -> Iterator[sa.Connection]:
+        """Provide a transaction that excludes all other writers. Errors are as for `read`."""
+        # The idle timeout releases the lock of a writer whose host has frozen or disappeared.
+        lock = (
+            "SET TRANSACTION ISOLATION LEVEL READ COMMITTED",
+            f"SET LOCAL lock_timeout = '{TIMEOUT_SECONDS}s'",
+            "SET LOCAL idle_in_transaction_session_timeout = '60s'",
+            f"SELECT pg_advisory_xact_lock({_ADVISORY_LOCK})",
+        )
+        with self._transaction(*(("BEGIN IMMEDIATE",) if self.path else lock)) as connection:
+            yield connection
+
+    def check(self) -> None:
+        """Raise `ArchiveError` unless the database holds an archive of this version."""
+        if self._revision() != REVISION:
+            raise ArchiveError(
+                "archive_missing",
+                f"there is no archive for this version of seatwarden at {self.name}; check"
+                " --archive, or create or upgrade it with `seatwarden archive run`",
+            )
+
+    def migrate(self) -> None:
+        """Create or upgrade the tables in one transaction, or raise `ArchiveError`."""
+        if self._revision() == REVISION:
+            return
+        from alembic import command, config  # noqa: PLC0415 - slow import
+
+        with _MIGRATION_LOCK, self.write() as connection:
+            settings = config.Config(attributes={"connection": connection})
+            settings.set_main_option("script_location", "actors.audit:migrations")
+            command.upgrade(settings, "head")
+
+    def _revision(self) -> str:
+        if self.path and not os.path.exists(self.path):  # noqa: PTH110 - Path.exists can raise
+            return ""
+        with self.read() as connection:
+            if not sa.inspect(connection).has_table("alembic_version"):
+                return ""
+            revision = str(connection.scalar(sa.text("SELECT version_num FROM alembic_version")))
+        if revision > REVISION:
+            raise ArchiveError(
+                "archive_version",
+                f"{self.name} has the unknown schema revision {revision}; upgrade seatwarden, or"
+                " give the archive a database of its own",
+            )
+        return revision
+
+    @contextmanager
+    def _transaction(self, *statements: str) -> Iterator[sa.Connection]:
+        try:
+            with self.engine.begin() as connection:
+                for statement in statements:
+                    connection.exec_driver_sql(statement)
+                yield connection
+        except (sa.exc.DBAPIError, sa.exc.TimeoutError) as error:
+            # Further lines may quote a row.
+            cause = str(getattr(error, "orig", error)).partition("\n")[0]
+            raise ArchiveError(
+                "archive_unavailable", f"cannot use the archive {self.name}: {cause}"
+            ) from error
+
+
+def open_archive(url: str | Path, *, writable: bool = False, create: bool = False) -> Archive:
+    """Open an archive and check its schema.
+
+    Args:
+        url: As for `Archive`.
+        writable: Whether to allow writes.
+        create: Whether to create or upgrade the tables. Implies `writable`.
+
+    Raises:
+        ArchiveError: If the archive is missing, unreachable or of another version.
+    """
+    archive = Archive(url, writable=writable or create)
+    try:
+        if create:
+            archive.migrate()
+        archive.check()
+    except ArchiveError:
+        archive.close()
+        raise
+    return archive
+
+
+def _parse_url(text: str) -> sa.URL:
+    # A mistyped URL or a libpq connection string must not become the name of a file.
+    if text and not re.search(r":/|:.*@|password=", text):
+        return sa.URL.create("sqlite", database=text)
+    with suppress(sa.exc.ArgumentError, ValueError):
+        url = sa.make_url(text)
+        if url.drivername == "sqlite" and url.database:
+            return url
+        # With an unescaped @, part of the password would be logged as the host.
+        if url.get_backend_name() in {"postgres", "postgresql"} and text.count("@") <= 1:
+            return url
+    raise ArchiveError(
+        "archive_url", f"invalid archive URL; {_EXPECTED}, with special characters percent-encoded"
+    )
+
+
+def _sqlite_engine(path: Path, *, writable: bool) -> sa.Engine:
+    def connect() -> sqlite3.Connection:
+        uri = f"{path.as_uri()}?mode={'rwc' if writable else 'ro'}"
+        connection = sqlite3.connect(
+            uri, timeout=TIMEOUT_SECONDS, uri=True, isolation_level=None, check_same_thread=False
+        )
+        try:
+            if writable:
+                _enable_wal(connection)
+                connection.executescript("PRAGMA synchronous = FULL; PRAGMA secure_delete = ON")
+        except sqlite3.Error:
+            connection.close()
+            raise
+        return connection
+
+    return sa.create_engine(
+        "sqlite://", creator=connect, poolclass=sa.QueuePool, hide_parameters=True
+    )
+
+
+def _enable_wal(connection: sqlite3.Connection) -> None:
+    """Let readers run alongside the writer. SQLite ignores its busy timeout for this change."""
+    deadline = time.monotonic() + TIMEOUT_SECONDS
+    while True:
+        try:
+            connection.execute("PRAGMA journal_mode = WAL").close()
+        except sqlite3.OperationalError as error:
+            if error.sqlite_errorcode != sqlite3.SQLITE_BUSY or time.monotonic() > deadline:
+                raise
+            time.sleep(0.01)
+        else:
+            return
+
+
+def _postgres_engine(url: sa.URL, *, writable: bool) -> sa.Engine:
+    defaults = {
+        "client_encoding": "utf8",
+        "connect_timeout": str(TIMEOUT_SECONDS),
+        "keepalives_idle": "10",
+        "keepalives_interval": "10",
+        "tcp_user_timeout": "30000",
+    }
+    try:
+        return sa.create_engine(
+            url.set(drivername="postgresql+psycopg", query={**defaults, **url.query}),
+            pool_pre_ping=True,
+            hide_parameters=True,
+            execution_options={"postgresql_readonly": not writable},
+        )
+    except ImportError:
+        raise ArchiveError(
+            "archive_driver",
+            "PostgreSQL needs an extra: pip install 'path/to/seatwarden[postgres]'",
+        ) from None

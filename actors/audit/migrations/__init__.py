@@ -1,0 +1,1 @@
+"""Alembic migrations, which `open_archive` applies."""

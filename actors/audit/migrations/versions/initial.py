@@ -1,0 +1,66 @@
+"""Create the archive."""
+
+import sqlalchemy as sa
+from alembic import op
+
+revision = "0001"
+down_revision = None
+
+
+def upgrade() -> None:
+    """Create the tables and an empty chain."""
+    row_id = sa.BigInteger().with_variant(sa.Integer, "sqlite")
+    op.create_table(
+        "records",
+        sa.Column("seq", row_id, primary_key=True, autoincrement=False),
+        sa.Column("id", sa.Text, nullable=False, unique=True),
+        sa.Column("kind", sa.Text, nullable=False),
+        sa.Column("time", sa.BigInteger, nullable=False),
+        sa.Column("turn_key", sa.Text),
+        sa.Column("version", sa.BigInteger),
+        sa.Column("table_id", sa.Text),
+        sa.Column("seat", sa.BigInteger),
+        sa.Column("hand_id", sa.Text),
+        sa.Column("turn_id", sa.Text),
+        sa.Column("player_ref", sa.Text),
+        sa.Column("policy", sa.Text),
+        sa.Column("policy_digest", sa.Text),
+        sa.Column("action", sa.Text),
+        sa.Column("rule", sa.Text),
+        sa.Column("closed_by", sa.Text),
+        sa.Column("disconnected", sa.Integer),
+        sa.Column("returned", sa.Integer),
+        sa.Column("grace_ms", sa.BigInteger),
+        sa.Column("gateway", sa.Text),
+        sa.Column("body", sa.LargeBinary, nullable=False),
+        sa.Column("prev_hash", sa.LargeBinary, nullable=False),
+        sa.Column("hash", sa.LargeBinary, nullable=False),
+        *(
+            sa.Index(f"records_by_{name}", name, "kind", "time")
+            for name in ("turn_key", "turn_id", "hand_id", "table_id", "player_ref")
+        ),
+        sa.Index("records_by_kind", "kind", "time"),
+    )
+    op.create_table(
+        "players",
+        sa.Column("ref", sa.Text, primary_key=True),
+        sa.Column("player_id", sa.Text, nullable=False, unique=True),
+        sa.Column("salt", sa.LargeBinary, nullable=False),
+    )
+    op.create_table(
+        "unreadable",
+        sa.Column("id", sa.Text, primary_key=True),
+        sa.Column("content", sa.LargeBinary, nullable=False),
+    )
+    state = op.create_table(
+        "state",
+        sa.Column("id", sa.Integer, primary_key=True, autoincrement=False),
+        sa.Column("head_seq", sa.BigInteger, nullable=False),
+        sa.Column("head_hash", sa.LargeBinary, nullable=False),
+        sa.Column("broker_id", sa.Text),
+        sa.Column("stream_offset", sa.BigInteger),
+        sa.Column("stream_digest", sa.Text),
+        sa.Column("covered_since", sa.BigInteger),
+        sa.Column("covered_until", sa.BigInteger),
+    )
+    op.bulk_insert(state, [{"id": 1, "head_seq": 0, "head_hash": bytes(32)}])

@@ -1,0 +1,108 @@
+"""The archive's tables. Times are microseconds since the Unix epoch.
+
+A change here needs a revision in `migrations/versions`, and a new `REVISION`.
+"""
+
+from __future__ import annotations
+
+from enum import StrEnum
+
+import sqlalchemy as sa
+
+REVISION = "0001"
+
+
+class Kind(StrEnum):
+    """The kinds of record. The first four concern one turn."""
+
+    TURN = "turn"
+    DECISION = "decision"
+    LATE_REPORT = "late_report"
+    MOVED_DEADLINE = "moved_deadline"
+    POLICY = "policy"
+    GAP = "gap"
+    UNREADABLE = "unreadable"
+    PRUNE = "prune"
+    ERASURE = "erasure"
+
+
+class EscapedText(sa.TypeDecorator[str]):
+    """Text in which NUL is escaped, because ids may contain it and PostgreSQL rejects it."""
+
+    impl = sa.Text
+    cache_ok = True
+
+    def process_bind_param(self, value: str | None, _dialect: sa.Dialect) -> str | None:
+        return value and value.replace("\1", "\1\3").replace("\0", "\1\2")
+
+    def process_result_value(self, value: object, _dialect: sa.Dialect) -> str | None:
+        return None if value is None else str(value).replace("\1\2", "\0").replace("\1\3", "\1")
+
+
+metadata = sa.MetaData()
+_ROW_ID = sa.BigInteger().with_variant(sa.Integer, "sqlite")
+
+records = sa.Table(
+    "records",
+    metadata,
+    sa.Column("seq", _ROW_ID, primary_key=True, autoincrement=False),
+    sa.Column("id", EscapedText, nullable=False, unique=True),
+    sa.Column("kind", sa.Text, nullable=False),
+    sa.Column("time", sa.BigInteger, nullable=False),
+    sa.Column("turn_key", sa.Text),  # a digest of the table, seat, hand and turn
+    sa.Column("version", sa.BigInteger),  # the number of entries in a turn's history
+    sa.Column("table_id", EscapedText),
+    sa.Column("seat", sa.BigInteger),
+    sa.Column("hand_id", EscapedText),
+    sa.Column("turn_id", EscapedText),
+    sa.Column("player_ref", sa.Text),
+    sa.Column("policy", EscapedText),
+    sa.Column("policy_digest", EscapedText),
+    sa.Column("action", EscapedText),
+    sa.Column("rule", EscapedText),
+    sa.Column("closed_by", EscapedText),
+    sa.Column("disconnected", sa.Integer),  # 1 if the player was disconnected during the turn
+    sa.Column("returned", sa.Integer),  # 1 if they were connected again when it ended
+    sa.Column("grace_ms", sa.BigInteger),
+    sa.Column("gateway", EscapedText),
+    sa.Column("body", sa.LargeBinary, nullable=False),
+    sa.Column("prev_hash", sa.LargeBinary, nullable=False),
+    sa.Column("hash", sa.LargeBinary, nullable=False),
+    *(
+        sa.Index(f"records_by_{name}", name, "kind", "time")
+        for name in ("turn_key", "turn_id", "hand_id", "table_id", "player_ref")
+    ),
+    sa.Index("records_by_kind", "kind", "time"),
+)
+"""The hash chain. Rows are never updated, and `seq` counts from 1 without gaps."""
+
+players = sa.Table(
+    "players",
+    metadata,
+    sa.Column("ref", sa.Text, primary_key=True),
+    sa.Column("player_id", EscapedText, nullable=False, unique=True),
+    sa.Column("salt", sa.LargeBinary, nullable=False),
+)
+"""Player ids. Records hold only `ref`, so deleting a row erases an id without changing a hash."""
+
+unreadable = sa.Table(
+    "unreadable",
+    metadata,
+    sa.Column("id", sa.Text, primary_key=True),
+    sa.Column("content", sa.LargeBinary, nullable=False),
+)
+"""The content of each unreadable record. It is outside the chain because it may need erasing."""
+
+state = sa.Table(
+    "state",
+    metadata,
+    sa.Column("id", sa.Integer, primary_key=True, autoincrement=False),
+    sa.Column("head_seq", sa.BigInteger, nullable=False),
+    sa.Column("head_hash", sa.LargeBinary, nullable=False),
+    sa.Column("broker_id", sa.Text),
+    sa.Column("stream_offset", sa.BigInteger),
+    sa.Column("stream_digest", sa.Text),  # of the message at that offset
+    sa.Column("covered_since", sa.BigInteger),
+    sa.Column("covered_until", sa.BigInteger),
+)
+"""One row: the end of the chain, the last message archived and the period covered."""
