@@ -23,7 +23,6 @@ from actors.admin.connection import (
 )
 from actors.admin.formatting import pluralize
 from actors.admin.owners import Ownership, ShardStatus
-from actors.audit.stream import TimeRange, scan_decisions
 from actors.broker.clock import Clock
 from actors.broker.streams import StreamMissingError
 from actors.broker.topology import AUDIT, DEAD_LETTERS, EVENTS, LAYOUT, PROBE_TYPE
@@ -40,11 +39,13 @@ from actors.broker.transport import (
     TransportError,
     VhostAccessError,
 )
+from actors.shard import timeline
 from actors.shard.shard import ENGINE_TIMEOUT, find_unapplied
 from actors.worker import layout
 from actors.worker.journal import JournalError
 from actors.worker.options import Options
 from actors.worker.ticks import MAX_CLOCK_SKEW
+from statecharts.base.states import Trigger
 from statecharts.base.time import MILLISECOND, SECOND
 from statecharts.messages.payloads import Producer
 from statecharts.policies.policy import Policies
@@ -467,18 +468,28 @@ async def _diagnose_engine(connection: Connection, engine: str, subjects: list[s
 
 
 async def check_policies(connection: Connection, context: CheckContext) -> list[Finding]:
-    """Check that recent turns used the configured policies."""
+    """Check that recently recorded turns used the configured policies."""
     since = context.clock.now() - LOOKBACK_MINUTES * 60 * SECOND
+    used, defaults = set[tuple[str, str]](), set[tuple[str, str]]()
     try:
-        scan = await scan_decisions(connection, TimeRange(since), MAX_AUDIT_MESSAGES)
+        async for record in topology.read_audit(
+            connection, since, timeline.NAME, {"policy", "entries"}, MAX_AUDIT_MESSAGES
+        ):
+            policy = record["data"]["policy"]
+            used.add(key := (policy["name"], policy["digest"]))
+            match record["data"]["entries"]:
+                case [{"type": Trigger.TURN_STARTED, "payload": start}, *_] if (
+                    "policy" not in start
+                ):
+                    defaults.add(key)
     except StreamMissingError:
         return []  # reported by check_topology
     check = "policy usage"
-    if not scan.policies:
-        return [Finding(check, Level.OK, f"not checked: no turns closed {_LOOKBACK}")]
+    if not used:
+        return [Finding(check, Level.OK, f"not checked: no turns recorded {_LOOKBACK}")]
     policies, default = context.policies, context.policies.default
     unknown = sorted(
-        f"{name} ({digest})" for name, digest in scan.policies if digest not in policies.by_digest
+        f"{name} ({digest})" for name, digest in used if digest not in policies.by_digest
     )
     remedy = (
         "Run doctor with the workers' SEATWARDEN_POLICY and SEATWARDEN_POLICIES.\n"
@@ -488,9 +499,7 @@ async def check_policies(connection: Connection, context: CheckContext) -> list[
         message = f"workers used policies that are not configured here: {', '.join(unknown)}"
         return [Finding(check, Level.WARNING, message, remedy)]
     other_defaults = sorted(
-        f"{name} ({digest})"
-        for (name, digest), turns in scan.defaults.items()
-        if turns and digest != default.digest
+        f"{name} ({digest})" for name, digest in defaults if digest != default.digest
     )
     if other_defaults:
         message = (
@@ -498,7 +507,7 @@ async def check_policies(connection: Connection, context: CheckContext) -> list[
             f" but the default here is {default.name} ({default.digest})"
         )
         return [Finding(check, Level.WARNING, message, remedy)]
-    return [Finding(check, Level.OK, "recent turns used the configured policies")]
+    return [Finding(check, Level.OK, "recently recorded turns used the configured policies")]
 
 
 CHECKS: Mapping[str, Check] = {

@@ -5,13 +5,20 @@ from __future__ import annotations
 import re
 from collections.abc import AsyncIterator, Iterator
 from hashlib import sha256
-from typing import NamedTuple
+from typing import Any, NamedTuple
 
 from actors.admin.formatting import pluralize
-from actors.audit.stream import Event, parse_outputs, read_audit
 from actors.broker.slots import BROADCAST_KEY, SLOTS
-from actors.broker.streams import StreamMissingError, find_end_offset
-from actors.broker.topology import DECISIONS, EVENTS, PROBE_TYPE, Layout, Retention, shared_topology
+from actors.broker.streams import StreamMissingError, find_end_offset, read_range
+from actors.broker.topology import (
+    AUDIT,
+    DECISIONS,
+    EVENTS,
+    PROBE_TYPE,
+    Layout,
+    Retention,
+    shared_topology,
+)
 from actors.broker.transport import (
     Binding,
     Connection,
@@ -21,18 +28,20 @@ from actors.broker.transport import (
     Queue,
     Topology,
 )
+from actors.shard import audit_messages
 from actors.shard.snapshots import ShardSnapshot
 from actors.worker import layout
 from actors.worker.journal import JournalError, Record, initialize_journal, reader
 from actors.worker.layout import LayoutError, declare_missing
 from statecharts.base.formatting import escape_unprintable, format_time_of_day
 from statecharts.base.states import State
-from statecharts.base.time import SECOND
+from statecharts.base.time import SECOND, to_datetime
 from statecharts.messages.errors import STALE_AFTER
 from statecharts.messages.outputs import SeatChanged, routing_token
-from statecharts.messages.payloads import Producer
+from statecharts.messages.payloads import Producer, full_type
 from statecharts.policies.policy import Policies
 
+Event = dict[str, Any]
 LOOKBACK = 3600 * SECOND
 """How far back to search the audit stream for open turns. Engines time out older ones."""
 MAX_TURNS_SHOWN = 20
@@ -320,11 +329,33 @@ def describe_loss(loss: DataLoss) -> Iterator[str]:
     )
 
 
+async def read_audit(
+    connection: Connection, since: int, name: str, fields: set[str], limit: int | None = None
+) -> AsyncIterator[Event]:
+    """Yield the audit records of one type that have all `fields`, from at most `limit` messages.
+
+    Raises:
+        StreamMissingError: If the audit stream does not exist.
+    """
+    end = await find_end_offset(connection, AUDIT)
+    async with read_range(connection, AUDIT, to_datetime(since), end) as deliveries:
+        async for delivery in deliveries:
+            try:
+                records = audit_messages.decode(delivery.body)
+            except ValueError:
+                records = []  # A marker, or a damaged message, which the archiver reports.
+            for record in records:
+                match record:
+                    case {"type": type_, "data": dict(data)} if type_ == full_type(name):
+                        if data.keys() >= fields:
+                            yield record
+            if delivery.tag == limit:
+                return
+
+
 async def _find_open_turns(connection: Connection, now: int) -> list[Event]:
     """Return the latest state change of every seat with an open turn."""
     seats: dict[tuple[str, int], Event] = {}
-    async with read_audit(connection, now - LOOKBACK) as deliveries:
-        async for delivery in deliveries:
-            for change in parse_outputs(delivery, SeatChanged, _CHANGE_FIELDS):
-                seats[change["data"]["table_id"], change["data"]["seat"]] = change
+    async for change in read_audit(connection, now - LOOKBACK, SeatChanged.name, _CHANGE_FIELDS):
+        seats[change["data"]["table_id"], change["data"]["seat"]] = change
     return [seats[key] for key in sorted(seats) if seats[key]["data"]["to"] not in _CLOSED_STATES]

@@ -93,11 +93,13 @@ class Settings(BaseSettings):
     audit_days: int = Field(DEFAULT_RETENTION.days, ge=1, le=36_500)
     """Maximum age of records in the audit stream."""
     audit_gib: int = Field(DEFAULT_RETENTION.gib, ge=1, le=1_000_000)
-    """Maximum size of the audit stream in GiB. A closed turn takes about 2 KB."""
+    """Maximum size of the audit stream in GiB."""
     archive_url_file: Path | None = None
     """File containing the archive's URL, which is used unless `archive_url` is set."""
     archive_url: str | None = Field(None, validate_default=True, repr=False)
     """The archive: the path of an SQLite file, or a PostgreSQL URL. Workers do not use it."""
+    audit_all_turns: bool = False
+    """Also record the history of turns that a connected player played in time."""
     all_changes: bool = False
     """Also publish `seat.changed` for changes between `idle` and `acting` or `discarding`."""
     reconnect_timeout_seconds: float = Field(300.0, ge=0, le=86_400, allow_inf_nan=False)
@@ -217,6 +219,7 @@ class Settings(BaseSettings):
             lease_seconds=self.lease_seconds,
             shards=self.shards,
             audit=self.audit,
+            audit_all_turns=self.audit_all_turns,
             outage_threshold_seconds=self.outage_threshold_seconds,
             all_changes=self.all_changes,
             reconnect_timeout_seconds=self.reconnect_timeout_seconds,

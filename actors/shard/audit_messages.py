@@ -7,15 +7,17 @@ of every policy that they name, so it stays complete when older messages expire.
 from __future__ import annotations
 
 import zlib
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from functools import lru_cache
 from typing import Any
 
 import pydantic_core
 import yaml
 
-from actors.broker.topology import AUDIT
+from actors.broker.topology import AUDIT, DECISIONS
 from actors.broker.transport import Message
+from actors.shard.late_reports import LateReport
+from actors.shard.timeline import Timeline
 from statecharts.messages.outputs import SOURCE
 from statecharts.policies.policy import Policy
 
@@ -25,6 +27,14 @@ POLICY_TYPE = "seatwarden.policy.v1"
 MAX_BYTES = 4 << 20
 """The limit on a message's uncompressed size."""
 _GZIP = 16 + zlib.MAX_WBITS
+
+
+def collect(outgoing: Iterable[Message], turns: Iterable[Timeline | LateReport]) -> list[Any]:
+    """Return a commit's CloudEvents. A decision is included even if its history was lost."""
+    # Binding the stream to the exchange instead of copying the outputs would make every decision
+    # routable, and so hide a missing engine queue.
+    outputs = (message.body for message in outgoing if message.exchange == DECISIONS)
+    return [*map(pydantic_core.from_json, outputs), *(turn.as_json() for turn in turns)]
 
 
 def encode(records: Sequence[Mapping[str, Any]], policies: Mapping[str, Policy]) -> list[Message]:

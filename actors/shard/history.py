@@ -8,6 +8,7 @@ closed. Times are microseconds since the Unix epoch.
 from __future__ import annotations
 
 from collections.abc import Mapping
+from itertools import starmap
 from typing import Any, Literal, NamedTuple, get_args
 
 from statecharts.model.seat import Turn
@@ -123,6 +124,7 @@ class TurnHistory(NamedTuple):
     turn_id: str
     hand_id: str
     player_id: str
+    started_at: int
     policy: tuple[str, str]
     """The policy's name and digest."""
     sessions: tuple[SessionSummary, ...] = ()
@@ -147,7 +149,7 @@ class TurnHistory(NamedTuple):
 def empty_history(turn: Turn) -> TurnHistory:
     """Return an empty history for a turn whose start was not recorded."""
     policy = (turn.policy.name, turn.policy.digest)
-    return TurnHistory(turn.turn_id, turn.hand_id, turn.player_id, policy)
+    return TurnHistory(turn.turn_id, turn.hand_id, turn.player_id, turn.started, policy)
 
 
 def _importance(entry: Entry) -> int:
@@ -179,12 +181,13 @@ def load(data: list[Any]) -> TurnHistory | None:
     An unreadable history must not prevent the turn from being restored and decided.
     """
     try:
-        turn_id, hand_id, player_id, policy, sessions, entries, omitted, at_end, ended = data
-        initial = tuple(SessionSummary(*session) for session in sessions)
-        final = tuple(SessionSummary(*session) for session in at_end)
-        loaded = tuple(_load_entry(*entry) for entry in entries)
-        return TurnHistory(
-            turn_id, hand_id, player_id, tuple(policy), initial, loaded, omitted, final, ended
+        history = TurnHistory._make(data)
+        name, digest = history.policy
+        return history._replace(
+            policy=(name, digest),
+            sessions=tuple(map(SessionSummary._make, history.sessions)),
+            entries=tuple(starmap(_load_entry, history.entries)),
+            end_sessions=tuple(map(SessionSummary._make, history.end_sessions)),
         )
     except (AttributeError, IndexError, KeyError, TypeError, ValueError):
         return None

@@ -44,6 +44,7 @@ class Timeout(NamedTuple):
     hand_id: str
     turn_id: str
     player_id: str
+    started_at: int
     ended_at: int
     """When the player's time ran out."""
     sessions: Sessions
@@ -103,6 +104,7 @@ class LateReport(NamedTuple):
                 "hand_id": self.timeout.hand_id,
                 "turn_id": self.timeout.turn_id,
                 "player_id": self.timeout.player_id,
+                "started_at": to_rfc3339(self.timeout.started_at),
                 "trigger": self.trigger,
                 "gateway": self.gateway,
                 "disconnected_at": to_rfc3339(self.disconnected_at),
@@ -127,7 +129,8 @@ def build_timeout(
     if protection and turn.bet and turn.contributed and grace.protection_left(account, turn):
         excluded = tuple(protection.not_for_reasons)
     after = _grace_after(turn, account, ended_at)
-    return Timeout(turn.hand_id, turn.turn_id, turn.player_id, ended_at, sessions, after, excluded)
+    ids = turn.hand_id, turn.turn_id, turn.player_id
+    return Timeout(*ids, turn.started, ended_at, sessions, after, excluded)
 
 
 def _grace_after(turn: Turn, account: Account, ended_at: int) -> int | None:

@@ -20,6 +20,7 @@ from actors.shard.history import (
     TransitionEntry,
     TurnHistory,
     UncoveredEntry,
+    Verdict,
 )
 from actors.shard.late_reports import MAX_TIMEOUTS, RETENTION, LateReport, build_timeout
 from actors.shard.seat_actor import SeatActor
@@ -32,7 +33,7 @@ from statecharts.machine import Outcome
 from statecharts.messages.errors import EventRejectedError, RejectionCode
 from statecharts.messages.events import Event
 from statecharts.messages.outputs import DecisionMade, SeatAdvice, SeatChanged, TurnUncovered
-from statecharts.messages.payloads import CardChosen, TurnStarted
+from statecharts.messages.payloads import CardChosen, TurnActed, TurnStarted
 from statecharts.model.context import Outage, ShardContext
 from statecharts.model.presence import Sessions, is_connected
 from statecharts.model.seat import Seat, Turn
@@ -43,8 +44,7 @@ from statecharts.policies.rules import Action
 
 _OPENING_EFFECTS = (open_turn, publish_uncovered)
 """The effects that start a new history."""
-
-
+_IN_TIME_STATES = (State.ACTING, State.TIME_BANK, State.DISCARDING)
 _ID_FIELDS = ("hand_id", "turn_id", "player_id")
 _OTHER_TURN_FIELDS = ("hand_id", "turn_id")
 """The fields recorded for a `turn.started` other than the one that opened the turn."""
@@ -62,8 +62,9 @@ class ReceivedEvent(NamedTuple):
 class HistoryRecorder:
     """Records turn histories. The caller must drain its three lists."""
 
-    def __init__(self) -> None:
-        """Create a recorder with empty buffers."""
+    def __init__(self, *, skip_uneventful: bool) -> None:
+        """Create a recorder, which may discard turns that a connected player played in time."""
+        self._skip_uneventful = skip_uneventful
         self.timelines: list[Timeline] = []
         self.late_reports: list[LateReport] = []
         self.internal_errors: list[Exception] = []
@@ -90,13 +91,16 @@ class HistoryRecorder:
         if actor.history is None and not opens:
             return
         with self._isolate_errors(actor):
+            if self._skip_uneventful and _ends_uneventfully(actor, cause, context.outages):
+                actor.history = None
+                return
             entries = [*_output_entries(cause, outcome, context.outages)] if outcome.outputs else []
             if actor.history is not None:
                 event_entry = _event_entry(cause, actor.history, outcome.entries[0], outcome.seat)
                 self._append(actor, actor.history, event_entry, entries)
             if opens:
                 assert isinstance(cause, ReceivedEvent)  # noqa: S101 - only events open a turn
-                history = _new_history(cause.event, policy, outcome.seat)
+                history = _new_history(cause, policy, outcome.seat)
                 self._append(
                     actor, history, _event_entry(cause, history, table_entry, outcome.seat), entries
                 )
@@ -220,6 +224,33 @@ class HistoryRecorder:
             self.internal_errors.append(error)
 
 
+def _ends_uneventfully(actor: SeatActor, cause: object, outages: tuple[Outage, ...]) -> bool:
+    """Return whether the player has just acted, and a complete history shows nothing to dispute."""
+    history = actor.history
+    if history is None or actor.seat.turn is not None or not isinstance(cause, ReceivedEvent):
+        return False
+    data = cause.event.data
+    return (
+        isinstance(data, TurnActed)
+        and (data.by, data.turn_id) == ("player", history.turn_id)
+        and not history.omitted
+        and any(isinstance(e, TransitionEntry) and e.source == State.IDLE for e in history.entries)
+        and all(map(_is_routine, history.entries))
+        and all(outage.end <= history.started_at for outage in outages)
+    )
+
+
+def _is_routine(entry: Entry) -> bool:
+    if isinstance(entry, TransitionEntry):
+        return entry.connected and entry.target in _IN_TIME_STATES
+    # Even a connect counts: it may be the only sign of a disconnect that is not yet reported.
+    return (
+        isinstance(entry, EventEntry)
+        and entry.verdict != "refused"
+        and entry.name not in PRESENCE_TRIGGERS
+    )
+
+
 def _grants_protection(outcome: Outcome) -> bool:
     """Return whether the player is treated as all-in, which a reconnect alone can cause."""
     return any(
@@ -252,12 +283,12 @@ def _summarize_sessions(sessions: Sessions, player_id: str) -> tuple[SessionSumm
     )
 
 
-def _new_history(event: Event, policy: Policy, seat: Seat) -> TurnHistory:
+def _new_history(start: ReceivedEvent, policy: Policy, seat: Seat) -> TurnHistory:
     """Return an empty history for a new turn, with the player's known sessions."""
-    data = event.payload(TurnStarted)
+    data = start.event.payload(TurnStarted)
     sessions = _summarize_sessions(seat.sessions, data.player_id)
-    policy_ref = (policy.name, policy.digest)
-    return TurnHistory(data.turn_id, data.hand_id, data.player_id, policy_ref, sessions)
+    ids = data.turn_id, data.hand_id, data.player_id
+    return TurnHistory(*ids, start.effective_time, (policy.name, policy.digest), sessions)
 
 
 def _event_entry(
@@ -269,48 +300,30 @@ def _event_entry(
     """Return the entry for an event that the statechart handled, or None for other inputs."""
     if not isinstance(cause, ReceivedEvent):
         return None
-    event, arrival, processed_at, effective_time = cause
+    event = cause.event
     connected = None
     if event.name in PRESENCE_TRIGGERS and seat.turn is not None:
         engine_connected = seat.turn.engine_connected
         connected = is_connected(seat.sessions, digest64(history.player_id), engine_connected)
-    return EventEntry(
-        event.name.value,
-        event.id,
-        event.source,
-        event.reported_time,
-        arrival,
-        processed_at,
-        effective_time,
-        "ignored" if isinstance(table_entry, Ignored) else "applied",
-        table_entry.id,
-        None,
-        None,
-        connected,
-        _recorded_payload(event, history, seat.turn),
-    )
+    verdict: Verdict = "ignored" if isinstance(table_entry, Ignored) else "applied"
+    payload = _recorded_payload(event, history, seat.turn)
+    return EventEntry(*_header(cause), verdict, table_entry.id, None, None, connected, payload)
 
 
 def _unapplied_entry(
     received: ReceivedEvent, history: TurnHistory, reason: str, rejection: EventRejectedError | None
 ) -> EventEntry:
     """Return the entry for a rejected or duplicate event."""
-    event, arrival, processed_at, effective_time = received
-    return EventEntry(
-        event.name.value,
-        event.id,
-        event.source,
-        event.reported_time,
-        arrival,
-        processed_at,
-        effective_time,
-        "ignored" if rejection is None else "refused",
-        None,
-        reason,
-        None if rejection is None else rejection.code.value,
-        None,
-        _recorded_payload(event, history, None),
-    )
+    verdict: Verdict = "ignored" if rejection is None else "refused"
+    code = None if rejection is None else rejection.code.value
+    payload = _recorded_payload(received.event, history, None)
+    return EventEntry(*_header(received), verdict, None, reason, code, None, payload)
+
+
+def _header(received: ReceivedEvent) -> tuple[str, str, str, int, int, int | None, int]:
+    """Return the leading fields of an `EventEntry`: the event's identity and times."""
+    event = received.event
+    return event.name.value, event.id, event.source, event.reported_time, *received[1:]
 
 
 def _undecoded_entry(rejection: EventRejectedError, processed_at: int) -> EventEntry:

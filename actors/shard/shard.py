@@ -84,6 +84,7 @@ class Shard:
         *,
         max_clock_lag: int | None = None,
         record_histories: bool = False,
+        skip_uneventful: bool = False,
         spans: SpanCollector | None = None,
     ) -> None:
         """Create an empty shard.
@@ -94,6 +95,7 @@ class Shard:
                 protects players from an engine whose clock is behind. None means no limit.
             record_histories: Whether to record turn histories for the audit stream. If so, the
                 caller must call `drain_timelines` and `drain_late_reports` regularly.
+            skip_uneventful: Whether to omit the turns that a connected player played in time.
             spans: Collects tracing spans, if tracing is enabled.
         """
         self.policies = policies
@@ -102,7 +104,9 @@ class Shard:
         self.internal_errors: list[Exception] = []
         """Unexpected exceptions. The caller logs them and clears the list."""
         self.spans = spans
-        self._recorder = HistoryRecorder() if record_histories else None
+        self._recorder = (
+            HistoryRecorder(skip_uneventful=skip_uneventful) if record_histories else None
+        )
         self._store = SeatStore()
         self.deadlines = DeadlineQueue(self._store.deadline)
         self.storms = StormDetector()

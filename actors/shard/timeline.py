@@ -1,4 +1,4 @@
-"""Encode turn histories as CloudEvents, and batch them for the audit stream.
+"""Encode turn histories as CloudEvents for the audit stream.
 
 A decided turn is written twice: at the decision, and again when the engine closes it. Readers
 keep the record with the greater `entry_count`.
@@ -6,14 +6,9 @@ keep the record with the greater `entry_count`.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Mapping
 from typing import Any, NamedTuple
 
-import pydantic_core
-
-from actors.broker.topology import AUDIT
-from actors.broker.transport import Delivery, Message
-from actors.shard import late_reports
 from actors.shard.history import (
     AdviceEntry,
     DecisionEntry,
@@ -25,7 +20,6 @@ from actors.shard.history import (
     TurnHistory,
     UncoveredEntry,
 )
-from actors.shard.late_reports import LateReport
 from statecharts.base.digests import digest128
 from statecharts.base.time import MILLISECOND, to_rfc3339
 from statecharts.chart import TABLE
@@ -36,15 +30,6 @@ from statecharts.policies.rules import RATIONALES, Action, Rule, explain_to_play
 
 NAME = "turn.timeline"
 TYPE = f"seatwarden.{NAME}.v1"
-
-KIND = "seatwarden.timeline"
-CONTENT_TYPE = "application/cloudevents-batch+json"
-MAX_BYTES = 4 * 1024 * 1024
-"""Larger batches are split. RabbitMQ 4 accepts up to 16 MiB by default."""
-_REQUIRED_FIELDS = {
-    TYPE: {*late_reports.ID_FIELDS, "policy", "sessions", "entries", "omitted_entries"},
-    late_reports.TYPE: {*late_reports.ID_FIELDS, "trigger", "gateway", "disconnected_at", "missed"},
-}
 
 _REASONS = {entry.id: entry.description for entry in (*TABLE, ABANDONED)}
 _CITATIONS = {entry.id: entry.citation for entry in TABLE}
@@ -82,6 +67,7 @@ class Timeline(NamedTuple):
                 "hand_id": history.hand_id,
                 "turn_id": history.turn_id,
                 "player_id": history.player_id,
+                "started_at": to_rfc3339(history.started_at),
                 "policy": {"name": name, "digest": digest},
                 "sessions": [_encode_session(session) for session in history.sessions],
                 "entries": [_ENCODERS[type(entry)](entry) for entry in history.entries],
@@ -89,41 +75,6 @@ class Timeline(NamedTuple):
                 **_encode_timeout(history),
             },
         }
-
-
-def audit_messages(timelines: Iterable[Timeline | LateReport]) -> list[Message]:
-    """Pack audit records into batch messages of up to about `MAX_BYTES` each."""
-    messages: list[Message] = []
-    ids: list[str] = []
-    bodies: list[bytes] = []
-    size = 0
-    for timeline in timelines:
-        body = pydantic_core.to_json(timeline.as_json())
-        if bodies and size + len(body) > MAX_BYTES:
-            messages.append(_batch_message(ids, bodies))
-            ids, bodies, size = [], [], 0
-        ids.append(timeline.id)
-        bodies.append(body)
-        size += len(body)
-    return [*messages, _batch_message(ids, bodies)] if bodies else messages
-
-
-def parse_records(delivery: Delivery, type_: str = TYPE) -> list[dict[str, Any]]:
-    """Return the valid records of one type in an audit stream message, if any."""
-    if delivery.kind != KIND or type_.encode() not in delivery.body:
-        return []
-    try:
-        batch = pydantic_core.from_json(delivery.body)
-    except ValueError:
-        return []
-    return [
-        record
-        for record in (batch if isinstance(batch, list) else ())
-        if isinstance(record, dict)
-        and record.get("type") == type_
-        and isinstance(record.get("data"), dict)
-        and record["data"].keys() >= _REQUIRED_FIELDS[type_]
-    ]
 
 
 def entry_count(record: Mapping[str, Any]) -> int:
@@ -258,12 +209,11 @@ def _optional_time(time: int | None) -> str | None:
     return None if time is None else to_rfc3339(time)
 
 
-def _batch_message(ids: list[str], bodies: list[bytes]) -> Message:
-    return Message(
-        "",
-        AUDIT,
-        b"[" + b",".join(bodies) + b"]",
-        content_type=CONTENT_TYPE,
-        kind=KIND,
-        id=digest128(KIND, *ids),
-    )
+KIND = "seatwarden.records"
+
+
+def parse_records(delivery: Any, type_: str = TYPE) -> list[dict[str, Any]]:
+    """Return the records of one type in an audit stream message."""
+    from actors.shard.audit_messages import decode
+
+    return [r for r in decode(delivery.body) if r["type"] == type_] if delivery.kind == KIND else []

@@ -29,9 +29,9 @@ from actors.broker.transport import (
     Message,
     PublishResult,
 )
+from actors.shard import audit_messages
 from actors.shard.shard import Shard
 from actors.shard.spans import Commit, Exporter, SpanCollector
-from actors.shard.timeline import audit_messages
 from actors.worker.journal import Journal, LeaseLossReason, LeaseLostError, Owner, Record
 from actors.worker.journal.reader import garbage_collector
 from actors.worker.mailbox import AdaptiveBatcher, Mailbox, Received, StallDetector
@@ -205,8 +205,15 @@ class Lease:
         lag = from_seconds(options.max_clock_lag)
         spans = None if context.exporter is None else SpanCollector()
         shard = Shard(
-            context.active.policies, max_clock_lag=lag, record_histories=True, spans=spans
+            context.active.policies,
+            max_clock_lag=lag,
+            record_histories=True,
+            skip_uneventful=not options.audit_all_turns,
+            spans=spans,
         )
+        turns = (seat.value.turn for seat in restored.changes.seats.values() if seat)
+        self._known_policies = {turn.policy.digest: turn.policy for turn in turns if turn}
+        """Every policy that a turn may have, including those since replaced, by digest."""
         self._processor = DeliveryProcessor(
             shard, options, context.log, context.metrics, restored, clock.now(), clock.steps
         )
@@ -283,6 +290,7 @@ class Lease:
         """
         loop, processor = asyncio.get_running_loop(), self._processor
         processor.shard.policies = self._context.active.policies
+        self._known_policies |= processor.shard.policies.by_digest
         started = loop.time()
         now, messages = self._context.clock.now(), list[Message]()
         for index, received in enumerate(batch):
@@ -338,7 +346,10 @@ class Lease:
         """Commit one record, then release its messages for publishing."""
         processor = self._processor
         late_reports = processor.shard.drain_late_reports()
-        messages.extend(audit_messages([*processor.shard.drain_timelines(), *late_reports]))
+        audit = audit_messages.collect(
+            messages, [*processor.shard.drain_timelines(), *late_reports]
+        )
+        messages.extend(audit_messages.encode(audit, self._known_policies))
         record = Record(
             processor.drain_changes(),
             self._outbox.add(messages),

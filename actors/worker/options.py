@@ -26,6 +26,7 @@ class Options:
     lease_seconds: float = 5.0
     shards: int = 8
     audit: Retention = DEFAULT_RETENTION
+    audit_all_turns: bool = False
     outage_threshold_seconds: float = 3.0
     all_changes: bool = False
     reconnect_timeout_seconds: float = 300.0

@@ -14,7 +14,7 @@ from itertools import islice, takewhile
 from structlog.typing import FilteringBoundLogger
 
 from actors.broker.clock import Clock
-from actors.broker.topology import AUDIT, DECISIONS, OUTPUTS_TYPE
+from actors.broker.topology import DECISIONS
 from actors.broker.transport import Connection, Message, PublishResult
 from actors.worker.journal import OutboxEntry
 from actors.worker.telemetry.metrics import Metrics
@@ -30,7 +30,7 @@ MAX_UNCONFIRMED = 10_000
 MAX_RETRYING = 10_000
 """While this many messages await a retry, further failed messages are dropped immediately."""
 PUBLISH_BATCH_SIZE = 500
-BATCH_CONTENT_TYPE = "application/cloudevents-batch+json"
+_DECISION_KEY_PREFIX = f"{DecisionMade.name}."
 
 
 class Outbox:
@@ -43,8 +43,6 @@ class Outbox:
         self._last = 0
         self._committed = 0
         self._unconfirmed: dict[int, Message] = {}
-        self._awaiting_audit: set[int] = set()
-        """Numbers of published outputs whose copy in the audit stream is not yet confirmed."""
         self._failures: dict[int, int] = {}
         """Failed attempts by message number."""
         self._has_failures = asyncio.Event()
@@ -127,24 +125,15 @@ class Outbox:
             delay = min(2 * delay, MAX_RETRY_SECONDS) if self._failures else MIN_RETRY_SECONDS
 
     async def _publish(self, connection: Connection, numbers: list[int]) -> None:
-        """Publish messages and their audit copy, await the confirms and schedule any retries."""
-        direct = [number for number in numbers if number not in self._awaiting_audit]
-        outputs = [number for number in numbers if self._unconfirmed[number].exchange == DECISIONS]
-        messages = [self._unconfirmed[number] for number in direct]
-        copies = _audit_copies(self._unconfirmed[number] for number in outputs)
-        outcomes = await asyncio.gather(
-            *(self._publish_one(connection, message) for message in (*messages, *copies)),
+        """Publish messages, await the confirms and schedule any retries."""
+        results = await asyncio.gather(
+            *(self._publish_one(connection, self._unconfirmed[number]) for number in numbers),
             return_exceptions=True,
         )
-        results = [_unwrap(outcome) for outcome in outcomes]
-        self._awaiting_audit.update(
-            number
-            for number, message, result in zip(direct, messages, results, strict=False)
-            if self._is_final(message, result)
-        )
-        is_copied = results[len(direct) :] == [PublishResult.CONFIRMED] * len(copies)
-        for number in numbers:
-            if number in self._awaiting_audit and (is_copied or number not in outputs):
+        for number, result in zip(numbers, results, strict=True):
+            if isinstance(result, BaseException):
+                raise result
+            if self._is_final(self._unconfirmed[number], result):
                 self._remove(number)
             else:
                 self._record_failure(number)
@@ -193,37 +182,15 @@ class Outbox:
 
     def _record_failure(self, number: int) -> None:
         key = self._unconfirmed[number].routing_key
-        destination = AUDIT if number in self._awaiting_audit else key
         attempts = self._failures[number] = self._failures.get(number, 0) + 1
         self._has_failures.set()
         if attempts == 1:
-            self._log.warning("publish_failed", key=key, destination=destination)
+            self._log.warning("publish_failed", key=key)
         if attempts >= MAX_ATTEMPTS or len(self._failures) > MAX_RETRYING:
-            self._log.error("message_dropped", key=key, destination=destination)
+            self._log.error("message_dropped", key=key)
             self._metrics.dropped.inc()
             self._remove(number)
 
     def _remove(self, number: int) -> None:
         del self._unconfirmed[number]
         self._failures.pop(number, None)
-        self._awaiting_audit.discard(number)
-
-
-_DECISION_KEY_PREFIX = f"{DecisionMade.name}."
-
-
-def _audit_copies(messages: Iterable[Message]) -> list[Message]:
-    """Return one audit message containing all outputs, or an empty list if there are none.
-
-    Binding the audit stream to the exchange instead would make every decision routable, and so hide
-    a missing backend queue.
-    """
-    outputs = [message.body for message in messages if message.exchange == DECISIONS]
-    body = b"[" + b",".join(outputs) + b"]"
-    return [Message("", AUDIT, body, BATCH_CONTENT_TYPE, OUTPUTS_TYPE)] if outputs else []
-
-
-def _unwrap(result: PublishResult | BaseException) -> PublishResult:
-    if isinstance(result, BaseException):
-        raise result
-    return result

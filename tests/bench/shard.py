@@ -10,9 +10,10 @@ from itertools import count, islice
 from random import Random
 
 from actors.policy import load_bundled
+from actors.shard import audit_messages
 from actors.shard.shard import Shard
-from actors.shard.timeline import audit_messages
 from actors.worker.journal import records
+from actors.worker.messages import output_message, should_publish
 from statecharts.base.time import MILLISECOND, SECOND
 from statecharts.messages.events import decode
 from tests.bench import baselines, harness
@@ -29,23 +30,30 @@ class Pipeline:
     def __init__(self) -> None:
         self.seconds = defaultdict[str, float](float)
         self.audit_bytes = 0
-        self._shard = Shard(load_bundled(), record_histories=True)
+        self._shard = Shard(load_bundled(), record_histories=True, skip_uneventful=True)
 
-    def process(self, events: Iterable[TimedEvent]) -> None:
+    def process(self, events: Iterable[TimedEvent], batch_size: int = COMMIT_BATCH_SIZE) -> None:
         remaining = iter(events)
-        while batch := list(islice(remaining, COMMIT_BATCH_SIZE)):
+        while batch := list(islice(remaining, batch_size)):
             self._commit(batch)
 
     def _commit(self, batch: Sequence[TimedEvent]) -> None:
         with self._stage("decode"):
             events = [decode(event.body) for event in batch]
         with self._stage("statechart and turn history"):
+            outputs = []
             for event in events:
-                self._shard.fire(event.timestamp)
-                if rejection := self._shard.apply(event, event.timestamp).rejection:
-                    raise BenchmarkError(f"the shard rejected an event: {rejection}")
+                outputs += self._shard.fire(event.timestamp)
+                result = self._shard.apply(event, event.timestamp)
+                if result.rejection:
+                    raise BenchmarkError(f"the shard rejected an event: {result.rejection}")
+                outputs += result.outputs
         with self._stage("audit encoding"):
-            messages = audit_messages(self._shard.drain_timelines())
+            published = (item for item in outputs if should_publish(item, all_changes=False))
+            audit = audit_messages.collect(
+                map(output_message, published), self._shard.drain_timelines()
+            )
+            messages = audit_messages.encode(audit, self._shard.policies.by_digest)
         with self._stage("journal encoding"):
             outbox = tuple(map(records.OutboxEntry, count(), messages))
             records.encode(records.Record(self._shard.drain_changes(), outbox), 0, all_keys=False)
@@ -62,6 +70,8 @@ def cpu(mix: MixedWorkload) -> list[Result]:
     """Measure the CPU time of each stage, relative to a bare `transitions` trigger."""
     trigger, pipeline, events = baselines.trigger_cost(), Pipeline(), mix.events(START)
     pipeline.process(events)
+    light_load = Pipeline()
+    light_load.process(events, batch_size=1)
     stages = {**pipeline.seconds, "total": sum(pipeline.seconds.values())}
     return [
         trigger,
@@ -70,6 +80,9 @@ def cpu(mix: MixedWorkload) -> list[Result]:
             for stage, seconds in stages.items()
         ),
         Result("audit size", pipeline.audit_bytes / mix.turns, "bytes/turn"),
+        Result(
+            "audit size, one event per commit", light_load.audit_bytes / mix.turns, "bytes/turn"
+        ),
     ]
 
 

@@ -19,7 +19,7 @@ from typing import Any
 
 from actors.broker.memory.queues import Stream
 from actors.broker.slots import is_routed_correctly
-from actors.broker.topology import DEAD_LETTER_EXCHANGE, DEAD_LETTERS, DECISIONS, PROBE_TYPE
+from actors.broker.topology import AUDIT, DEAD_LETTER_EXCHANGE, DEAD_LETTERS, DECISIONS, PROBE_TYPE
 from actors.broker.transport import Delivery, Message
 from actors.worker import messages
 from actors.worker.journal import records
@@ -36,6 +36,7 @@ from tests.simulation.plan import START
 from tests.simulation.recorder import DeadlinesFired, EventApplied, Operation, OutageApplied
 from tests.simulation.replay import Arrival, Baseline, Replay
 from tests.simulation.world import BACKEND, World
+from tests.support.audit import audit_records
 
 TRACE_ATTRIBUTES = ("traceparent", "tracestate")
 _JSON = json.JSONDecoder()
@@ -137,6 +138,13 @@ class Oracle:
             self._report(f"published but not committed: {body!r}")
         for body in committed - published:
             self._report(f"committed but never published: {body!r}")
+        audit = audit_records(self._world.broker.messages(AUDIT))
+        audited = {record["id"] for record in audit}
+        expected = {
+            record["id"] for record in (*map(json.loads, committed), *audit_records(outbox))
+        }
+        if audited != expected:
+            self._report(f"the audit stream and the journals differ in {audited ^ expected}")
         dead = {message.body for message in outbox if message.exchange == DEAD_LETTER_EXCHANGE}
         dead_lettered = {entry.message.body for entry in self._world.broker.history[DEAD_LETTERS]}
         if dead != dead_lettered:

@@ -1,20 +1,27 @@
 """In-memory audit streams filled from simulated turns."""
 
-import json
+from collections.abc import Iterable
+from typing import Any
 
 from actors.broker.memory import MemoryBroker, MemoryTransport
-from actors.broker.topology import AUDIT, OUTPUTS_TYPE, shared_topology
+from actors.broker.topology import shared_topology
 from actors.broker.transport import Connection, Message
-from actors.shard.timeline import KIND
+from actors.shard import audit_messages
 from tests.support.histories import ShardDriver
 
 
 async def publish(connection: Connection, driver: ShardDriver) -> None:
     """Write outputs and turn histories to the audit stream, as a worker does."""
-    outputs = b"[" + b",".join(output.encode() for output in driver.outputs) + b"]"
-    await connection.publish(Message("", AUDIT, outputs, kind=OUTPUTS_TYPE))
-    records = [*driver.records, *driver.late_reports]
-    await connection.publish(Message("", AUDIT, json.dumps(records).encode(), kind=KIND))
+    outputs = [output.cloudevent() for output in driver.outputs]
+    records = [*outputs, *driver.records, *driver.late_reports]
+    for message in audit_messages.encode(records, driver.shard.policies.by_digest):
+        await connection.publish(message)
+
+
+def audit_records(messages: Iterable[Message], name: str = "") -> list[Any]:
+    """Return the records in audit messages whose type contains `name`."""
+    bodies = (message.body for message in messages if message.kind == audit_messages.KIND)
+    return [item for body in bodies for item in audit_messages.decode(body) if name in item["type"]]
 
 
 async def audit_with(*contents: ShardDriver | Message) -> Connection:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import gzip
 import json
 
 import pytest
@@ -17,15 +18,14 @@ from actors.broker.topology import (
     DEFAULT_RETENTION,
     EVENTS,
     LAYOUT,
-    OUTPUTS_TYPE,
     Layout,
     Retention,
 )
 from actors.broker.transport import Exchange, Message, Queue, Topology
+from actors.shard.audit_messages import KIND
 from actors.worker import layout
 from actors.worker.journal import Journal
 from actors.worker.journal.records import RECORD
-from actors.worker.outbox import BATCH_CONTENT_TYPE
 from statecharts.base.time import SECOND
 from tests.support.audit import publish
 from tests.support.histories import FOLDED, START, TURN, ShardDriver, TimedEvent
@@ -280,7 +280,7 @@ async def test_loss_preview_skips_malformed_audit_messages(
     event = {"type": "seatwarden.seat.changed.v1", "data": {}}
     for body in (b"\xff seatwarden.seat.changed.v1", json.dumps(event).encode(),
                  json.dumps([event, 7]).encode()):  # fmt: skip
-        await connection.publish(Message("", AUDIT, body, BATCH_CONTENT_TYPE, OUTPUTS_TYPE))
+        await connection.publish(Message("", AUDIT, gzip.compress(body), kind=KIND))
     assert TURN_LINE in await preview_lines(broker, IN_GRACE_PERIOD)
 
 

@@ -16,6 +16,7 @@ from actors.contract import examples
 from statecharts.base.time import SECOND, from_rfc3339
 from statecharts.messages.events import decode
 from statecharts.messages.payloads import EVENT_TYPES
+from tests.support.audit import audit_records
 from tests.support.cli import invoke
 from tests.support.invalid_events import Event, with_attributes, with_data
 from tests.support.schemas import decoding_error, is_valid, strict_validator
@@ -119,7 +120,7 @@ async def test_extreme_binary_event_survives_rerouting_and_restart(blind: Any, p
         await harness.advance(38)
         assert harness.decisions() == [("u1", "fold", "grace-expired", 38.0)]
         (decision,) = harness.payloads("decision.made")
-        audit = b"".join(message.body for message in harness.broker.messages(AUDIT))
+        audit = json.dumps(audit_records(harness.broker.messages(AUDIT))).encode()
     assert b'"pots":[%s]' % encode(pot) in audit
     assert (decision["table_id"], decision["seat"], decision["to_call"]) == (table, 0, pot)
     assert len(routing_key(table).encode()) <= 255

@@ -7,23 +7,15 @@ from dataclasses import replace
 from typing import Any
 from unittest.mock import patch
 
-import pydantic_core
 import pytest
 
 from actors.audit.formatting import format_turn
-from actors.broker.topology import AUDIT
-from actors.broker.transport import Delivery
 from actors.shard.history import MAX_ENTRIES, PROTECTED_ENTRIES
 from actors.shard.recorder import HistoryRecorder
 from actors.shard.shard import DUPLICATE_REASON, Shard
 from actors.shard.snapshots import ShardSnapshot, dump, load
 from actors.shard.timeline import (
-    CONTENT_TYPE,
-    KIND,
-    Timeline,
-    audit_messages,
     entry_count,
-    parse_records,
 )
 from statecharts import machine
 from statecharts.base.states import Trigger
@@ -372,40 +364,3 @@ def test_recorder_error_does_not_prevent_decision() -> None:
 
 
 # -- Audit stream messages
-
-
-def _timelines() -> list[Timeline]:
-    driver = ShardDriver().send(*FOLDED)
-    with patch.object(driver.shard, "drain_timelines", return_value=[]):
-        driver.send(TimedEvent("turn.started", 60, {**TURN, "turn_id": "h78-1"}))
-        driver.send(TimedEvent("turn.acted", 61, {**DECISION_APPLIED, "turn_id": "h78-1"}))
-        driver.send(TimedEvent("turn.started", 62, {**TURN, "turn_id": "h78-2"}))
-        driver.send(TimedEvent("turn.acted", 63, {**DECISION_APPLIED, "turn_id": "h78-2"}))
-    return driver.shard.drain_timelines()
-
-
-def test_timelines_share_one_message() -> None:
-    timelines = _timelines()
-    (message,) = audit_messages(timelines)
-    assert (message.exchange, message.routing_key, message.kind) == ("", AUDIT, KIND)
-    assert message.content_type == CONTENT_TYPE
-    assert pydantic_core.from_json(message.body) == [timeline.as_json() for timeline in timelines]
-    assert audit_messages(timelines) == [message]
-    assert parse_records(Delivery(1, "", AUDIT, message.body, kind=KIND)) == json.loads(
-        message.body
-    )
-
-
-def test_no_timelines_give_no_message() -> None:
-    assert audit_messages([]) == []
-
-
-def test_large_batch_is_split() -> None:
-    with patch("actors.shard.timeline.MAX_BYTES", 1):
-        assert len(audit_messages(_timelines())) == 2
-
-
-@pytest.mark.parametrize("body", [b"[", b"{}", b"[1]", b'[{"type":"x"}]', b"\xff"])
-def test_invalid_messages_are_skipped(body: bytes) -> None:
-    assert parse_records(Delivery(1, "", AUDIT, body, kind=KIND)) == []
-    assert parse_records(Delivery(1, "", AUDIT, body)) == []
