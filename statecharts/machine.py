@@ -3,11 +3,6 @@
 One machine serves all seats. Its model is a `Step`, which holds a copy of the seat, so an
 exception in a guard or an effect leaves the caller's seat unchanged. There is no clock or I/O:
 times are arguments, in microseconds since the Unix epoch.
-
-A storm hold postpones a decision when many players disconnect at once.
-
-The buffer is a short wait for delayed events before the grace period. An account tracks a player's
-use of grace time and other limits at a table.
 """
 
 from __future__ import annotations

@@ -1,9 +1,4 @@
-"""Diagnostic checks of the broker, topology, workers and recent decisions.
-
-A tick is a timer message that a worker sends through a shard's queue.
-
-A probe is an empty message with which a standby worker checks whether it is the active consumer.
-"""
+"""Diagnostic checks of the broker, topology, workers and recent decisions."""
 
 from __future__ import annotations
 

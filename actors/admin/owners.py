@@ -1,7 +1,4 @@
-"""Read each shard's owner, backlog and lag from the broker.
-
-A tick is a timer message that a worker sends through a shard's queue.
-"""
+"""Read each shard's owner, backlog and lag from the broker."""
 
 from __future__ import annotations
 

@@ -3,11 +3,6 @@
 A temporary worker drains the old queues. The state in the old journals is then redistributed over a
 new generation of journals and queues. A single message to the layout stream activates the new
 generation, so the old one stays active if an earlier step fails.
-
-A probe is an empty message that a standby worker sends to find out whether it has become the active
-consumer.
-
-A tick is a timer message that a worker sends through a shard's queue.
 """
 
 from __future__ import annotations

@@ -1,8 +1,4 @@
-"""The exchanges, queues, streams and bindings that the service needs on the broker.
-
-A probe is an empty message that a standby worker sends to find out whether it has become the active
-consumer.
-"""
+"""The exchanges, queues, streams and bindings that the service needs on the broker."""
 
 from __future__ import annotations
 

@@ -3,8 +3,6 @@
 Each table is a generator that yields events and receives the decisions it waits for. Times are
 microseconds since 1970 and derive only from earlier events and decision deadlines, so a seed always
 produces the same events.
-
-A `sole` session replaces the player's other sessions.
 """
 
 from __future__ import annotations

@@ -1,7 +1,4 @@
-"""Simulated players, and the CloudEvents that the demo's engine and gateways send.
-
-A `sole` session replaces the player's other sessions.
-"""
+"""Simulated players, and the CloudEvents that the demo's engine and gateways send."""
 
 from __future__ import annotations
 

@@ -2,8 +2,6 @@
 
 Each step is scheduled well inside one phase of the turn (turn time, time bank, buffer or grace
 period), so that jitter in a live run cannot change the decision.
-
-The buffer is a short wait for delayed events before the grace period.
 """
 
 from __future__ import annotations

@@ -1,7 +1,4 @@
-"""The actor that owns one seat. The shard's queue is its mailbox.
-
-A storm is many players disconnecting at once.
-"""
+"""The actor that owns one seat. The shard's queue is its mailbox."""
 
 from __future__ import annotations
 

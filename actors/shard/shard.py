@@ -2,8 +2,6 @@
 
 There is no clock or I/O. The same events, arrival times and ticks produce the same outputs,
 whether they come from the broker or from a file. Times are in microseconds.
-
-A tick is a timer message that a worker sends through a shard's queue.
 """
 
 from __future__ import annotations

@@ -3,11 +3,6 @@
 The loop processes a batch of deliveries in order and writes the result as one journal record. Only
 after reading that record back does it acknowledge the deliveries and publish their outputs. No
 state outlives the lease: the next owner restores the shard from the journal.
-
-A tick is a timer message that a worker sends through a shard's queue.
-
-A probe is an empty message that a standby worker sends to find out whether it has become the active
-consumer.
 """
 
 from __future__ import annotations

@@ -1,7 +1,4 @@
-"""A shard's buffer of unprocessed deliveries, and the rules for draining it in commit batches.
-
-A tick is a timer message that a worker sends through a shard's queue.
-"""
+"""A shard's buffer of unprocessed deliveries, and the rules for draining it in commit batches."""
 
 from __future__ import annotations
 

@@ -2,11 +2,6 @@
 
 This module does no broker I/O. Its results depend only on the deliveries, their order and the times
 passed in, which are in microseconds since the epoch.
-
-A tick is a timer message that a worker sends through a shard's queue.
-
-A probe is an empty message that a standby worker sends to find out whether it has become the active
-consumer.
 """
 
 from __future__ import annotations

@@ -2,9 +2,6 @@
 
 Every worker subscribes to every shard queue. RabbitMQ delivers to a single active consumer, so the
 first delivery signals that this worker should take the shard over.
-
-A probe is an empty message that a standby worker sends to find out whether it has become the active
-consumer.
 """
 
 from __future__ import annotations

@@ -1,7 +1,4 @@
-"""Find the table entries that a policy can reach, and simplify their guards.
-
-The buffer is a short wait for delayed events before the grace period.
-"""
+"""Find the table entries that a policy can reach, and simplify their guards."""
 
 from __future__ import annotations
 

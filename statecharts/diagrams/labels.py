@@ -1,7 +1,4 @@
-"""The text of a diagram, with a policy's own conditions, durations and thresholds.
-
-The buffer is a short wait for delayed events before the grace period.
-"""
+"""The text of a diagram, with a policy's own conditions, durations and thresholds."""
 
 from __future__ import annotations
 

@@ -1,11 +1,6 @@
 """Effects after the turn time expires: time bank, buffer, grace period and decision.
 
 They also charge the grace time and protection used to the player's account.
-
-The buffer is a short wait for delayed events before the grace period. An account tracks a player's
-use of grace time and other limits at a table.
-
-`end_snapshots` record the player's sessions when the turn time ran out.
 """
 
 from __future__ import annotations

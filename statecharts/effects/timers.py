@@ -1,9 +1,4 @@
-"""Effects that postpone deadlines (extensions, pauses, outages), and timer arithmetic.
-
-The buffer is a short wait for delayed events before the grace period.
-
-`end_snapshots` record the player's sessions when the turn time ran out.
-"""
+"""Effects that postpone deadlines (extensions, pauses, outages), and timer arithmetic."""
 
 from __future__ import annotations
 

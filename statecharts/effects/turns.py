@@ -1,10 +1,4 @@
-"""Effects that open and close turns, and record card choices, away status and departures.
-
-An account tracks a player's use of grace time and other limits at a table.
-
-An event's effective time is its own time, capped at its arrival time. `end_snapshots` record the
-player's sessions when the turn time ran out.
-"""
+"""Effects that open and close turns, and record card choices, away status and departures."""
 
 from __future__ import annotations
 

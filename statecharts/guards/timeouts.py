@@ -2,10 +2,6 @@
 
 The "turn end" is when the turn timer, plus the time bank if it runs, expires. Policy clauses and
 numbered assumptions are listed in `policies/adda52.md`.
-
-The buffer is a short wait for delayed events before the grace period.
-
-`end_snapshots` record the player's sessions when the turn time ran out.
 """
 
 from __future__ import annotations

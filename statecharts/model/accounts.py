@@ -1,7 +1,4 @@
-"""Per-player usage at a table: grace time, all-in protection and automatic decisions.
-
-An event's effective time is its own time, capped at its arrival time.
-"""
+"""Per-player usage at a table: grace time, all-in protection and automatic decisions."""
 
 from __future__ import annotations
 

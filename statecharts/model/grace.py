@@ -1,7 +1,4 @@
-"""Grace period eligibility and duration. Times and durations are in microseconds.
-
-An account tracks a player's use of grace time and other limits at a table.
-"""
+"""Grace period eligibility and duration. Times and durations are in microseconds."""
 
 from __future__ import annotations
 

@@ -2,9 +2,6 @@
 
 Only a step modifies a seat, and it works on a copy. Times are microseconds since the Unix epoch.
 Ids that are never published are stored as digests.
-
-An event's effective time is its own time, capped at its arrival time. Its source is the engine or
-gateway that published it.
 """
 
 from __future__ import annotations

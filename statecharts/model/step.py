@@ -1,9 +1,4 @@
-"""The working state of one statechart step. Times are microseconds since the Unix epoch.
-
-A storm hold postpones a decision when many players disconnect at once.
-
-An account tracks a player's use of grace time and other limits at a table.
-"""
+"""The working state of one statechart step. Times are microseconds since the Unix epoch."""
 
 from __future__ import annotations
 

@@ -1,7 +1,6 @@
 """The immutable state that the seats of a poker table share.
 
-Ids are stored as digests, and times are microseconds since the Unix epoch. A source is the engine
-or gateway that sent an event. Timestamps are compared only within one source, except for claims.
+Ids are stored as digests, and times are microseconds since the Unix epoch. Timestamps are compared only within one source, except for claims.
 """
 
 from __future__ import annotations

@@ -1,8 +1,4 @@
-"""Checks that relate several messages. There is no I/O here; times are in microseconds.
-
-A probe is an empty message that a standby worker sends to find out whether it has become the active
-consumer.
-"""
+"""Checks that relate several messages. There is no I/O here; times are in microseconds."""
 
 from __future__ import annotations
 

@@ -3,9 +3,6 @@
 A record holds the result of one commit batch: state changes, outgoing messages and deduplication
 keys. It is encoded as JSON and split into messages of at most `MAX_PART_BYTES`. The epoch and
 sequence number are headers, so a reader can apply the fencing rule without decoding the body.
-
-A tick is a timer message that a worker sends through a shard's queue. A marker is the journal
-message with which a new owner starts an epoch and fences earlier owners.
 """
 
 from __future__ import annotations

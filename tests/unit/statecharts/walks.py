@@ -3,8 +3,6 @@
 Walks play events, deadlines and outages under varied policies and keep the first step that takes
 each entry, which proves it reachable. Each walk aims at a missing entry and resumes from an
 earlier position that meets many of its conditions.
-
-A `sole` session replaces the player's other sessions.
 """
 
 from __future__ import annotations
