@@ -1,7 +1,5 @@
 """Entry point for `seatwarden` and `python -m actors`."""
 
-from __future__ import annotations
-
 import signal
 import sys
 

@@ -5,8 +5,6 @@ exception in a guard or an effect leaves the caller's seat unchanged. There is n
 times are arguments, in microseconds since the Unix epoch.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from dataclasses import dataclass
 from functools import partial

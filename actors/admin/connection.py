@@ -1,7 +1,5 @@
 """Short-lived broker connections for administrative operations."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable
 from typing import TypeVar

@@ -4,8 +4,6 @@ AMQP cannot browse a queue, so messages are consumed without acknowledgement and
 consumer closes. Requeuing only some would reorder the queue, so all are fetched at once.
 """
 
-from __future__ import annotations
-
 import asyncio
 import base64
 import json

@@ -1,7 +1,5 @@
 """Diagnostic checks of the broker, topology, workers and recent decisions."""
 
-from __future__ import annotations
-
 import asyncio
 import re
 import shlex

@@ -1,7 +1,5 @@
 """Read each shard's owner, backlog and lag from the broker."""
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 from actors.broker.streams import StreamMissingError, find_end_offset

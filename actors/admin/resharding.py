@@ -5,8 +5,6 @@ new generation of journals and queues. A single message to the layout stream act
 generation, so the old one stays active if an earlier step fails.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Iterable
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Describe, create and verify the broker topology, and recreate lost journals."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import AsyncIterator, Iterator
 from hashlib import sha256

@@ -1,7 +1,5 @@
 """Real and virtual clocks. Times are in microseconds since the Unix epoch."""
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections.abc import Sequence

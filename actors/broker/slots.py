@@ -4,8 +4,6 @@ Each table hashes to one of 256 slots, and each shard owns a range of slots. Pub
 slot, so they do not need to know how many shards there are.
 """
 
-from __future__ import annotations
-
 from zlib import crc32
 
 SLOTS = 256

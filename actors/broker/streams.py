@@ -1,10 +1,9 @@
 """Reading a stream up to its current end."""
 
-from __future__ import annotations
-
 import asyncio
+from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
-from typing import TYPE_CHECKING, Any
+from typing import Any
 from uuid import uuid4
 
 from actors.broker.transport import (
@@ -17,9 +16,6 @@ from actors.broker.transport import (
     TransportError,
     close_consumer,
 )
-
-if TYPE_CHECKING:
-    from collections.abc import AsyncIterator
 
 PREFETCH = 500
 END_MARKER_TYPE = "seatwarden.end-marker"

@@ -3,8 +3,6 @@
 The broker's certificate and host name are always verified; there is no option to disable that.
 """
 
-from __future__ import annotations
-
 import ssl
 from collections.abc import Mapping
 from pathlib import Path

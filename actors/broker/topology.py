@@ -1,7 +1,5 @@
 """The exchanges, queues, streams and bindings that the service needs on the broker."""
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 from actors.broker.slots import BROADCAST_KEY, SLOTS, slot_of

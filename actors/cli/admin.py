@@ -1,7 +1,5 @@
 """The `topology`, `shards`, `reshard` and `doctor` commands."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import os

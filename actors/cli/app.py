@@ -3,8 +3,6 @@
 Only the requested command is imported, which keeps start-up fast.
 """
 
-from __future__ import annotations
-
 import errno
 import os
 import sys

@@ -1,7 +1,5 @@
 """Exit statuses, options and argument errors shared by the commands."""
 
-from __future__ import annotations
-
 import math
 from pathlib import Path
 from typing import Annotated, Any, NoReturn

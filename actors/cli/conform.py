@@ -1,7 +1,5 @@
 """The `seatwarden conform` command."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import signal

@@ -1,7 +1,5 @@
 """Settings, policies and broker access for commands, with errors turned into exit statuses."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable, Coroutine
 from typing import Annotated, Any, TypeVar

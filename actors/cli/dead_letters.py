@@ -3,8 +3,6 @@
 Exit status: 0 success, 1 no match (except for `list`) or a broker error, 2 invalid input.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Sequence
 from functools import partial

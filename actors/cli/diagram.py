@@ -1,7 +1,5 @@
 """The `seatwarden diagram` command."""
 
-from __future__ import annotations
-
 from enum import StrEnum
 from pathlib import Path
 from typing import Annotated

@@ -1,7 +1,5 @@
 """The `seatwarden policy` commands."""
 
-from __future__ import annotations
-
 import json
 import os
 import sys

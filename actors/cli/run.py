@@ -1,7 +1,5 @@
 """The `run` and `config` commands, and the wiring of a worker process."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import os

@@ -1,7 +1,5 @@
 """Settings, read from `SEATWARDEN_*` environment variables and overridden by command-line flags."""
 
-from __future__ import annotations
-
 import os
 import re
 from collections.abc import Iterable

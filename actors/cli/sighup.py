@@ -1,7 +1,5 @@
 """SIGHUP handling. A signal received during start-up is deferred until the worker can handle it."""
 
-from __future__ import annotations
-
 import asyncio
 import signal
 from collections.abc import Callable

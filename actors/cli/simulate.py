@@ -1,7 +1,5 @@
 """The `seatwarden simulate` and `seatwarden policy test` commands."""
 
-from __future__ import annotations
-
 import sys
 from pathlib import Path
 from typing import Annotated, BinaryIO

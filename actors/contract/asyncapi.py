@@ -1,7 +1,5 @@
 """Generate the AsyncAPI 3.0 document. `send` and `receive` are from the service's viewpoint."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from actors.broker.slots import BROADCAST_KEY, SLOTS

@@ -4,8 +4,6 @@ The inputs form one sequence at table `t1`, which starts with player `p9` discon
 folded. Tests run that sequence through the service and compare the result with `EXPECTED_OUTPUTS`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 

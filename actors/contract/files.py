@@ -1,7 +1,5 @@
 """Read, regenerate and check the bundled JSON Schemas and AsyncAPI document."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator
 from pathlib import Path

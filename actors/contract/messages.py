@@ -1,7 +1,5 @@
 """The names of all messages in the contract. Inputs are declared in `EVENT_TYPES`."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 

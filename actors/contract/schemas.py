@@ -4,8 +4,6 @@ Input schemas accept what the decoder accepts, apart from `EXTRA_CONSTRAINTS`. O
 their types from the models; the examples determine which fields are optional or nullable.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 

@@ -5,8 +5,6 @@ microseconds since 1970 and derive only from earlier events and decision deadlin
 produces the same events.
 """
 
-from __future__ import annotations
-
 import heapq
 import random
 from collections.abc import Generator, Iterator, Mapping, Sequence

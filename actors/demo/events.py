@@ -1,7 +1,5 @@
 """Simulated players, and the CloudEvents that the demo's engine and gateways send."""
 
-from __future__ import annotations
-
 import json
 import random
 from collections.abc import Iterator, Mapping

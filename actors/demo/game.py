@@ -7,8 +7,6 @@ Two PokerKit behaviours differ from card room rules and are corrected here: a sh
 the price of a call, and a player is asked to act when no opponent could respond to a bet.
 """
 
-from __future__ import annotations
-
 import random
 import warnings
 from collections import deque

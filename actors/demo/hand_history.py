@@ -1,7 +1,5 @@
 """Loading of Poker Hand History (PHH) files. `hands/README.md` describes the custom fields."""
 
-from __future__ import annotations
-
 import tomllib
 import warnings
 from collections import defaultdict

@@ -1,7 +1,5 @@
 """Running the demo on a broker, and checking its decisions against `simulate`."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import time

@@ -1,7 +1,5 @@
 """A complete demo run: deal, play, compare with `simulate` and print the summary."""
 
-from __future__ import annotations
-
 import asyncio
 import random
 import time

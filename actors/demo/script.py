@@ -4,8 +4,6 @@ Each step is scheduled well inside one phase of the turn (turn time, time bank, 
 period), so that jitter in a live run cannot change the decision.
 """
 
-from __future__ import annotations
-
 import random
 from collections.abc import Mapping
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """The demo's output: a live terminal view, a plain-text alternative and the final summary."""
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Mapping
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """Compare two policies, A and B, on one recording. Durations are in microseconds."""
 
-from __future__ import annotations
-
 from collections import Counter, defaultdict
 from collections.abc import Sequence
 from dataclasses import dataclass

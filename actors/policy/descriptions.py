@@ -4,8 +4,6 @@ A sentence is attributed to the room only if it has keys and none of them is ass
 seatwarden adds to a rule therefore belong in a separate sentence without keys.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Mapping
 from typing import NamedTuple
 

@@ -5,8 +5,6 @@ SVG instead ends with a checksum of its DOT source and its content, which needs 
 verify.
 """
 
-from __future__ import annotations
-
 import html
 import re
 import shutil

@@ -1,7 +1,5 @@
 """Find the keys in which two policies differ and the decision rules that they affect."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from typing import NamedTuple
 

@@ -1,7 +1,5 @@
 """Read YAML files within size limits, keeping line numbers for error messages."""
 
-from __future__ import annotations
-
 import os
 import re
 import stat

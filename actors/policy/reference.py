@@ -1,7 +1,5 @@
 """Describe policy keys from the model's JSON Schema, for the key reference and error messages."""
 
-from __future__ import annotations
-
 import json
 import textwrap
 from collections.abc import Iterator, Mapping, Sequence

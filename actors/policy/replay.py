@@ -6,8 +6,6 @@ a turn is detached from its table and runs to its own end, receiving only the ev
 result from the original decision. Times and durations are in microseconds.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, field, replace
 from enum import StrEnum

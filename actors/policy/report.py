@@ -1,7 +1,5 @@
 """Format a policy comparison as JSON or text. Durations in the output are in seconds."""
 
-from __future__ import annotations
-
 import textwrap
 from collections import Counter
 from collections.abc import Iterator, Sequence

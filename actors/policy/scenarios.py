@@ -4,8 +4,6 @@ Scenarios use the same decoder, shard and statechart as the service. The policy 
 the format (statecharts/policies/README.md, "Test a policy").
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Run a stream of events through a shard in virtual time, without a broker."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 

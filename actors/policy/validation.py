@@ -3,8 +3,6 @@
 A policy's `assumed` list names the keys whose values the poker room has not published.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from difflib import get_close_matches
 from typing import Any

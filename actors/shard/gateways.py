@@ -3,8 +3,6 @@
 A heartbeat's TTL runs from its arrival, so expiry does not depend on the gateway's clock.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Iterable
 from enum import IntEnum

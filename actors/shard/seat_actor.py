@@ -1,7 +1,5 @@
 """The actor that owns one seat. The shard's queue is its mailbox."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from actors.shard.history import TurnHistory

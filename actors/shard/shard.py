@@ -4,8 +4,6 @@ There is no clock or I/O. The same events, arrival times and ticks produce the s
 whether they come from the broker or from a file. Times are in microseconds.
 """
 
-from __future__ import annotations
-
 import math
 from collections import Counter
 from collections.abc import Collection, Iterable, Iterator

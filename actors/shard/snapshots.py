@@ -4,8 +4,6 @@ Seats and tables are immutable, so a snapshot shares them with the shard instead
 Times are microseconds since the Unix epoch.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any, Generic, NamedTuple, TypeVar

@@ -4,8 +4,6 @@ Only steps in a sampled trace have spans. Attributes hold ids, enumerated values
 never cards or amounts. Times are microseconds since the Unix epoch.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from functools import partial
 from typing import NamedTuple, Protocol

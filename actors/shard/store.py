@@ -1,7 +1,5 @@
 """A shard's in-memory state: tables and seats with change tracking, and the deadline queue."""
 
-from __future__ import annotations
-
 import heapq
 import math
 from collections import Counter

@@ -5,8 +5,6 @@ seats, so they can be rebuilt after a restart. Gateways are identified by a dige
 `source`, and times are microseconds since the Unix epoch.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterator
 from dataclasses import dataclass, field

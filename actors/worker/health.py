@@ -4,8 +4,6 @@ The server runs in the caller's event loop, so a response proves that the loop i
 no timeout for incomplete requests; see SECURITY.md.
 """
 
-from __future__ import annotations
-
 import asyncio
 import socket
 from collections import Counter

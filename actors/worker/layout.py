@@ -5,8 +5,6 @@ layout is published as prepared before its queues are created, and as active aft
 active layout applies.
 """
 
-from __future__ import annotations
-
 import json
 from dataclasses import replace
 

@@ -5,8 +5,6 @@ after reading that record back does it acknowledge the deliveries and publish th
 state outlives the lease: the next owner restores the shard from the journal.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Mapping
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """A shard's buffer of unprocessed deliveries, and the rules for draining it in commit batches."""
 
-from __future__ import annotations
-
 import asyncio
 import math
 from collections import deque

@@ -1,7 +1,5 @@
 """Builders for outgoing messages: outputs, dead letters and republished events."""
 
-from __future__ import annotations
-
 import re
 
 import pydantic_core

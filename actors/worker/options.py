@@ -1,7 +1,5 @@
 """Worker options."""
 
-from __future__ import annotations
-
 import math
 from dataclasses import dataclass
 

@@ -6,8 +6,6 @@ in a header. The header is trusted only from the service's own user and from use
 permission, so republishing neither adds nor removes permissions.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass
 from enum import StrEnum

@@ -4,8 +4,6 @@ This module does no broker I/O. Its results depend only on the deliveries, their
 passed in, which are in microseconds since the epoch.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import replace
 from functools import partial

@@ -1,7 +1,5 @@
 """Replies to queries. Unlike outputs, they are neither journaled, audited nor retried."""
 
-from __future__ import annotations
-
 import asyncio
 import re
 from collections import deque

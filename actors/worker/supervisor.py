@@ -4,8 +4,6 @@ Every worker subscribes to every shard queue. RabbitMQ delivers to a single acti
 first delivery signals that this worker should take the shard over.
 """
 
-from __future__ import annotations
-
 import asyncio
 import math
 import random

@@ -10,8 +10,6 @@ active consumer.
 Times are in microseconds since the epoch.
 """
 
-from __future__ import annotations
-
 import json
 from collections import deque
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """The worker: connects to the broker, supervises every shard and reports readiness."""
 
-from __future__ import annotations
-
 import asyncio
 import random
 from collections import Counter

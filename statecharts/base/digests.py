@@ -1,7 +1,5 @@
 """Stable hashes, used to store ids compactly and to derive message ids."""
 
-from __future__ import annotations
-
 from functools import lru_cache
 from hashlib import blake2b
 

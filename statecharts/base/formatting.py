@@ -1,7 +1,5 @@
 """Format times, durations and untrusted text for display."""
 
-from __future__ import annotations
-
 from statecharts.base.time import MILLISECOND, SECOND
 
 

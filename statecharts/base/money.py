@@ -4,8 +4,6 @@ The amounts in a message are converted to integers at a common scale, so sums an
 exact for any number of decimal places.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Mapping
 from fractions import Fraction

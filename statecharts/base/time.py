@@ -1,7 +1,5 @@
 """Times as integer microseconds since the Unix epoch, which keeps arithmetic exact."""
 
-from __future__ import annotations
-
 import re
 from datetime import UTC, datetime, timedelta
 

@@ -1,7 +1,5 @@
 """Find the table entries that a policy can reach, and simplify their guards."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Sequence
 
 from statecharts.base.states import State

@@ -1,7 +1,5 @@
 """Write a graph as Graphviz DOT or as Mermaid. Those tools compute the layout."""
 
-from __future__ import annotations
-
 import re
 import textwrap
 from collections import defaultdict

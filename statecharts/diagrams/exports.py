@@ -1,7 +1,5 @@
 """Write every reachable table entry, with its full guard, as Markdown or SCXML."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from itertools import groupby
 from xml.etree import ElementTree as ET

@@ -1,7 +1,5 @@
 """A policy's statechart as nodes and edges, independent of layout and output format."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field, replace

@@ -1,7 +1,5 @@
 """The text of a diagram, with a policy's own conditions, durations and thresholds."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 
 from statecharts.base.states import PRESENCE_TRIGGERS, State, Trigger

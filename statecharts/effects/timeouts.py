@@ -3,8 +3,6 @@
 They also charge the grace time and protection used to the player's account.
 """
 
-from __future__ import annotations
-
 from statecharts.base.digests import digest64
 from statecharts.base.states import State, Trigger
 from statecharts.base.time import MILLISECOND

@@ -1,7 +1,5 @@
 """Effects that postpone deadlines (extensions, pauses, outages), and timer arithmetic."""
 
-from __future__ import annotations
-
 from statecharts.base.digests import digest64
 from statecharts.base.states import State, Trigger
 from statecharts.model.context import skip_outages

@@ -1,7 +1,5 @@
 """Effects that open and close turns, and record card choices, away status and departures."""
 
-from __future__ import annotations
-
 from statecharts.base.digests import digest64
 from statecharts.base.states import Trigger
 from statecharts.base.time import from_seconds

@@ -5,8 +5,6 @@ affect the others. The whole batch is rejected only if it is empty, exceeds a ba
 be split into elements.
 """
 
-from __future__ import annotations
-
 import re
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Rejection codes, and readable messages for validation errors."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from enum import StrEnum

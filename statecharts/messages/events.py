@@ -1,7 +1,5 @@
 """Decode and validate input events: CloudEvents 1.0 in structured JSON mode."""
 
-from __future__ import annotations
-
 import re
 from base64 import b64decode
 from collections.abc import Mapping

@@ -4,8 +4,6 @@ Each is a CloudEvent whose id and bytes depend only on its content, so consumers
 duplicates. Class and field docstrings become the descriptions in the JSON Schemas.
 """
 
-from __future__ import annotations
-
 from hashlib import sha256
 from typing import Annotated, Any, ClassVar, Literal, Self
 

@@ -8,8 +8,6 @@ coerced: `true` is not an amount and `"5"` is not a number. Class and field docs
 descriptions in the JSON Schemas, so write them for backend developers and state the unit.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass
 from enum import Enum, auto

@@ -6,8 +6,6 @@ Duplicates are also recognised by timestamp, so each correction is stored and re
 Times are microseconds since the Unix epoch.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterable
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Grace period eligibility and duration. Times and durations are in microseconds."""
 
-from __future__ import annotations
-
 from statecharts.base.digests import digest64
 from statecharts.base.time import from_seconds
 from statecharts.model import accounts

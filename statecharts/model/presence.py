@@ -11,8 +11,6 @@ Different sessions may use different clocks, so they are compared by effective t
 capped at the arrival time). Ids are digests, and times are microseconds since the Unix epoch.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from enum import IntEnum
 from typing import NamedTuple

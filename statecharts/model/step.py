@@ -1,7 +1,5 @@
 """The working state of one statechart step. Times are microseconds since the Unix epoch."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from enum import Enum
 from typing import ClassVar

@@ -3,8 +3,6 @@
 Ids are stored as digests, and times are microseconds since the Unix epoch. Timestamps are compared only within one source, except for claims.
 """
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 from statecharts.base.digests import digest64

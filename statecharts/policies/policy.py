@@ -7,8 +7,6 @@ effect is an error, because its author expects it to have one.
 Field docstrings are user documentation: they appear in the JSON Schema and in `keys.md`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping
 from functools import cached_property
 from typing import Annotated, Any, Literal, NamedTuple, Self

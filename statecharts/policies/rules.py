@@ -4,8 +4,6 @@ Clause labels such as `I.i` refer to adda52's published policy; see `adda52.md`.
 must hold under every policy.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass
 from enum import StrEnum

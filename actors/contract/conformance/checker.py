@@ -1,7 +1,5 @@
 """Checks that relate several messages. There is no I/O here; times are in microseconds."""
 
-from __future__ import annotations
-
 from collections import OrderedDict
 from copy import deepcopy
 from dataclasses import dataclass, replace

@@ -1,7 +1,5 @@
 """Find disconnects that were reported only after the decision. Times are in microseconds."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import NamedTuple
 

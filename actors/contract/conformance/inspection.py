@@ -1,7 +1,5 @@
 """Checks that need only a single message."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Iterator

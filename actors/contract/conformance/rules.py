@@ -1,7 +1,5 @@
 """Conformance rules, and the report that lists their violations."""
 
-from __future__ import annotations
-
 import textwrap
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field

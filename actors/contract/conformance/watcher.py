@@ -1,7 +1,5 @@
 """Feed a checker with a copy of the traffic on a broker."""
 
-from __future__ import annotations
-
 import asyncio
 from collections import deque
 from collections.abc import Callable

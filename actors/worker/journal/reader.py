@@ -5,8 +5,6 @@ carries the epoch of the latest preceding marker and the next sequence number. A
 writes after its successor's marker is therefore ignored, even if the broker confirmed it.
 """
 
-from __future__ import annotations
-
 import asyncio
 import gc
 from collections import deque

@@ -5,8 +5,6 @@ keys. It is encoded as JSON and split into messages of at most `MAX_PART_BYTES`.
 sequence number are headers, so a reader can apply the fencing rule without decoding the body.
 """
 
-from __future__ import annotations
-
 from base64 import b64decode, b64encode
 from collections import deque
 from collections.abc import Collection, Iterable, Iterator, Mapping

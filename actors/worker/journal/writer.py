@@ -5,8 +5,6 @@ record is committed once its writer has read it back with no newer marker before
 confirm is not enough, because the broker also confirms fenced writes. Writes are never retried.
 """
 
-from __future__ import annotations
-
 import asyncio
 import itertools
 import json

@@ -4,8 +4,6 @@ Only `tracing` needs the `traces` extra. The other modules, and the
 names defined here, can be imported without it.
 """
 
-from __future__ import annotations
-
 from importlib.util import find_spec
 
 TRACING_MODULES = ("opentelemetry.sdk", "opentelemetry.exporter.otlp.proto.http")

@@ -1,7 +1,5 @@
 """Listen addresses and sockets for the HTTP servers."""
 
-from __future__ import annotations
-
 import errno
 import socket
 from importlib.util import find_spec

@@ -1,7 +1,5 @@
 """Structured logging to standard error, as readable text or JSON lines."""
 
-from __future__ import annotations
-
 import io
 import logging
 import sys

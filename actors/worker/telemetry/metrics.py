@@ -4,8 +4,6 @@ To add a metric, declare it in `Metrics` and list it in `deploy/monitoring.md`. 
 come from a small set: never use a table, player, session, hand or turn id.
 """
 
-from __future__ import annotations
-
 import collections
 from enum import StrEnum
 from functools import partial
