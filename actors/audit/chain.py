@@ -86,7 +86,7 @@ def load_bodies(connection: sa.Connection, bodies: Iterable[bytes]) -> list[Any]
     """
     try:
         texts = [zlib.decompress(body) for body in bodies]
-        refs = {ref for text in texts for ref in _find_players(text)}
+        refs = {ref for text in texts for ref in find_players(text)}
         ids = _look_up(connection, players.c.ref, players.c.player_id, refs)
         return [pydantic_core.from_json(_replace_players(text, ids)) for text in texts]
     except (zlib.error, TypeError, ValueError) as error:
@@ -100,7 +100,7 @@ def _register_players(connection: sa.Connection, batch: Iterable[Record]) -> dic
     ids = {
         id_
         for record in batch
-        for id_ in (record.get("player_id"), *_find_players(record["body"]))
+        for id_ in (record.get("player_id"), *find_players(record["body"]))
         if id_ is not None
     }
     refs = _look_up(connection, players.c.player_id, players.c.ref, ids)
@@ -127,7 +127,8 @@ def _look_up(
     return found
 
 
-def _find_players(body: bytes) -> list[str]:
+def find_players(body: bytes) -> list[str]:
+    """Return the values of all `player_id` fields in compact JSON."""
     return [pydantic_core.from_json(text) for text in _PLAYER_ID.findall(body)]
 
 

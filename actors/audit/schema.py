@@ -19,6 +19,7 @@ class Kind(StrEnum):
     DECISION = "decision"
     LATE_REPORT = "late_report"
     MOVED_DEADLINE = "moved_deadline"
+    STORM = "storm"
     POLICY = "policy"
     GAP = "gap"
     UNREADABLE = "unreadable"
@@ -50,7 +51,9 @@ records = sa.Table(
     sa.Column("kind", sa.Text, nullable=False),
     sa.Column("time", sa.BigInteger, nullable=False),
     sa.Column("turn_key", sa.Text),  # a digest of the table, seat, hand and turn
-    sa.Column("version", sa.BigInteger),  # the number of entries in a turn's history
+    sa.Column("started_at", sa.BigInteger),
+    sa.Column("decided_at", sa.BigInteger),
+    sa.Column("entry_count", sa.BigInteger),
     sa.Column("table_id", EscapedText),
     sa.Column("seat", sa.BigInteger),
     sa.Column("hand_id", EscapedText),
@@ -60,9 +63,9 @@ records = sa.Table(
     sa.Column("policy_digest", EscapedText),
     sa.Column("action", EscapedText),
     sa.Column("rule", EscapedText),
-    sa.Column("closed_by", EscapedText),
-    sa.Column("disconnected", sa.Integer),  # 1 if the player was disconnected during the turn
-    sa.Column("returned", sa.Integer),  # 1 if they were connected again when it ended
+    sa.Column("ended_by", EscapedText),
+    sa.Column("disconnects", sa.Integer),
+    sa.Column("returned", sa.Integer),  # 1 if the player came back in time
     sa.Column("grace_ms", sa.BigInteger),
     sa.Column("gateway", EscapedText),
     sa.Column("body", sa.LargeBinary, nullable=False),
@@ -99,7 +102,7 @@ state = sa.Table(
     sa.Column("id", sa.Integer, primary_key=True, autoincrement=False),
     sa.Column("head_seq", sa.BigInteger, nullable=False),
     sa.Column("head_hash", sa.LargeBinary, nullable=False),
-    sa.Column("broker_id", sa.Text),
+    sa.Column("broker", sa.Text),
     sa.Column("stream_offset", sa.BigInteger),
     sa.Column("stream_digest", sa.Text),  # of the message at that offset
     sa.Column("covered_since", sa.BigInteger),

@@ -1,0 +1,99 @@
+"""Convert the audit stream's CloudEvents to archive records."""
+
+from __future__ import annotations
+
+from typing import Any
+
+import pydantic_core
+import sqlalchemy as sa
+
+from actors.audit.chain import Record, find_players
+from actors.audit.facts import Event, extract_facts
+from actors.audit.schema import Kind, records
+from actors.shard import audit_messages, late_reports, timeline
+from statecharts.base.digests import digest128
+from statecharts.base.states import Trigger
+from statecharts.base.time import from_rfc3339
+from statecharts.messages.payloads import MAX_STRING_LENGTH
+
+_KINDS = {
+    timeline.TYPE: Kind.TURN,
+    late_reports.TYPE: Kind.LATE_REPORT,
+    audit_messages.POLICY_TYPE: Kind.POLICY,
+    "seatwarden.decision.made.v1": Kind.DECISION,
+    "seatwarden.seat.changed.v1": Kind.MOVED_DEADLINE,
+    "seatwarden.connection.storm.v1": Kind.STORM,
+    # Where these concern a recorded turn, its history has them.
+    "seatwarden.event.refused.v1": None,
+    "seatwarden.seat.advice.v1": None,
+    "seatwarden.turn.uncovered.v1": None,
+}
+_IDS = {"table_id": str, "seat": int, "hand_id": str, "turn_id": str, "player_id": str}
+_REQUIRED: dict[Kind, dict[str, type]] = {
+    Kind.TURN: {**_IDS, "policy": dict, "sessions": list, "entries": list, "omitted_entries": int},
+    Kind.DECISION: {
+        **_IDS,
+        "policy": dict,
+        "action": str,
+        "rule": str,
+        "deadline": str,
+        "late_ms": int,
+    },
+    Kind.LATE_REPORT: {
+        **_IDS,
+        "trigger": str,
+        "gateway": str,
+        "disconnected_at": str,
+        "missed": str,
+    },
+    Kind.MOVED_DEADLINE: {**_IDS, "to": str, "until": object},
+    Kind.POLICY: {"name": str, "digest": str, "text": str},
+    Kind.STORM: {},
+}
+_INTEGERS = {column.name for column in records.c if isinstance(column.type, sa.Integer)}
+MALFORMED = (AttributeError, LookupError, TypeError, ValueError)
+"""The errors that reading a malformed CloudEvent can raise."""
+
+
+def to_record(event: Event, now: int = 0) -> Record | None:
+    """Return the record for a CloudEvent, or None if the archive does not keep such events.
+
+    A malformed event, or one that a database would reject, raises one of `MALFORMED`.
+
+    Args:
+        event: The CloudEvent.
+        now: The time to give a policy, which has none of its own.
+    """
+    if event["type"] not in _KINDS:
+        raise ValueError("unknown type; upgrade the archiver before the workers")
+    kind, data = _KINDS[event["type"]], event["data"]
+    if kind is None or (kind is Kind.MOVED_DEADLINE and data["trigger"] != Trigger.OUTAGE):
+        return None
+    for name, expected in _REQUIRED[kind].items():
+        if not isinstance(data[name], expected):
+            raise TypeError(f"{name} must be of type {expected.__name__}")
+    time = now if kind is Kind.POLICY else from_rfc3339(event["time"])
+    row: dict[str, Any] = {"id": event["id"], "time": time}
+    if kind not in {Kind.POLICY, Kind.STORM}:
+        row |= {name: data[name] for name in _IDS} | extract_facts(event)
+        row["turn_key"] = digest128(row["table_id"], row["seat"], row["hand_id"], row["turn_id"])
+    if kind is Kind.DECISION:
+        row["time"] = from_rfc3339(data["deadline"])
+    if kind in {Kind.POLICY, Kind.TURN, Kind.DECISION}:
+        policy = data.get("policy", data)
+        row |= {"policy": policy["name"], "policy_digest": policy["digest"]}
+    for name, value in row.items():
+        if value is not None or name == "id":
+            _check_value(name, value)
+    for player in find_players(pydantic_core.to_json(event)):
+        _check_value("player_id", player)
+    return {**row, "kind": kind.value, "body": event}
+
+
+def _check_value(name: str, value: object) -> None:
+    """Reject a value that a database would refuse, or would convert and so break the hash."""
+    if name in _INTEGERS:
+        if type(value) is not int or abs(value) >= 1 << 63:
+            raise ValueError(f"{name} must be a 64-bit integer")
+    elif not isinstance(value, str) or len(value) > MAX_STRING_LENGTH:
+        raise ValueError(f"{name} must be text of at most {MAX_STRING_LENGTH} characters")
