@@ -27,6 +27,21 @@ class Ending(NamedTuple):
     """The action that the engine reported, if any."""
 
 
+class Decision(NamedTuple):
+    """A published decision and its outcome."""
+
+    event: Event
+    ending: Ending | None
+    """None if the turn is not known to have closed."""
+    late_disconnect: Event | None = None
+    """A disconnect that was reported only after the decision."""
+
+    @property
+    def is_acknowledged(self) -> bool:
+        """Whether the engine has reported an action for the turn: this decision or another."""
+        return self.ending is not None and self.ending.by in ACKNOWLEDGED
+
+
 def find_decision(entries: list[Event]) -> Event | None:
     """Return the decision entry of a turn's record, if it has one."""
     return next((entry for entry in entries if entry["kind"] == "decision"), None)

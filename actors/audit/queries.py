@@ -1,0 +1,217 @@
+"""Indexed lookups in the archive, shared by `explain`, `archive export` and the console.
+
+Each function takes a transaction from `Archive.read`. Times are microseconds since the Unix epoch.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from dataclasses import dataclass, replace
+from itertools import permutations
+from typing import Any, NamedTuple
+
+import sqlalchemy as sa
+
+from actors.audit.chain import load_bodies
+from actors.audit.facts import ACKNOWLEDGED, Decision, Event, find_ending
+from actors.audit.schema import Kind, players, records, state
+from actors.shard.late_reports import LateReportIndex
+from statecharts.base.time import to_rfc3339
+
+Condition = sa.ColumnElement[bool]
+_ID_FIELDS = ("turn", "hand", "player", "table")
+_MAX_GAPS_SHOWN = 10
+_other = records.alias("other")
+# An engine may reuse ids, so a turn is identified by its start or its deadline as well.
+_SAME_IDS = _other.c.turn_key == records.c.turn_key
+_SAME_TURN = _SAME_IDS & (_other.c.started_at == records.c.started_at)
+
+IS_BEST_RECORD = ~sa.exists().where(
+    _SAME_TURN,
+    _other.c.kind == records.c.kind,
+    sa.tuple_(_other.c.entry_count, _other.c.seq) > sa.tuple_(records.c.entry_count, records.c.seq),
+)
+"""Selects one history or late report per turn: the most complete, and then the last written."""
+
+
+@dataclass(frozen=True)
+class TurnFilter:
+    """Selects records by exact ids and a half-open time range. All given fields must match."""
+
+    turn: str | None = None
+    table: str | None = None
+    hand: str | None = None
+    player: str | None = None
+    since: int | None = None
+    until: int | None = None
+    any_ids: tuple[str, ...] = ()
+    """Ids of unknown type, as typed into a search box. Only `find_turns` uses them."""
+
+    def conditions(self) -> list[Condition]:
+        """Return the filter as conditions on the `records` table."""
+        player = sa.select(players.c.ref).where(players.c.player_id == self.player)
+        conditions: list[Condition] = []
+        for column, value in (
+            (records.c.hand_id, self.hand),
+            (records.c.turn_id, self.turn),
+            (records.c.player_ref, None if self.player is None else player.scalar_subquery()),
+            (records.c.table_id, self.table),
+        ):
+            if value is not None:
+                # SQLite would pick any of the indexes, so hide all but the most selective.
+                conditions.append((sa.func.coalesce(column, "") if conditions else column) == value)
+        if self.since is not None:
+            conditions.append(records.c.time >= self.since)
+        if self.until is not None:
+            conditions.append(records.c.time < self.until)
+        return conditions
+
+
+class Cursor(NamedTuple):
+    """A position in a list of turns."""
+
+    time: int
+    seq: int
+
+
+class Page(NamedTuple):
+    """Turn records, newest first, and the cursor for older ones if there are any."""
+
+    turns: list[Event]
+    next: Cursor | None
+
+
+class Coverage(NamedTuple):
+    """The period that the archive covers, and what is missing from it."""
+
+    since: int | None
+    until: int | None
+    gaps: list[Event]
+    """The bodies of the gap records, newest first."""
+    unreadable: int
+
+    def describe_period(self) -> str:
+        """State the period covered and anything that is missing from it."""
+        sentences = [
+            "The archive covers no period yet."
+            if self.since is None or self.until is None
+            else f"The archive covers {to_rfc3339(self.since)} to {to_rfc3339(self.until)}."
+        ]
+        sentences += (
+            f"It has a gap from {gap['since'] or 'its start'} to {gap['until']} ({gap['reason']})."
+            for gap in self.gaps[:_MAX_GAPS_SHOWN]
+        )
+        if earlier := self.gaps[_MAX_GAPS_SHOWN:]:
+            sentences.append(f"Earlier gaps: {len(earlier)}.")
+        if self.unreadable:
+            sentences.append(f"Unreadable records set aside: {self.unreadable}.")
+        return " ".join(sentences)
+
+    def describe(self) -> str:
+        """State why a turn may not have been found."""
+        return (
+            f"{self.describe_period()} Uneventful turns, which a connected player played in time,"
+            " are not recorded unless SEATWARDEN_AUDIT_ALL_TURNS is set."
+        )
+
+
+def find_turns(
+    db: sa.Connection, turns: TurnFilter, limit: int, before: Cursor | None = None
+) -> Page:
+    """Return the most complete record of each selected turn, with any late report merged in.
+
+    Args:
+        db: The transaction.
+        turns: The filter. A turn's time is when it closed or, until then, when it was decided.
+        limit: The page size.
+        before: The `next` cursor of the previous page.
+    """
+    query = _select(Kind.TURN, _related(_SAME_TURN, Kind.LATE_REPORT)).where(IS_BEST_RECORD)
+    if before is not None:
+        query = query.where(sa.tuple_(records.c.time, records.c.seq) < tuple(before))
+    found = {
+        Cursor(time, seq): bodies
+        for alternative in _assign_ids(turns)
+        for time, seq, *bodies in db.execute(
+            query.where(*alternative.conditions()).limit(limit + 1)
+        )
+    }
+    page = sorted(found, reverse=True)[:limit]
+    loaded = (_load(db, *found[cursor]) for cursor in page)
+    merged: list[Event] = [reports.merge(history) for reports, [history] in loaded]
+    return Page(merged, page[-1] if len(found) > limit else None)
+
+
+def find_decisions(
+    db: sa.Connection, turns: TurnFilter, limit: int, *, unapplied: bool = False
+) -> list[Decision]:
+    """Return published decisions and their outcomes, newest first.
+
+    Args:
+        db: The transaction.
+        turns: The filter. A decision's time is its deadline.
+        limit: The most decisions to return.
+        unapplied: Whether to omit decisions for whose turn an engine has reported an action.
+    """
+    decided = _SAME_IDS & (_other.c.decided_at == records.c.time)
+    started_at = _related(decided, Kind.TURN, "started_at")
+    late = _related(_SAME_IDS & (_other.c.started_at == started_at), Kind.LATE_REPORT)
+    query = _select(Kind.DECISION, late, _related(decided, Kind.TURN))
+    if unapplied:
+        query = query.where(~sa.exists().where(decided, _other.c.ended_by.in_(ACKNOWLEDGED)))
+    decisions = []
+    for _, _, *bodies in db.execute(query.where(*turns.conditions()).limit(limit)).all():
+        reports, (event, *history) = _load(db, *bodies)
+        ending = find_ending(history[0]["data"]["entries"]) if history else None
+        decisions.append(Decision(event, ending, reports.find(event["data"])))
+    return decisions
+
+
+def find_moved_deadlines(db: sa.Connection, turns: TurnFilter, limit: int) -> list[Event]:
+    """Return up to `limit` state changes in which an outage moved a deadline, newest first."""
+    rows = db.execute(_select(Kind.MOVED_DEADLINE).where(*turns.conditions()).limit(limit))
+    return load_bodies(db, [row.body for row in rows])
+
+
+def policy_text(db: sa.Connection, digest: str) -> str | None:
+    """Return the YAML text of the policy with this digest, or None if it is not stored."""
+    row = db.execute(_select(Kind.POLICY).where(records.c.policy_digest == digest)).first()
+    return None if row is None else str(load_bodies(db, [row.body])[0]["data"]["text"])
+
+
+def coverage(db: sa.Connection) -> Coverage:
+    """Return the period that the archive covers."""
+    since, until = db.execute(sa.select(state.c.covered_since, state.c.covered_until)).one()
+    gaps = load_bodies(db, [row.body for row in db.execute(_select(Kind.GAP))])
+    unreadable = sa.select(sa.func.count()).where(records.c.kind == Kind.UNREADABLE)
+    return Coverage(since, until, gaps, db.execute(unreadable).scalar_one())
+
+
+def _select(kind: Kind, *extra: sa.ColumnElement[Any]) -> sa.Select[*tuple[Any, ...]]:
+    query = sa.select(records.c.time, records.c.seq, records.c.body, *extra)
+    return query.where(records.c.kind == kind).order_by(records.c.time.desc(), records.c.seq.desc())
+
+
+def _related(match: Condition, kind: Kind, column: str = "body") -> sa.ScalarSelect[Any]:
+    """Select a column from the best record of one kind that matches the current row."""
+    query = sa.select(_other.c[column]).where(match, _other.c.kind == kind).correlate(records)
+    query = query.order_by(_other.c.entry_count.desc(), _other.c.seq.desc())
+    return query.limit(1).scalar_subquery()
+
+
+def _assign_ids(turns: TurnFilter) -> Iterator[TurnFilter]:
+    """Yield every reading of `any_ids`. Unlike one query with OR, each can follow an index."""
+    unset = [name for name in _ID_FIELDS if getattr(turns, name) is None]
+    for names in permutations(unset, len(turns.any_ids)):
+        ids: dict[str, Any] = dict(zip(names, turns.any_ids, strict=True))
+        yield replace(turns, **ids)
+
+
+def _load(
+    db: sa.Connection, body: bytes, late_report: bytes | None, history: bytes | None = None
+) -> tuple[LateReportIndex, list[Event]]:
+    """Decode the bodies that one turn has, and separate the late report from the others."""
+    events, reports = load_bodies(db, filter(None, (body, history, late_report))), LateReportIndex()
+    if late_report:
+        reports.update([events.pop()])
+    return reports, events

@@ -1,0 +1,96 @@
+"""The operator's report: whether the policy works, and who uses the most grace time."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from typing import Any
+
+import sqlalchemy as sa
+
+from actors.audit.chain import ERASED
+from actors.audit.queries import IS_BEST_RECORD, TurnFilter, coverage
+from actors.audit.schema import Kind, players, records
+from statecharts.base.time import SECOND, to_rfc3339
+
+Rows = list[dict[str, Any]]
+_DAY = 86_400 * SECOND
+
+
+@dataclass(frozen=True)
+class Report:
+    """Totals for a time range, as JSON types. A turn counts once, however many records it has.
+
+    Attributes:
+        since: The start of the range (RFC 3339), if it has one.
+        until: The exclusive end of the range, if it has one.
+        coverage: Sentences that state the period that the archive covers, and its gaps.
+        turns: The number of recorded turns.
+        disconnects: The turns in which the player was disconnected before the decision or action.
+        returned: Those of them in which the player was back in time.
+        days: `turns`, `disconnects` and `returned` for each UTC `day` with a recorded turn.
+        actions: The `count` of decisions by `rule` and `action`, most frequent first.
+        late_reports: The `count` of late reports by `gateway`, most frequent first.
+        grace_users: `grace_ms`, the `turns` that used it and `returned`, by `player_id`.
+    """
+
+    since: str | None
+    until: str | None
+    coverage: str
+    turns: int
+    disconnects: int
+    returned: int
+    days: Rows
+    actions: Rows
+    late_reports: Rows
+    grace_users: Rows
+
+
+def build_report(
+    db: sa.Connection, since: int | None = None, until: int | None = None, top: int = 10
+) -> Report:
+    """Aggregate the archive in the database.
+
+    Args:
+        db: A transaction from `Archive.read`.
+        since: The start of the range, in microseconds since the Unix epoch.
+        until: The exclusive end of the range.
+        top: The number of players to list.
+    """
+
+    def fetch(kind: Kind, query: sa.Select[*tuple[Any, ...]]) -> Rows:
+        in_range = TurnFilter(since=since, until=until).conditions()
+        query = query.where(records.c.kind == kind, IS_BEST_RECORD, *in_range)
+        return [dict(row) for row in db.execute(query).mappings()]
+
+    def count_by(kind: Kind, *keys: sa.ColumnElement[str]) -> Rows:
+        count = sa.func.count().label("count")
+        return fetch(kind, sa.select(*keys, count).group_by(*keys).order_by(count.desc(), *keys))
+
+    turns = sa.func.count().label("turns")
+    disconnects = sa.func.count().filter(records.c.disconnects > 0).label("disconnects")
+    returned = sa.func.count().filter(records.c.returned > 0).label("returned")
+    day = (records.c.time // _DAY).label("day")
+    days = fetch(
+        Kind.TURN, sa.select(day, turns, disconnects, returned).group_by("day").order_by("day")
+    )
+    grace = sa.cast(sa.func.sum(records.c.grace_ms), sa.BigInteger).label("grace_ms")
+    player = sa.func.coalesce(players.c.player_id, ERASED).label("player_id")
+    grace_users = (
+        sa.select(player, turns, returned, grace)
+        .select_from(records.outerjoin(players, players.c.ref == records.c.player_ref))
+        .where(records.c.grace_ms > 0)
+        .group_by(players.c.player_id, records.c.player_ref)
+        .order_by(grace.desc(), player)
+    )
+    return Report(
+        since=None if since is None else to_rfc3339(since),
+        until=None if until is None else to_rfc3339(until),
+        coverage=coverage(db).describe_period(),
+        turns=sum(row["turns"] for row in days),
+        disconnects=sum(row["disconnects"] for row in days),
+        returned=sum(row["returned"] for row in days),
+        days=[{**row, "day": to_rfc3339(row["day"] * _DAY)[:10]} for row in days],
+        actions=count_by(Kind.DECISION, records.c.rule, records.c.action),
+        late_reports=count_by(Kind.LATE_REPORT, records.c.gateway),
+        grace_users=fetch(Kind.TURN, grace_users.limit(top)),
+    )
