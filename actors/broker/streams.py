@@ -1,7 +1,7 @@
 """Reading a stream up to its current end."""
 
 import asyncio
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import asynccontextmanager
 from typing import Any
 from uuid import uuid4
@@ -18,6 +18,8 @@ from actors.broker.transport import (
 )
 
 PREFETCH = 500
+BATCH_BYTES = 256 << 10
+LINGER_SECONDS = 0.1
 END_MARKER_TYPE = "seatwarden.end-marker"
 """The type of the marker message that a reader publishes to find the end of a stream."""
 READ_TIMEOUT_SECONDS = 10.0
@@ -82,6 +84,44 @@ async def read_range(
 
     try:
         yield read()
+    finally:
+        await close_consumer(reader)
+
+
+@asynccontextmanager
+async def read_batches(
+    connection: Connection,
+    stream: str,
+    since: StreamPosition,
+    quiet_seconds: float,
+    prefetch: int = PREFETCH,
+) -> AsyncIterator[Callable[[], Awaitable[list[Delivery]]]]:
+    """Provide a function that returns the next messages, or none after `quiet_seconds`.
+
+    Raises:
+        TransportError: If the stream cannot be read or the connection is lost.
+    """
+    deliveries: asyncio.Queue[Delivery] = asyncio.Queue()
+    reader = await connection.read(stream, deliveries.put_nowait, since=since, prefetch=prefetch)
+
+    async def next_batch() -> list[Delivery]:
+        is_idle = deliveries.empty()
+        try:
+            async with asyncio.timeout(quiet_seconds):
+                batch = [await _next_delivery(connection, stream, deliveries)]
+        except TimeoutError:
+            return []
+        if is_idle and prefetch > 1:
+            await asyncio.sleep(LINGER_SECONDS)
+        size = len(batch[0].body)
+        while size < BATCH_BYTES and not deliveries.empty():
+            batch.append(deliveries.get_nowait())
+            size += len(batch[-1].body)
+        await reader.acknowledge(batch[-1].tag, multiple=True)
+        return batch
+
+    try:
+        yield next_batch
     finally:
         await close_consumer(reader)
 

@@ -66,7 +66,7 @@ def run(
 
     SIGTERM or Ctrl-C stops the worker gracefully. SIGHUP reloads the policies.
     """
-    settings = _require_worker_settings(
+    settings = require_service_settings(
         amqp_url=amqp_url,
         policy=policy,
         policies=policy_directory,
@@ -89,7 +89,7 @@ def run(
 
 def config() -> None:
     """Validate and print the settings, with secrets hidden."""
-    settings = _require_worker_settings()
+    settings = require_service_settings()
     require_policies(settings)
     for name, value in settings.without_secrets().items():
         text = str(value).lower() if isinstance(value, bool) else value
@@ -98,7 +98,7 @@ def config() -> None:
         typer.echo(f"seatwarden: {warning}", err=True)
 
 
-def _require_worker_settings(amqp_url: str | None = None, **flags: object) -> Settings:
+def require_service_settings(amqp_url: str | None = None, **flags: object) -> Settings:
     """Return the settings, or exit if they need an optional dependency that is missing."""
     settings = require_settings(amqp_url, **flags)
     if settings.health and not can_serve_http():

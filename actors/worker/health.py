@@ -7,13 +7,18 @@ no timeout for incomplete requests; see SECURITY.md.
 import asyncio
 import socket
 from collections import Counter
-from collections.abc import AsyncIterator, Coroutine, Iterator
-from contextlib import asynccontextmanager, contextmanager
+from collections.abc import AsyncIterator, Callable, Coroutine, Iterator
+from contextlib import AbstractAsyncContextManager, asynccontextmanager, contextmanager
 from importlib.metadata import version
 from typing import Any
 
 import uvicorn
-from prometheus_client import CONTENT_TYPE_PLAIN_0_0_4, Histogram, generate_latest
+from prometheus_client import (
+    CONTENT_TYPE_PLAIN_0_0_4,
+    CollectorRegistry,
+    Histogram,
+    generate_latest,
+)
 from starlette.applications import Starlette
 from starlette.requests import Request
 from starlette.responses import JSONResponse, PlainTextResponse, Response
@@ -104,58 +109,68 @@ async def serve_app(
         listener.close()
 
 
-@asynccontextmanager
-async def serve_health(
-    listener: socket.socket, worker: Worker, log: FilteringBoundLogger
-) -> AsyncIterator[None]:
-    """Serve a worker's health endpoints for the duration of the context, then close `listener`."""
-    host, port = listener.getsockname()[:2]
-    log.info("health_listening", host=host, port=port)
-    worker.metrics.build.info({"version": version("seatwarden")})
-    monitors = (_poll_backlog(worker), _measure_loop_lag(worker.metrics.loop_lag))
-    # Idle connections count towards uvicorn's limit. With a limit, a client could make /live fail
-    # and have a healthy worker restarted.
-    async with serve_app(
-        listener, _health_app(worker), log, "health", monitors, max_connections=None
-    ):
-        yield
+def serve_probes(
+    listener: socket.socket,
+    readiness: Callable[[], dict[str, Any]],
+    registry: Callable[[], CollectorRegistry],
+    log: FilteringBoundLogger,
+    background: tuple[Coroutine[Any, Any, None], ...] = (),
+) -> AbstractAsyncContextManager[None]:
+    """Serve `/live`, `/ready` and `/metrics` as `serve_app` does.
 
-
-def _health_app(worker: Worker) -> Starlette:
-    """Build the application. No endpoint waits for the broker."""
+    `readiness` returns the body of `/ready`, whose `ready` field determines the status.
+    """
 
     async def live(_: Request) -> Response:
         return PlainTextResponse("live\n", headers=_NO_CACHE)
 
     async def ready(_: Request) -> Response:
-        readiness = worker.readiness
-        body = {
-            "ready": readiness.is_ready,
-            "since": to_rfc3339(readiness.since),
-            "reason": readiness.reason,
-            "shards": [
-                {
-                    "shard": unready.shard,
-                    "state": unready.state.value,
-                    "since": to_rfc3339(unready.since),
-                    "error": unready.error,
-                }
-                for unready in readiness.unready_shards
-            ],
-        }
-        return JSONResponse(body, 200 if readiness.is_ready else 503, headers=_NO_CACHE)
+        body = readiness()
+        return JSONResponse(body, 200 if body["ready"] else 503, headers=_NO_CACHE)
 
     async def metrics(_: Request) -> Response:
-        _update_gauges(worker)
-        body = generate_latest(worker.metrics.registry)
+        body = generate_latest(registry())
         return Response(body, media_type=CONTENT_TYPE_PLAIN_0_0_4, headers=_NO_CACHE)
 
-    return Starlette(
-        routes=[Route("/live", live), Route("/ready", ready), Route("/metrics", metrics)]
+    host, port = listener.getsockname()[:2]
+    log.info("health_listening", host=host, port=port)
+    routes = [Route("/live", live), Route("/ready", ready), Route("/metrics", metrics)]
+    # Idle connections count towards uvicorn's limit. With a limit, a client could make /live fail
+    # and have a healthy process restarted.
+    app = Starlette(routes=routes)
+    return serve_app(listener, app, log, "health", background, max_connections=None)
+
+
+def serve_health(
+    listener: socket.socket, worker: Worker, log: FilteringBoundLogger
+) -> AbstractAsyncContextManager[None]:
+    """Serve a worker's health endpoints, none of which waits for the broker."""
+    worker.metrics.build.info({"version": version("seatwarden")})
+    monitors = (_poll_backlog(worker), _measure_loop_lag(worker.metrics.loop_lag))
+    return serve_probes(
+        listener, lambda: _describe_readiness(worker), lambda: _collect(worker), log, monitors
     )
 
 
-def _update_gauges(worker: Worker) -> None:
+def _describe_readiness(worker: Worker) -> dict[str, Any]:
+    readiness = worker.readiness
+    return {
+        "ready": readiness.is_ready,
+        "since": to_rfc3339(readiness.since),
+        "reason": readiness.reason,
+        "shards": [
+            {
+                "shard": unready.shard,
+                "state": unready.state.value,
+                "since": to_rfc3339(unready.since),
+                "error": unready.error,
+            }
+            for unready in readiness.unready_shards
+        ],
+    }
+
+
+def _collect(worker: Worker) -> CollectorRegistry:
     metrics, shards = worker.metrics, worker.supervisors
     for state in State:
         metrics.seats.labels(state.value).set(sum(shard.seats.get(state, 0) for shard in shards))
@@ -169,6 +184,7 @@ def _update_gauges(worker: Worker) -> None:
     metrics.ready.set(worker.readiness.is_ready)
     metrics.connected.set(worker.is_connected)
     metrics.blocked.set(worker.is_blocked)
+    return metrics.registry
 
 
 async def _poll_backlog(worker: Worker) -> None:

@@ -1,0 +1,387 @@
+"""Copy the audit stream into the archive.
+
+Each batch commits together with the offset and digest of its last message. Reading resumes at that
+message, and receiving it again proves that the stream is the same and that nothing has expired.
+A batch commits only if the stored position has not moved, so several archivers can run at once.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import hashlib
+import math
+from collections.abc import Callable, Iterator
+from contextlib import suppress
+from functools import partial
+from typing import Any, NamedTuple, TypeVar
+
+import pydantic_core
+import sqlalchemy as sa
+import structlog
+from prometheus_client import CollectorRegistry, Counter, Gauge
+from structlog.typing import FilteringBoundLogger
+
+from actors.audit.chain import Record, append
+from actors.audit.database import Archive, ArchiveError
+from actors.audit.records import MALFORMED, to_record
+from actors.audit.schema import Kind, records, state, unreadable
+from actors.broker.clock import Clock, SystemClock
+from actors.broker.streams import StreamTimeoutError, find_end_offset, read_batches
+from actors.broker.topology import AUDIT
+from actors.broker.transport import Connection, Delivery, StreamPosition, Transport, TransportError
+from actors.shard import audit_messages
+from statecharts.base.digests import digest128
+from statecharts.base.time import SECOND, from_rfc3339, to_rfc3339
+
+T = TypeVar("T")
+Progress = Callable[[int, int], object]
+
+QUIET_SECONDS = 5.0
+"""After this long without a message, the archiver is at the end of the stream."""
+RETRY_SECONDS = 1.0
+_MAX_STEP = 2
+"""The usual limit on the difference between consecutive offsets. A new segment uses one up."""
+
+
+class _Position(NamedTuple):
+    """The archiver's columns of the `state` table."""
+
+    broker: str | None
+    stream_offset: int | None
+    stream_digest: str | None
+    covered_since: int | None
+    covered_until: int | None
+
+    def is_start_of(self, batch: list[Delivery]) -> bool:
+        stored = self.stream_offset, self.stream_digest
+        return bool(batch) and (batch[0].offset, _digest(batch[0].body)) == stored
+
+
+class _OvertakenError(Exception):
+    """Another process has changed the stored position."""
+
+
+class Archiver:
+    """Archives the audit stream, creating or upgrading the tables first.
+
+    Args:
+        archive: A writable archive.
+        log: Receives failures, gaps and unreadable records. By default nothing is logged.
+        clock: The source of the current time.
+        broker: The broker's address. If given, a stream that does not continue the archive is
+            accepted only from the address that the archive was last filled from.
+        new_broker: Accept such a stream from another address, until the first commit.
+        ready: Is set while the archiver can read the stream and write to the database.
+
+    Attributes:
+        problem: Why the archiver is not ready, or None.
+        registry: The Prometheus metrics.
+    """
+
+    def __init__(
+        self,
+        archive: Archive,
+        log: FilteringBoundLogger | None = None,
+        clock: Clock | None = None,
+        *,
+        broker: str | None = None,
+        new_broker: bool = False,
+        ready: asyncio.Event | None = None,
+    ) -> None:
+        self._archive = archive
+        self._log = log or structlog.wrap_logger(structlog.ReturnLogger())
+        self._clock = clock or SystemClock()
+        self._broker = broker
+        self._new_broker = new_broker
+        self._ready = ready or asyncio.Event()
+        self._covered_until = self._clock.now()
+        self.problem: str | None = "starting"
+        self.registry = CollectorRegistry()
+        gauge = partial(Gauge, namespace="seatwarden_archive", registry=self.registry)
+        counter = partial(Counter, namespace="seatwarden_archive", registry=self.registry)
+        gauge("ready", "Whether the archiver is working.").set_function(self._ready.is_set)
+        gauge("lag_seconds", "Time since the end of the period covered.").set_function(
+            lambda: max(0, self._clock.now() - self._covered_until) / SECOND
+        )
+        self._totals = {
+            Kind.GAP: gauge("gaps", "Gaps in the archive."),
+            Kind.UNREADABLE: gauge("unreadable_records", "Records that were set aside."),
+        }
+        for total in self._totals.values():
+            total.set(math.nan)  # Starting from 0 would look like an increase after each restart.
+        self._stored = counter("records", "Records stored by this process.")
+        errors = counter("errors", "Failed attempts, which are retried.", ["source"])
+        self._errors = {source: errors.labels(source) for source in ("broker", "database")}
+
+    async def run(self, transport: Transport) -> None:
+        """Archive until cancelled, retrying after failures. This only reads from the broker.
+
+        Raises:
+            ArchiveError: If the archive belongs to another broker or to a newer version.
+        """
+        try:
+            while True:
+                try:
+                    await self._follow(transport)
+                except TransportError as error:
+                    self._fail("broker", error)
+                except ArchiveError as error:
+                    if error.code != "archive_unavailable":
+                        raise
+                    self._fail("database", error)
+                await asyncio.sleep(RETRY_SECONDS)
+        finally:
+            self._ready.clear()
+
+    async def catch_up(self, connection: Connection, progress: Progress | None = None) -> None:
+        """Archive everything published so far. This publishes a marker to find the end.
+
+        Args:
+            connection: The broker connection.
+            progress: Called after each batch with the numbers of messages done and in total.
+
+        Raises:
+            ArchiveError: If the archive cannot be used.
+            StreamMissingError: If there is no audit stream.
+            TransportError: If reading fails.
+        """
+        while True:
+            with suppress(_OvertakenError):
+                position, started = await _in_thread(self._load), self._clock.now()
+                end = await find_end_offset(connection, AUDIT)
+                await self._copy(connection, position, started, end, progress)
+                return
+
+    async def _follow(self, transport: Transport) -> None:
+        await _in_thread(self._load)  # The lag must be known even if the broker is down.
+        connection = await transport.connect()
+        try:
+            while True:  # Subscribe again when quiet: RabbitMQ can drop a reader silently.
+                try:
+                    await self._copy(connection, await _in_thread(self._load), self._clock.now())
+                except _OvertakenError:
+                    self._succeed()
+                    await asyncio.sleep(RETRY_SECONDS)
+        finally:
+            await connection.close()
+
+    async def _copy(
+        self,
+        connection: Connection,
+        position: _Position,
+        started: int,
+        end: int | None = None,
+        progress: Progress | None = None,
+    ) -> None:
+        """Archive up to the offset `end` or, without one, until the stream is quiet."""
+        since, gap = await self._locate(connection, position, end)
+        first = last = None if since == "first" else position.stream_offset
+        async with read_batches(connection, AUDIT, since, QUIET_SECONDS) as next_batch:
+            if position.stream_offset is None and self.problem == "starting":
+                self._succeed()
+            while end is None or last is None or last < end:
+                if not (batch := await next_batch()):
+                    if end is not None or (last is None and position.stream_offset is not None):
+                        raise StreamTimeoutError(f"timed out reading the stream {AUDIT}")
+                    break
+                offsets = [delivery.offset or 0 for delivery in batch]
+                gaps = {offsets[0]: gap} if gap else {}
+                for before, offset in zip([last, *offsets], offsets, strict=False):
+                    if before is not None and await _has_expired(connection, before, offset):
+                        gaps[offset] = "retention"
+                # Storing the last message again would undo a prune or an erasure.
+                new = batch[1:] if position.is_start_of(batch) else batch
+                if new or self.problem == "starting":
+                    position = await self._commit(position, new, gaps)
+                first, last, gap = offsets[0] if first is None else first, offsets[-1], None
+                if progress and end is not None:
+                    progress(min(last, end) - first + 1, end - first + 1)
+        if connection.lost.done():
+            raise TransportError(connection.lost.result())
+        await self._commit(position, [], {}, complete_at=started)
+
+    async def _locate(
+        self, connection: Connection, position: _Position, end: int | None
+    ) -> tuple[StreamPosition, str | None]:
+        """Return where to resume reading, and the reason for any gap before that."""
+        offset = position.stream_offset
+        if offset is None:
+            return "first", None
+        # An offset beyond the end shows only as silence, so first check that the stream responds.
+        oldest = await _peek(connection, "first")
+        for _ in range(2 if oldest and (end is None or end > offset) else 0):
+            if position.is_start_of(await _peek(connection, offset)):
+                return offset, None
+        if self._broker and position.broker not in {None, self._broker}:
+            if self._new_broker:
+                return "first", "broker_replaced"
+            raise ArchiveError(
+                "archive_other_broker",
+                f"the archive was filled from {position.broker}, and the stream at {self._broker}"
+                " does not continue it; check --amqp and --archive, or pass --new-broker if the"
+                " service has moved",
+            )
+        if not oldest or not (oldest := await _peek(connection, "first")):
+            raise StreamTimeoutError(f"the stream {AUDIT} has been emptied or does not respond")
+        step = (oldest[0].offset or 0) - offset
+        return ("first", "stream_replaced") if step <= 0 else (offset, None)
+
+    async def _commit(
+        self,
+        position: _Position,
+        batch: list[Delivery],
+        gaps: dict[int, str],
+        complete_at: int | None = None,
+    ) -> _Position:
+        store = partial(self._store, position, batch, gaps, complete_at, self._clock.now())
+        position = await _in_thread(store)
+        self._new_broker = False
+        self._succeed()
+        return position
+
+    def _load(self) -> _Position:
+        self._archive.migrate()
+        with self._archive.read() as db:
+            position = _read_position(db)
+            for kind, total in self._totals.items():
+                total.set(db.scalar(sa.select(sa.func.count()).where(records.c.kind == kind)) or 0)
+        self._covered_until = position.covered_until or self._covered_until
+        return position
+
+    def _store(
+        self,
+        position: _Position,
+        batch: list[Delivery],
+        gaps: dict[int, str],
+        complete_at: int | None,
+        now: int,
+    ) -> _Position:
+        """Store a batch, the gaps before the given offsets and the new position atomically."""
+        decoder = _Decoder(position.covered_until, now)
+        with self._archive.write() as db:
+            if _read_position(db) != position:
+                raise _OvertakenError
+            count = append(db, decoder.decode(batch, gaps))
+            notices = []
+            for notice, content in decoder.notices:
+                if append(db, [notice]):
+                    notices.append(notice)
+                    if content is not None:
+                        db.execute(unreadable.insert(), {"id": notice["id"], "content": content})
+            position = _Position(
+                self._broker or position.broker,
+                batch[-1].offset if batch else position.stream_offset,
+                _digest(batch[-1].body) if batch else position.stream_digest,
+                position.covered_since or decoder.earliest or complete_at,
+                max(decoder.latest or 0, complete_at or 0) or None,
+            )
+            db.execute(state.update().values(position._asdict()))
+        self._covered_until = position.covered_until or self._covered_until
+        self._stored.inc(count)
+        for notice in notices:
+            self._totals[notice["kind"]].inc()
+            if notice["kind"] == Kind.GAP:
+                self._log.error("archive_gap", **notice["body"])
+            else:
+                self._log.error("archive_record_unreadable", id=notice["id"], **notice["body"])
+        return position
+
+    def _succeed(self) -> None:
+        if self.problem is not None:
+            self.problem = None
+            self._ready.set()
+            self._log.info("archive_ready", archive=self._archive.name)
+
+    def _fail(self, source: str, error: Exception) -> None:
+        self._errors[source].inc()
+        self._ready.clear()
+        if self.problem != str(error):
+            self.problem = str(error)
+            self._log.warning("archive_retrying", source=source, error=self.problem)
+
+
+class _Decoder:
+    """Decodes one batch lazily, noting the period that it covers and what is wrong with it."""
+
+    def __init__(self, covered_until: int | None, now: int) -> None:
+        self.earliest: int | None = None
+        self.latest = covered_until
+        self.notices: list[tuple[Record, bytes | None]] = []
+        """The records of gaps and of unreadable content, with that content."""
+        self._now = now
+        self._open_gaps: list[dict[str, Any]] = []
+
+    def decode(self, batch: list[Delivery], gaps: dict[int, str]) -> Iterator[Record]:
+        for delivery in batch:
+            if reason := gaps.get(delivery.offset or 0):
+                since, until = to_rfc3339(self.latest or 0), to_rfc3339(self._now)
+                self._open_gaps.append({"reason": reason, "since": since, "until": until})
+                self._note(Kind.GAP, delivery, self._open_gaps[-1])
+            if delivery.kind == audit_messages.KIND:
+                yield from self._decode_message(delivery)
+
+    def _decode_message(self, delivery: Delivery) -> Iterator[Record]:
+        try:
+            events = audit_messages.decode(delivery.body)
+        except ValueError as error:
+            self._note(Kind.UNREADABLE, delivery, {"reason": str(error)}, delivery.body)
+            return
+        for event in events:
+            try:
+                record = to_record(event, self._now)
+                if "time" in event:
+                    self._observe(min(from_rfc3339(event["time"]), self._now))
+            except MALFORMED as error:
+                reason = f"missing field {error}" if isinstance(error, KeyError) else str(error)
+                content = pydantic_core.to_json(event)
+                self._note(Kind.UNREADABLE, delivery, {"reason": reason[:200]}, content)
+            else:
+                if record is not None:
+                    yield record
+
+    def _observe(self, time: int) -> None:
+        self.earliest = min(time, self.earliest or time)
+        self.latest = max(time, self.latest or time)
+        while self._open_gaps:
+            self._open_gaps.pop()["until"] = to_rfc3339(self.latest)
+
+    def _note(
+        self, kind: Kind, delivery: Delivery, body: dict[str, Any], content: bytes | None = None
+    ) -> None:
+        body["offset"] = delivery.offset
+        id_ = digest128(kind.value, delivery.offset, _digest(content or delivery.body))
+        record = {"id": id_, "kind": kind.value, "time": self._now, "body": body}
+        self.notices.append((record, content))
+
+
+def _read_position(db: sa.Connection) -> _Position:
+    return _Position(*db.execute(sa.select(*(state.c[name] for name in _Position._fields))).one())
+
+
+def _digest(content: bytes) -> str:
+    return hashlib.sha256(content).hexdigest()
+
+
+async def _peek(connection: Connection, since: StreamPosition) -> list[Delivery]:
+    async with read_batches(connection, AUDIT, since, QUIET_SECONDS, prefetch=1) as next_batch:
+        return await next_batch()
+
+
+async def _has_expired(connection: Connection, before: int, after: int) -> bool:
+    """Return whether retention removed messages between two consecutive deliveries."""
+    if after - before <= _MAX_STEP:
+        return False
+    # Offsets that other consumers store in the stream leave larger holes.
+    if not (oldest := await _peek(connection, "first")):
+        raise StreamTimeoutError(f"timed out reading the stream {AUDIT}")
+    return (oldest[0].offset or 0) > before
+
+
+async def _in_thread(function: Callable[[], T]) -> T:
+    """Call a function in a thread. If cancelled, let it finish, so the archive can be closed."""
+    future = asyncio.get_running_loop().run_in_executor(None, function)
+    try:
+        return await asyncio.shield(future)
+    except asyncio.CancelledError:
+        await asyncio.gather(future, return_exceptions=True)
+        raise
