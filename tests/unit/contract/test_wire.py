@@ -120,7 +120,7 @@ async def test_extreme_binary_event_survives_rerouting_and_restart(blind: Any, p
         await harness.advance(38)
         assert harness.decisions() == [("u1", "fold", "grace-expired", 38.0)]
         (decision,) = harness.payloads("decision.made")
-        audit = json.dumps(audit_records(harness.broker.messages(AUDIT))).encode()
-    assert b'"pots":[%s]' % encode(pot) in audit
+        audit = str(audit_records(harness.broker.messages(AUDIT)))
+    assert f"'pots': [{pot!r}]" in audit
     assert (decision["table_id"], decision["seat"], decision["to_call"]) == (table, 0, pot)
     assert len(routing_key(table).encode()) <= 255
