@@ -13,6 +13,7 @@ import math
 from collections.abc import Callable, Iterator
 from contextlib import suppress
 from functools import partial
+from itertools import pairwise
 from typing import Any, NamedTuple, TypeVar
 
 import pydantic_core
@@ -39,8 +40,6 @@ Progress = Callable[[int, int], object]
 QUIET_SECONDS = 5.0
 """After this long without a message, the archiver is at the end of the stream."""
 RETRY_SECONDS = 1.0
-_MAX_STEP = 2
-"""The usual limit on the difference between consecutive offsets. A new segment uses one up."""
 
 
 class _Position(NamedTuple):
@@ -146,11 +145,14 @@ class Archiver:
             TransportError: If reading fails.
         """
         while True:
+            position, started = await _in_thread(self._load), self._clock.now()
+            end = await find_end_offset(connection, AUDIT)
             with suppress(_OvertakenError):
-                position, started = await _in_thread(self._load), self._clock.now()
-                end = await find_end_offset(connection, AUDIT)
                 await self._copy(connection, position, started, end, progress)
                 return
+            offset = (await _in_thread(self._load)).stream_offset
+            if offset is not None and offset != position.stream_offset and offset >= end:
+                return  # Another archiver has done the work.
 
     async def _follow(self, transport: Transport) -> None:
         await _in_thread(self._load)  # The lag must be known even if the broker is down.
@@ -176,6 +178,9 @@ class Archiver:
         """Archive up to the offset `end` or, without one, until the stream is quiet."""
         since, gap = await self._locate(connection, position, end)
         first = last = None if since == "first" else position.stream_offset
+        if position.stream_offset is None and position.covered_until is not None:
+            last = -1  # The stream was empty, so it must be read from its very first message.
+        resumed_at = last
         async with read_batches(connection, AUDIT, since, QUIET_SECONDS) as next_batch:
             if position.stream_offset is None and self.problem == "starting":
                 self._succeed()
@@ -186,9 +191,9 @@ class Archiver:
                     break
                 offsets = [delivery.offset or 0 for delivery in batch]
                 gaps = {offsets[0]: gap} if gap else {}
-                for before, offset in zip([last, *offsets], offsets, strict=False):
-                    if before is not None and await _has_expired(connection, before, offset):
-                        gaps[offset] = "retention"
+                gaps |= await _find_expired(
+                    connection, offsets if last is None else [last, *offsets]
+                )
                 # Storing the last message again would undo a prune or an erasure.
                 new = batch[1:] if position.is_start_of(batch) else batch
                 if new or self.problem == "starting":
@@ -196,9 +201,9 @@ class Archiver:
                 first, last, gap = offsets[0] if first is None else first, offsets[-1], None
                 if progress and end is not None:
                     progress(min(last, end) - first + 1, end - first + 1)
-        if connection.lost.done():
-            raise TransportError(connection.lost.result())
-        await self._commit(position, [], {}, complete_at=started)
+        # Silence after new messages could be a dropped reader. The next subscription will tell.
+        if end is not None or (last == resumed_at and not connection.lost.done()):
+            await self._commit(position, [], {}, complete_at=started)
 
     async def _locate(
         self, connection: Connection, position: _Position, end: int | None
@@ -315,8 +320,8 @@ class _Decoder:
         for delivery in batch:
             if reason := gaps.get(delivery.offset or 0):
                 since, until = to_rfc3339(self.latest or 0), to_rfc3339(self._now)
-                self._open_gaps.append({"reason": reason, "since": since, "until": until})
-                self._note(Kind.GAP, delivery, self._open_gaps[-1])
+                body = {"reason": reason, "since": since, "until": until}
+                self._open_gaps.append(self._note(Kind.GAP, delivery, body))
             if delivery.kind == audit_messages.KIND:
                 yield from self._decode_message(delivery)
 
@@ -343,15 +348,17 @@ class _Decoder:
         self.earliest = min(time, self.earliest or time)
         self.latest = max(time, self.latest or time)
         while self._open_gaps:
-            self._open_gaps.pop()["until"] = to_rfc3339(self.latest)
+            gap = self._open_gaps.pop()
+            gap["time"], gap["body"]["until"] = self.latest, to_rfc3339(self.latest)
 
     def _note(
         self, kind: Kind, delivery: Delivery, body: dict[str, Any], content: bytes | None = None
-    ) -> None:
+    ) -> dict[str, Any]:
         body["offset"] = delivery.offset
         id_ = digest128(kind.value, delivery.offset, _digest(content or delivery.body))
         record = {"id": id_, "kind": kind.value, "time": self._now, "body": body}
         self.notices.append((record, content))
+        return record
 
 
 def _read_position(db: sa.Connection) -> _Position:
@@ -367,14 +374,15 @@ async def _peek(connection: Connection, since: StreamPosition) -> list[Delivery]
         return await next_batch()
 
 
-async def _has_expired(connection: Connection, before: int, after: int) -> bool:
-    """Return whether retention removed messages between two consecutive deliveries."""
-    if after - before <= _MAX_STEP:
-        return False
-    # Offsets that other consumers store in the stream leave larger holes.
+async def _find_expired(connection: Connection, offsets: list[int]) -> dict[int, str]:
+    """Return the gaps that retention left between deliveries, by the offset after each."""
+    jumps = [(before, after) for before, after in pairwise(offsets) if after > before + 1]
+    if not jumps:
+        return {}
+    # RabbitMQ's own entries also use up offsets, for example at the start of a segment.
     if not (oldest := await _peek(connection, "first")):
         raise StreamTimeoutError(f"timed out reading the stream {AUDIT}")
-    return (oldest[0].offset or 0) > before
+    return {after: "retention" for before, after in jumps if before < (oldest[0].offset or 0)}
 
 
 async def _in_thread(function: Callable[[], T]) -> T:

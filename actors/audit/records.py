@@ -82,11 +82,10 @@ def to_record(event: Event, now: int = 0) -> Record | None:
     if kind in {Kind.POLICY, Kind.TURN, Kind.DECISION}:
         policy = data.get("policy", data)
         row |= {"policy": policy["name"], "policy_digest": policy["digest"]}
-    for name, value in row.items():
+    players = [("player_id", id_) for id_ in find_players(pydantic_core.to_json(event))]
+    for name, value in (*row.items(), *players):
         if value is not None or name == "id":
             _check_value(name, value)
-    for player in find_players(pydantic_core.to_json(event)):
-        _check_value("player_id", player)
     return {**row, "kind": kind.value, "body": event}
 
 

@@ -1,0 +1,72 @@
+"""Opening and migrating an archive, and appending to it."""
+
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+
+import pytest
+from alembic.autogenerate import compare_metadata
+from alembic.migration import MigrationContext
+
+from actors.audit.chain import GENESIS, append, load_bodies, record_hash
+from actors.audit.database import ArchiveError, open_archive
+from actors.audit.schema import metadata, records
+from actors.cli.settings import load_settings
+
+
+def test_migrations_produce_the_schema(archive_url: str) -> None:
+    with open_archive(archive_url, create=True) as archive, archive.read() as db:
+        assert compare_metadata(MigrationContext.configure(db), metadata) == []
+
+
+def test_concurrent_writers_build_one_chain(archive_url: str) -> None:
+    ids = ["plain", "nul\0", "nul\1\2", 'quote"\\', "\U0001f0a1" * 256]
+
+    def write(_: int) -> None:
+        with open_archive(archive_url, create=True) as archive:
+            for id_ in ids:
+                record = {"id": id_, "kind": "turn", "time": 1, "body": {"player_id": id_}}
+                with archive.write() as db:
+                    append(db, [record, record])
+
+    with ThreadPoolExecutor() as pool:
+        list(pool.map(write, range(4)))
+    with open_archive(archive_url) as archive, archive.read() as db:
+        rows = db.execute(records.select().order_by("seq")).mappings().all()
+        bodies = load_bodies(db, [row["body"] for row in rows])
+    assert bodies == [{"player_id": id_} for id_ in ids]
+    assert [row["prev_hash"] for row in rows] == [GENESIS, *map(record_hash, rows[:-1])]
+
+
+def test_a_reader_neither_creates_nor_writes(archive_url: str, tmp_path: Path) -> None:
+    with pytest.raises(ArchiveError, match="archive_missing"):
+        open_archive(archive_url)
+    assert not list(tmp_path.iterdir())
+    open_archive(archive_url, create=True).close()
+    with open_archive(archive_url) as archive, pytest.raises(ArchiveError), archive.write() as db:
+        db.execute(records.delete())
+
+
+def test_a_newer_schema_is_refused(archive_url: str) -> None:
+    with open_archive(archive_url, create=True) as archive, archive.write() as db:
+        db.exec_driver_sql("UPDATE alembic_version SET version_num = '9999'")
+    with pytest.raises(ArchiveError, match="archive_version"):
+        open_archive(archive_url, create=True)
+
+
+@pytest.mark.parametrize(
+    ("url", "code"),
+    [
+        ("postgresql://user:s3cret@127.0.0.1:1/db", "archive_unavailable"),
+        ("postgres://127.0.0.1:1/db?password=s3cret", "archive_unavailable"),
+        ("postgresql://user:a@s3cret@host/db", "archive_url"),
+        ("postgresql:/user:s3cret@host/db", "archive_url"),
+        ("mysql://user:s3cret@host/db", "archive_url"),
+        ("host=db password=s3cret", "archive_url"),
+    ],
+)
+def test_passwords_are_never_shown(url: str, code: str, tmp_path: Path) -> None:
+    (tmp_path / "url").write_text(url)
+    settings = load_settings(archive_url_file=tmp_path / "url")
+    with pytest.raises(ArchiveError, match=code) as caught:
+        open_archive(str(settings.archive_url))
+    assert "s3cret" not in f"{caught.value} {settings} {settings.without_secrets()}"
