@@ -19,7 +19,7 @@ from actors.audit.answer import (
     explain_sentences,
     session_name,
 )
-from actors.audit.stream import Decision, Event, find_decision, find_ending
+from actors.audit.facts import Decision, Event, find_decision, find_ending
 from actors.shard.history import Payload
 from actors.shard.late_reports import ENTRY_KIND
 from statecharts.base.formatting import (

@@ -3,23 +3,43 @@
 from __future__ import annotations
 
 import asyncio
+import json
+import os
 import signal
 from collections.abc import Iterator
 from contextlib import AsyncExitStack, contextmanager, suppress
+from dataclasses import asdict
+from pathlib import Path
 from typing import Annotated
 from urllib.parse import urlsplit
 
+import sqlalchemy as sa
 import typer
+from rich.console import Console
+from rich.progress import Progress
+from rich.table import Column, Table
+from yarl import URL
 
 from actors.admin.connection import with_connection
 from actors.audit.archiver import Archiver
 from actors.audit.database import Archive, ArchiveError, open_archive
-from actors.cli.common import exit_with_error
-from actors.cli.connection import AmqpOption, create_transport, require_settings, run_or_exit
+from actors.audit.report import Report, build_report
+from actors.broker.streams import StreamMissingError
+from actors.broker.transport import Connection, TransportError
+from actors.cli.common import EXIT_FAILURE, exit_with_error, parse_time
+from actors.cli.connection import (
+    AmqpOption,
+    JsonOption,
+    create_transport,
+    require_settings,
+    run_or_exit,
+)
 from actors.cli.run import ReadyFile, require_service_settings
 from actors.cli.settings import Settings
 from actors.worker.telemetry.endpoint import ListenError, listen, parse_address
 from actors.worker.telemetry.logs import create_logger
+from statecharts.base.digests import digest128
+from statecharts.base.formatting import escape_unprintable
 
 DEFAULT_ARCHIVE = "seatwarden-archive.db"
 
@@ -30,6 +50,17 @@ ArchiveOption = Annotated[
         metavar="PATH|URL",
         help="SQLite file or PostgreSQL URL. Overrides SEATWARDEN_ARCHIVE_URL.",
     ),
+]
+TurnOption = Annotated[str | None, typer.Option(metavar="ID", help="Select this turn.")]
+HandOption = Annotated[str | None, typer.Option(metavar="ID", help="Select this hand.")]
+TableOption = Annotated[str | None, typer.Option(metavar="ID", help="Select this table.")]
+PlayerOption = Annotated[str | None, typer.Option(metavar="ID", help="Select this player.")]
+SinceOption = Annotated[
+    str | None,
+    typer.Option(metavar="TIME", help="Start of the time range, such as 2026-01-31T20:15:00Z."),
+]
+UntilOption = Annotated[
+    str | None, typer.Option(metavar="TIME", help="End of the time range (exclusive).")
 ]
 
 archive_app = typer.Typer(help="Keep audit records in a database.", no_args_is_help=True)
@@ -44,6 +75,105 @@ def require_archive(url: str | None, *, writable: bool = False) -> Iterator[Arch
             yield archive
     except ArchiveError as error:
         exit_with_error(str(error))
+
+
+@contextmanager
+def read_archive(url: str | None, amqp_url: str | None) -> Iterator[sa.Connection]:
+    """Provide a read-only transaction on the archive or, without one, on an updated local one."""
+    settings = require_settings(amqp_url, archive_url=url)
+    if not url and not amqp_url:
+        url = settings.archive_url
+        if not url and Path(DEFAULT_ARCHIVE).exists():
+            url = DEFAULT_ARCHIVE
+            typer.echo(f"Reading {url} in the current directory.", err=True)
+    with require_archive(url or _update_local_archive(settings)) as archive, archive.read() as db:
+        yield db
+
+
+def _update_local_archive(settings: Settings) -> str:
+    """Copy new audit records to this user's archive for the virtual host, and return its path."""
+    broker = URL(settings.amqp_url)
+    name = digest128(str(broker.origin()), broker.path[1:] or "/")
+    state = os.environ.get("XDG_STATE_HOME") or os.path.expanduser("~/.local/state")  # noqa: PTH111 - Path.home can raise
+    path, console = Path(state, "seatwarden", f"{name}.db"), Console(stderr=True)
+
+    async def catch_up(connection: Connection) -> None:
+        progress = Progress(console=console, transient=True, disable=not console.is_terminal)
+        with Archive(path, writable=True) as archive, progress:
+            task = progress.add_task("Updating the local archive", total=None)
+            await Archiver(archive).catch_up(
+                connection, lambda done, total: progress.update(task, completed=done, total=total)
+            )
+
+    try:
+        path.parent.mkdir(0o700, parents=True, exist_ok=True)
+        path.touch(0o600)
+        asyncio.run(with_connection(create_transport(settings, "explain"), catch_up))
+    except StreamMissingError as error:
+        exit_with_error(
+            f"{error}: check --amqp, and that the service has run on this broker", EXIT_FAILURE
+        )
+    except TransportError as error:
+        exit_with_error(f"cannot read the audit stream: {error}; check --amqp, or use --archive")
+    except (ArchiveError, OSError) as error:
+        exit_with_error(
+            f"cannot write the local archive: {error}; delete it, set XDG_STATE_HOME to a"
+            " writable directory, or use --archive"
+        )
+    return str(path)
+
+
+def parse_range(since: str | None, until: str | None) -> tuple[int | None, int | None]:
+    """Convert --since and --until to microseconds since 1970, or exit if they are invalid."""
+    start, end = parse_time("--since", since), parse_time("--until", until)
+    if start is not None and end is not None and end <= start:
+        exit_with_error("--until: must be later than --since")
+    return start, end
+
+
+@archive_app.command()
+def report(
+    *,
+    since: SinceOption = None,
+    until: UntilOption = None,
+    top: Annotated[
+        int, typer.Option(min=1, max=10_000, metavar="N", help="Number of players to list.")
+    ] = 10,
+    as_json: JsonOption = False,
+    archive: ArchiveOption = None,
+    amqp_url: AmqpOption = None,
+) -> None:
+    """Report disconnects, automatic actions, late reports and the use of grace time."""
+    start, end = parse_range(since, until)
+    with read_archive(archive, amqp_url) as db:
+        result = build_report(db, start, end, top)
+    if as_json:
+        typer.echo(json.dumps(asdict(result), indent=2))
+    else:
+        _print_report(result)
+
+
+def _print_report(result: Report) -> None:
+    share = f" ({result.returned / result.disconnects:.0%})" if result.disconnects else ""
+    typer.echo(
+        f"{result.coverage}\n"
+        f"This report is from {result.since or 'its start'} to {result.until or 'its end'}.\n\n"
+        f"Recorded turns:    {result.turns}\n"
+        f"With a disconnect: {result.disconnects}\n"
+        f"Returned in time:  {result.returned}{share}"
+    )
+    users = [{**row, "grace_ms": f"{row['grace_ms'] / 1000:.1f} s"} for row in result.grace_users]
+    for title, headers, rows in (
+        ("Automatic actions by rule", ("RULE", "ACTION", "COUNT"), result.actions),
+        ("Late reports by gateway", ("GATEWAY", "COUNT"), result.late_reports),
+        ("Most grace time used", ("PLAYER", "TURNS", "RETURNED", "GRACE TIME"), users),
+    ):
+        typer.echo(f"\n{title}:{'' if rows else ' none'}")
+        table = Table(*(Column(header, overflow="fold") for header in headers), box=None)
+        for row in rows:
+            table.add_row(*map(escape_unprintable, row.values()))
+        if rows:
+            Console(markup=False, emoji=False).print(table)
 
 
 @archive_app.command()

@@ -2,51 +2,62 @@
 
 from __future__ import annotations
 
-import asyncio
 import json
 import textwrap
-from collections.abc import Awaitable, Callable, Sequence
+from collections.abc import Sequence
 from typing import Annotated, TypeVar
 
+import sqlalchemy as sa
 import typer
 from rich.console import Console
 from rich.text import Text
 
-from actors.admin.connection import with_connection
-from actors.audit import formatting, stream
+from actors.audit import formatting, queries
 from actors.audit.answer import explain_outcome
-from actors.audit.stream import Decision, Event, TimeRange, TurnFilter
-from actors.broker.streams import StreamMissingError
-from actors.broker.transport import Connection, TransportError
-from actors.cli.common import EXIT_FAILURE, exit_with_error, parse_time
-from actors.cli.connection import AmqpOption, create_transport, require_settings
-from actors.cli.settings import Settings
+from actors.audit.facts import Event
+from actors.audit.queries import TurnFilter
+from actors.audit.records import MALFORMED
+from actors.cli.archive import (
+    ArchiveOption,
+    HandOption,
+    PlayerOption,
+    SinceOption,
+    TableOption,
+    TurnOption,
+    UntilOption,
+    parse_range,
+    read_archive,
+)
+from actors.cli.common import EXIT_FAILURE, exit_with_error
+from actors.cli.connection import AmqpOption
+from statecharts.base.formatting import escape_unprintable
 
 T = TypeVar("T")
 
+TURN_LIMIT, LIST_LIMIT = 100, 10_000
 _MIN_WRAP_WIDTH = 15
-_HINT = (
-    "Check the UTC offset of --since and --until, the retention period (SEATWARDEN_AUDIT_DAYS)"
-    " and the broker address (--amqp)."
-)
 
 
 def explain(
     *,
-    turn: Annotated[str | None, typer.Option(metavar="ID", help="Explain this turn.")] = None,
-    table: Annotated[
-        str | None, typer.Option(metavar="ID", help="Explain the turns at this table.")
+    turn: TurnOption = None,
+    hand: HandOption = None,
+    table: TableOption = None,
+    player: PlayerOption = None,
+    since: SinceOption = None,
+    until: UntilOption = None,
+    limit: Annotated[
+        int | None,
+        typer.Option(
+            min=1,
+            max=1_000_000,
+            metavar="N",
+            help=f"Show the latest N results. Default: {TURN_LIMIT} turns or {LIST_LIMIT:,} lines.",
+        ),
     ] = None,
-    hand: Annotated[
-        str | None, typer.Option(metavar="ID", help="With --table, select a single hand.")
-    ] = None,
-    since: Annotated[
-        str | None,
-        typer.Option(metavar="TIME", help="Start of the time range, such as 2026-01-31T20:15:00Z."),
-    ] = None,
-    until: Annotated[
-        str | None, typer.Option(metavar="TIME", help="End of the time range (exclusive).")
-    ] = None,
+    policy_text: Annotated[
+        bool, typer.Option("--policy-text", help="Print the policies that the turns used, as YAML.")
+    ] = False,
     unapplied: Annotated[
         bool,
         typer.Option("--unapplied", help="List only decisions that no engine has responded to."),
@@ -63,60 +74,96 @@ def explain(
     as_json: Annotated[
         bool, typer.Option("--json", help="Print one JSON object per line.")
     ] = False,
+    archive: ArchiveOption = None,
     amqp_url: AmqpOption = None,
 ) -> None:
     """Explain how a turn ended, or list the decisions in a time range.
 
-    Select turns with --turn or --table. To list decisions, give only --since, --until or both.
+    Select turns by any of their ids. To list decisions, give only --since, --until or both.
 
-    Exit status: 0 if found, 1 if nothing was found, 2 for invalid input or a broker error.
+    Without an archive, this command first updates a local one from the broker.
+
+    Exit status: 0 if found, 1 if nothing was found, 2 for invalid input or any other error.
     """
-    time_range = TimeRange(parse_time("--since", since), parse_time("--until", until))
-    is_listing = turn is None and table is None
-    problem = _usage_error(
-        time_range, is_listing=is_listing, hand=hand, unapplied=unapplied, moved=moved
-    )
-    if problem is not None:
-        exit_with_error(problem)
-    settings = require_settings(amqp_url)
-    if moved:
-        changes = _read(settings, lambda connection: stream.moved_deadlines(connection, time_range))
-        _print_moved(changes, as_json=as_json)
-        return
-    if is_listing:
-        scan = _read(settings, lambda connection: stream.scan_decisions(connection, time_range))
-        _print_decisions(scan.decisions(), unapplied=unapplied, as_json=as_json)
-        return
-    turns = TurnFilter(turn, table, hand, *time_range)
-    found = _read(settings, lambda connection: stream.search(connection, turns))
-    if not found:
-        exit_with_error(_not_found_message(turns), EXIT_FAILURE)
-    if as_json:
-        for record in found:
-            typer.echo(json.dumps({"answer": explain_outcome(record["data"]), "timeline": record}))
-    else:
-        print_turns(found, Console(highlight=False), verbose=verbose)
-
-
-def _print_decisions(found: list[Decision], *, unapplied: bool, as_json: bool) -> None:
-    selected = [decision for decision in found if not (unapplied and decision.is_acknowledged)]
-    if not found:
-        exit_with_error(f"no decisions in this time range. {_HINT}", EXIT_FAILURE)
-    if not selected:
+    turns = TurnFilter(turn, table, hand, player, *parse_range(since, until))
+    if turns == TurnFilter():
         exit_with_error(
-            f"no unapplied decisions among the {len(found)} in this time range", EXIT_FAILURE
+            "select turns with --turn ID, --hand ID, --table ID or --player ID, or list decisions"
+            " with --since TIME or --until TIME"
         )
-    for decision in selected:
+    if unapplied + moved + policy_text > 1:
+        exit_with_error("give only one of --unapplied, --moved and --policy-text")
+    given = {"turn": turn, "table": table, "hand": hand, "player": player}
+    ids = ", ".join(f"{name} {value}" for name, value in given.items() if value is not None)
+    with read_archive(archive, amqp_url) as db:
+        try:
+            if moved:
+                _list_moved(db, turns, limit or LIST_LIMIT, as_json=as_json)
+            elif unapplied or not (ids or policy_text):
+                _list_decisions(
+                    db, turns, limit or LIST_LIMIT, unapplied=unapplied, as_json=as_json
+                )
+            else:
+                found = _find_turns(db, turns, limit or TURN_LIMIT, ids or "this time range")
+                if policy_text:
+                    _print_policies(db, found, as_json=as_json)
+                elif as_json:
+                    for record in found:
+                        answer = explain_outcome(record["data"])
+                        typer.echo(json.dumps({"answer": answer, "timeline": record}))
+                else:
+                    print_turns(found, Console(highlight=False), verbose=verbose)
+        except MALFORMED as error:
+            exit_with_error(
+                f"cannot explain a record: {error!r}; upgrade seatwarden, or read the record with"
+                " `seatwarden archive export` (unsupported_record)"
+            )
+
+
+def _find_turns(db: sa.Connection, turns: TurnFilter, limit: int, subject: str) -> list[Event]:
+    missing = (
+        f"no record found for {escape_unprintable(subject)}. Use the ids exactly as the engine sent"
+        " them. A turn has no record until it is decided or closed. If its start was rejected,"
+        " look in `seatwarden dead-letters`"
+    )
+    return _latest(db, queries.find_turns(db, turns, limit + 1).turns, limit, missing)
+
+
+def _list_decisions(
+    db: sa.Connection, turns: TurnFilter, limit: int, *, unapplied: bool, as_json: bool
+) -> None:
+    found = queries.find_decisions(db, turns, limit + 1, unapplied=unapplied)
+    found = _latest(db, found, limit, f"no {'unapplied ' if unapplied else ''}decisions found")
+    for decision in found:
         typer.echo(json.dumps(decision.event) if as_json else formatting.format_decision(decision))
-    typer.echo(formatting.summarize_decisions(selected), err=True)
+    typer.echo(formatting.summarize_decisions(found), err=True)
+    typer.echo(queries.coverage(db).describe_period(), err=True)
 
 
-def _print_moved(found: list[Event], *, as_json: bool) -> None:
-    if not found:
-        exit_with_error(f"no deadlines were postponed in this time range. {_HINT}", EXIT_FAILURE)
+def _list_moved(db: sa.Connection, turns: TurnFilter, limit: int, *, as_json: bool) -> None:
+    found = queries.find_moved_deadlines(db, turns, limit + 1)
+    found = _latest(db, found, limit, "no postponed deadlines found")
     for change in found:
         typer.echo(json.dumps(change) if as_json else formatting.format_moved_deadline(change))
     typer.echo(formatting.summarize_moved_deadlines(found), err=True)
+    typer.echo(queries.coverage(db).describe_period(), err=True)
+
+
+def _latest(db: sa.Connection, newest_first: list[T], limit: int, missing: str) -> list[T]:
+    """Return up to `limit` results, oldest first, or exit with `missing` if there are none."""
+    if not newest_first:
+        exit_with_error(f"{missing}.\n{queries.coverage(db).describe()}", EXIT_FAILURE)
+    if len(newest_first) > limit:
+        typer.echo(f"Showing only the latest {limit}. Use --limit or --until for more.", err=True)
+    return newest_first[:limit][::-1]
+
+
+def _print_policies(db: sa.Connection, found: list[Event], *, as_json: bool) -> None:
+    for digest in dict.fromkeys(record["data"]["policy"]["digest"] for record in found):
+        if (text := queries.policy_text(db, digest)) is None:
+            exit_with_error(f"the archive has no text for the policy {digest!r}", EXIT_FAILURE)
+        lines = map(escape_unprintable, [f"--- # digest {digest}", *text.splitlines()])
+        typer.echo(json.dumps({"digest": digest, "text": text}) if as_json else "\n".join(lines))
 
 
 def print_turns(found: Sequence[Event], console: Console, *, verbose: bool = False) -> None:
@@ -132,50 +179,3 @@ def print_turns(found: Sequence[Event], console: Console, *, verbose: bool = Fal
                     text, console.width, subsequent_indent=" " * indent, break_on_hyphens=False
                 )
             console.print(Text("\n".join(lines), style=style), soft_wrap=True)
-
-
-def _usage_error(
-    time_range: TimeRange, *, is_listing: bool, hand: str | None, unapplied: bool, moved: bool
-) -> str | None:
-    if (
-        time_range.since is not None
-        and time_range.until is not None
-        and time_range.until <= time_range.since
-    ):
-        return "--until: must be later than --since"
-    if is_listing and (hand is not None or time_range == TimeRange()):
-        return (
-            "select turns with --turn ID or --table ID [--hand ID], or list decisions with"
-            " --since TIME or --until TIME"
-        )
-    if unapplied and moved:
-        return "--unapplied cannot be combined with --moved"
-    if (unapplied or moved) and not is_listing:
-        flag = "--unapplied" if unapplied else "--moved"
-        return f"{flag} cannot be combined with --turn or --table"
-    return None
-
-
-def _read(settings: Settings, query: Callable[[Connection], Awaitable[T]]) -> T:
-    """Run a query, or exit if cannot read the audit stream."""
-    try:
-        return asyncio.run(with_connection(create_transport(settings, "explain"), query))
-    except StreamMissingError as error:
-        exit_with_error(
-            f"{error}: check --amqp, and that the service has run on this broker", EXIT_FAILURE
-        )
-    except TransportError as error:
-        exit_with_error(f"cannot read the audit stream: {error}")
-
-
-def _not_found_message(turns: TurnFilter) -> str:
-    ids = ", ".join(
-        f"{name} {value}"
-        for name, value in turns._asdict().items()
-        if value and name not in TimeRange._fields
-    )
-    return (
-        f"no record found for {ids}. Use the ids exactly as the engine sent them. A turn has no"
-        " record until it is decided or closed. If its start was rejected, look in"
-        f" `seatwarden dead-letters`. {_HINT}"
-    )

@@ -1,8 +1,15 @@
 """In-memory audit streams filled from simulated turns."""
 
-from collections.abc import Iterable
+import asyncio
+from collections.abc import Iterable, Iterator
+from contextlib import contextmanager
+from pathlib import Path
 from typing import Any
 
+import sqlalchemy as sa
+
+from actors.audit.archiver import Archiver
+from actors.audit.database import Archive
 from actors.broker.memory import MemoryBroker, MemoryTransport
 from actors.broker.topology import shared_topology
 from actors.broker.transport import Connection, Message
@@ -34,3 +41,16 @@ async def audit_with(*contents: ShardDriver | Message) -> Connection:
         else:
             await publish(connection, item)
     return connection
+
+
+@contextmanager
+def archived(url: str | Path, *contents: ShardDriver | Message) -> Iterator[sa.Connection]:
+    """Archive a new audit stream with these contents, and provide a read-only transaction."""
+
+    async def catch_up() -> None:
+        with Archive(url, writable=True) as writer:
+            await Archiver(writer).catch_up(await audit_with(*contents))
+
+    asyncio.run(catch_up())
+    with Archive(url) as archive, archive.read() as db:
+        yield db

@@ -3,13 +3,14 @@
 from __future__ import annotations
 
 from dataclasses import replace
+from pathlib import Path
 from typing import Any
 
 import pytest
 
 from actors.audit.formatting import format_decision, format_turn
-from actors.audit.stream import TimeRange, TurnFilter, scan_decisions, search
-from tests.support.audit import audit_with
+from actors.audit.queries import TurnFilter, find_decisions, find_turns
+from tests.support.audit import archived
 from tests.support.histories import (
     DECISION_APPLIED,
     NEW_SESSION,
@@ -45,17 +46,20 @@ def missed(driver: ShardDriver) -> list[str]:
         NEXT_TURN,
     ],
 )
-async def test_late_report_is_explained_once(meanwhile: TimedEvent, report: TimedEvent) -> None:
+def test_late_report_is_explained_once(
+    tmp_path: Path, meanwhile: TimedEvent, report: TimedEvent
+) -> None:
     driver = ShardDriver().send(CONNECTED, STARTED, meanwhile)
     driver.fail_over().send(report).fail_over().send(LATE, RESET).finish()
     assert [report["data"]["gateway"] for report in driver.late_reports] == ["/gw"]
-    audit = await audit_with(driver, driver)
-    [record] = await search(audit, TurnFilter("h77-12"))
+    with archived(tmp_path / "archive.db", driver, driver) as db:
+        [record] = find_turns(db, TurnFilter("h77-12"), 10).turns
+        [decision] = find_decisions(db, TurnFilter("h77-12"), 10)
     lines = [line.text for line in format_turn(record, verbose=True)]
     expected = "disconnected at 20:15:19.500, reported 4.1 s later, too late for a grace period"
     assert sum(expected in line for line in lines) == 2  # the answer and the timeline
     assert not any("were connected" in line or "as connected at" in line for line in lines)
-    assert expected in format_decision((await scan_decisions(audit, TimeRange())).decisions()[0])
+    assert expected in format_decision(decision)
 
 
 CASES: dict[str, tuple[list[TimedEvent], list[str]]] = {
