@@ -48,7 +48,7 @@ _REQUIRED: dict[Kind, dict[str, type]] = {
     },
     Kind.MOVED_DEADLINE: {**_IDS, "to": str, "until": object},
     Kind.POLICY: {"name": str, "digest": str, "text": str},
-    Kind.STORM: {},
+    Kind.STORM: {"policy": dict, "one_of_them": str},
 }
 _INTEGERS = {column.name for column in records.c if isinstance(column.type, sa.Integer)}
 MALFORMED = (AttributeError, LookupError, TypeError, ValueError)
@@ -78,7 +78,7 @@ def to_record(event: Event, now: int = 0) -> Record | None:
         row |= {name: data[name] for name in _IDS} | extract_facts(event)
         row["turn_key"] = digest128(row["table_id"], row["seat"], row["hand_id"], row["turn_id"])
     if kind is Kind.DECISION:
-        row["time"] = from_rfc3339(data["deadline"])
+        row |= {"time": from_rfc3339(data["deadline"]), "late_ms": data["late_ms"]}
     if kind in {Kind.POLICY, Kind.TURN, Kind.DECISION}:
         policy = data.get("policy", data)
         row |= {"policy": policy["name"], "policy_digest": policy["digest"]}

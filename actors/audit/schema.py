@@ -66,6 +66,7 @@ records = sa.Table(
     sa.Column("ended_by", EscapedText),
     sa.Column("disconnects", sa.Integer),
     sa.Column("returned", sa.Integer),  # 1 if the player came back in time
+    sa.Column("late_ms", sa.BigInteger),
     sa.Column("grace_ms", sa.BigInteger),
     sa.Column("gateway", EscapedText),
     sa.Column("body", sa.LargeBinary, nullable=False),

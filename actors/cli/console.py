@@ -5,16 +5,24 @@ from __future__ import annotations
 import asyncio
 import logging
 import signal
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager, nullcontext
 from importlib.util import find_spec
 from pathlib import Path
+from tempfile import TemporaryDirectory
 from typing import Annotated, Self
 from urllib.parse import urlsplit
 
 import typer
 from pydantic import SecretStr, ValidationError, field_validator, model_validator
 from pydantic_settings import BaseSettings, SettingsConfigDict
+from structlog.typing import FilteringBoundLogger
 
-from actors.broker.clock import SystemClock
+from actors.audit.archiver import Archiver
+from actors.audit.database import Archive, ArchiveError
+from actors.broker.clock import Clock, SystemClock
+from actors.broker.transport import Transport
+from actors.cli.archive import ArchiveOption
 from actors.cli.common import EXIT_FAILURE, exit_with_error
 from actors.cli.connection import AmqpOption, create_transport, require_policies
 from actors.cli.settings import PREFIX, Settings, SettingsError, describe_errors, load_settings
@@ -97,18 +105,26 @@ def console(
         typer.Option("--listen", help=f"The host:port to listen on. Default: {DEFAULT_ADDRESS}."),
     ] = None,
     amqp_url: AmqpOption = None,
+    archive_url: ArchiveOption = None,
 ) -> None:
-    """Serve the web console until interrupted."""
+    """Serve the web console until interrupted.
+
+    Live pages need the broker. Past turns, statistics and the report need the archive. Given only
+    an archive, the console does not connect to a broker.
+    """
     require_console_packages()
     try:
         options = ConsoleSettings(console=address) if address else ConsoleSettings()
-        settings = load_settings(amqp_url=amqp_url)
+        settings = load_settings(amqp_url=amqp_url, archive_url=archive_url)
     except ValidationError as error:
         exit_with_error(describe_errors(error))
     except SettingsError as error:
         exit_with_error(str(error))
     try:
-        asyncio.run(_serve(settings, options))
+        with Archive(settings.archive_url) if settings.archive_url else nullcontext() as archive:
+            asyncio.run(_serve(settings, options, archive))
+    except ArchiveError as error:
+        exit_with_error(str(error))
     except ListenError as error:
         exit_with_error(str(error), EXIT_FAILURE)
 
@@ -119,7 +135,24 @@ def require_console_packages() -> None:
         exit_with_error("the console needs the http extra: pip install 'path/to/seatwarden[http]'")
 
 
-async def _serve(settings: Settings, options: ConsoleSettings) -> None:
+@asynccontextmanager
+async def temporary_archive(
+    transport: Transport, clock: Clock, log: FilteringBoundLogger, parent: Path | None = None
+) -> AsyncIterator[Archive]:
+    """Run an archiver on a new SQLite file under `parent`, and delete the file on exit."""
+    with (
+        TemporaryDirectory(prefix="seatwarden-", dir=parent) as directory,
+        Archive(Path(directory, "archive.db"), writable=True) as archive,
+    ):
+        ready = asyncio.Event()
+        async with asyncio.TaskGroup() as tasks:
+            archiver = tasks.create_task(Archiver(archive, log, clock, ready=ready).run(transport))
+            await ready.wait()
+            yield archive
+            archiver.cancel()
+
+
+async def _serve(settings: Settings, options: ConsoleSettings, archive: Archive | None) -> None:
     from actors.console.access import Access  # noqa: PLC0415 - needs the http extra
     from actors.console.app import serve_console  # noqa: PLC0415 - needs the http extra
 
@@ -131,9 +164,11 @@ async def _serve(settings: Settings, options: ConsoleSettings) -> None:
         asyncio.get_running_loop().add_signal_handler(number, stopping.set)
     host, port = parse_address(options.console)
     access = Access(host, options.token, _parse_origins(options.console_origin))
-    transport, policies = create_transport(settings), require_policies(settings)
+    has_broker = archive is None or "amqp_url" in settings.model_fields_set
+    transport = create_transport(settings) if has_broker else None
+    policies = require_policies(settings)
     listener = listen(host, port, f"{PREFIX}CONSOLE")
-    async with serve_console(listener, access, transport, policies, SystemClock(), log):
+    async with serve_console(listener, access, transport, archive, policies, SystemClock(), log):
         await stopping.wait()
 
 

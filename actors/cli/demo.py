@@ -18,7 +18,12 @@ from rich.console import Console
 from actors.broker.clock import Clock
 from actors.broker.transport import ConnectionLostError, Transport, TransportError
 from actors.cli.common import EXIT_FAILURE, exit_with_error
-from actors.cli.console import DEFAULT_HOST, DEFAULT_PORT, require_console_packages
+from actors.cli.console import (
+    DEFAULT_HOST,
+    DEFAULT_PORT,
+    require_console_packages,
+    temporary_archive,
+)
 from actors.worker.telemetry.logs import create_logger
 from statecharts.policies.policy import Policies
 
@@ -116,7 +121,10 @@ async def _web_console(
 
     url = _url(listener)
     access, log = Access(DEFAULT_HOST, token=None), create_logger("auto", "error")
-    async with serve_console(listener, access, transport, policies, clock, log):
+    async with (
+        temporary_archive(transport, clock, log) as archive,
+        serve_console(listener, access, transport, archive, policies, clock, log),
+    ):
         typer.echo(f"Web console: {url}")
         yield
         stopping = asyncio.Event()

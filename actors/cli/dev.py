@@ -1,4 +1,4 @@
-"""The `dev` command: a broker, a worker and the console for local development."""
+"""The `dev` command: a broker, a worker, an archive and the console for local development."""
 
 from __future__ import annotations
 
@@ -19,6 +19,7 @@ from structlog.typing import FilteringBoundLogger
 
 from actors.admin.connection import BROKER_ERRORS, with_connection
 from actors.admin.owners import read_ownership
+from actors.audit.database import Archive, ArchiveError
 from actors.broker import tls
 from actors.broker.address import redact_url
 from actors.broker.clock import SystemClock
@@ -27,7 +28,7 @@ from actors.broker.topology import WORKERS
 from actors.broker.transport import Connection, Transport
 from actors.cli.common import EXIT_FAILURE, PolicyDirectoryOption, PolicyOption, exit_with_error
 from actors.cli.connection import JsonOption, create_transport, require_policies, require_settings
-from actors.cli.console import DEFAULT_PORT, REQUIRED_PACKAGES
+from actors.cli.console import DEFAULT_PORT, REQUIRED_PACKAGES, temporary_archive
 from actors.cli.settings import Settings
 from actors.policy.scaling import scale_policies
 from actors.worker import layout
@@ -43,7 +44,7 @@ MAX_TIME_SCALE = 1000
 SCALED_WORKER = "seatwarden-dev-scaled"
 """The name under which a worker with shortened durations appears in the journals."""
 _SIGNALS = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
-_ERRORS = (*BROKER_ERRORS, NodeError)
+_ERRORS = (*BROKER_ERRORS, ArchiveError, NodeError)
 _SHARED_VHOST = (
     "other workers use this virtual host or have used it, and --time-scale would shorten their"
     " players' grace periods; use an empty virtual host, or omit --amqp"
@@ -86,7 +87,7 @@ def dev(
         ),
     ] = False,
 ) -> None:
-    """Run a private RabbitMQ, a worker and the console until interrupted."""
+    """Run a private RabbitMQ, a worker, an archive and the console until interrupted."""
     if amqp_url and port:
         exit_with_error("--port is for the private broker; omit it or --amqp")
     if stdin and (sys.stdin.seekable() or sys.stdin.isatty()):
@@ -97,6 +98,7 @@ def dev(
         amqp_url or f"amqp://{LOCALHOST}",
         policy=policy,
         policies=policy_directory,
+        archive_url_file="",
         shards=os.environ.get("SEATWARDEN_SHARDS", "1"),
         **dict.fromkeys(unset, ""),
     )
@@ -116,7 +118,7 @@ def dev(
 
 @dataclass
 class DevServer:
-    """Runs a worker and a console, and replaces them on request."""
+    """Runs a worker, an archiver and a console, and replaces them on request."""
 
     settings: Settings
     node: Node | None
@@ -160,27 +162,35 @@ class DevServer:
         name = SCALED_WORKER if is_scaled else f"dev-{os.getpid()}"
         worker = Worker(transport, policies, SystemClock(), settings.options, self.log, name)
 
-        async def announce_and_monitor(connection: Connection, console_url: str | None) -> None:
-            await worker.ready.wait()
-            self._announce(url, console_url, policies.default.name, request.time_scale)
-            while True:
-                await asyncio.sleep(REBALANCE_SECONDS)
-                if self.node:
-                    self.node.check_running()
-                if is_scaled and await _count_workers(connection) > 1:
-                    exit_with_error(_SHARED_VHOST, EXIT_FAILURE)
+        async def announce_and_monitor(connection: Connection) -> None:
+            await worker.ready.wait()  # The worker declares the audit stream.
+            # The broker's directory is removed even if this process is killed.
+            parent = self.node.directory if self.node else None
+            async with (
+                temporary_archive(transport, SystemClock(), self.log, parent) as archive,
+                self._console(transport, archive, policies) as console,
+            ):
+                self._announce(url, console, archive, policies.default.name, request.time_scale)
+                while True:
+                    await asyncio.sleep(REBALANCE_SECONDS)
+                    if self.node:
+                        self.node.check_running()
+                    if is_scaled and await _count_workers(connection) > 1:
+                        exit_with_error(_SHARED_VHOST, EXIT_FAILURE)
 
         async def serve(connection: Connection) -> None:
             if is_scaled and await _has_other_workers(connection):
                 exit_with_error(_SHARED_VHOST, EXIT_FAILURE)
-            async with self._console(transport, policies) as console, asyncio.TaskGroup() as tasks:
+            async with asyncio.TaskGroup() as tasks:
                 tasks.create_task(worker.run(stop))
-                await run_unless_stopped(announce_and_monitor(connection, console), stop)
+                await run_unless_stopped(announce_and_monitor(connection), stop)
 
         await with_connection(transport, serve)
 
     @asynccontextmanager
-    async def _console(self, transport: Transport, policies: Policies) -> AsyncIterator[str | None]:
+    async def _console(
+        self, transport: Transport, archive: Archive, policies: Policies
+    ) -> AsyncIterator[str | None]:
         """Serve the console, if it is installed, and yield its URL."""
         if not all(map(find_spec, REQUIRED_PACKAGES)):
             yield None
@@ -193,19 +203,25 @@ class DevServer:
         except ListenError:
             listener = listen(LOCALHOST, 0)
         access = Access(LOCALHOST, None)
-        async with serve_console(listener, access, transport, policies, SystemClock(), self.log):
+        async with serve_console(
+            listener, access, transport, archive, policies, SystemClock(), self.log
+        ):
             yield f"http://{LOCALHOST}:{listener.getsockname()[1]}"
 
-    def _announce(self, url: str, console_url: str | None, policy: str, time_scale: float) -> None:
+    def _announce(
+        self, url: str, console_url: str | None, archive: Archive, policy: str, time_scale: float
+    ) -> None:
         url = url if self.node else redact_url(url)
+        archive_url = f"sqlite:///{archive.path}"
         if self.as_json:
-            urls = {"amqp_url": url, "console_url": console_url}
+            urls = {"amqp_url": url, "console_url": console_url, "archive_url": archive_url}
             typer.echo(json.dumps({**urls, "policy": policy, "time_scale": time_scale}))
             return
         console = console_url or "needs the http extra: pip install 'path/to/seatwarden[http]'"
         if time_scale != 1:
             policy += f", {time_scale:g} times faster (turn_seconds still comes from your engine)"
-        typer.echo(f"Broker   {url}\nConsole  {console}\nPolicy   {policy}\nPress Ctrl-C to stop.")
+        typer.echo(f"Broker   {url}\nConsole  {console}\nArchive  {archive_url}")
+        typer.echo(f"Policy   {policy}\nPress Ctrl-C to stop.")
 
 
 def _parse_request(line: bytes, first: Request) -> Request:

@@ -8,21 +8,25 @@ import re
 from collections import deque
 from collections.abc import AsyncIterator
 from contextlib import suppress
+from dataclasses import asdict, replace
 from importlib.metadata import version
 
 from starlette.requests import Request
 from starlette.responses import JSONResponse, Response, StreamingResponse
 from starlette.routing import Route
 
+from actors.audit.queries import Cursor, TurnFilter
+from actors.audit.report import build_report
 from actors.console import diagrams, scenarios, turns, views
 from actors.console.access import Access
+from actors.console.archive import query
 from actors.console.dead_letters import DeadLetters
 from actors.console.errors import ApiError, read_body
 from actors.console.projections.monitor import Monitor
-from actors.console.projections.search import Position
 from actors.console.security import client_address, require_action_header
 from actors.console.views import Json
 from statecharts.base.states import State
+from statecharts.base.time import from_rfc3339
 from statecharts.policies.policy import Policy
 
 MAX_ID_LENGTH = 256
@@ -49,6 +53,7 @@ class Api:
         self._scenario_lock = asyncio.Lock()
         self._simulated_policies: deque[Policy] = deque(maxlen=diagrams.CACHE_SIZE)
         self._diagram_lock = asyncio.Lock()
+        self._report_lock = asyncio.Lock()
         self._streams = 0
         self._closed = asyncio.Event()
         self._cache: tuple[float, Json] | None = None
@@ -58,7 +63,7 @@ class Api:
         return [
             Route("/api/info", self._info),
             Route("/api/overview", self._overview),
-            Route("/api/chart", self._chart),
+            Route("/api/report", self._report),
             Route("/api/diagrams", self._list_diagrams),
             Route("/api/diagram", self._diagram),
             Route("/api/seats", self._seats),
@@ -80,6 +85,7 @@ class Api:
             {
                 "version": version("seatwarden"),
                 "policy": self._monitor.policies.default.name,
+                "has_broker": self._monitor.transport is not None,
                 "can_redrive": self._requires_token,
                 "requires_token": self._requires_token,
             }
@@ -89,9 +95,13 @@ class Api:
         await self._monitor.catch_up()
         return JSONResponse(self._cached_overview())
 
-    async def _chart(self, _: Request) -> Response:
-        await self._monitor.catch_up()
-        return JSONResponse(views.chart(self._monitor))
+    async def _report(self, request: Request) -> Response:
+        period = _parse_filter(request)
+        async with self._report_lock:  # Reports are slow and must not use up the connections.
+            report = await query(
+                self._monitor.archive, lambda db: build_report(db, period.since, period.until)
+            )
+        return JSONResponse(asdict(report))
 
     async def _seats(self, request: Request) -> Response:
         state = request.query_params.get("state", "")
@@ -102,15 +112,21 @@ class Api:
         return JSONResponse(views.seats_in_state(self._monitor, State(state), limit))
 
     async def _turns(self, request: Request) -> Response:
-        text = _parse_id(request, "q", strip=True)
+        match, before = _parse_filter(request), _parse_cursor(request)
         limit = _parse_limit(request, default=50, maximum=200)
-        return JSONResponse(
-            await turns.find_turns(self._monitor, text, limit, _parse_cursor(request))
-        )
+        page = await turns.find_turns(self._monitor, match, limit, before)
+        if not page["turns"] and len(match.any_ids) > 1:  # The text may be one id with spaces.
+            match = replace(match, any_ids=(request.query_params["q"].strip(),))
+            page = await turns.find_turns(self._monitor, match, limit, before)
+        return JSONResponse(page)
 
     async def _turn(self, request: Request) -> Response:
-        table_id, turn_id = _parse_id(request, "table"), _parse_id(request, "turn")
-        return JSONResponse(await turns.get_turn(self._monitor, table_id, turn_id))
+        match = _parse_filter(request)
+        if not (match.table and match.turn):
+            raise _invalid("turn" if match.table else "table", "an id")
+        if at := _parse_time(request, "at"):
+            match = replace(match, since=at, until=at + 1)
+        return JSONResponse(await turns.get_turn(self._monitor, match))
 
     async def _list_diagrams(self, _: Request) -> Response:
         await self._monitor.catch_up()
@@ -165,22 +181,17 @@ class Api:
             raise ApiError(
                 503, "too-many-streams", f"{MAX_STREAMS} pages are open", "Close some of them."
             )
-        return StreamingResponse(
-            self._events(with_chart="chart" in request.query_params.getlist("with")),
-            media_type=EVENT_STREAM,
-            headers={"x-accel-buffering": "no"},
-        )
+        headers = {"x-accel-buffering": "no"}
+        return StreamingResponse(self._events(), media_type=EVENT_STREAM, headers=headers)
 
-    async def _events(self, *, with_chart: bool) -> AsyncIterator[str]:
+    async def _events(self) -> AsyncIterator[str]:
         loop = asyncio.get_running_loop()
         deadline = loop.time() + STREAM_SECONDS
         self._streams += 1
         try:
             while loop.time() < deadline and not self._closed.is_set():
                 self._monitor.keep_alive()
-                yield _format_event("overview", self._cached_overview())
-                if with_chart:
-                    yield _format_event("chart", views.chart(self._monitor))
+                yield f"event: overview\ndata: {json.dumps(self._cached_overview())}\n\n"
                 with suppress(TimeoutError):
                     await asyncio.wait_for(self._closed.wait(), UPDATE_SECONDS)
         finally:
@@ -193,16 +204,28 @@ class Api:
         return self._cache[1]
 
 
-def _format_event(name: str, data: Json) -> str:
-    return f"event: {name}\ndata: {json.dumps(data, separators=(',', ':'))}\n\n"
+def _parse_filter(request: Request) -> TurnFilter:
+    ids = {name: _parse_id(request, name) for name in ("turn", "hand", "table", "player")}
+    since, until = _parse_time(request, "since"), _parse_time(request, "until")
+    if since is not None and until is not None and until <= since:
+        raise _invalid("until", "later than since")
+    words = (_parse_id(request, "q") or "").split()
+    return TurnFilter(**ids, since=since, until=until, any_ids=tuple(words))
 
 
-def _parse_id(request: Request, name: str, *, strip: bool = False) -> str:
-    value = request.query_params.get(name, "")
-    value = value.strip() if strip else value
-    if not 1 <= len(value) <= MAX_ID_LENGTH:
-        raise _invalid(name, f"1 to {MAX_ID_LENGTH} characters long")
-    return value
+def _parse_id(request: Request, name: str) -> str | None:
+    if len(value := request.query_params.get(name, "")) > MAX_ID_LENGTH:
+        raise _invalid(name, f"at most {MAX_ID_LENGTH} characters long")
+    return value or None
+
+
+def _parse_time(request: Request, name: str) -> int | None:
+    value = request.query_params.get(name)
+    try:
+        # A form submits neither seconds nor an offset.
+        return from_rfc3339(re.sub(r"T\d\d:\d\d$", r"\g<0>:00Z", value)) if value else None
+    except ValueError:
+        raise _invalid(name, "a time such as 2026-03-01T20:15:00Z") from None
 
 
 def _parse_limit(request: Request, default: int, maximum: int) -> int:
@@ -212,14 +235,14 @@ def _parse_limit(request: Request, default: int, maximum: int) -> int:
     return int(value)
 
 
-def _parse_cursor(request: Request) -> Position | None:
+def _parse_cursor(request: Request) -> Cursor | None:
     value = request.query_params.get("before")
     if value is None:
         return None
-    match = re.fullmatch(r"([0-9]{1,18})\.([0-9]{1,6})", value)
+    match = re.fullmatch(r"([0-9]{1,18})\.([0-9]{1,18})", value)
     if match is None:
         raise _invalid("before", "the value of `next_cursor` in a previous response")
-    return Position(int(match[1]), int(match[2]))
+    return Cursor(int(match[1]), int(match[2]))
 
 
 def _invalid(name: str, expected: str) -> ApiError:

@@ -19,6 +19,7 @@ from starlette.staticfiles import StaticFiles
 from starlette.types import ASGIApp
 from structlog.typing import FilteringBoundLogger
 
+from actors.audit.database import Archive
 from actors.broker.clock import Clock
 from actors.broker.transport import Transport
 from actors.console.access import Access
@@ -36,7 +37,8 @@ WEB = Path(__file__).parent / "web"
 async def serve_console(
     listener: socket.socket,
     access: Access,
-    transport: Transport,
+    transport: Transport | None,
+    archive: Archive | None,
     policies: Policies,
     clock: Clock,
     log: FilteringBoundLogger,
@@ -46,12 +48,13 @@ async def serve_console(
     Args:
         listener: A listening socket, which is closed on exit.
         access: Who may use the console.
-        transport: The broker. The console connects only while it has viewers.
+        transport: The broker, if any. The console connects only while it has viewers.
+        archive: The archive, if any. It need not be available yet.
         policies: The policies offered on the Simulator page.
         clock: The clock that countdowns follow.
         log: Receives sign-ins, redrives and errors.
     """
-    monitor = Monitor(transport, policies, clock, log)
+    monitor = Monitor(transport, archive, policies, clock, log)
     api = Api(monitor, access)
     app = create_app(api.routes(), Authenticator(access, log))
     host, port = listener.getsockname()[:2]

@@ -26,7 +26,7 @@ from actors.admin.dead_letters import (
 from actors.broker.clock import Clock
 from actors.broker.topology import DEAD_LETTERS
 from actors.broker.transport import Connection, Transport, TransportError
-from actors.console.errors import ApiError, broker_unavailable
+from actors.console.errors import ApiError
 from actors.console.views import Json
 from statecharts.messages.errors import format_errors
 
@@ -71,7 +71,9 @@ class _Selection(BaseModel):
 class DeadLetters:
     """Serializes access to the dead-letter queue, because concurrent readers would reorder it."""
 
-    def __init__(self, transport: Transport, clock: Clock, log: FilteringBoundLogger) -> None:
+    def __init__(
+        self, transport: Transport | None, clock: Clock, log: FilteringBoundLogger
+    ) -> None:
         """Prepare access to the queue. Each operation opens its own connection."""
         self._transport = transport
         self._clock = clock
@@ -161,6 +163,8 @@ class DeadLetters:
 
     @asynccontextmanager
     async def _connect(self) -> AsyncIterator[Connection]:
+        if self._transport is None:
+            raise ApiError(503, "no-broker", "no broker is configured", "Set SEATWARDEN_AMQP_URL.")
         try:
             connection = await self._transport.connect()
             try:
@@ -170,7 +174,8 @@ class DeadLetters:
         except (QueueUnavailableError, RedriveError) as error:
             raise ApiError(409, "queue-busy", str(error), "Try again in a moment.") from error
         except TransportError as error:
-            raise broker_unavailable(error) from error
+            advice = "Try again, or run `seatwarden doctor`."
+            raise ApiError(503, "broker-unavailable", str(error), advice) from error
 
 
 async def _queue_length(connection: Connection) -> int:

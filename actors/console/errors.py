@@ -33,6 +33,7 @@ class ApiError(Exception):
             headers: Additional response headers.
         """
         super().__init__(detail)
+        self.summary = f"{detail[:1].upper()}{detail[1:]}. {advice}"
         self._status = status
         self._body = {"error": {"code": code, "detail": detail, "advice": advice}, **(extra or {})}
         self._headers = headers
@@ -40,11 +41,6 @@ class ApiError(Exception):
     def response(self) -> Response:
         """Return the JSON response for this error."""
         return JSONResponse(self._body, self._status, self._headers)
-
-
-def broker_unavailable(error: Exception) -> ApiError:
-    """Return the API error for a failed broker operation."""
-    return ApiError(503, "broker-unavailable", str(error), "Try again, or run `seatwarden doctor`.")
 
 
 async def read_body(request: Request, max_bytes: int) -> bytes:

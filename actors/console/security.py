@@ -16,7 +16,7 @@ from actors.console.access import SESSION_SECONDS, Access, RateLimiter
 from actors.console.errors import ApiError, read_body
 
 HOME = "/overview"
-PAGES = (HOME, "/chart", "/turn", "/simulator", "/dead-letters")
+PAGES = (HOME, "/chart", "/turn", "/report", "/simulator", "/dead-letters")
 SIGN_IN = "/sign-in"
 COOKIE = "seatwarden-console"
 MAX_FORM_BYTES = 4_096

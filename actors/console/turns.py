@@ -1,23 +1,17 @@
-"""Turn lookup: open turns come from the journals, and closed turns from the audit stream."""
+"""Turn lookup: open turns come from the journals, and closed turns from the archive."""
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator
+from itertools import islice
 
+from actors.audit import queries
 from actors.audit.answer import explain_sentences, session_ids
-from actors.broker.streams import StreamMissingError
-from actors.broker.transport import TransportError
-from actors.console.errors import ApiError, broker_unavailable
-from actors.console.projections.audit import Record, format_time, transitions_taken, turn_key
+from actors.audit.facts import Event, find_decision
+from actors.audit.queries import Cursor, TurnFilter
+from actors.console.archive import query, transitions_taken
+from actors.console.errors import ApiError
 from actors.console.projections.monitor import Monitor
-from actors.console.projections.search import (
-    ID_FIELDS,
-    Match,
-    Position,
-    Query,
-    SearchResult,
-    search,
-)
 from actors.console.views import Json, describe_rule_source, describe_seat
 from statecharts.base.states import OPEN_STATES
 from statecharts.base.time import to_rfc3339
@@ -31,71 +25,56 @@ NO_RECORD: Json = {
     "sessions": [],
 }
 UNSUPPORTED_RECORD = "This record cannot be explained. A newer version may have written it."
+ID_FIELDS = ("turn_id", "hand_id", "table_id", "player_id")
 _SUMMARY_FIELDS = ("action", "rule", "late_ms")
 _RULE_FIELDS = (*_SUMMARY_FIELDS, "card", "basis", "clause", "player_message", "deadline")
 
 
-async def find_turns(monitor: Monitor, text: str, limit: int, before: Position | None) -> Json:
-    """Return a page of matching turns: open turns first, then the most recently closed.
-
-    Args:
-        monitor: The source of the data.
-        text: One or more exact turn, hand, table or player ids, separated by spaces.
-        limit: The page size.
-        before: The `next_cursor` of the previous page, or None for the first page.
+async def find_turns(
+    monitor: Monitor, match: TurnFilter, limit: int, before: Cursor | None
+) -> Json:
+    """Return up to `limit` archived turns, newest first, after any open ones on the first page.
 
     Raises:
-        ApiError: If the audit stream is unavailable.
+        ApiError: If the archive is unavailable and no open turn matches.
     """
-    query = Query.for_text(text)
     await monitor.catch_up()
-    result = await _search(monitor, query, limit, before)
-    rows = [
-        row
-        for row in (() if before else _open_turns(monitor))
-        if query.matches(row) and turn_key(row) not in result.matches
-    ][:limit]
-    closed = sorted(result.matches.values(), key=lambda match: match.position, reverse=True)
-    remaining = limit - len(rows)
-    rows += [summarize_record(match.record) for match in closed[:remaining]]
-    rows.sort(key=lambda row: (row["open"], str(row["at"])), reverse=True)
-    cursor = _next_cursor(result, closed[remaining:])
+    rows = [] if before else list(islice(_open_turns(monitor, match), limit))
+    warnings = [*monitor.errors, *monitor.loading] if monitor.transport else []
+    try:
+        page, coverage = await _search(monitor, match, limit, before)
+    except ApiError as error:
+        if not rows:
+            raise
+        page, coverage = queries.Page([], None), "Only open turns are shown."
+        warnings.append(error.summary)
     return {
-        "q": text,
-        "turns": rows,
-        "omitted": len(closed[remaining:]),
-        "searched_since": format_time(result.searched_since),
-        # A cursor that has not advanced would return the same page forever.
-        "next_cursor": None if cursor in (None, before) else str(cursor),
+        "turns": [*rows, *map(summarize_record, page.turns)],
+        "warnings": warnings,
+        "coverage": coverage,
+        "next_cursor": page.next and f"{page.next.time}.{page.next.seq}",
     }
 
 
-async def get_turn(monitor: Monitor, table_id: str, turn_id: str) -> Json:
-    """Return a closed turn's explained record, or an open turn's seat.
+async def get_turn(monitor: Monitor, match: TurnFilter) -> Json:
+    """Return the latest matching turn: its seat if it is open, or else its explained record.
 
     Raises:
-        ApiError: If the turn is not found or the audit stream is unavailable.
+        ApiError: If the turn is not found or the archive is unavailable.
     """
     await monitor.catch_up()
-    for shard, seat in monitor.seats(*OPEN_STATES):
-        if seat.table_id == table_id and seat.turn and seat.turn.turn_id == turn_id:
-            return {**NO_RECORD, "open": describe_seat(shard, seat)}
-    result = await _search(monitor, Query.for_turn(table_id, turn_id), 1, None)
-    if match := next(iter(result.matches.values()), None):
-        return describe_record(result.reports.merge(match.record)["data"])
-    since = format_time(result.searched_since) or "now"
-    raise ApiError(
-        404,
-        "unknown-turn",
-        f"no turn with these ids is open, and none has closed since {since}",
-        "Use the ids exactly as the engine sent them. `seatwarden explain` finds older turns.",
-    )
+    if seat := next(_open_turns(monitor, match), None):
+        return {**NO_RECORD, "open": seat}
+    page, coverage = await _search(monitor, match, 1, None)
+    if not page.turns:
+        raise ApiError(404, "unknown-turn", "this turn is not in the archive", coverage)
+    return describe_record(page.turns[0]["data"])
 
 
-def summarize_record(record: Record) -> Json:
+def summarize_record(record: Event) -> Json:
     """Return an audit record as a row of the search results."""
     data = record["data"]
-    decision = _find_decision(data) or {}
+    decision = find_decision(data["entries"]) or {}
     return {
         **{name: data[name] for name in (*ID_FIELDS, "seat")},
         **{name: decision.get(name) for name in _SUMMARY_FIELDS},
@@ -104,9 +83,9 @@ def summarize_record(record: Record) -> Json:
     }
 
 
-def describe_record(data: Record) -> Json:
+def describe_record(data: Event) -> Json:
     """Return an audit record's data with its explanation and its path through the statechart."""
-    decision = _find_decision(data)
+    decision = find_decision(data["entries"])
     description = {
         **NO_RECORD,
         "record": data,
@@ -126,45 +105,28 @@ def describe_record(data: Record) -> Json:
 
 
 async def _search(
-    monitor: Monitor, query: Query, limit: int, before: Position | None
-) -> SearchResult:
-    try:
-        connection = await monitor.connection()
-        end = None if monitor.audit.offset is None else monitor.audit.offset + 1
-        return await search(connection, query, monitor.clock.now(), limit, end, before)
-    except (StreamMissingError, TransportError) as error:
-        raise broker_unavailable(error) from error
+    monitor: Monitor, match: TurnFilter, limit: int, before: Cursor | None
+) -> tuple[queries.Page, str]:
+    return await query(
+        monitor.archive,
+        lambda db: (queries.find_turns(db, match, limit, before), queries.coverage(db).describe()),
+    )
 
 
-def _open_turns(monitor: Monitor) -> Iterator[Json]:
-    for _, seat in monitor.seats(*OPEN_STATES):
+def _open_turns(monitor: Monitor, match: TurnFilter) -> Iterator[Json]:
+    now, wanted = monitor.clock.now(), (match.turn, match.hand, match.table, match.player)
+    if now < (match.since or 0) or (match.until is not None and match.until <= now):
+        return
+    for shard, seat in monitor.seats(*OPEN_STATES):
         if turn := seat.turn:
-            yield {
-                "table_id": seat.table_id,
-                "seat": seat.number,
-                "hand_id": turn.hand_id,
-                "turn_id": turn.turn_id,
-                "player_id": turn.player_id,
-                **dict.fromkeys(_SUMMARY_FIELDS),
-                "at": to_rfc3339(turn.started),
-                "open": True,
-            }
+            ids = (turn.turn_id, turn.hand_id, seat.table_id, turn.player_id)
+            has_ids = all(value in (None, id_) for value, id_ in zip(wanted, ids, strict=True))
+            if has_ids and set(match.any_ids) <= set(ids):
+                summary = {**dict.fromkeys(_SUMMARY_FIELDS), "at": to_rfc3339(turn.started)}
+                yield {**describe_seat(shard, seat), **summary, "open": True}
 
 
-def _next_cursor(result: SearchResult, omitted: Sequence[Match]) -> Position | None:
-    if omitted:
-        offset, item = omitted[0].position
-        return Position(offset, item + 1)
-    if result.is_exhausted or result.read_from is None:
-        return None
-    return Position(result.read_from, 0)
-
-
-def _find_decision(data: Record) -> Record | None:
-    return next((entry for entry in data["entries"] if entry["kind"] == "decision"), None)
-
-
-def _describe_sessions(data: Record) -> list[Json]:
+def _describe_sessions(data: Event) -> list[Json]:
     """Return the player's sessions at the start of the turn."""
     by_digest = session_ids(data)
     return [

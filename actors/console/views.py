@@ -6,13 +6,14 @@ A storm hold postpones a decision when many players disconnect at once.
 from __future__ import annotations
 
 import math
+from collections import Counter, defaultdict
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from fractions import Fraction
 from heapq import nsmallest
 from typing import Any
 
-from actors.console.projections.audit import HOUR, TurnKey, format_time
+from actors.console.archive import HOUR, MINUTE, Statistics, TurnKey
 from actors.console.projections.journal import JournalFollower, ShardState
 from actors.console.projections.monitor import Monitor
 from actors.policy import DEFAULT, load_bundled
@@ -29,45 +30,46 @@ from statecharts.policies.rules import Basis, explain_to_player
 Json = dict[str, Any]
 
 MAX_SEATS = 200
+RECENT_MINUTES = 10
 MAX_OUTAGE_TABLES = 10
 IN_TURN_TIME = (State.ACTING, State.DISCARDING)
 PAST_TURN_TIME = (State.TIME_BANK, State.BUFFER, State.DISCONNECTION_GRACE, State.RETURNED)
 
 
 def overview(monitor: Monitor) -> Json:
-    """Return the data of the Overview page."""
-    now, stats = monitor.clock.now(), monitor.audit.stats
+    """Return the data of both pages, and how current and complete it is."""
+    now, stats = monitor.clock.now(), monitor.statistics
     waiting = [
         (shard, seat)
         for shard, seat in monitor.seats(*PAST_TURN_TIME, *IN_TURN_TIME)
         if seat.state in PAST_TURN_TIME or not _is_connected(seat)
     ]
     listed = nsmallest(MAX_SEATS, waiting, key=_urgency)
-    outages = {shard.number: shard.outages for shard in monitor.shard_states}
+    shards = monitor.shard_states
+    outages = {shard.number: shard.outages for shard in shards}
+    recent = [row for row in stats.decisions if row.minute > now // MINUTE - RECENT_MINUTES]
     return {
-        **_status(monitor, now),
+        "at": to_rfc3339(now),
+        "errors": monitor.errors,
+        "archive_error": stats.error,
+        "loading": monitor.loading,
+        "broker_unreachable": monitor.is_disconnected,
+        "read_lag_seconds": monitor.read_lag,
+        "states": {state: sum(len(shard.by_state[state]) for shard in shards) for state in State},
+        "transitions": stats.transitions,
         "workers": monitor.workers,
         "dead_letters": monitor.dead_letters,
         "seats": [describe_seat(shard, seat) for shard, seat in listed],
         "omitted_seats": len(waiting) - len(listed),
-        "decisions": stats.decisions(now),
-        "recent": stats.recent(now),
+        "decisions": _describe_decisions(stats, now),
+        "recent": {
+            "minutes": RECENT_MINUTES,
+            "decisions": sum(row.total for row in recent),
+            "late": sum(row.late for row in recent),
+        },
         "shards": [_describe_shard(journal, now) for journal in monitor.journals],
         "outages": describe_outages(outages, stats.postponed, now),
-        "storms": [
-            {**storm, "shard": _shard_of(monitor, storm["one_of_them"])}
-            for storm in stats.storms(now)
-        ],
-    }
-
-
-def chart(monitor: Monitor) -> Json:
-    """Return the data of the Statechart page."""
-    now, stats = monitor.clock.now(), monitor.audit.stats
-    return {
-        **_status(monitor, now),
-        "since": format_time(stats.window_start(now)),
-        "transitions": stats.transitions(now),
+        "storms": [_describe_storm(monitor, storm) for storm in stats.storms],
     }
 
 
@@ -78,18 +80,21 @@ def seats_in_state(monitor: Monitor, state: State, limit: int) -> Json:
     return {"state": state.value, "total": len(seats), "seats": listed}
 
 
-def _status(monitor: Monitor, now: int) -> Json:
-    """Return the seat counts, and how current and complete the console's data is."""
-    shards = monitor.shard_states
+def _describe_decisions(stats: Statistics, now: int) -> Json:
+    by_minute = defaultdict[int, Counter[str]](Counter)
+    for row in stats.decisions:
+        by_minute[row.minute][row.rule] = row.total
     return {
-        "at": to_rfc3339(now),
-        "errors": monitor.errors,
-        "loading": monitor.loading,
-        "broker_unreachable": monitor.is_disconnected,
-        "read_lag_seconds": monitor.read_lag,
-        "states": {
-            state.value: sum(len(shard.by_state[state]) for shard in shards) for state in State
-        },
+        "since": stats.since and to_rfc3339(stats.since),
+        "is_full_hour": stats.since is not None and stats.since <= now - HOUR,
+        "total": sum(row.total for row in stats.decisions),
+        "late": sum(row.late for row in stats.decisions),
+        "max_late_ms": max((row.max_late_ms for row in stats.decisions), default=None),
+        "by_rule": sum(by_minute.values(), Counter[str]()),
+        "minutes": [
+            {"at": to_rfc3339(minute * MINUTE), "by_rule": by_minute[minute]}
+            for minute in range((now - HOUR) // MINUTE + 1, now // MINUTE + 1)
+        ],
     }
 
 
@@ -104,7 +109,7 @@ def describe_seat(shard: ShardState, seat: Seat) -> Json:
         "shard": shard.number,
         "state": seat.state.value,
         "connected": _is_connected(seat),
-        "until": format_time(seat.deadline),
+        "until": seat.deadline and to_rfc3339(seat.deadline),
     }
     turn = seat.turn
     if turn is None:
@@ -196,11 +201,11 @@ def _describe_shard(journal: JournalFollower, now: int) -> Json:
     }
 
 
-def _shard_of(monitor: Monitor, subject: str) -> int | None:
-    """Return the shard of a `<table>/<seat>` subject, or None if the layout is unknown."""
-    if not monitor.journals:
-        return None
-    return monitor.journals[0].layout.shard_of(subject.rpartition("/")[0])
+def _describe_storm(monitor: Monitor, event: Mapping[str, Any]) -> Json:
+    data = event["data"]
+    table_id = data["one_of_them"].rpartition("/")[0]
+    shard = monitor.journals[0].layout.shard_of(table_id) if monitor.journals else None
+    return {**data, "at": event["time"], "policy": data["policy"]["name"], "shard": shard}
 
 
 @dataclass(slots=True)

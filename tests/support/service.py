@@ -34,7 +34,7 @@ class Service:
         command: str = "run",
     ) -> None:
         """Prepare `seatwarden COMMAND --amqp URL ARGS`. Settings come only from `env`."""
-        self._arguments = (command, "--amqp", url, *args)
+        self._arguments = (*command.split(), *(("--amqp", url) if url else ()), *args)
         self._environment = {
             **{k: v for k, v in os.environ.items() if not k.startswith("SEATWARDEN_")},
             "PYTHONPATH": str(ROOT),

@@ -6,13 +6,16 @@ import asyncio
 import json
 from collections.abc import Iterator
 from contextlib import suppress
+from functools import partial
 
 from structlog.typing import FilteringBoundLogger
 
+from actors.audit.database import Archive
 from actors.broker.clock import Clock
 from actors.broker.topology import DEAD_LETTERS, LAYOUT, WORKERS, Layout
 from actors.broker.transport import Connection, ConnectionLostError, Transport, TransportError
-from actors.console.projections.audit import AuditFollower
+from actors.console.archive import Statistics, query, read_statistics
+from actors.console.errors import ApiError
 from actors.console.projections.journal import JournalFollower, ShardState
 from actors.console.projections.reader import StreamReader, read_stream
 from actors.worker.layout import ACTIVE, KIND, LayoutError
@@ -25,7 +28,7 @@ from statecharts.policies.policy import Policies
 KEEP_ALIVE_SECONDS = 60.0
 """How long after the last request the monitor disconnects and drops its data."""
 WAIT_SECONDS = 5.0
-"""The longest that a request waits for the connection or for the projections."""
+"""The longest that a request waits for the projections."""
 POLL_SECONDS = 3.0
 LAYOUT_IDLE_SECONDS = 0.2
 MIN_RETRY_SECONDS = 0.5
@@ -37,27 +40,31 @@ class Monitor:
 
     Attributes:
         journals: One follower for each shard of the active layout.
-        audit: The follower of the audit stream.
+        statistics: The last hour according to the archive.
         workers: The number of connected workers, if known.
         dead_letters: The length of the dead-letter queue, if known.
     """
 
     def __init__(
-        self, transport: Transport, policies: Policies, clock: Clock, log: FilteringBoundLogger
+        self,
+        transport: Transport | None,
+        archive: Archive | None,
+        policies: Policies,
+        clock: Clock,
+        log: FilteringBoundLogger,
     ) -> None:
         """Create a monitor. It connects once `run` is active and `keep_alive` is called."""
         self.transport = transport
+        self.archive = archive
         self.policies = policies
         self.clock = clock
         self.log = log
         self.journals: list[JournalFollower] = []
-        self.audit = AuditFollower(clock)
+        self.statistics = Statistics()
         self.workers: int | None = None
         self.dead_letters: int | None = None
-        self._error: str | None = None
+        self._error = None if transport else "no broker is configured"
         self._disconnected_at: int | None = None
-        self._connection: Connection | None = None
-        self._connected = asyncio.Event()
         self._requested = asyncio.Event()
         self._active_until = float("-inf")
 
@@ -85,27 +92,19 @@ class Monitor:
             for journal in self.journals
             if journal.error
         ]
-        if self.audit.error:
-            errors.append(f"Statistics are incomplete: {self.audit.error}.")
         return errors
 
     @property
     def loading(self) -> list[str]:
         """A sentence for each source that is still being loaded."""
-        notes = []
-        if shards := [str(journal.shard) for journal in self.journals if not journal.is_loaded]:
-            notes.append(f"Loading shard journals: {', '.join(shards)}.")
-        if self._connection is not None and not (self.audit.is_loaded or self.audit.error):
-            notes.append("Loading the last hour's decisions.")
-        return notes
+        shards = [str(journal.shard) for journal in self.journals if not journal.is_loaded]
+        return [f"Loading shard journals: {', '.join(shards)}."] if shards else []
 
     @property
     def read_lag(self) -> float | None:
         """The seconds by which the slowest follower is behind, or None if any lag is unknown."""
         now = self.clock.now()
         lags = [journal.read_lag(now) for journal in self.journals if journal.error is None]
-        if self.audit.error is None:
-            lags.append(self.audit.read_lag(now))
         if not lags or None in lags:
             return None
         return round(max(lag or 0.0 for lag in lags), 1)
@@ -130,28 +129,15 @@ class Monitor:
                 while not (self._error or self._is_loaded()):  # noqa: ASYNC110 - many sources
                     await asyncio.sleep(0.02)
 
-    async def connection(self) -> Connection:
-        """Return the monitor's own connection, for reading streams.
-
-        Raises:
-            TransportError: If there is no connection within WAIT_SECONDS.
-        """
-        self.keep_alive()
-        with suppress(TimeoutError):
-            await asyncio.wait_for(self._connected.wait(), WAIT_SECONDS)
-        if self._connection is None:
-            raise TransportError(self._error or "the broker has not responded yet")
-        return self._connection
-
     async def run(self) -> None:
         """Follow the service whenever there are viewers, reconnecting until cancelled."""
         delay = MIN_RETRY_SECONDS
-        while True:
+        while self.transport:
             if self._seconds_until_idle() <= 0:
                 self._reset()
                 await self._requested.wait()
             try:
-                await self._follow()
+                await self._follow(await self.transport.connect())
             except (TransportError, LayoutError) as error:
                 delay = min(2 * delay, MAX_RETRY_SECONDS) if self._error else MIN_RETRY_SECONDS
                 self._record_error(error)
@@ -161,7 +147,6 @@ class Monitor:
         return (
             bool(self.journals)
             and all(journal.is_loaded for journal in self.journals)
-            and self.audit.is_loaded
             and self.workers is not None
         )
 
@@ -169,7 +154,7 @@ class Monitor:
         return self._active_until - asyncio.get_running_loop().time()
 
     def _reset(self) -> None:
-        self.journals, self.audit = [], AuditFollower(self.clock)
+        self.journals, self.statistics = [], Statistics()
         self.workers = self.dead_letters = self._error = self._disconnected_at = None
         self._requested.clear()
 
@@ -183,15 +168,13 @@ class Monitor:
         elif self._disconnected_at is None:
             self._disconnected_at = self.clock.now()
 
-    async def _follow(self) -> None:
+    async def _follow(self, connection: Connection) -> None:
         """Run the followers on one connection until there are no viewers."""
-        connection = self._connection = await self.transport.connect()
-        self._connected.set()
         self.log.info("console_readers_started")
         try:
             async with asyncio.TaskGroup() as group:
-                followers = (self._follow_layouts, self.audit.run, self._poll_queues)
-                tasks = [group.create_task(follow(connection)) for follow in followers]
+                followers = (self._follow_layouts(connection), self._poll_queues(connection))
+                tasks = [group.create_task(task) for task in (*followers, self._poll_archive())]
                 await self._wait_until_idle(connection)
                 for task in tasks:
                     task.cancel()
@@ -199,8 +182,6 @@ class Monitor:
         except BaseExceptionGroup as errors:
             raise unwrap_group(errors, (TransportError, LayoutError)) from None
         finally:
-            self._connection = None
-            self._connected.clear()
             await connection.close()
 
     async def _wait_until_idle(self, connection: Connection) -> None:
@@ -230,6 +211,15 @@ class Monitor:
                     layout = await _next_layout(reader, layout)
                     for task in tasks:
                         task.cancel()
+
+    async def _poll_archive(self) -> None:
+        while True:
+            try:
+                now = self.clock.now()
+                self.statistics = await query(self.archive, partial(read_statistics, now=now))
+            except ApiError as error:
+                self.statistics = Statistics(error.summary)
+            await asyncio.sleep(POLL_SECONDS)
 
     async def _poll_queues(self, connection: Connection) -> None:
         while True:

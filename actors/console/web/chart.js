@@ -4,7 +4,7 @@ import { get } from "./api.js";
 import { DataTable, renderId, showStats } from "./components.js";
 import { loadDiagram } from "./diagram.js";
 import { byId, el, printable, setAttribute, setChildren, setText } from "./dom.js";
-import { NO_VALUE, formatMinute, formatNumber, formatState, pluralize, sum } from "./format.js";
+import { NO_VALUE, formatNumber, formatState, pluralize, sum } from "./format.js";
 import { subscribe } from "./live.js";
 import { initPage, reportErrors } from "./page.js";
 import { SeatTable } from "./seats.js";
@@ -20,7 +20,6 @@ const transitionTable = new DataTable(byId("transitions"), "Transition counts", 
 ]);
 const stateButtons = new Map();
 let diagram = null;
-let decisions = null;
 let latestCounts = null;
 let selectedState = null;
 let pendingRequests = 0;
@@ -29,15 +28,14 @@ function showCounts(counts) {
   latestCounts = counts;
   const transitions = Object.entries(counts.transitions).map(([id, count]) => ({ id, ...count }));
   transitions.sort((a, b) => b.late - a.late || b.taken - a.taken || a.id.localeCompare(b.id));
-  const formatTotal = (total) => (counts.since ? formatNumber(total) : NO_VALUE);
+  const formatTotal = (total) => (counts.decisions.since ? formatNumber(total) : NO_VALUE);
   showStats(byId("stats"), {
     Seats: formatNumber(sum(Object.values(counts.states))),
     Transitions: formatTotal(sum(transitions.map(({ taken }) => taken))),
     "Late transitions": formatTotal(sum(transitions.map(({ late }) => late))),
-    "Late decisions": formatTotal(decisions.late),
-    "Counted since": formatMinute(counts.since),
+    "Late decisions": formatTotal(counts.decisions.late),
   });
-  transitionTable.update(transitions, counts.since ? "None" : "No data");
+  transitionTable.update(transitions, counts.decisions.since ? "None" : "No data");
   showStateButtons(counts.states);
   if (diagram) showBadges(counts);
   if (selectedState !== null && pendingRequests === 0) reportErrors(loadSeats);
@@ -123,9 +121,4 @@ byId("zoom-out").addEventListener("click", () => diagram?.zoom(-1));
 byId("zoom-in").addEventListener("click", () => diagram?.zoom(1));
 byId("zoom-fit").addEventListener("click", () => diagram?.fit());
 reportErrors(showPolicies);
-subscribe("/api/live?with=chart", {
-  overview(overview) {
-    decisions = overview.decisions;
-  },
-  chart: showCounts,
-});
+subscribe("/api/live", { overview: showCounts });

@@ -16,8 +16,10 @@ export function renderId(value) {
   return el("bdi", { class: "id" }, printable(value));
 }
 
-export function renderTurnLink({ table_id: table, turn_id: turn }, label) {
-  return el("a", { href: `/turn?${new URLSearchParams({ table, turn })}` }, renderId(label));
+/** Link to a turn. The time of an archived turn distinguishes it from others with the same ids. */
+export function renderTurnLink({ table_id: table, turn_id: turn, hand_id: hand, at, open }, label) {
+  const query = new URLSearchParams({ table, turn, ...(at && !open && { hand, at }) });
+  return el("a", { href: `/turn?${query}` }, renderId(label));
 }
 
 export function renderState(state) {

@@ -12,8 +12,8 @@ import {
 } from "./dom.js";
 import { RULE_SUMMARIES, formatMinute, formatNumber, pluralize, sum } from "./format.js";
 
-const HEIGHT = 130;
-const MARGIN = { left: 44, right: 16, top: 12, bottom: 22 };
+export const HEIGHT = 130;
+export const MARGIN = { left: 44, right: 16, top: 12, bottom: 22 };
 const PLOT_HEIGHT = HEIGHT - MARGIN.top - MARGIN.bottom;
 const MINUTE_MS = 60_000;
 const ZOOMED_MINUTES = 15;
@@ -46,6 +46,7 @@ export class DecisionsChart {
   }
 }
 
+const abbreviate = new Intl.NumberFormat("en", { notation: "compact" }).format;
 const countDecisions = (minute) => sum(Object.values(minute.by_rule));
 
 /** Return the keys of `counts` in display order, with unknown rules last. */
@@ -60,19 +61,25 @@ function selectMinutes(minutes) {
   return hasEarlierDecisions ? minutes : minutes.slice(-ZOOMED_MINUTES);
 }
 
+/** Return the grid lines of a bar chart, and the function that maps a count to its position. */
+export function drawAxis(counts, width) {
+  const maximum = roundUpAxis(Math.max(...counts));
+  const toY = (count) => MARGIN.top + PLOT_HEIGHT * (1 - count / maximum);
+  const gridLines = [0, maximum / 2, maximum].map((count) => [
+    svg("path", { class: "grid", d: `M${MARGIN.left} ${toY(count)} H${width - MARGIN.right}` }),
+    svg("text", { x: MARGIN.left - 6, y: toY(count) + 4, "text-anchor": "end" }, abbreviate(count)),
+  ]);
+  return { toY, gridLines };
+}
+
 function drawChart({ minutes: lastHour, total, since }, width) {
   const minutes = selectMinutes(lastHour);
-  const maximum = roundUpAxis(Math.max(...minutes.map(countDecisions)));
-  const toY = (count) => MARGIN.top + PLOT_HEIGHT * (1 - count / maximum);
+  const { toY, gridLines } = drawAxis(minutes.map(countDecisions), width);
   const barWidth = (width - MARGIN.left - MARGIN.right) / minutes.length;
   const labelInterval = [1, 5, 10].find((count) => count * barWidth >= MIN_LABEL_SPACING) ?? 20;
   const unread = minutes.filter(
     ({ at }) => !since || Date.parse(at) + MINUTE_MS <= Date.parse(since),
   );
-  const gridLines = [0, maximum / 2, maximum].map((count) => [
-    svg("path", { class: "grid", d: `M${MARGIN.left} ${toY(count)} H${width - MARGIN.right}` }),
-    svg("text", { x: MARGIN.left - 6, y: toY(count) + 4, "text-anchor": "end" }, count),
-  ]);
   const bars = minutes.map((minute, index) => {
     const x = MARGIN.left + index * barWidth;
     const hasLabel = new Date(minute.at).getUTCMinutes() % labelInterval === 0;

@@ -3,6 +3,8 @@
 import { printable } from "./dom.js";
 
 export const NO_VALUE = "–";
+/** What the archive returns in place of an erased player id. */
+export const ERASED = "[erased]";
 /** A decision or timer counts as late this long after its deadline. */
 export const LATE_MS = 1000;
 

@@ -102,7 +102,12 @@ function showOnline(overview) {
     messages.push(`The console is ${formatDuration(1000 * overview.read_lag_seconds)} behind.`);
   }
   byId("offline").hidden = true;
-  updateChildren(byId("warnings"), messages.length > 0 && renderNotice(severity, label, messages));
+  updateChildren(
+    byId("warnings"),
+    messages.length > 0 && renderNotice(severity, label, messages),
+    overview.archive_error &&
+      renderNotice("warning", "Statistics are missing", [overview.archive_error]),
+  );
   showStatus(label, severity, overview.at);
   showDeadLetterCount(overview.dead_letters);
   setStale(overview.broker_unreachable);

@@ -79,20 +79,23 @@ function showOverview(overview) {
   showDecisions(overview.decisions);
   shards.sort((a, b) => isActive(a) - isActive(b) || a.shard - b.shard);
   shardTable.update(shards, "No data");
-  outageTable.update(overview.outages, emptyText);
-  stormTable.update(mergeStorms(overview.storms), emptyText);
+  const unknown = overview.decisions.since ? {} : { postponed_turns: null };
+  const outages = overview.outages.map((outage) => ({ ...outage, ...unknown }));
+  outageTable.update(outages, emptyText);
+  stormTable.update(mergeStorms(overview.storms), overview.decisions.since ? emptyText : "No data");
 }
 
 function showFigures(overview, shards, isComplete) {
   const { states, recent, workers } = overview;
   const formatCount = (count) => (count > 0 || isComplete ? formatNumber(count) : NO_VALUE);
+  const formatRecent = (count) => (overview.decisions.since ? formatCount(count) : NO_VALUE);
   const highlight = (text, isProblem) => el("span", { class: isProblem && "error-text" }, text);
   const backlogs = shards.map((shard) => shard.backlog).filter((backlog) => backlog !== null);
   showStats(byId("stats"), {
     "Open turns": formatCount(sum(Object.values(states)) - states.idle),
     "Waiting players": formatCount(overview.seats.length + overview.omitted_seats),
-    [`Decisions (${recent.minutes} min)`]: formatCount(recent.decisions),
-    [`Late (${recent.minutes} min)`]: highlight(formatCount(recent.late), recent.late > 0),
+    [`Decisions (${recent.minutes} min)`]: formatRecent(recent.decisions),
+    [`Late (${recent.minutes} min)`]: highlight(formatRecent(recent.late), recent.late > 0),
     Workers: highlight(formatNumber(workers), workers === 0),
     "Active shards": highlight(
       `${shards.filter(isActive).length} / ${shards.length}`,

@@ -4,6 +4,7 @@ import { ApiError, get, post } from "./api.js";
 import { byId, el, printable, setChildren, setText } from "./dom.js";
 
 const SIGNED_OUT_URL = "/sign-in?signed-out=1";
+const LIVE_PAGES = ["/overview", "/chart", "/dead-letters"];
 const signOutChannel = new BroadcastChannel("seatwarden-sign-out");
 
 /** Set up the header and footer. Return the response of `/api/info`, or null if it failed. */
@@ -18,13 +19,25 @@ export async function initPage() {
       el("bdi", {}, printable(info.policy)),
       " · Times in UTC",
       !info.can_redrive && " · Read-only",
+      !info.has_broker && " · Archive only: live pages need a broker URL",
     );
+    if (!info.has_broker) hideLivePages();
     byId("sign-out").hidden = !info.requires_token;
     return info;
   } catch (error) {
     showError(error);
     return null;
   }
+}
+
+function hideLivePages() {
+  for (const path of LIVE_PAGES) document.querySelector(`header [href="${path}"]`).hidden = true;
+  if (LIVE_PAGES.includes(location.pathname)) location.replace("/turn");
+}
+
+/** Show the `since` and `until` parameters of a query in the form. */
+export function showPeriod(parameters) {
+  for (const name of ["since", "until"]) byId(name).value = parameters.get(name) ?? "";
 }
 
 /** Sign out in all open tabs. */

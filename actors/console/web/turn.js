@@ -11,9 +11,9 @@ import {
   renderTurnLink,
 } from "./components.js";
 import { byId, el, printable, setChildren } from "./dom.js";
-import { NO_VALUE, formatDateTime, pluralize } from "./format.js";
+import { ERASED, NO_VALUE, formatDateTime, pluralize } from "./format.js";
 import { renderTurn } from "./history.js";
-import { announce, initPage, reportErrors } from "./page.js";
+import { announce, initPage, reportErrors, showPeriod } from "./page.js";
 import { SeatTable } from "./seats.js";
 
 const ID_PARAMETERS = ["table", "hand", "turn", "player"];
@@ -38,30 +38,27 @@ let openTurnTable = null;
 
 // Search
 
-/** Show a page of results. `cursors` has one cursor for each page after the first, up to this one. */
-async function search(query, cursors) {
-  byId("query").value = query;
-  document.title = `${printable(query)} - Turns - seatwarden`;
+/** Show a page of results. The query has a `before` cursor for each page after the first. */
+async function search(query) {
+  const ids = ID_PARAMETERS.map((name) => query.get(name)).filter(Boolean);
+  byId("query").value = query.get("q") ?? ids.join(" ");
+  showPeriod(query);
+  document.title = `${printable(byId("query").value || "Search")} - Turns - seatwarden`;
   setChildren(byId("results"), el("p", {}, "Searching…"));
   announce("Searching");
-  const parameters = cursors.length > 0 ? { q: query, before: cursors.at(-1) } : { q: query };
-  const page = await get("/api/turns", parameters).finally(() => setChildren(byId("results")));
+  const page = await get("/api/turns", query).finally(() => setChildren(byId("results")));
   const title = `${pluralize(page.turns.length, "turn")} found`;
   setChildren(
     byId("results"),
-    el("div", { class: "heading" }, el("h2", {}, title), el("p", {}, describeCoverage(page))),
+    page.warnings.length > 0 && renderNotice("warning", "Incomplete results", page.warnings),
+    el("h2", {}, title),
     page.turns.length > 0
       ? renderTable("Search results, newest first", RESULT_COLUMNS, page.turns)
-      : el("p", { class: "empty" }, "No exact, case-sensitive match for ", renderId(query)),
-    renderPagination(query, cursors, page.next_cursor),
+      : el("p", { class: "empty" }, "No match. Ids must match exactly, including case."),
+    el("p", { class: "muted" }, page.coverage),
+    renderPagination(query, query.getAll("before"), page.next_cursor),
   );
   announce(title);
-}
-
-function describeCoverage({ omitted, next_cursor: nextCursor, searched_since: since }) {
-  if (omitted > 0) return "More results available";
-  if (!nextCursor) return "No older results";
-  return since && `Searched back to ${formatDateTime(since)}`;
 }
 
 function renderOutcome(turn) {
@@ -80,7 +77,8 @@ function renderPagination(query, cursors, nextCursor) {
 }
 
 function renderSearchLink(label, query, cursors = []) {
-  const parameters = new URLSearchParams({ q: query });
+  const parameters = new URLSearchParams(query);
+  parameters.delete("before");
   for (const cursor of cursors) parameters.append("before", cursor);
   return el("a", { href: `/turn?${parameters}` }, label);
 }
@@ -88,18 +86,22 @@ function renderSearchLink(label, query, cursors = []) {
 // A single turn
 
 /** Show a turn, and reload it periodically for as long as it is open. */
-async function pollTurn(tableId, turnId) {
-  document.title = `${printable(turnId)} - Turns - seatwarden`;
+async function pollTurn(query) {
+  document.title = `${printable(query.get("turn"))} - Turns - seatwarden`;
   await reportErrors(async () => {
-    const turn = await get("/api/turn", { table: tableId, turn: turnId });
+    const turn = await get("/api/turn", query).catch((error) => {
+      // The turn has just ended. Polling continues, because its record may still arrive.
+      if (error.status === 404) setChildren(byId("turn"));
+      throw error;
+    });
     if (turn.record === null) showOpenTurn(turn.open);
     else await showClosedTurn(turn);
   });
-  if (openTurnTable !== null) setTimeout(() => pollTurn(tableId, turnId), POLL_MS);
+  if (openTurnTable !== null) setTimeout(() => pollTurn(query), POLL_MS);
 }
 
 function showOpenTurn(seat) {
-  if (openTurnTable === null) {
+  if (!byId("turn").hasChildNodes()) {
     const container = el("div");
     openTurnTable = new SeatTable(container, "Turn in progress");
     const properties = renderProperties({
@@ -116,9 +118,9 @@ function showOpenTurn(seat) {
 async function showClosedTurn(turn) {
   openTurnTable = null;
   const { content, drawDiagram } = renderTurn(turn);
-  const links = ["table", "hand", "player"].map((name) =>
-    renderSearchLink(`Same ${name}`, turn.record[`${name}_id`]),
-  );
+  const links = ["table", "hand", "player"]
+    .filter((name) => turn.record[`${name}_id`] !== ERASED)
+    .map((name) => renderSearchLink(`Same ${name}`, { [name]: turn.record[`${name}_id`] }));
   setChildren(
     byId("turn"),
     content,
@@ -130,12 +132,9 @@ async function showClosedTurn(turn) {
 }
 
 function route() {
-  const parameters = new URLSearchParams(location.search);
-  const [tableId, turnId] = [parameters.get("table"), parameters.get("turn")];
-  const ids = ID_PARAMETERS.map((name) => parameters.get(name)).filter(Boolean);
-  const query = parameters.get("q") ?? ids.join(" ");
-  if (tableId && turnId) pollTurn(tableId, turnId);
-  else if (query) reportErrors(() => search(query, parameters.getAll("before")));
+  const query = new URLSearchParams(location.search);
+  if (query.get("table") && query.get("turn")) pollTurn(query);
+  else if (location.search) reportErrors(() => search(query));
   else byId("query").focus();
 }
 

@@ -41,7 +41,7 @@ CONSOLE_PATHS = (
     "/",
     "/sign-in",
     "/api/overview",
-    "/api/chart",
+    "/api/report",
     "/api/dead-letters",
     "/api/policies",
     "/nowhere",

@@ -15,6 +15,8 @@ import structlog
 from starlette import types as asgi
 from structlog.testing import LogCapture
 
+from actors.audit.archiver import Archiver
+from actors.audit.database import Archive
 from actors.broker.memory import MemoryTransport
 from actors.console import api, views
 from actors.console.access import Access
@@ -93,6 +95,15 @@ class Client:
             )
         return self.last
 
+    async def update_archive(self) -> None:
+        """Create the archive if necessary, and copy the audit stream into it."""
+        assert self.monitor.transport
+        assert self.monitor.archive
+        connection = await self.monitor.transport.connect()
+        with Archive(self.monitor.archive.name, writable=True) as archive:
+            await Archiver(archive, clock=self.monitor.clock).catch_up(connection)
+        await connection.close()
+
     async def wait_for(self, condition: Callable[[Json], object]) -> Json:
         """Return the overview as soon as it meets a condition."""
         deadline = time.monotonic() + TIMEOUT_SECONDS
@@ -105,11 +116,17 @@ class Client:
 
 @asynccontextmanager
 async def running_console(
-    harness: WorkerHarness, *, token: str | None = None, origins: tuple[str, ...] = ()
+    harness: WorkerHarness,
+    *,
+    token: str | None = None,
+    origins: tuple[str, ...] = (),
+    archive: Archive | None = None,
+    has_broker: bool = True,
 ) -> AsyncIterator[Client]:
     capture = LogCapture()
     log = structlog.wrap_logger(structlog.ReturnLogger(), [capture])
-    service = Monitor(MemoryTransport(harness.broker), harness.policies, harness.clock, log)
+    transport = MemoryTransport(harness.broker) if has_broker else None
+    service = Monitor(transport, archive, harness.policies, harness.clock, log)
     access = Access("127.0.0.1", token, origins)
     app = create_app(api.Api(service, access).routes(), Authenticator(access, log))
     task = asyncio.create_task(service.run())

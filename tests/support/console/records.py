@@ -2,13 +2,10 @@
 
 from __future__ import annotations
 
-from typing import Any
-
 from actors.console.views import Json
 from actors.policy import parse, with_default
 from actors.shard.late_reports import LateReportIndex
 from actors.shard.shard import Shard
-from actors.shard.timeline import TYPE
 from tests.support import histories
 
 STORM_POLICY = """\
@@ -30,12 +27,3 @@ def record_turn(*events: histories.TimedEvent, policy: str | None = None) -> Jso
     reports.update(driver.send(*events).finish().late_reports)
     data: Json = reports.merge(driver.records[-1])["data"]
     return data
-
-
-def stub_record(turn_id: str, entries: int = 1) -> dict[str, Any]:
-    entry = {"kind": "uncovered", "at": "2026-03-01T12:00:00Z", "reason": "format"}
-    data = {
-        "table_id": "t1", "seat": 1, "hand_id": "h1", "turn_id": turn_id, "player_id": "p1",
-        "policy": {}, "sessions": [], "entries": [entry] * entries, "omitted_entries": 0,
-    }  # fmt: skip
-    return {"id": f"{turn_id}-{entries}", "type": TYPE, "time": entry["at"], "data": data}

@@ -13,12 +13,14 @@ from datetime import UTC, datetime, timedelta
 from itertools import cycle
 
 from actors.admin.dead_letters import RETRYABLE_CODES
+from actors.audit.report import Report
 from actors.console.views import Json
 from statecharts.base.states import State
 from statecharts.policies.rules import RATIONALES, Rule
 from tests.support import histories
 from tests.support.console.records import record_turn
 
+COVERAGE = "The archive covers March."
 HOSTILE = (
     "<img src=x onerror=\"window.hit=1;alert('hit')\">",
     "</td></script><script>window.hit=1;alert(2)</script>",
@@ -39,12 +41,13 @@ class Dataset:
     workers: int | None = 2
     by_minute: list[dict[str, int]] = field(default_factory=lambda: [{}] * 60)
     hours: float = 1
-    """How many hours of the audit stream have been read."""
+    """How many hours the archive covers."""
     late: int = 0
     transitions: dict[str, Json] = field(default_factory=dict)
     storms: list[Json] = field(default_factory=list)
     outages: list[Json] = field(default_factory=list)
     errors: list[str] = field(default_factory=list)
+    archive_error: str | None = None
     loading: list[str] = field(default_factory=list)
     broker_unreachable: bool = False
     read_lag_seconds: float | None = 0
@@ -60,14 +63,21 @@ class Dataset:
         by_rule = sum(map(Counter, self.by_minute), Counter[str]())
         first_minute = now.replace(second=0, microsecond=0) - timedelta(minutes=59)
         return {
-            **self._status(),
+            "at": timestamp(now),
+            "errors": self.errors,
+            "archive_error": self.archive_error,
+            "loading": self.loading,
+            "broker_unreachable": self.broker_unreachable,
+            "read_lag_seconds": self.read_lag_seconds,
+            "states": dict.fromkeys(State, 0) | Counter(row["state"] for row in self.seats),
+            "transitions": self.transitions,
             "workers": self.workers,
             "dead_letters": sum(group["count"] for group in self.dead_letters),
             "seats": self.seats,
             "omitted_seats": self.omitted_seats,
             "recent": {"minutes": 10, "decisions": 20, "late": 0},
             "decisions": {
-                "since": timestamp(now - timedelta(hours=self.hours)),
+                "since": timestamp(now - timedelta(hours=self.hours)) if self.hours else None,
                 "is_full_hour": self.hours >= 1,
                 "total": by_rule.total(),
                 "late": self.late,
@@ -83,20 +93,21 @@ class Dataset:
             "storms": self.storms,
         }
 
-    def chart(self) -> Json:
-        since = timestamp(datetime.now(UTC) - timedelta(hours=self.hours))
-        return {**self._status(), "since": since, "transitions": self.transitions}
-
-    def _status(self) -> Json:
-        counts = Counter(row["state"] for row in self.seats)
-        return {
-            "at": timestamp(datetime.now(UTC)),
-            "errors": self.errors,
-            "loading": self.loading,
-            "broker_unreachable": self.broker_unreachable,
-            "read_lag_seconds": self.read_lag_seconds,
-            "states": {state: counts[state] for state in State},
-        }
+    def report(self) -> Report:
+        players = [row["player_id"] for row in self.seats]
+        days = [
+            {"day": f"2026-03-0{n}", "disconnects": 20 * n, "returned": 15 * n} for n in (1, 2, 4)
+        ]
+        actions = [
+            {"rule": rule, "action": "fold", "count": count}
+            for rule, count in self.overview()["decisions"]["by_rule"].most_common()
+        ]
+        late = [{"gateway": row["gateway"], "count": 3} for row in self.storms]
+        users = [
+            {"player_id": player, "turns": 9, "returned": 7, "grace_ms": 240_000 // rank}
+            for rank, player in enumerate(players, 1)
+        ]
+        return Report(None, None, COVERAGE, 200, 140, 105, days, actions, late, users)
 
 
 def timestamp(at: datetime) -> str:

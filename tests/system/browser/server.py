@@ -7,6 +7,7 @@ import json
 import socket
 from collections.abc import AsyncIterator
 from contextlib import AsyncExitStack
+from dataclasses import asdict
 from datetime import UTC, datetime
 
 import structlog
@@ -19,7 +20,6 @@ from actors.console.access import Access
 from actors.console.app import create_app
 from actors.console.diagrams import get_diagram
 from actors.console.errors import ApiError
-from actors.console.projections.search import Query
 from actors.console.security import Authenticator
 from actors.console.turns import NO_RECORD, describe_record, summarize_record
 from actors.console.views import Json
@@ -58,6 +58,7 @@ class StubServer:
             Route("/api/live", self._live),
             Route("/api/seats", self._seats),
             Route("/api/turns", self._turns),
+            Route("/api/report", lambda _: JSONResponse(asdict(self.data.report()))),
             Route("/api/turn", self._turn),
             Route("/api/diagrams", self._list_diagrams),
             Route("/api/diagram", self._diagram),
@@ -87,6 +88,7 @@ class StubServer:
             {
                 "version": "0.1.0",
                 "policy": self.data.policy,
+                "has_broker": True,
                 "can_redrive": self.data.can_redrive,
                 "requires_token": self._access.requires_token,
             }
@@ -99,7 +101,6 @@ class StubServer:
         while self._running is not None and access is self._access:
             if not self.is_stalled:
                 yield f"event: overview\ndata: {json.dumps(self.data.overview())}\n\n"
-                yield f"event: chart\ndata: {json.dumps(self.data.chart())}\n\n"
             await asyncio.sleep(0.3)
 
     async def _seats(self, request: Request) -> Response:
@@ -108,28 +109,22 @@ class StubServer:
         return JSONResponse({"state": state, "total": len(seats), "seats": seats})
 
     async def _turns(self, request: Request) -> Response:
-        text, before = request.query_params["q"], request.query_params.get("before")
+        text, before = request.query_params.get("q"), request.query_params.get("before")
         now = samples.timestamp(datetime.now(UTC))
         row = summarize_record({"data": self.data.record, "time": now})
         page: Json = {
-            "q": text,
             "turns": [],
-            "omitted": 0,
-            "searched_since": now,
+            "warnings": [],
+            "coverage": samples.COVERAGE,
             "next_cursor": None,
         }
         if text == "many":
             first = int(float(before or 0))
             end = min(first + 50, MANY_TURNS)
             page["turns"] = [{**row, "turn_id": f"m{number}"} for number in range(first, end)]
-            page |= {
-                "omitted": MANY_TURNS - end,
-                "next_cursor": f"{end}.0" if end < MANY_TURNS else None,
-            }
-        elif Query.for_text(text).matches(row):
+            page["next_cursor"] = f"{end}.0" if end < MANY_TURNS else None
+        elif text is None or text in row.values():
             page["turns"] = [{**row, "open": self.data.is_open}]
-        elif before is None:
-            page["next_cursor"] = "7.0"
         return JSONResponse(page)
 
     async def _turn(self, request: Request) -> Response:

@@ -93,6 +93,12 @@ async def open_turn(tab: Tab) -> None:
     await tab.page.locator(".badge-step").first.wait_for()
 
 
+async def open_report(tab: Tab) -> None:
+    await tab.open("/report")
+    await tab.expect_stat("Returned in time", "105 (75%)")
+    await tab.page.get_by_role("img", name="140 disconnects by day").wait_for()
+
+
 async def open_simulator(tab: Tab) -> None:
     page = await open_form(tab)
     await page.get_by_role("button", name="Simulate").click()
@@ -116,6 +122,7 @@ OPEN_PAGE = {
     "chart": open_chart,
     "search": open_search,
     "turn": open_turn,
+    "report": open_report,
     "simulator": open_simulator,
     "dead-letters": open_dead_letters,
     "sign-in": open_sign_in,

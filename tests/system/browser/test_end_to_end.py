@@ -44,10 +44,12 @@ async def test_console_follows_a_failover(tab: Tab, broker: Broker, tmp_path: Pa
     # The console is not given this policy; it must find it in the journal.
     settings = {"SEATWARDEN_POLICY": str(policy), "SEATWARDEN_SHARDS": "2"}
     access = {"SEATWARDEN_CONSOLE": "127.0.0.1:0", "SEATWARDEN_CONSOLE_TOKEN": TOKEN}
+    archive = {"SEATWARDEN_ARCHIVE_URL": str(tmp_path / "archive.db")}
     async with (
         Service(broker.url, settings),
         Service(broker.url, settings) as victim,
-        Service(broker.url, access, command="console") as console,
+        Service(broker.url, archive, command="archive run"),
+        Service(broker.url, access | archive, command="console") as console,
     ):
         tab.address = f"http://127.0.0.1:{(await console.wait_for('console_listening'))['port']}"
         page = await tab.open("/overview")
@@ -68,7 +70,7 @@ async def test_console_follows_a_failover(tab: Tab, broker: Broker, tmp_path: Pa
         await check_simulator(tab)
         await start_turns(broker.url, ["invalid"], big_blind=0)
         await check_redrive(tab)
-        await page.close()
+        await check_without_a_broker(tab, access | archive)
         assert await console.stop() == 0
         assert TOKEN not in console.log.read_text()
         assert [line for line in console.log_lines() if line["level"] == "error"] == []
@@ -85,8 +87,7 @@ async def test_demo_serves_the_console_until_interrupted(tab: Tab, tmp_path: Pat
         tab.address = re.findall(r"http://127\.0\.0\.1:\d+", output.decode())[0]
         await tab.open("/overview")
         await tab.expect_stat("Active shards", "1 / 1")
-        await tab.open("/chart")
-        await tab.expect_text("#transitions", "turn-begins")
+        await tab.expect_text("#decision-totals", "total")
         tab.expect_errors("ERR_")  # The page stays open while its server stops.
         demo.send_signal(signal.SIGINT)
         assert await asyncio.wait_for(demo.wait(), 30) == 0
@@ -134,6 +135,22 @@ async def check_turn_lookup(tab: Tab) -> None:
     await expect(page.locator(".outcome")).to_contain_text("Folded")
     await tab.expect_text(".history", "grace-expired")
     await page.locator(".badge-step").first.wait_for()
+
+
+async def check_without_a_broker(tab: Tab, settings: dict[str, str]) -> None:
+    async with Service("", settings, command="console") as console:
+        tab.address = f"http://127.0.0.1:{(await console.wait_for('console_listening'))['port']}"
+        page = await tab.open("/")
+        await page.wait_for_url("**/turn")
+        await expect(page.locator("header a:visible")).to_have_count(3)
+        await page.get_by_role("link", name="Report").click()
+        await tab.expect_stat("Automatic actions", str(len(TABLES)))
+        await tab.check_layout("report-archive-only")
+        await page.get_by_role("link", name=PLAYER).click()
+        await tab.expect_text("#results", f"{len(TABLES)} turns found")
+        await page.get_by_label("From (UTC)").fill("2100-01-01T00:00")
+        await page.get_by_role("button", name="Search").click()
+        await tab.expect_text("#results", "0 turns found")
 
 
 async def check_simulator(tab: Tab) -> None:

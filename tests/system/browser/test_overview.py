@@ -153,6 +153,15 @@ async def test_past_deadline_is_unknown_without_the_broker(tab: Tab, server: Stu
     await tab.expect_text(f"{FIRST_ROW} .column-decision", "unknown")
 
 
+async def test_missing_archive_is_not_presented_as_zero(tab: Tab, server: StubServer) -> None:
+    server.data = samples.Dataset(hours=0, archive_error="No archive.")
+    await tab.open("/overview")
+    await tab.expect_text("#warnings", "No archive.")
+    await tab.expect_stat("Decisions (10 min)", NO_VALUE)
+    await tab.expect_stat("Waiting players", "0")
+    await tab.expect_text("#storms", "No data")
+
+
 async def test_partial_hour_is_marked(tab: Tab, server: StubServer) -> None:
     server.data.hours = 0.5
     server.data.by_minute[:31] = [{}] * 31

@@ -68,7 +68,7 @@ async def assert_not_executed(tab: Tab) -> None:
     assert not set(text) & set("\u202e\u2066\u200b\x1b")
 
 
-@pytest.mark.parametrize("name", ["overview", "chart", "dead-letters"])
+@pytest.mark.parametrize("name", ["overview", "chart", "report", "dead-letters"])
 async def test_injection_in_api_data(tab: Tab, server: StubServer, name: str) -> None:
     server.data = samples.hostile()
     await tab.page.set_viewport_size(PHONE)

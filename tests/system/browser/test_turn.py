@@ -7,6 +7,7 @@ from playwright.async_api import expect
 from actors.console.turns import describe_record
 from tests.support import histories
 from tests.support.console.records import STORM_POLICY, record_turn
+from tests.system.browser.samples import COVERAGE
 from tests.system.browser.server import StubServer
 from tests.system.browser.tab import TURN, Tab
 
@@ -41,11 +42,9 @@ async def test_direct_link_to_the_last_page(tab: Tab) -> None:
     await expect(page.locator(".pagination a")).to_have_text(["Newer"])
 
 
-async def test_empty_search_can_continue(tab: Tab) -> None:
-    page = await tab.open("/turn?q=nobody")
-    await tab.expect_text("#results", "Searched back to 20")
-    await page.get_by_role("link", name="Older").click()
-    await tab.expect_text("#results", "No older results")
+async def test_empty_search_states_the_period_covered(tab: Tab) -> None:
+    await tab.open("/turn?q=nobody")
+    await tab.expect_text("#results", COVERAGE)
 
 
 async def test_timeline_is_to_scale(tab: Tab) -> None:

@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import AsyncIterator
+from pathlib import Path
 
 import pytest
 
+from actors.audit.database import Archive
 from tests.support.console.client import TOKEN, Client, running_console
 from tests.support.workers import WorkerHarness, running_worker
 
@@ -14,13 +16,7 @@ from tests.support.workers import WorkerHarness, running_worker
 def _short_waits(monkeypatch: pytest.MonkeyPatch) -> None:
     """Detect an idle stream by event loop iterations, so that machine load has no effect."""
     monkeypatch.setattr("actors.console.projections.reader.WAIT_SLICES", 60)
-    for name in (
-        "audit.IDLE_SECONDS",
-        "audit.SAMPLE_IDLE_SECONDS",
-        "journal.IDLE_SECONDS",
-        "monitor.LAYOUT_IDLE_SECONDS",
-        "search.IDLE_SECONDS",
-    ):
+    for name in ("journal.IDLE_SECONDS", "monitor.LAYOUT_IDLE_SECONDS"):
         monkeypatch.setattr(f"actors.console.projections.{name}", 0)
     for name in ("MIN_RETRY_SECONDS", "POLL_SECONDS"):
         monkeypatch.setattr(f"actors.console.projections.monitor.{name}", 0.02)
@@ -34,10 +30,11 @@ async def harness() -> AsyncIterator[WorkerHarness]:
 
 
 @pytest.fixture
-async def console(harness: WorkerHarness) -> AsyncIterator[Client]:
-    """Run a console without a token."""
-    async with running_console(harness) as client:
-        yield client
+async def console(harness: WorkerHarness, tmp_path: Path) -> AsyncIterator[Client]:
+    """Run a console without a token. Its archive is missing until `update_archive` is called."""
+    with Archive(tmp_path / "archive.db") as archive:
+        async with running_console(harness, archive=archive) as client:
+            yield client
 
 
 @pytest.fixture

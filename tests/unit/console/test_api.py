@@ -16,8 +16,10 @@ from tests.support.console.client import ORIGIN, TOKEN, Client
 @pytest.mark.parametrize(
     "path",
     ["/api/seats", "/api/seats?state=none", "/api/seats?state=idle&limit=0",
-     "/api/seats?state=idle&limit=x", "/api/seats?state=idle&limit=99999", "/api/turns",
-     "/api/turns?q=", "/api/turns?q=u&limit=-1", "/api/turns?q=u&limit=%C2%B2",
+     "/api/seats?state=idle&limit=x", "/api/seats?state=idle&limit=99999", "/api/turns?since=x",
+     "/api/report?until=2026-02-30T00:00",
+     "/api/report?since=2026-03-02T00:00&until=2026-03-01T00:00",
+     "/api/turns?q=u&limit=-1", "/api/turns?q=u&limit=%C2%B2",
      f"/api/turns?q={'x' * 257}", "/api/turn?table=t1", "/api/turn?turn=u1"],
 )  # fmt: skip
 async def test_invalid_parameters_are_rejected(console: Client, path: str) -> None:
@@ -47,18 +49,13 @@ async def test_invalid_cursor_is_rejected(console: Client, before: str) -> None:
     assert (response.status, response.json["error"]["code"]) == (422, "invalid-request")
 
 
-@pytest.mark.parametrize(
-    ("query", "names"), [("", {"overview"}), ("?with=chart", {"overview", "chart"})]
-)
-async def test_event_stream(
-    console: Client, monkeypatch: pytest.MonkeyPatch, query: str, names: set[str]
-) -> None:
+async def test_event_stream(console: Client, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(api, "UPDATE_SECONDS", 0.05)
     monkeypatch.setattr(api, "STREAM_SECONDS", 0.3)
-    response = await console.get(f"/api/live{query}")
+    response = await console.get("/api/live")
     assert response.headers["content-type"].startswith("text/event-stream")
     events = dict(re.findall(r"event: (.*)\ndata: (.*)\n\n", response.body.decode()))
-    assert events.keys() == names
+    assert events.keys() == {"overview"}
     assert all(json.loads(data)["states"].keys() == set(State) for data in events.values())
 
 

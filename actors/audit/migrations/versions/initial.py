@@ -32,6 +32,7 @@ def upgrade() -> None:
         sa.Column("ended_by", sa.Text),
         sa.Column("disconnects", sa.Integer),
         sa.Column("returned", sa.Integer),
+        sa.Column("late_ms", sa.BigInteger),
         sa.Column("grace_ms", sa.BigInteger),
         sa.Column("gateway", sa.Text),
         sa.Column("body", sa.LargeBinary, nullable=False),

@@ -42,12 +42,14 @@ class Seatwarden:
     Attributes:
         amqp_url: The URL for engines and gateways.
         console_url: The web console, or None if the service lacks the `http` extra.
+        archive_url: The test's archive, for `seatwarden explain --archive`.
         policy: The name of the default policy.
         time_scale: The factor by which policy durations are divided.
     """
 
     amqp_url: str
     console_url: str | None
+    archive_url: str
     policy: str
     time_scale: float
 
@@ -157,7 +159,11 @@ class _DevProcess:
             line = json.dumps({**options, "amqp_url": url}, default=os.fspath)
             reply = json.loads(self._exchange(line + "\n"))
         return Seatwarden(
-            url or reply["amqp_url"], reply["console_url"], reply["policy"], reply["time_scale"]
+            url or reply["amqp_url"],
+            reply["console_url"],
+            reply["archive_url"],
+            reply["policy"],
+            reply["time_scale"],
         )
 
     def read_log(self) -> str:

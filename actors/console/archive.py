@@ -1,0 +1,120 @@
+"""Queries on the archive, including the last hour's statistics. Times are in microseconds."""
+
+from __future__ import annotations
+
+import asyncio
+from collections import Counter, defaultdict
+from collections.abc import Callable, Iterator, Sequence
+from dataclasses import dataclass, field
+from itertools import takewhile
+from typing import Any, TypeVar
+
+import sqlalchemy as sa
+
+from actors.audit import queries
+from actors.audit.chain import load_bodies
+from actors.audit.database import Archive, ArchiveError
+from actors.audit.facts import Event
+from actors.audit.records import MALFORMED
+from actors.audit.schema import Kind, records
+from actors.console.errors import ApiError
+from statecharts.base.time import SECOND, from_rfc3339
+
+MINUTE = 60 * SECOND
+HOUR = 60 * MINUTE
+LATE_MS = 1000
+MAX_STORMS = 20
+MAX_POSTPONED = 20_000
+MAX_TURNS = 200
+"""Transitions are counted in this many of the latest turns, because each must be decoded."""
+TurnKey = tuple[str, int, str]
+"""Table id, seat number and turn id."""
+_T = TypeVar("_T")
+
+
+async def query(archive: Archive | None, read: Callable[[sa.Connection], _T]) -> _T:
+    """Call `read` in a thread with a read-only transaction, or raise `ApiError`."""
+    if archive is None:
+        advice = "Start the console with --archive or SEATWARDEN_ARCHIVE_URL."
+        raise ApiError(503, "no-archive", "no archive is configured", advice)
+
+    def run() -> _T:
+        archive.check()
+        with archive.read() as db:
+            return read(db)
+
+    try:
+        return await asyncio.to_thread(run)
+    except ArchiveError as error:
+        raise ApiError(503, "archive-unavailable", str(error), "Check the database.") from error
+    except MALFORMED as error:
+        detail = f"a record cannot be read ({type(error).__name__})"
+        raise ApiError(500, "unreadable-record", detail, "Upgrade the console.") from error
+
+
+@dataclass(frozen=True, slots=True)
+class Statistics:
+    """The last hour according to the archive. Without a `since`, there is no data."""
+
+    error: str | None = None
+    since: int | None = None
+    decisions: Sequence[sa.Row[Any]] = ()
+    """A row for each `minute` and `rule`, with `total`, `late` and `max_late_ms`."""
+    transitions: dict[str, Counter[str]] = field(default_factory=dict)
+    storms: Sequence[Event] = ()
+    postponed: dict[TurnKey, int] = field(default_factory=dict)
+    """The new deadline of each turn that an outage affected."""
+
+
+def read_statistics(db: sa.Connection, now: int) -> Statistics:
+    """Return the statistics of the current minute and the 59 before it."""
+    covered, start = queries.coverage(db), now - now % MINUTE - 59 * MINUTE
+    if covered.until is None or covered.until < now - 2 * MINUTE:
+        advice = "Check that `seatwarden archive run` is running."
+        return Statistics(f"The archive is not up to date. {advice} {covered.describe_period()}")
+    hour = queries.TurnFilter(since=start)
+    decisions = sa.select(
+        (records.c.time // MINUTE).label("minute"),
+        records.c.rule,
+        sa.func.count().label("total"),
+        sa.func.count().filter(records.c.late_ms > LATE_MS).label("late"),
+        sa.func.max(records.c.late_ms).label("max_late_ms"),
+    ).where(records.c.kind == Kind.DECISION, records.c.time >= start)
+    storms = sa.select(records.c.body).where(records.c.kind == Kind.STORM, records.c.time >= start)
+    transitions = defaultdict[str, Counter[str]](Counter)
+    for turn in queries.find_turns(db, hour, MAX_TURNS).turns:
+        for transition, late_ms in transitions_taken(turn["data"]):
+            transitions[transition].update(taken=1, late=int((late_ms or 0) > LATE_MS))
+    has_gap = any(from_rfc3339(gap["until"]) > start for gap in covered.gaps)
+    return Statistics(
+        error=covered.describe_period() if has_gap else None,
+        since=max(covered.since or 0, now - HOUR),
+        decisions=db.execute(decisions.group_by("minute", "rule")).all(),
+        transitions=transitions,
+        storms=load_bodies(db, db.scalars(storms.order_by(sa.desc("time")).limit(MAX_STORMS))),
+        postponed={
+            (data["table_id"], data["seat"], data["turn_id"]): from_rfc3339(data["until"])
+            for event in queries.find_moved_deadlines(db, hour, MAX_POSTPONED)[::-1]
+            if (data := event["data"])["until"]
+        },
+    )
+
+
+def transitions_taken(data: Event) -> Iterator[tuple[str, int | None]]:
+    """Yield the id of each transition in a turn history, with its lateness in ms if it was timed.
+
+    An event that changes the state has both an input entry and a change entry, but counts once.
+    """
+    entries = data["entries"]
+    for index, entry in enumerate(entries):
+        if not (transition := entry.get("transition_id")):
+            continue
+        if entry["kind"] == "transition":
+            yield transition, entry.get("late_ms")
+        elif entry.get("verdict") == "applied":
+            effects = takewhile(lambda later: later["kind"] != "event", entries[index + 1 :])
+            changes = [
+                effect["transition_id"] for effect in effects if effect["kind"] == "transition"
+            ]
+            if transition not in changes:
+                yield transition, None

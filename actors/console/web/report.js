@@ -1,0 +1,129 @@
+/* The Report page: whether the policy works, and who uses the most grace time. */
+
+import { get } from "./api.js";
+import { renderDecision, renderId, renderProperties, renderTable } from "./components.js";
+import { HEIGHT, MARGIN, drawAxis } from "./decisions.js";
+import { byId, el, observeWidth, setChildren, svg } from "./dom.js";
+import { ERASED, NO_VALUE, formatDuration, formatNumber, pluralize, sum } from "./format.js";
+import { announce, initPage, reportErrors, showPeriod } from "./page.js";
+
+const DAY_MS = 86_400_000;
+const DEFAULT_DAYS = 7;
+const LABEL_WIDTH = 80;
+const MAX_BAR_WIDTH = 80;
+const RETURNED = { label: "Returned in time", render: (row) => formatNumber(row.returned) };
+
+const defaultStart = new Date(Date.now() - (DEFAULT_DAYS - 1) * DAY_MS).toISOString().slice(0, 10);
+const period = new URLSearchParams(location.search || { since: `${defaultStart}T00:00` });
+
+async function showReport() {
+  setChildren(byId("report"), el("p", {}, "Loading…"));
+  const report = await get("/api/report", period).finally(() => setChildren(byId("report")));
+  const { disconnects, returned, actions, late_reports: lateReports } = report;
+  const share = `${formatNumber(returned)} (${Math.round((100 * returned) / disconnects)}%)`;
+  const totals = {
+    "Turns with a disconnect": formatNumber(disconnects),
+    "Returned in time": disconnects > 0 ? share : NO_VALUE,
+    "Automatic actions": formatNumber(sum(actions.map((row) => row.count))),
+    "Late reports": formatNumber(sum(lateReports.map((row) => row.count))),
+  };
+  setChildren(
+    byId("report"),
+    renderProperties(totals, "stats"),
+    el("p", { class: "muted" }, report.coverage),
+    el("h2", {}, "Disconnects per day"),
+    disconnects > 0 ? renderDays(report.days) : el("p", { class: "empty" }, "None"),
+    renderSection("Automatic actions by rule", actions, [
+      { label: "Action and rule", render: renderDecision },
+      barColumn("Count", actions, "count"),
+    ]),
+    renderSection("Late reports by gateway", lateReports, [
+      { label: "Gateway", render: (row) => renderId(row.gateway) },
+      barColumn("Count", lateReports, "count"),
+    ]),
+    renderSection("Players who used the most grace time", report.grace_users, [
+      { label: "Player", render: renderPlayerLink },
+      { label: "Turns", render: (row) => formatNumber(row.turns) },
+      RETURNED,
+      barColumn("Grace time", report.grace_users, "grace_ms", formatDuration),
+    ]),
+  );
+  announce(`Report on ${pluralize(disconnects, "disconnect")}`);
+}
+
+function renderSection(title, rows, columns) {
+  return [el("h2", {}, title), renderTable(title, columns, rows)];
+}
+
+/** Return a table column that shows a field both as text and as a bar. */
+function barColumn(label, rows, field, format = formatNumber) {
+  const maximum = Math.max(1, ...rows.map((row) => row[field]));
+  const render = (row) => [
+    format(row[field]),
+    renderBar("series-0", `${(100 * row[field]) / maximum}%`),
+  ];
+  return { label, className: "column-bar", render };
+}
+
+function renderBar(className, width) {
+  const rectangle = svg("rect", { class: className, width: "100%", height: "100%" });
+  return svg("svg", { width, height: 12, "aria-hidden": "true" }, rectangle);
+}
+
+function renderPlayerLink({ player_id: player }) {
+  if (player === ERASED) return player;
+  const query = new URLSearchParams([["player", player], ...period]);
+  return el("a", { href: `/turn?${query}` }, renderId(player));
+}
+
+function renderDays(days) {
+  const plot = el("div", { class: "plot" });
+  observeWidth(plot, (width) => setChildren(plot, drawDays(days, width)));
+  const legend = el(
+    "ul",
+    { class: "legend" },
+    el("li", {}, renderBar("series-0", 12), "Returned in time (bottom)"),
+    el("li", {}, renderBar("series-1", 12), "Did not return (top)"),
+  );
+  const columns = [
+    { label: "Day", render: (row) => row.day },
+    { label: "Disconnects", render: (row) => formatNumber(row.disconnects) },
+    RETURNED,
+  ];
+  const table = renderTable("Disconnects per day", columns, days);
+  const details = el("details", {}, el("summary", {}, "Show as table"), table);
+  return [plot, el("div", { class: "plot-footer" }, legend, details)];
+}
+
+/** Draw stacked bars, placed by date because days without disconnects have no row. */
+function drawDays(days, width) {
+  const counts = days.map((row) => row.disconnects);
+  const { toY, gridLines } = drawAxis(counts, width);
+  const toIndex = (day) => (Date.parse(day) - Date.parse(days[0].day)) / DAY_MS;
+  const step = (width - MARGIN.left - MARGIN.right) / (toIndex(days.at(-1).day) + 1);
+  const barWidth = Math.min(0.8 * step, MAX_BAR_WIDTH);
+  let nextLabelX = 0;
+  const bars = days.map(({ day, disconnects, returned }) => {
+    const x = MARGIN.left + (toIndex(day) + 0.5) * step;
+    const drawSegment = (className, from, to) => {
+      const bounds = { x: x - barWidth / 2, y: toY(to), height: toY(from) - toY(to) };
+      return svg("rect", { ...bounds, width: barWidth, class: className });
+    };
+    const hasLabel = x >= nextLabelX && x + LABEL_WIDTH / 2 <= width;
+    if (hasLabel) nextLabelX = x + LABEL_WIDTH;
+    return svg(
+      "g",
+      {},
+      svg("title", {}, `${day}: ${returned} of ${disconnects} returned in time`),
+      drawSegment("series-0", 0, returned),
+      drawSegment("series-1", returned, disconnects),
+      hasLabel && svg("text", { x, y: HEIGHT - 6, "text-anchor": "middle" }, day),
+    );
+  });
+  const label = `${pluralize(sum(counts), "disconnect")} by day`;
+  return svg("svg", { width, height: HEIGHT, role: "img", "aria-label": label }, gridLines, bars);
+}
+
+initPage();
+showPeriod(period);
+reportErrors(showReport);

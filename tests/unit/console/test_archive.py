@@ -1,0 +1,91 @@
+"""Statistics and the report, and the console without an archive or without a broker."""
+
+from __future__ import annotations
+
+import pytest
+
+from actors.audit.chain import append
+from actors.audit.database import Archive, open_archive
+from actors.audit.schema import Kind, state
+from actors.console.archive import HOUR, MINUTE, read_statistics, transitions_taken
+from statecharts.base.time import to_rfc3339
+from tests.support.console.client import Client, in_state, running_console
+from tests.support.workers import WorkerHarness
+
+
+def test_statistics_cover_the_last_hour(archive_url: str) -> None:
+    now = 500_000 * HOUR
+    decision = {"kind": Kind.DECISION, "rule": "r", "body": {}}
+    rows = [
+        {**decision, "id": str(late_ms), "time": now - age, "late_ms": late_ms}
+        for age, late_ms in ((HOUR, 9_000), (2, 1_000), (1, 1_001))
+    ]
+    gap = {"since": None, "until": to_rfc3339(now), "reason": "retention"}
+    with open_archive(archive_url, create=True) as archive, archive.write() as db:
+        append(db, rows)
+        db.execute(state.update().values(covered_since=1, covered_until=now))
+        stats, stale = read_statistics(db, now), read_statistics(db, now + 3 * MINUTE)
+        append(db, [{"id": "gap", "kind": Kind.GAP, "time": now, "body": gap}])
+        assert "retention" in str(read_statistics(db, now).error)
+    assert [*map(tuple, stats.decisions)] == [(now // MINUTE - 1, "r", 2, 1, 1_001)]
+    assert (stats.since, stats.error, stale.since) == (now - HOUR, None, None)
+    assert to_rfc3339(now) in str(stale.error)
+
+
+@pytest.mark.parametrize("url", [None, "missing.db", "postgresql://u:secret@127.0.0.1:1/archive"])
+async def test_live_data_needs_no_archive(harness: WorkerHarness, url: str | None) -> None:
+    await harness.start_turn()
+    await harness.advance(1)
+    async with running_console(harness, archive=Archive(url) if url else None) as console:
+        data = await console.wait_for(
+            lambda view: in_state("acting")(view) and view["archive_error"]
+        )
+        assert data["decisions"]["since"] is None
+        assert "secret" not in data["archive_error"]
+        page = (await console.get("/api/turns?q=p1")).json
+        assert (len(page["turns"]), page["warnings"]) == (1, [data["archive_error"]])
+        for path in ("turns?q=u9", "turn?table=t1&turn=u9", "report"):
+            error = (await console.get(f"/api/{path}")).json["error"]
+            assert error["code"] == ("archive-unavailable" if url else "no-archive")
+
+
+@pytest.mark.parametrize("has_broker", [False, True], ids=["not-configured", "down"])
+async def test_archive_needs_no_broker(
+    harness: WorkerHarness, console: Client, has_broker: bool
+) -> None:
+    await harness.start_turn(connected=False)
+    await harness.advance(40)
+    await console.update_archive()
+    harness.broker.stop()
+    archive = console.monitor.archive
+    async with running_console(harness, archive=archive, has_broker=has_broker) as support:
+        page = (await support.get("/api/turns?player=p1")).json
+        assert (len(page["turns"]), bool(page["warnings"])) == (1, has_broker)
+        [player] = (await support.get("/api/report")).json["grace_users"]
+        assert (player["player_id"], player["grace_ms"]) == ("p1", 15_000)
+        assert (await support.get("/api/report?since=2026-03-02T00:00")).json["turns"] == 0
+        assert (await support.get("/api/dead-letters")).status == 503
+    harness.broker.start()
+
+
+async def test_player_data_needs_the_token(secured: Client) -> None:
+    for path in ("turns", "turn", "report"):
+        assert (await secured.get(f"/api/{path}")).status == 401
+
+
+def test_event_and_its_state_change_count_as_one_transition() -> None:
+    entries = [
+        {"kind": "event", "transition_id": "a", "verdict": "applied"},
+        {"kind": "transition", "transition_id": "a"},
+        {"kind": "event", "transition_id": "b", "verdict": "ignored"},
+        {"kind": "event", "transition_id": "c", "verdict": "applied"},
+        {"kind": "event", "transition_id": None, "verdict": "refused"},
+        {"kind": "decision", "rule": "r"},
+        {"kind": "transition", "transition_id": "d", "late_ms": 3},
+        {"kind": "event", "transition_id": "f", "verdict": "applied"},
+        {"kind": "transition", "transition_id": "e"},
+        {"kind": "transition", "transition_id": "f"},
+    ]
+    assert [*transitions_taken({"entries": entries})] == [
+        ("a", None), ("c", None), ("d", 3), ("e", None), ("f", None),
+    ]  # fmt: skip
