@@ -207,13 +207,3 @@ def _delay_ms(at: int, processed_at: int) -> int:
 
 def _optional_time(time: int | None) -> str | None:
     return None if time is None else to_rfc3339(time)
-
-
-KIND = "seatwarden.records"
-
-
-def parse_records(delivery: Any, type_: str = TYPE) -> list[dict[str, Any]]:
-    """Return the records of one type in an audit stream message."""
-    from actors.shard.audit_messages import decode
-
-    return [r for r in decode(delivery.body) if r["type"] == type_] if delivery.kind == KIND else []
