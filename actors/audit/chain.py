@@ -7,7 +7,8 @@ import json
 import re
 import secrets
 import zlib
-from collections.abc import Iterable, Mapping
+from collections.abc import Generator, Iterable, Mapping, Sequence
+from contextlib import suppress
 from itertools import islice
 from typing import Any
 
@@ -15,7 +16,7 @@ import pydantic_core
 import sqlalchemy as sa
 
 from actors.audit.database import ArchiveError
-from actors.audit.schema import players, records, state
+from actors.audit.schema import Kind, players, records, state
 
 Record = Mapping[str, Any]
 """A new record: `id`, `kind`, `time`, a JSON `body`, and any of `player_id` and other columns."""
@@ -24,6 +25,8 @@ GENESIS = bytes(32)
 """The `prev_hash` of the first record."""
 ERASED = "[erased]"
 """Shown in place of an erased player id."""
+SUPPORTING_KINDS = (Kind.POLICY, Kind.PRUNE, Kind.ERASURE)
+"""Other records depend on these, so a tombstone cannot replace them."""
 _BATCH_SIZE = 500
 _EMPTY_ROW = dict.fromkeys(records.c.keys())
 _SCALARS = sorted(_EMPTY_ROW.keys() - {"body", "prev_hash", "hash"})
@@ -31,11 +34,48 @@ _SCALARS = sorted(_EMPTY_ROW.keys() - {"body", "prev_hash", "hash"})
 _PLAYER_ID = re.compile(rb'(?<=[{,]"player_id":)"(?:[^"\\]|\\.)*"')
 
 
-def record_hash(row: Mapping[Any, Any]) -> bytes:
-    """Return the SHA-256 of all other columns. Nulls are left out, so that columns can be added."""
+def content_digest(row: Mapping[Any, Any]) -> bytes:
+    """Return the SHA-256 of a record's content. Nulls are left out, so columns can be added."""
     values = {name: row[name] for name in _SCALARS if row[name] is not None}
-    text = json.dumps(values, separators=(",", ":"))
-    return hashlib.sha256(row["prev_hash"] + text.encode() + row["body"]).digest()
+    return hashlib.sha256(json.dumps(values, separators=(",", ":")).encode() + row["body"]).digest()
+
+
+def record_hash(row: Mapping[Any, Any]) -> bytes:
+    """Return the SHA-256 of the previous hash, the record's time and its content digest.
+
+    A tombstone keeps these three, which proves that the record was old enough to prune.
+    """
+    digest = row["body"] if row["kind"] == Kind.TOMBSTONE else content_digest(row)
+    time = None if row["kind"] in SUPPORTING_KINDS else row["time"]
+    return hashlib.sha256(row["prev_hash"] + f"{time}:".encode() + digest).digest()
+
+
+def tombstone(row: Mapping[Any, Any]) -> dict[str, Any]:
+    """Return the row that replaces a pruned record in the middle of the chain."""
+    return {
+        **_EMPTY_ROW,
+        **{name: row[name] for name in ("seq", "time", "prev_hash", "hash")},
+        "id": f"tombstone-{row['hash'].hex()}",
+        "kind": Kind.TOMBSTONE.value,
+        "body": row["body"] if row["kind"] == Kind.TOMBSTONE else content_digest(row),
+    }
+
+
+def scan(
+    connection: sa.Connection, *conditions: sa.ColumnElement[bool]
+) -> Generator[Sequence[sa.RowMapping], None, None]:
+    """Yield batches of the matching records in chain order, without loading them all."""
+    query = records.select().where(*conditions).order_by(records.c.seq)
+    with connection.execute(query.execution_options(stream_results=True)) as result:
+        yield from result.mappings().partitions(_BATCH_SIZE)
+
+
+def referenced_players(row: Mapping[Any, Any]) -> set[str]:
+    """Return the player references in a stored record. A damaged body has none."""
+    refs = {row["player_ref"]} - {None}
+    with suppress(zlib.error, TypeError, ValueError):
+        refs.update(find_players(zlib.decompress(row["body"])))
+    return refs
 
 
 def player_ref(player_id: str, salt: bytes) -> str:

@@ -70,7 +70,7 @@ class Archive:
     @contextmanager
     def read(self) -> Iterator[sa.Connection]:
         """Provide a transaction that sees one snapshot. Database errors become `ArchiveError`."""
-        with self._transaction(
+        with self.transaction(
             "BEGIN" if self.path else "SET TRANSACTION ISOLATION LEVEL REPEATABLE READ, READ ONLY"
         ) as connection:
             yield connection
@@ -85,7 +85,7 @@ class Archive:
             "SET LOCAL idle_in_transaction_session_timeout = '60s'",
             f"SELECT pg_advisory_xact_lock({_ADVISORY_LOCK})",
         )
-        with self._transaction(*(("BEGIN IMMEDIATE",) if self.path else lock)) as connection:
+        with self.transaction(*(("BEGIN IMMEDIATE",) if self.path else lock)) as connection:
             yield connection
 
     def check(self) -> None:
@@ -124,7 +124,8 @@ class Archive:
         return revision
 
     @contextmanager
-    def _transaction(self, *statements: str) -> Iterator[sa.Connection]:
+    def transaction(self, *statements: str) -> Iterator[sa.Connection]:
+        """Provide a connection that has run `statements`. On SQLite, they must include any BEGIN."""
         try:
             with self.engine.begin() as connection:
                 for statement in statements:
@@ -182,6 +183,8 @@ def _sqlite_engine(path: Path, *, writable: bool) -> sa.Engine:
         connection = sqlite3.connect(
             uri, timeout=TIMEOUT_SECONDS, uri=True, isolation_level=None, check_same_thread=False
         )
+        # An edit can leave invalid UTF-8, and `verify` must still be able to name the row.
+        connection.text_factory = lambda data: data.decode(errors="replace")
         try:
             if writable:
                 _enable_wal(connection)

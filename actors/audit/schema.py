@@ -25,6 +25,7 @@ class Kind(StrEnum):
     UNREADABLE = "unreadable"
     PRUNE = "prune"
     ERASURE = "erasure"
+    TOMBSTONE = "tombstone"
 
 
 class EscapedText(sa.TypeDecorator[str]):
@@ -78,7 +79,7 @@ records = sa.Table(
     ),
     sa.Index("records_by_kind", "kind", "time"),
 )
-"""The hash chain. Rows are never updated, and `seq` counts from 1 without gaps."""
+"""The hash chain. `seq` counts from 1 without gaps. Only pruning changes or deletes rows."""
 
 players = sa.Table(
     "players",

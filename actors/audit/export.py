@@ -1,0 +1,67 @@
+"""Export archive records as JSON Lines or CSV."""
+
+from __future__ import annotations
+
+import codecs
+import csv
+import json
+from collections.abc import Iterator
+from contextlib import closing
+from enum import StrEnum
+from typing import Any, BinaryIO
+
+import sqlalchemy as sa
+
+from actors.audit import chain
+from actors.audit.schema import Kind, records
+from statecharts.base.time import to_rfc3339
+
+_COLUMNS = [column.name for column in records.c if column.name not in {"turn_key", "prev_hash"}]
+_FIELDS = ["player_id" if name == "player_ref" else name for name in _COLUMNS]
+_TIMES = ("time", "started_at", "decided_at")
+_FORMULA_PREFIXES = tuple("=+-@'\uff1d\uff0b\uff0d\uff20")
+"""Includes the full-width forms, and the apostrophe so that escaping can be reversed."""
+
+
+class Format(StrEnum):
+    """The export formats, which have the same fields."""
+
+    JSONL = "jsonl"
+    CSV = "csv"
+
+
+def export(db: sa.Connection, file: BinaryIO, format_: Format, *where: sa.ColumnElement[bool]) -> int:
+    """Write the matching records in chain order, and return their number."""
+    out = codecs.getwriter("utf-8")(file)
+    # Quoting all text also protects spreadsheets that split at semicolons.
+    writer = csv.writer(out, quoting=csv.QUOTE_NONNUMERIC)
+    if format_ is Format.CSV:
+        writer.writerow(_FIELDS)
+    count = 0
+    with closing(chain.scan(db, records.c.kind != Kind.TOMBSTONE, *where)) as batches:
+        for batch in batches:
+            bodies = chain.load_bodies(db, (row["body"] for row in batch))
+            for fields in map(_to_fields, batch, bodies):
+                if format_ is Format.CSV:
+                    writer.writerow(map(_to_cell, fields.values()))
+                else:
+                    out.write(json.dumps(fields) + "\n")
+            count += len(batch)
+    return count
+
+
+def _to_fields(row: sa.RowMapping, body: dict[str, Any]) -> dict[str, Any]:
+    return {
+        **{name: row.get(name) for name in _FIELDS},
+        **{name: to_rfc3339(row[name]) for name in _TIMES if row[name] is not None},
+        "player_id": body.get("data", {}).get("player_id"),
+        "body": body,
+        "hash": row["hash"].hex(),
+    }
+
+
+def _to_cell(value: object) -> object:
+    """Convert a value so that a spreadsheet cannot run it as a formula."""
+    if isinstance(value, str) and (not value[:1].isprintable() or value.lstrip().startswith(_FORMULA_PREFIXES)):
+        return f"'{value}"
+    return json.dumps(value) if isinstance(value, dict) else value

@@ -1,0 +1,239 @@
+"""`archive verify`, `export`, `prune` and `erase`, on both databases."""
+
+import csv
+import gzip
+import io
+import json
+import zlib
+from collections.abc import Iterator
+from dataclasses import replace
+from pathlib import Path
+from typing import Any
+
+import pytest
+import sqlalchemy as sa
+
+from actors.audit import chain, database, retention
+from actors.audit.database import Archive, ArchiveError, open_archive
+from actors.audit.records import to_record
+from actors.audit.schema import Kind, players, records, state, unreadable
+from actors.audit.verification import Head, VerificationError, verify
+from statecharts.base.time import to_rfc3339
+from tests.support.cli import invoke
+from tests.support.histories import FOLDED, play
+
+NOW = 1000
+POLICY = {"id": "policy", "kind": "policy", "time": 1, "body": {"text": "grace: 25"}}
+
+
+def turn(time: int, player: str = "bob", **columns: object) -> chain.Record:
+    body = {"data": {"player_id": player}}
+    return {"id": f"r{time}", "kind": "turn", "time": time, "player_id": player, "body": body} | columns
+
+
+def append(archive: Archive, *new: chain.Record) -> None:
+    with archive.write() as db:
+        chain.append(db, new)
+
+
+@pytest.fixture
+def archive(archive_url: str, monkeypatch: pytest.MonkeyPatch) -> Iterator[Archive]:
+    """Provide a policy and five turns, of which record 5 is out of time order."""
+    monkeypatch.setenv("SEATWARDEN_ARCHIVE_URL", archive_url)
+    with open_archive(archive_url, create=True) as opened:
+        append(opened, POLICY, turn(10, "ann"), turn(20), turn(50), turn(30), turn(60, "cy"))
+        yield opened
+
+
+def head_of(archive: Archive, saved: Head | None = None) -> Head:
+    with archive.read() as db:
+        return verify(db, saved)
+
+
+def failure(archive: Archive, *edits: sa.Executable, saved: Head | None = None) -> tuple[str, int]:
+    """Return how verification fails after edits, which are then rolled back."""
+    with archive.write() as db:
+        for statement in edits:
+            db.execute(statement)
+        with pytest.raises(VerificationError) as raised:
+            verify(db, saved)
+        db.rollback()
+    return raised.value.code, raised.value.seq
+
+
+def edit(number: int, /, **values: object) -> sa.Executable:
+    return records.update().where(records.c.seq == number).values(values)
+
+
+def delete(*numbers: int) -> sa.Executable:
+    return records.delete().where(records.c.seq.in_(numbers))
+
+
+def rows(archive: Archive) -> dict[int, dict[str, Any]]:
+    with archive.read() as db:
+        return {row["seq"]: dict(row) for batch in chain.scan(db) for row in batch}
+
+
+def exported(*options: str) -> list[Any]:
+    result = invoke("archive", "export", *options)
+    assert result.exit_code == 0, result.stderr
+    return [json.loads(line) for line in result.stdout.splitlines()]
+
+
+def test_an_edit_to_any_column_is_named(archive: Archive) -> None:
+    for column in set(records.c) - {records.c.seq}:
+        value: object = 7 if isinstance(column.type, sa.Integer) else "x"
+        value = b"x" if isinstance(column.type, sa.LargeBinary) else value
+        assert failure(archive, edit(3, **{column.name: value})) == ("record_altered", 3), column
+    assert failure(archive, edit(1, body=zlib.compress(b"{}"))) == ("record_altered", 1)
+    assert failure(archive, edit(3, seq=0)) == ("record_altered", 0)
+    assert failure(archive, sa.text("UPDATE records SET body = body || 'x'")) == ("record_altered", 1)
+    for seq in (3, 6):
+        rehashed = chain.record_hash(rows(archive)[seq] | {"rule": "x"})
+        assert failure(archive, edit(seq, rule="x", hash=rehashed)) == ("record_altered", seq)
+
+
+def test_deleted_records_and_changed_players_are_named(archive: Archive) -> None:
+    assert failure(archive, delete(1)) == ("record_missing", 1)
+    assert failure(archive, delete(3, 4), edit(6, rule="x")) == ("record_missing", 3)
+    assert failure(archive, delete(6)) == ("tail_truncated", 6)
+    assert failure(archive, edit(3, **chain.tombstone(rows(archive)[3]))) == ("record_missing", 3)
+    retention.erase(archive, "ann", NOW)
+    for change in (players.delete(), players.update().values(player_id="eve")):
+        assert failure(archive, change.where(players.c.player_id == "bob")) == ("player_altered", 3)
+
+
+def test_a_saved_head_detects_truncation_and_rewriting(archive: Archive) -> None:
+    saved = head_of(archive)
+    assert invoke("archive", "verify", "--head", str(saved)).stdout == f"{saved}\n"
+    with archive.write() as db:
+        db.execute(delete(5, 6))
+        db.execute(state.update().values(head_seq=4, head_hash=rows(archive)[4]["hash"]))
+    assert failure(archive, saved=saved) == ("tail_truncated", 5)
+    append(archive, turn(30, rule="x"), turn(60, "cy"), turn(70))
+    assert failure(archive, saved=saved) == ("head_mismatch", 6)
+    assert invoke("archive", "verify").exit_code == 0
+    result = invoke("archive", "verify", "--head", str(saved))
+    assert (result.exit_code, result.stdout) == (1, "")
+
+
+def test_verify_sees_one_snapshot(archive: Archive) -> None:
+    with archive.read() as db:
+        head = verify(db)
+        append(archive, turn(70))
+        retention.prune(archive, 40, NOW)
+        assert verify(db) == head
+
+
+def test_a_saved_head_is_valid_until_pruned(archive: Archive, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(retention, "BATCH_SIZE", 2)
+    saved = head_of(archive)
+    retention.erase(archive, "bob", NOW)
+    append(archive, turn(70), turn(31), turn(32))
+    for before, remaining in ((40, ["r50", "r60", "r70"]), (60, ["r60", "r70"]), (5, ["r60", "r70"])):
+        retention.prune(archive, before, NOW)
+        head_of(archive, saved)
+        assert [row["id"] for row in exported("--kind", "turn")] == remaining
+    retention.prune(archive, NOW + 1, NOW + 1)
+    assert failure(archive, saved=saved) == ("head_pruned", 6)
+    assert [row["body"] for row in exported() if row["kind"] != "prune"] == [POLICY["body"]]
+
+
+def test_a_prune_does_not_excuse_other_deletions(archive: Archive) -> None:
+    retention.prune(archive, 40, NOW)
+    newer, policy = (chain.tombstone(rows(archive)[seq]) for seq in (6, 8))
+    assert failure(archive, delete(4)) == ("record_missing", 4)
+    assert failure(archive, delete(5)) == ("record_missing", 5)
+    assert failure(archive, edit(5, turn_id="x")) == ("record_altered", 5)
+    assert failure(archive, edit(6, **newer)) == ("record_missing", 6)
+    assert failure(archive, edit(6, **newer | {"time": 39})) == ("record_altered", 6)
+    assert failure(archive, edit(8, **policy)) == ("record_altered", 8)
+    assert failure(archive, edit(9, body=b"x")) == ("record_altered", 9)
+
+
+def test_prune_keeps_whole_turns_and_their_players(archive: Archive) -> None:
+    append(
+        archive,
+        turn(33, turn_key="k", started_at=32),
+        turn(39, turn_key="k", kind="decision"),
+        turn(41, turn_key="k", started_at=35, body={"entries": [{"player_id": "successor"}]}),
+    )
+    with archive.write() as db:
+        db.execute(state.update().values(covered_since=10, covered_until=60))
+        db.execute(unreadable.insert(), [{"id": id_, "content": b""} for id_ in ("r30", "r50")])
+    assert invoke("archive", "prune", "--before", to_rfc3339(40), stdin="y\n").exit_code == 0
+    assert [row["id"] for row in exported("--player", "bob")] == ["r50", "r39", "r41"]
+    with archive.read() as db:
+        verify(db)
+        assert set(db.scalars(sa.select(players.c.player_id))) == {"bob", "cy", "successor"}
+        assert db.scalars(sa.select(unreadable.c.id)).all() == ["r50"]
+        assert db.scalar(sa.select(state.c.covered_since)) == 40
+
+
+def test_refused_commands_change_nothing(archive: Archive) -> None:
+    prune, original = f"prune --before {to_rfc3339(40)}", rows(archive)
+    for command, status in {
+        prune: 1,
+        "prune --before 2100-01-01T00:00:00Z --yes": 2,
+        "erase --player bob": 1,
+        "erase --player bo --yes": 1,
+        "erase --player= --yes": 2,
+        "verify --head=": 2,
+    }.items():
+        assert invoke("archive", *command.split()).exit_code == status, command
+    assert rows(archive) == original
+    with archive.write() as db:
+        db.execute(edit(2, rule="x"))
+    assert invoke("archive", *prune.split(), "--yes").exit_code == 1
+    assert failure(archive) == ("record_altered", 2)
+    assert invoke("archive", *prune.split(), "--yes", "--no-verify").exit_code == 0
+
+
+def test_an_erased_id_is_nowhere_in_the_database(archive: Archive, tmp_path: Path) -> None:
+    player = 'secret"é'
+    driver = play(*(replace(e, data={k: player if v == "p9" else v for k, v in e.data.items()}) for e in FOLDED))
+    events = [*driver.records, *(output.cloudevent() for output in driver.outputs)]
+    append(archive, *filter(None, map(to_record, events)))
+    escaped = json.dumps(player).encode()
+    contents = [b"other", player.encode(), gzip.compress(escaped)[:-4], b"\x1f\x8bdamaged"]
+    with archive.write() as db:
+        db.execute(unreadable.insert(), [{"id": c.hex(), "content": c} for c in contents])
+        db.exec_driver_sql("ANALYZE players")
+    saved = head_of(archive)
+    assert {row["kind"] for row in exported("--player", player)} >= {Kind.TURN, Kind.DECISION}
+
+    assert invoke("archive", "erase", "--player", player, "--yes").exit_code == 0
+
+    head_of(archive, saved)
+    assert {row["player_id"] for row in exported("--turn", "h77-12")} == {chain.ERASED}
+    assert "secret" not in str(exported())
+    assert not any(b"secret" in path.read_bytes() for path in tmp_path.glob("archive.db*"))
+    with archive.read() as db:
+        assert db.scalars(sa.select(unreadable.c.content)).all() == [b"other"]
+        if not archive.path:
+            query = "SELECT histogram_bounds::text FROM pg_stats WHERE attname = 'player_id'"
+            assert db.scalar(sa.text(query)) == "{ann,bob,cy}"
+
+
+def test_erase_reports_a_reader_that_holds_the_log(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(database, "TIMEOUT_SECONDS", 0)
+    with open_archive(tmp_path / "archive.db", create=True) as archive:
+        append(archive, turn(1, "secret"))
+        with archive.read() as db:
+            verify(db)
+            with pytest.raises(ArchiveError, match="erase_incomplete"):
+                retention.erase(archive, "secret", NOW)
+        retention.erase(archive, "secret", NOW)
+        assert not any(b"secret" in path.read_bytes() for path in tmp_path.iterdir())
+
+
+def test_csv_escapes_formulas_and_json_is_exact(archive: Archive) -> None:
+    ids = ["=1+1", "+1", "-1", "@A1", "\t1", " =1", "'a", 'é,"\n;=1']
+    append(archive, *(turn(time, id_) for time, id_ in enumerate(ids, 100)))
+    since = ("--since", to_rfc3339(100))
+    text = invoke("archive", "export", "--format", "csv", *since).stdout
+    table, lines = list(csv.DictReader(io.StringIO(text))), exported(*since)
+    assert [row["player_id"] for row in table] == [*(f"'{id_}" for id_ in ids[:-1]), ids[-1]]
+    assert [row["player_id"] for row in lines] == ids
+    assert [json.loads(row["body"]) for row in table] == [row["body"] for row in lines]
+    assert table[0]["time"] == lines[0]["time"] == since[1]
