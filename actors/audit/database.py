@@ -125,7 +125,7 @@ class Archive:
 
     @contextmanager
     def transaction(self, *statements: str) -> Iterator[sa.Connection]:
-        """Provide a connection that has run `statements`. On SQLite, they must include any BEGIN."""
+        """Provide a connection that has run `statements`. SQLite needs an explicit BEGIN."""
         try:
             with self.engine.begin() as connection:
                 for statement in statements:

@@ -5,7 +5,6 @@ from __future__ import annotations
 import codecs
 import csv
 import json
-from collections.abc import Iterator
 from contextlib import closing
 from enum import StrEnum
 from typing import Any, BinaryIO
@@ -13,6 +12,7 @@ from typing import Any, BinaryIO
 import sqlalchemy as sa
 
 from actors.audit import chain
+from actors.audit.database import ArchiveError
 from actors.audit.schema import Kind, records
 from statecharts.base.time import to_rfc3339
 
@@ -30,7 +30,9 @@ class Format(StrEnum):
     CSV = "csv"
 
 
-def export(db: sa.Connection, file: BinaryIO, format_: Format, *where: sa.ColumnElement[bool]) -> int:
+def export(
+    db: sa.Connection, file: BinaryIO, format_: Format, *where: sa.ColumnElement[bool]
+) -> int:
     """Write the matching records in chain order, and return their number."""
     out = codecs.getwriter("utf-8")(file)
     # Quoting all text also protects spreadsheets that split at semicolons.
@@ -51,17 +53,24 @@ def export(db: sa.Connection, file: BinaryIO, format_: Format, *where: sa.Column
 
 
 def _to_fields(row: sa.RowMapping, body: dict[str, Any]) -> dict[str, Any]:
-    return {
-        **{name: row.get(name) for name in _FIELDS},
-        **{name: to_rfc3339(row[name]) for name in _TIMES if row[name] is not None},
-        "player_id": body.get("data", {}).get("player_id"),
-        "body": body,
-        "hash": row["hash"].hex(),
-    }
+    try:
+        return {
+            **{name: row.get(name) for name in _FIELDS},
+            **{name: to_rfc3339(row[name]) for name in _TIMES if row[name] is not None},
+            "player_id": body.get("data", {}).get("player_id"),
+            "body": body,
+            "hash": row["hash"].hex(),
+        }
+    except (AttributeError, OverflowError, TypeError) as error:
+        raise ArchiveError(
+            "archive_damaged", f"record {row['seq']} is damaged; run `seatwarden archive verify`"
+        ) from error
 
 
 def _to_cell(value: object) -> object:
     """Convert a value so that a spreadsheet cannot run it as a formula."""
-    if isinstance(value, str) and (not value[:1].isprintable() or value.lstrip().startswith(_FORMULA_PREFIXES)):
+    if isinstance(value, str) and (
+        not value[:1].isprintable() or value.lstrip().startswith(_FORMULA_PREFIXES)
+    ):
         return f"'{value}"
     return json.dumps(value) if isinstance(value, dict) else value

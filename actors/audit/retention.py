@@ -58,7 +58,10 @@ def delete_unused(archive: Archive) -> None:
     with archive.write() as db:
         _discard_referenced(db, unused, records.c.seq > scanned)
         if unused:
-            db.execute(players.delete().where(players.c.ref == sa.bindparam("unused")), [{"unused": ref} for ref in unused])
+            db.execute(
+                players.delete().where(players.c.ref == sa.bindparam("unused")),
+                [{"unused": ref} for ref in unused],
+            )
         db.execute(unreadable.delete().where(~sa.exists().where(records.c.id == unreadable.c.id)))
 
 
@@ -123,7 +126,9 @@ def _delete_start(db: sa.Connection, before: int, now: int) -> int:
     db.execute(records.delete().where(records.c.seq <= rows[-1].seq))
     for row in policies:
         [body] = chain.load_bodies(db, [row.body])
-        chain.append(db, [{column.name: getattr(row, column.name) for column in records.c} | {"body": body}])
+        chain.append(
+            db, [{column.name: getattr(row, column.name) for column in records.c} | {"body": body}]
+        )
     return len(rows)
 
 

@@ -57,7 +57,9 @@ def verify(db: sa.Connection, saved: Head | None = None) -> Head:
         for row in (row for batch in batches for row in batch):
             head = _follow(head, row)
             if row["kind"] == Kind.TOMBSTONE and (before is None or row["time"] >= before):
-                raise VerificationError("record_missing", head.seq, "was removed, but not by a prune")
+                raise VerificationError(
+                    "record_missing", head.seq, "was removed, but not by a prune"
+                )
             if not all(map(check_player, chain.referenced_players(row))):
                 raise VerificationError(
                     "player_altered", head.seq, "has a player id that was changed or deleted"
@@ -85,11 +87,10 @@ def summarize(db: sa.Connection) -> str:
     kind = records.c.kind
     counts = {row[0]: row[1] for row in db.execute(sa.select(kind, sa.func.count()).group_by(kind))}
     oldest = db.scalar(sa.select(sa.func.min(records.c.time)).where(kind == Kind.TURN))
-    through, before = find_pruned(db)
-    pruned = through.seq + counts.pop(Kind.TOMBSTONE, 0)
+    before = find_pruned(db).before
     return (
         f"Records intact: {sum(counts.values())}. Erasures: {counts.get(Kind.ERASURE, 0)}."
-        + ("" if before is None else f" Pruned: {pruned}, before {to_rfc3339(before)}.")
+        + ("" if before is None else f" Pruned before: {to_rfc3339(before)}.")
         + ("" if oldest is None else f" Oldest turn: {to_rfc3339(oldest)}.")
     )
 
@@ -111,7 +112,9 @@ def find_pruned(db: sa.Connection) -> Pruned:
 def _follow(head: Head, row: sa.RowMapping) -> Head:
     """Check that a record is intact and directly follows `head`, and return the new head."""
     if row["seq"] > head.seq + 1:
-        raise VerificationError("record_missing", head.seq + 1, f"is missing; the next is {row['seq']}")
+        raise VerificationError(
+            "record_missing", head.seq + 1, f"is missing; the next is {row['seq']}"
+        )
     if row["seq"] <= head.seq:
         raise VerificationError("record_altered", row["seq"], "was inserted before the chain")
     _check_hash(row)
@@ -123,20 +126,30 @@ def _follow(head: Head, row: sa.RowMapping) -> Head:
 def _check_hash(row: sa.RowMapping) -> None:
     try:
         intact = chain.record_hash(row) == row["hash"] and (
-            row["kind"] != Kind.TOMBSTONE or (isinstance(row["time"], int) and chain.tombstone(row) == dict(row))
+            row["kind"] != Kind.TOMBSTONE
+            or (isinstance(row["time"], int) and chain.tombstone(row) == dict(row))
         )
     except TypeError:  # SQLite accepts a value of any type in any column.
         intact = False
     if not intact:
-        ids = ", ".join(f"{name} {row[name]!r}" for name in ("kind", "id", "table_id", "turn_id") if row[name])
+        ids = ", ".join(
+            f"{name} {row[name]!r}" for name in ("kind", "id", "table_id", "turn_id") if row[name]
+        )
         raise VerificationError("record_altered", row["seq"], f"was altered; it now has {ids}")
 
 
 def _is_player_intact(db: sa.Connection, ref: str) -> bool:
     """Return whether a reference matches its player id, or has an erasure record instead."""
     if player := db.execute(players.select().where(players.c.ref == ref)).first():
-        return isinstance(player.salt, bytes) and chain.player_ref(player.player_id, player.salt) == ref
-    return bool(db.scalar(sa.exists().where(records.c.player_ref == ref, records.c.kind == Kind.ERASURE).select()))
+        return (
+            isinstance(player.salt, bytes)
+            and chain.player_ref(player.player_id, player.salt) == ref
+        )
+    return bool(
+        db.scalar(
+            sa.exists().where(records.c.player_ref == ref, records.c.kind == Kind.ERASURE).select()
+        )
+    )
 
 
 def _check_end(db: sa.Connection, head: Head, saved: Head | None) -> None:

@@ -20,7 +20,7 @@ from actors.admin.topology import TopologySpec
 from actors.broker.clock import SystemClock
 from actors.broker.topology import Layout
 from actors.broker.transport import Connection
-from actors.cli.common import EXIT_FAILURE, EXIT_USAGE, confirm_or_exit, exit_with_error
+from actors.cli.common import EXIT_FAILURE, EXIT_USAGE, YesOption, confirm_or_exit, exit_with_error
 from actors.cli.connection import (
     AmqpOption,
     JsonOption,
@@ -72,7 +72,7 @@ def apply(
             " Lists the turns and asks for confirmation first.",
         ),
     ] = False,
-    yes: Annotated[bool, typer.Option("--yes", help="Do not ask for confirmation.")] = False,
+    yes: YesOption = False,
 ) -> None:
     """Create whatever is missing. Safe to run repeatedly."""
     settings = require_settings(amqp_url)

@@ -5,7 +5,9 @@ from __future__ import annotations
 import asyncio
 import json
 import os
+import re
 import signal
+import sys
 from collections.abc import Iterator
 from contextlib import AsyncExitStack, contextmanager, suppress
 from dataclasses import asdict
@@ -21,12 +23,17 @@ from rich.table import Column, Table
 from yarl import URL
 
 from actors.admin.connection import with_connection
+from actors.audit import retention, verification
 from actors.audit.archiver import Archiver
 from actors.audit.database import Archive, ArchiveError, open_archive
+from actors.audit.export import Format, export
+from actors.audit.queries import TurnFilter, coverage
 from actors.audit.report import Report, build_report
+from actors.audit.schema import Kind, records
+from actors.broker.clock import SystemClock
 from actors.broker.streams import StreamMissingError
 from actors.broker.transport import Connection, TransportError
-from actors.cli.common import EXIT_FAILURE, exit_with_error, parse_time
+from actors.cli.common import EXIT_FAILURE, YesOption, confirm_or_exit, exit_with_error, parse_time
 from actors.cli.connection import (
     AmqpOption,
     JsonOption,
@@ -229,3 +236,116 @@ async def _serve(archive: Archive, settings: Settings, *, once: bool, new_broker
             asyncio.get_running_loop().add_signal_handler(number, task.cancel)
         with suppress(asyncio.CancelledError):
             await task
+
+
+@archive_app.command()
+def verify(
+    *,
+    url: ArchiveOption = None,
+    head: Annotated[
+        str | None,
+        typer.Option(metavar="HASH", help="An earlier head hash, which the chain must contain."),
+    ] = None,
+) -> None:
+    """Check the hash chain, and print a head hash to keep elsewhere.
+
+    Exit status: 0 if intact, 1 if the check fails, 2 for invalid input or a database error.
+    """
+    saved = None
+    if head is not None:
+        if not (match := re.fullmatch(r"(\d{1,19}):([0-9a-fA-F]{64})", head.strip())):
+            exit_with_error("--head: must be NUMBER:HASH, exactly as this command printed it")
+        saved = verification.Head(int(match[1]), bytes.fromhex(match[2]))
+    with require_archive(url) as archive, archive.read() as db:
+        try:
+            current = verification.verify(db, saved)
+        except verification.VerificationError as error:
+            exit_with_error(f"verification failed: {error}", EXIT_FAILURE)
+        typer.echo(f"{verification.summarize(db)}\n{coverage(db).describe_period()}", err=True)
+    result = "The saved hash matches." if saved else "Only --head can detect a rewritten chain."
+    typer.echo(f"{result} Keep this head hash outside the database:", err=True)
+    typer.echo(str(current))
+
+
+@archive_app.command("export")
+def export_records(
+    *,
+    format_: Annotated[Format, typer.Option("--format", help="Output format.")] = Format.JSONL,
+    kind: Annotated[
+        list[Kind] | None, typer.Option(help="Select this kind of record. May be repeated.")
+    ] = None,
+    turn: TurnOption = None,
+    hand: HandOption = None,
+    table: TableOption = None,
+    player: PlayerOption = None,
+    since: SinceOption = None,
+    until: UntilOption = None,
+    url: ArchiveOption = None,
+) -> None:
+    """Write records to standard output as JSON Lines or CSV."""
+    conditions = TurnFilter(turn, table, hand, player, *parse_range(since, until)).conditions()
+    if kind:
+        conditions.append(records.c.kind.in_(kind))
+    with require_archive(url) as archive, archive.read() as db:
+        count = export(db, sys.stdout.buffer, format_, *conditions)
+        typer.echo(f"Records exported: {count}. {coverage(db).describe()}", err=True)
+
+
+@archive_app.command()
+def prune(
+    *,
+    before: Annotated[
+        str, typer.Option(metavar="TIME", help="The cutoff, such as 2016-01-01T00:00:00Z.")
+    ],
+    check: Annotated[
+        bool, typer.Option("--verify/--no-verify", help="Refuse to prune a damaged chain.")
+    ] = True,
+    yes: YesOption = False,
+    url: ArchiveOption = None,
+) -> None:
+    """Permanently delete the records dated before a time. The chain stays verifiable."""
+    cutoff, now = parse_time("--before", before) or 0, SystemClock().now()
+    if cutoff > now:
+        exit_with_error("--before: must not be in the future")
+    with require_archive(url, writable=True) as archive:
+        try:
+            with archive.read() as db:
+                if (count := retention.count_expired(db, cutoff)) and check:
+                    verification.verify(db)
+        except verification.VerificationError as error:
+            exit_with_error(
+                f"{error}. Pruning could destroy the evidence; --no-verify prunes anyway",
+                EXIT_FAILURE,
+            )
+        if count:
+            if not yes:
+                confirm_or_exit(f"Permanently delete {count} records from {archive.name}?")
+            retention.prune(archive, cutoff, now)
+        else:
+            retention.delete_unused(archive)  # An earlier prune may have been interrupted.
+    typer.echo(f"Records pruned: {count}. Save a new head hash with `seatwarden archive verify`.")
+
+
+@archive_app.command()
+def erase(
+    *,
+    player: Annotated[str, typer.Option(metavar="ID", help="The player id to erase.")],
+    yes: YesOption = False,
+    url: ArchiveOption = None,
+) -> None:
+    """Permanently remove a player's id from all records. The chain stays verifiable.
+
+    Exit status: 0 if erased, 1 if not found or cancelled, 2 for invalid input or a database error.
+    """
+    if not player or player.encode(errors="replace").decode() != player:
+        exit_with_error("--player: must be a non-empty id in UTF-8")
+    with require_archive(url, writable=True) as archive:
+        if not yes:
+            confirm_or_exit(f"Permanently erase the player id {player!r} from {archive.name}?")
+        if not retention.erase(archive, player, SystemClock().now()):
+            exit_with_error(
+                "the archive does not contain this id; it is misspelled, was never recorded or is"
+                " already erased (player_unknown)",
+                EXIT_FAILURE,
+            )
+    typer.echo("Erased. The broker, logs, backups and exports may still contain the id.")

@@ -15,6 +15,7 @@ EXIT_FAILURE = 1
 EXIT_USAGE = 2
 """An argument, setting or input file is invalid."""
 
+YesOption = Annotated[bool, typer.Option("--yes", help="Do not ask for confirmation.")]
 PolicyOption = Annotated[
     str | None, typer.Option("--policy", metavar="NAME|FILE", help="Policy name or policy file.")
 ]

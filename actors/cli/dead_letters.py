@@ -29,7 +29,7 @@ from actors.admin.dead_letters import (
 from actors.admin.formatting import pluralize
 from actors.broker.clock import SystemClock
 from actors.broker.transport import Connection
-from actors.cli.common import EXIT_FAILURE, confirm_or_exit, exit_with_error, parse_time
+from actors.cli.common import EXIT_FAILURE, YesOption, confirm_or_exit, exit_with_error, parse_time
 from actors.cli.connection import AmqpOption, JsonOption, require_settings, run_on_broker
 
 MAX_LISTED = 10
@@ -200,7 +200,7 @@ def drop(
     amqp_url: AmqpOption = None,
     *,
     all_: Annotated[bool, typer.Option("--all", help="Drop all dead letters.")] = False,
-    yes: Annotated[bool, typer.Option("--yes", help="Do not ask for confirmation.")] = False,
+    yes: YesOption = False,
     assume_no_delivery_limit: NoDeliveryLimitOption = False,
     as_json: JsonOption = False,
 ) -> None:

@@ -28,7 +28,13 @@ POLICY = {"id": "policy", "kind": "policy", "time": 1, "body": {"text": "grace: 
 
 def turn(time: int, player: str = "bob", **columns: object) -> chain.Record:
     body = {"data": {"player_id": player}}
-    return {"id": f"r{time}", "kind": "turn", "time": time, "player_id": player, "body": body} | columns
+    return {
+        "id": f"r{time}",
+        "kind": "turn",
+        "time": time,
+        "player_id": player,
+        "body": body,
+    } | columns
 
 
 def append(archive: Archive, *new: chain.Record) -> None:
@@ -87,7 +93,10 @@ def test_an_edit_to_any_column_is_named(archive: Archive) -> None:
         assert failure(archive, edit(3, **{column.name: value})) == ("record_altered", 3), column
     assert failure(archive, edit(1, body=zlib.compress(b"{}"))) == ("record_altered", 1)
     assert failure(archive, edit(3, seq=0)) == ("record_altered", 0)
-    assert failure(archive, sa.text("UPDATE records SET body = body || 'x'")) == ("record_altered", 1)
+    assert failure(archive, sa.text("UPDATE records SET body = body || 'x'")) == (
+        "record_altered",
+        1,
+    )
     for seq in (3, 6):
         rehashed = chain.record_hash(rows(archive)[seq] | {"rule": "x"})
         assert failure(archive, edit(seq, rule="x", hash=rehashed)) == ("record_altered", seq)
@@ -125,12 +134,18 @@ def test_verify_sees_one_snapshot(archive: Archive) -> None:
         assert verify(db) == head
 
 
-def test_a_saved_head_is_valid_until_pruned(archive: Archive, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_saved_head_is_valid_until_pruned(
+    archive: Archive, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.setattr(retention, "BATCH_SIZE", 2)
     saved = head_of(archive)
     retention.erase(archive, "bob", NOW)
     append(archive, turn(70), turn(31), turn(32))
-    for before, remaining in ((40, ["r50", "r60", "r70"]), (60, ["r60", "r70"]), (5, ["r60", "r70"])):
+    for before, remaining in (
+        (40, ["r50", "r60", "r70"]),
+        (60, ["r60", "r70"]),
+        (5, ["r60", "r70"]),
+    ):
         retention.prune(archive, before, NOW)
         head_of(archive, saved)
         assert [row["id"] for row in exported("--kind", "turn")] == remaining
@@ -191,7 +206,12 @@ def test_refused_commands_change_nothing(archive: Archive) -> None:
 
 def test_an_erased_id_is_nowhere_in_the_database(archive: Archive, tmp_path: Path) -> None:
     player = 'secret"é'
-    driver = play(*(replace(e, data={k: player if v == "p9" else v for k, v in e.data.items()}) for e in FOLDED))
+    driver = play(
+        *(
+            replace(e, data={k: player if v == "p9" else v for k, v in e.data.items()})
+            for e in FOLDED
+        )
+    )
     events = [*driver.records, *(output.cloudevent() for output in driver.outputs)]
     append(archive, *filter(None, map(to_record, events)))
     escaped = json.dumps(player).encode()
@@ -215,7 +235,9 @@ def test_an_erased_id_is_nowhere_in_the_database(archive: Archive, tmp_path: Pat
             assert db.scalar(sa.text(query)) == "{ann,bob,cy}"
 
 
-def test_erase_reports_a_reader_that_holds_the_log(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_erase_reports_a_reader_that_holds_the_log(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.setattr(database, "TIMEOUT_SECONDS", 0)
     with open_archive(tmp_path / "archive.db", create=True) as archive:
         append(archive, turn(1, "secret"))
