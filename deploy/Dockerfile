@@ -1,5 +1,5 @@
 # syntax=docker/dockerfile:1
-# The image for workers, the console and operator commands. From the repository root:
+# The image for workers, the archiver, the console and operator commands. From the repository root:
 #   docker build -f deploy/Dockerfile -t seatwarden:0.1.0 .
 ARG PYTHON=python:3.11.13-slim-bookworm
 
@@ -35,7 +35,7 @@ RUN apt-get update \
 RUN groupadd --gid 10001 seatwarden \
     && useradd --uid 10001 --gid 10001 --no-create-home --home-dir /nonexistent --shell /usr/sbin/nologin seatwarden
 COPY --from=installed /opt/seatwarden /opt/seatwarden
-# The service writes no files, so the root filesystem can be read-only.
+# With the archive in PostgreSQL no files are written, so the root filesystem can be read-only.
 ENV PATH=/opt/seatwarden/bin:$PATH \
     PYTHONDONTWRITEBYTECODE=1 \
     PYTHONUNBUFFERED=1 \
@@ -43,7 +43,7 @@ ENV PATH=/opt/seatwarden/bin:$PATH \
     SEATWARDEN_LOG_FORMAT=json
 USER 10001:10001
 WORKDIR /
-# 8641: a worker's /live, /ready and /metrics. 8642: `seatwarden console`.
+# 8641: health checks and metrics of a worker or archiver. 8642: `seatwarden console`.
 EXPOSE 8641 8642
 STOPSIGNAL SIGTERM
 # Check liveness, not readiness: restarting does not help a worker that cannot reach the broker.

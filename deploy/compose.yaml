@@ -1,5 +1,5 @@
-# seatwarden on one machine: RabbitMQ, two workers, the console, Prometheus and Grafana.
-# From the repository root:
+# seatwarden on one machine: RabbitMQ, two workers, the archiver with PostgreSQL, the console,
+# Prometheus and Grafana. From the repository root:
 #
 #   python3 deploy/rabbitmq/passwords.py deploy/secrets
 #   docker compose -f deploy/compose.yaml up --build --detach
@@ -74,6 +74,42 @@ services:
   worker-2:
     <<: *worker
 
+  database:
+    <<: *hardened
+    image: postgres:15.14
+    user: "999:999"
+    environment:
+      POSTGRES_PASSWORD_FILE: /run/secrets/postgres
+      POSTGRES_INITDB_ARGS: --data-checksums
+    secrets:
+      - postgres
+      - source: archive_sql
+        target: /docker-entrypoint-initdb.d/archive.sql
+    volumes: ["database:/var/lib/postgresql/data"]
+    tmpfs: [/tmp, "/var/run/postgresql:uid=999,gid=999"]
+    networks: [inside]
+    healthcheck:
+      test: [CMD, pg_isready, --quiet, --host=127.0.0.1]
+      interval: 15s
+      timeout: 5s
+    stop_grace_period: 60s
+    shm_size: 256m
+    mem_limit: 1g
+
+  archiver:
+    <<: *worker
+    command: [archive, run]
+    environment:
+      <<: *settings
+      SEATWARDEN_AMQP_URL: amqp://archiver@broker:5672/seatwarden
+      SEATWARDEN_AMQP_PASSWORD_FILE: /run/secrets/archiver
+      SEATWARDEN_ARCHIVE_URL_FILE: /run/secrets/archive_writer
+    secrets: [archiver, archive_writer]
+    depends_on:
+      broker: {condition: service_healthy}
+      database: {condition: service_healthy}
+    networks: [inside]
+
   console:
     <<: *worker
     command: [console]
@@ -81,7 +117,8 @@ services:
       <<: *settings
       SEATWARDEN_CONSOLE: 0.0.0.0:8642
       SEATWARDEN_CONSOLE_TOKEN_FILE: /run/secrets/console
-    secrets: [seatwarden, console]
+      SEATWARDEN_ARCHIVE_URL_FILE: /run/secrets/archive_reader
+    secrets: [seatwarden, console, archive_reader]
     ports: ["127.0.0.1:8642:8642"]
     # The image's own health check queries a worker's health port.
     healthcheck:
@@ -99,7 +136,8 @@ services:
       <<: *settings
       SEATWARDEN_AMQP_URL: amqp://operator@broker:5672/seatwarden
       SEATWARDEN_AMQP_PASSWORD_FILE: /run/secrets/operator
-    secrets: [operator]
+      SEATWARDEN_ARCHIVE_URL_FILE: /run/secrets/archive_reader
+    secrets: [operator, archive_reader]
 
   prometheus:
     <<: *hardened
@@ -151,6 +189,7 @@ networks:
 
 volumes:
   broker: {}
+  database: {}
   prometheus: {}
   grafana: {}
 
@@ -161,3 +200,8 @@ secrets:
   operator: {file: ./secrets/operator}
   console: {file: ./secrets/console}
   grafana: {file: ./secrets/grafana}
+  archiver: {file: ./secrets/archiver}
+  postgres: {file: ./secrets/postgres}
+  archive_sql: {file: ./secrets/archive.sql}
+  archive_writer: {file: ./secrets/archive_writer}
+  archive_reader: {file: ./secrets/archive_reader}

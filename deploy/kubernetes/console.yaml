@@ -33,6 +33,7 @@ spec:
           env:
             - {name: SEATWARDEN_CONSOLE, value: "0.0.0.0:8642"}
             - {name: SEATWARDEN_CONSOLE_TOKEN_FILE, value: /etc/seatwarden/secrets/console-token}
+            - {name: SEATWARDEN_ARCHIVE_URL_FILE, value: /etc/seatwarden/secrets/archive-url}
           ports:
             - {name: console, containerPort: 8642}
           readinessProbe:

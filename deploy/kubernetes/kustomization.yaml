@@ -1,4 +1,4 @@
 # kubectl apply -k deploy/kubernetes
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
-resources: [namespace.yaml, settings.yaml, workers.yaml, console.yaml, network.yaml]
+resources: [namespace.yaml, settings.yaml, workers.yaml, archiver.yaml, console.yaml, network.yaml]

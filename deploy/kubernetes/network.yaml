@@ -19,7 +19,7 @@ metadata:
 spec:
   podSelector:
     matchExpressions:
-      - {key: app.kubernetes.io/name, operator: In, values: [seatwarden, seatwarden-console]}
+      - {key: app.kubernetes.io/name, operator: In, values: [seatwarden, seatwarden-archiver, seatwarden-console]}
   policyTypes: [Ingress, Egress]
   ingress:
     # Prometheus. Kubelet probes come from the pod's node and need no rule.
@@ -42,3 +42,22 @@ spec:
       ports:
         - {protocol: UDP, port: 53}
         - {protocol: TCP, port: 53}
+---
+# Workers have no access to the database.
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata:
+  name: seatwarden-archive
+  namespace: seatwarden
+  labels: {app.kubernetes.io/name: seatwarden}
+spec:
+  podSelector:
+    matchExpressions:
+      - {key: app.kubernetes.io/name, operator: In, values: [seatwarden-archiver, seatwarden-console]}
+  policyTypes: [Egress]
+  egress:
+    - to:
+        - namespaceSelector:
+            matchLabels: {kubernetes.io/metadata.name: postgresql}
+      ports:
+        - {protocol: TCP, port: 5432}

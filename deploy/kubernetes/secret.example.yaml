@@ -1,8 +1,5 @@
-# A template: workers do not start with these empty values. Create the real secret from the files
-# that rabbitmq/passwords.py generates, and do not commit it:
-#
-#   kubectl -n seatwarden create secret generic seatwarden \
-#     --from-file=amqp-password=deploy/secrets/seatwarden --from-file=console-token=deploy/secrets/console
+# Templates: nothing starts with these empty values. Create the real secrets as described under
+# "On Kubernetes" in deploy/README.md, and do not commit them.
 apiVersion: v1
 kind: Secret
 metadata:
@@ -13,3 +10,15 @@ type: Opaque
 stringData:
   amqp-password: ""
   console-token: ""
+  archive-url: "" # read-only
+---
+apiVersion: v1
+kind: Secret
+metadata:
+  name: seatwarden-archiver
+  namespace: seatwarden
+  labels: {app.kubernetes.io/name: seatwarden-archiver}
+type: Opaque
+stringData:
+  amqp-password: ""
+  archive-url: ""

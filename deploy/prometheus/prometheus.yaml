@@ -10,6 +10,10 @@ scrape_configs:
     static_configs:
       - targets: ["worker-1:8641", "worker-2:8641"]
 
+  - job_name: seatwarden-archiver
+    static_configs:
+      - targets: ["archiver:8641"]
+
   # Node metrics from the rabbitmq_prometheus plugin.
   - job_name: rabbitmq
     static_configs:

@@ -1,9 +1,10 @@
 #!/usr/bin/env python3
-"""Generate passwords, and RabbitMQ definitions that contain their hashes.
+"""Generate passwords, and the RabbitMQ definitions and PostgreSQL roles that use them.
 
     python3 deploy/rabbitmq/passwords.py FOLDER
 
-FOLDER receives definitions.json and a password file for each broker user, the console and Grafana.
+FOLDER receives definitions.json, archive.sql, a URL file for each archive role, and a password file
+for each broker user, the console, Grafana and the PostgreSQL superuser.
 Existing passwords are kept. To rotate one, delete its file and run this script again.
 
 Only the owner can open the folder. The files inside are world-readable, because they are mounted
@@ -20,9 +21,12 @@ import os
 import secrets
 import sys
 from pathlib import Path
+from urllib.parse import unquote, urlsplit
 
 DEFINITIONS = Path(__file__).with_name("definitions.json")
-OTHER_SECRETS = ("console", "grafana")
+ARCHIVE_SQL = Path(__file__).resolve().parents[1] / "postgresql" / "archive.sql"
+OTHER_SECRETS = ("console", "grafana", "postgres")
+ARCHIVE_ROLES = ("archive_writer", "archive_reader")
 SALT_BYTES = 4
 READ_ONLY = 0o444
 
@@ -31,9 +35,10 @@ def main() -> int:
     """Return 0 on success, or 2 if a file is invalid or inaccessible."""
     parser = argparse.ArgumentParser(description=(__doc__ or "").partition("\n")[0])
     parser.add_argument("folder", type=Path, help="output directory, such as deploy/secrets")
-    folder: Path = parser.parse_args().folder
+    parser.add_argument("--database", default="database:5432", help="host:port for new URL files")
+    arguments = parser.parse_args()
     try:
-        for line in generate(folder):
+        for line in generate(arguments.folder, arguments.database):
             sys.stdout.write(f"{line}\n")
     except (OSError, ValueError) as error:
         sys.stderr.write(f"passwords.py: {error}\n")
@@ -41,7 +46,7 @@ def main() -> int:
     return 0
 
 
-def generate(folder: Path) -> list[str]:
+def generate(folder: Path, database: str) -> list[str]:
     """Create missing passwords, rewrite the definitions and return a report without secrets.
 
     Raises:
@@ -52,14 +57,22 @@ def generate(folder: Path) -> list[str]:
     folder.chmod(0o700)
     definitions = json.loads(DEFINITIONS.read_text())
     report = []
-    for name in [*(user["name"] for user in definitions["users"]), *OTHER_SECRETS]:
+    for name in [*(user["name"] for user in definitions["users"]), *OTHER_SECRETS, *ARCHIVE_ROLES]:
         if not (file := folder / name).exists():
-            write_atomically(file, secrets.token_urlsafe(32) + "\n")
+            secret = secrets.token_urlsafe(32)
+            if name in ARCHIVE_ROLES:
+                secret = f"postgresql://{name}:{secret}@{database}/seatwarden"
+            write_atomically(file, secret + "\n")
             report.append(f"created {file}")
     for user in definitions["users"]:
         user["password_hash"] = hash_password(read_password(folder / user["name"]))
     write_in_place(folder / DEFINITIONS.name, json.dumps(definitions, indent=2) + "\n")
-    return [*report, f"wrote {folder / DEFINITIONS.name}"]
+    sql = ARCHIVE_SQL.read_text()
+    for role in ARCHIVE_ROLES:
+        password = unquote(urlsplit(read_password(folder / role)).password or "")
+        sql = sql.replace(f":'{role}'", "'{}'".format(password.replace("'", "''")))
+    write_in_place(folder / ARCHIVE_SQL.name, sql)
+    return [*report, f"wrote {folder / DEFINITIONS.name} and {folder / ARCHIVE_SQL.name}"]
 
 
 def read_password(file: Path) -> str:

@@ -49,10 +49,10 @@ class DeployedBroker:
         return self.node.eval(f"rabbit_definitions:import_raw({read})")
 
 
-def generate_passwords(folder: Path) -> str:
+def generate_passwords(folder: Path, *options: str) -> str:
     """Run passwords.py and return its output."""
     result = subprocess.run(
-        [sys.executable, RABBITMQ / "passwords.py", folder],
+        [sys.executable, RABBITMQ / "passwords.py", folder, *options],
         capture_output=True,
         text=True,
         check=True,

@@ -9,7 +9,7 @@ import subprocess
 import time
 from pathlib import Path
 from typing import Any
-from urllib.parse import urlencode
+from urllib.parse import urlencode, urlsplit
 from urllib.request import urlopen
 
 import aio_pika
@@ -95,18 +95,11 @@ def test_placeholder_hashes_are_rejected(deployed: DeployedBroker) -> None:
 def test_passwords_are_unique_private_and_preserved(tmp_path: Path) -> None:
     folder = tmp_path / "secrets"
     output = generate_passwords(folder)
-    passwords = {
-        file.name: file.read_text() for file in folder.iterdir() if file.name != DEFINITIONS
-    }
-    assert set(passwords) == {
-        "engine",
-        "gateway",
-        "operator",
-        "reader",
-        "seatwarden",
-        "console",
-        "grafana",
-    }
+    files = {file.name: file.read_text() for file in folder.iterdir() if not file.suffix}
+    passwords = {name: urlsplit(text).password or text for name, text in files.items()}
+    users = {user["name"] for user in read_definitions()["users"]}
+    others = {"console", "grafana", "postgres", "archive_reader", "archive_writer"}
+    assert set(passwords) == users | others
     assert len(set(passwords.values())) == len(passwords)
     assert all(len(password.strip()) == 43 for password in passwords.values())
     assert not any(password.strip() in output for password in passwords.values())
@@ -114,7 +107,7 @@ def test_passwords_are_unique_private_and_preserved(tmp_path: Path) -> None:
     definitions = folder / DEFINITIONS
     before = definitions.stat().st_ino, definitions.read_text()
     generate_passwords(folder)
-    assert {name: (folder / name).read_text() for name in passwords} == passwords
+    assert {name: (folder / name).read_text() for name in files} == files
     # Bind mounts need the same inode. The content differs because the salts are new.
     assert definitions.stat().st_ino == before[0]
     assert definitions.read_text() != before[1]

@@ -11,6 +11,7 @@ from actors.cli.console import ConsoleSettings
 from actors.cli.settings import PREFIX, Settings
 from actors.worker.health import SHUTDOWN_SECONDS
 from actors.worker.worker import STOP_SECONDS
+from tests.system.deployment.broker import generate_passwords
 from tests.system.deployment.files import (
     DEPLOY,
     ROOT,
@@ -28,7 +29,7 @@ SETTINGS = {
     f"{PREFIX}{name.upper()}" for name in Settings.model_fields | ConsoleSettings.model_fields
 }
 MAX_SHUTDOWN_SECONDS = STOP_SECONDS + 2 * SHUTDOWN_SECONDS
-DEPLOYMENTS = ("seatwarden", "seatwarden-console")
+DEPLOYMENTS = ("seatwarden", "seatwarden-archiver", "seatwarden-console")
 WORKERS = ("worker-1", "worker-2")
 EXCLUDED = {"clients", "secrets", "__pycache__"}
 FILES = sorted(
@@ -123,28 +124,33 @@ def test_mounted_paths_exist() -> None:
             assert target.startswith("/")
 
 
-def test_secrets_are_generated_and_mounted() -> None:
+def test_secrets_are_generated_and_mounted(tmp_path: Path) -> None:
     config = compose()
-    generated = {user["name"] for user in read("rabbitmq/definitions.json")["users"]}
-    generated |= {"definitions.json", "console", "grafana"}
+    generate_passwords(tmp_path)
     for secret in config["secrets"].values():
         folder, _, name = secret["file"].rpartition("/")
         assert folder == "./secrets"
-        assert name in generated
+        assert (tmp_path / name).exists()
     for service in config["services"].values():
         for item in service.get("secrets", ()):
             assert (item["source"] if isinstance(item, dict) else item) in config["secrets"]
-    for name in (*WORKERS, "console", "operator"):
+    for name in (*WORKERS, "archiver", "console", "operator"):
         environment = config["services"][name]["environment"]
         files = {value for key, value in environment.items() if key.endswith("_FILE")}
         assert files == {f"/run/secrets/{item}" for item in config["services"][name]["secrets"]}
-    mounted = manifest("Deployment")["spec"]["template"]["spec"]["containers"][0]["volumeMounts"]
-    keys = manifest("Secret")["stringData"]
-    for key, value in manifest("ConfigMap")["data"].items():
-        if key.endswith("_FILE"):
-            folder, _, name = value.rpartition("/")
-            assert folder in {item["mountPath"] for item in mounted}
-            assert name in keys
+    writers = [n for n, s in config["services"].items() if "archive_writer" in s.get("secrets", ())]
+    assert writers == ["archiver"]
+
+
+@pytest.mark.parametrize("name", DEPLOYMENTS)
+def test_pods_mount_their_secrets(name: str) -> None:
+    pod = manifest("Deployment", name)["spec"]["template"]["spec"]
+    (container,), (volume,) = pod["containers"], pod["volumes"]
+    keys = manifest("Secret", volume["secret"]["secretName"])["stringData"]
+    mounted = {f"{container['volumeMounts'][0]['mountPath']}/{key}" for key in keys}
+    own = {item["name"]: item["value"] for item in container.get("env", ())}
+    variables = manifest("ConfigMap")["data"] | own
+    assert {value for key, value in variables.items() if key.endswith("_FILE")} <= mounted
 
 
 def test_no_secrets_are_committed() -> None:
@@ -177,9 +183,9 @@ def test_containers_are_hardened() -> None:
         assert service["cap_drop"] == ["ALL"], name
         assert service["security_opt"] == ["no-new-privileges:true"], name
         assert service["restart"] == ("no" if name == "operator" else "unless-stopped"), name
-        assert re.search(r":v?\d+\.\d+\.\d+$", service["image"]), name
+        assert re.search(r"(:v?\d+\.|^postgres:)\d+\.\d+$", service["image"]), name
         assert "mem_limit" in service, name
-    for name in ("broker", "prometheus", "grafana"):
+    for name in ("broker", "database", "prometheus", "grafana"):
         assert "healthcheck" in compose()["services"][name]
 
 

@@ -55,7 +55,7 @@ def test_only_runtime_dependencies_are_installed(installed: Path) -> None:
     run_tool(
         installed / "python",
         "-c",
-        "import actors.worker.health, actors.broker.rabbitmq",
+        "import actors.worker.health, actors.broker.rabbitmq, psycopg",
         cwd=installed,
     )
     code = "import importlib.util as u; print([n for n in ('pytest', 'mypy') if u.find_spec(n)])"

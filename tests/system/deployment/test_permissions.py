@@ -88,6 +88,7 @@ async def publish(
         ("engine", ENGINE_KEYS, GATEWAY_KEYS + OTHER_KEYS),
         ("gateway", GATEWAY_KEYS, ENGINE_KEYS + OTHER_KEYS),
         ("reader", (), ENGINE_KEYS + GATEWAY_KEYS + OTHER_KEYS),
+        ("archiver", (), ENGINE_KEYS + GATEWAY_KEYS),
         ("seatwarden", ENGINE_KEYS + GATEWAY_KEYS, ()),
         ("operator", ENGINE_KEYS + GATEWAY_KEYS, ()),
     ],
@@ -171,6 +172,7 @@ async def test_backends_cannot_declare_or_bind(connection: AbstractConnection, u
         ("engine", ("engine./engine/1",)),
         ("gateway", ("gateway./gateway/1",)),
         ("reader", ("reader.decisions",)),
+        ("archiver", (AUDIT,)),
         ("seatwarden", SERVICE_QUEUES),
         ("operator", SERVICE_QUEUES),
     ],
@@ -185,6 +187,17 @@ async def test_queue_access(
         may_delete = user == "operator" and queue != "reader.decisions"
         async with allowed(connection) if may_delete else refused(connection) as channel:
             await channel.queue_delete(queue)
+
+
+@pytest.mark.parametrize("user", ["archiver"])
+async def test_archiver_cannot_change_the_audit_stream(connection: AbstractConnection) -> None:
+    async with refused(connection) as channel:
+        await publish(channel, "", AUDIT)
+    async with refused(connection) as channel:
+        await channel.queue_delete(AUDIT)
+    # Read permission allows a purge, but streams do not support it.
+    async with refused(connection, "NOT_IMPLEMENTED") as channel:
+        await channel.queue_purge(AUDIT)
 
 
 async def test_declaring_an_exchange_would_bypass_the_key_check(deployed: DeployedBroker) -> None:

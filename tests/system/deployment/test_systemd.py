@@ -5,22 +5,26 @@ from __future__ import annotations
 import re
 from pathlib import Path
 
+import pytest
+
 from tests.support.tools import run_tool
 from tests.system.deployment.files import DEPLOY, unit
 
-UNIT = DEPLOY / "systemd" / "seatwarden.service"
+UNITS = sorted((DEPLOY / "systemd").glob("*.service"))
 MAX_EXPOSURE = 1.5
 """The limit for the `systemd-analyze security` score, from 0 (best) to 10."""
 
 
-def test_unit_is_valid(tmp_path: Path) -> None:
-    copy = tmp_path / UNIT.name
-    copy.write_text(UNIT.read_text().replace("/opt/seatwarden/bin/seatwarden", "/bin/true"))
+@pytest.mark.parametrize("file", UNITS)
+def test_unit_is_valid(file: Path, tmp_path: Path) -> None:
+    copy = tmp_path / file.name
+    copy.write_text(file.read_text().replace("/opt/seatwarden/bin/seatwarden", "/bin/true"))
     assert run_tool("systemd-analyze", "verify", "--man=no", copy) == ""
 
 
-def test_unit_is_sandboxed() -> None:
-    report = run_tool("systemd-analyze", "security", "--offline=true", "--no-pager", UNIT)
+@pytest.mark.parametrize("file", UNITS)
+def test_unit_is_sandboxed(file: Path) -> None:
+    report = run_tool("systemd-analyze", "security", "--offline=true", "--no-pager", file)
     (exposure,) = re.findall(r"Overall exposure level for \S+: ([\d.]+)", report)
     assert float(exposure) <= MAX_EXPOSURE
 
