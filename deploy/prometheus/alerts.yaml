@@ -146,6 +146,43 @@ groups:
           summary: "{{ $labels.instance }} has more than 200 ms of event loop lag."
           runbook: deploy/README.md#eventlooplag
 
+  - name: seatwarden-archive
+    rules:
+      - alert: ArchiverDown
+        expr: absent(seatwarden_archive_ready == 1)
+        for: 5m
+        labels: {severity: ticket}
+        annotations:
+          summary: No archiver is working, so recent turns cannot be explained.
+          runbook: deploy/README.md#archiverdown
+
+      - alert: ArchiveBehind
+        expr: min(seatwarden_archive_lag_seconds) > 3600 or absent_over_time(seatwarden_archive_lag_seconds[1h])
+        for: 5m
+        labels: {severity: page}
+        annotations:
+          summary: The archive is over an hour behind. Records are lost if the audit stream drops them first.
+          runbook: deploy/README.md#archivebehind
+
+      # A gap is usually found at start-up, which delta() would miss. `>= 0` drops the initial NaN.
+      - alert: ArchiveGap
+        expr: >-
+          max(seatwarden_archive_gaps >= 0) >
+          (last_over_time(max(seatwarden_archive_gaps >= 0)[7d:5m] offset 1h) or vector(0))
+        labels: {severity: page}
+        annotations:
+          summary: Audit records were removed from the broker before they were archived.
+          runbook: deploy/README.md#archivegap
+
+      - alert: ArchiveRecordsUnreadable
+        expr: >-
+          max(seatwarden_archive_unreadable_records >= 0) >
+          (last_over_time(max(seatwarden_archive_unreadable_records >= 0)[7d:5m] offset 1h) or vector(0))
+        labels: {severity: ticket}
+        annotations:
+          summary: The archiver has set aside records that it cannot read.
+          runbook: deploy/README.md#archiverecordsunreadable
+
   # These need the rabbitmq_prometheus plugin and the scrape jobs in prometheus.yaml.
   - name: seatwarden-broker
     rules:

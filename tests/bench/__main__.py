@@ -13,7 +13,7 @@ from pathlib import Path
 
 from rich.console import Console
 
-from tests.bench import baselines, latency, shard, throughput
+from tests.bench import archive, baselines, latency, shard, throughput
 from tests.bench.report import BenchmarkError, Result, summarize
 from tests.support.rabbitmq.nodes import BrokerMissingError, Node, find
 from tests.support.workload import DisconnectStorm, MixedWorkload
@@ -33,6 +33,7 @@ class Size:
     """A workload in which many players disconnect at once."""
     overload_seconds: float
     seats: int
+    archived_turns: tuple[int, int]
 
 
 FULL = Size(
@@ -42,6 +43,7 @@ FULL = Size(
     storm=DisconnectStorm(tables=5000),
     overload_seconds=15,
     seats=200_000,
+    archived_turns=(10_000, 1_000_000),
 )
 QUICK = Size(
     rounds=1,
@@ -50,6 +52,7 @@ QUICK = Size(
     storm=DisconnectStorm(tables=20, seconds=0.5),
     overload_seconds=1,
     seats=2000,
+    archived_turns=(2000, 4000),
 )
 
 
@@ -101,6 +104,12 @@ class Benchmark:
     def memory(self) -> list[Result]:
         return shard.memory(self.size.seats, self.size.backlog.turns)
 
+    def archive(self) -> list[Result]:
+        return list(archive.lookups(self.size.archived_turns))
+
+    def archiver(self) -> list[Result]:
+        return list(archive.rates(self.node, EXECUTABLE, self.size.backlog))
+
     def _real_time(self, workload: MixedWorkload | DisconnectStorm) -> list[Result]:
         return self._compare(lambda executable: latency.measure(self.node, executable, workload))
 
@@ -120,6 +129,8 @@ PARTS = {
     "overload": Benchmark.overload,
     "cpu": Benchmark.cpu,
     "memory": Benchmark.memory,
+    "archive": Benchmark.archive,
+    "archiver": Benchmark.archiver,
 }
 
 

@@ -120,11 +120,11 @@ def service_vhost(node: Node, executable: Path) -> Iterator[str]:
 
 
 @contextmanager
-def running_worker(url: str, executable: Path) -> Iterator[Worker]:
+def running_worker(url: str, executable: Path, **settings: str) -> Iterator[Worker]:
     """Run a worker. A `BenchmarkError` in the block is extended with the end of its log."""
     address = f"127.0.0.1:{free_ports(1)[0]}"
     command = [str(executable), "run", "--amqp", url]
-    environment = {**_environment(), "SEATWARDEN_HEALTH": address}
+    environment = {**_environment(), **settings, "SEATWARDEN_HEALTH": address}
     with (
         tempfile.TemporaryFile("w+") as log,
         subprocess.Popen(command, env=environment, stdout=log, stderr=log) as process,

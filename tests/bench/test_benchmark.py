@@ -8,6 +8,7 @@ from pathlib import Path
 
 import pytest
 
+from tests.bench.__main__ import PARTS
 from tests.bench.harness import simulated_decisions, wrong_turns
 from tests.support.workload import DisconnectStorm, MixedWorkload
 
@@ -32,11 +33,11 @@ def test_wrong_decisions_are_detected() -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.usefixtures("installation")
+@pytest.mark.usefixtures("installation", "postgres")
 def test_quick_run_reports_ratios_for_every_part(tmp_path: Path) -> None:
     output = tmp_path / "bench.json"
     command = [sys.executable, "-m", "tests.bench", "--quick", "--json", str(output)]
     subprocess.run(command, cwd=Path(__file__).parents[2], check=True)
     report = json.loads(output.read_text())
-    assert list(report) == ["throughput", "latency", "storm", "overload", "cpu", "memory"]
+    assert list(report) == list(PARTS)
     assert all(any(result["ratios"] for result in results) for results in report.values())

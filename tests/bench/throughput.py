@@ -40,13 +40,7 @@ def measure(
 ) -> list[Result]:
     """Return the drain rate, followed by the CPU time and journal size per event."""
     with harness.service_vhost(node, executable) as url:
-        end = from_seconds(time.time())
-        start = end - from_seconds(mix.duration)
-        events = mix.events(start)
-        asyncio.run(_fill(url, events, range(start + SECOND, end, SECOND), batch=batch))
-        with harness.running_worker(url, executable) as worker:
-            first, last = _watch_drain(worker, len(events))
-            _check_decisions(url, events)
+        first, last = drain(url, executable, mix, batch=batch)
 
     name = "client batches" if batch else "single messages"
     count = last.events - first.events
@@ -55,6 +49,20 @@ def measure(
         Result(f"{name}: CPU", (last.cpu_seconds - first.cpu_seconds) / count * 1e6, "µs/event"),
         Result(f"{name}: journal", last.journal_bytes / last.events, "bytes/event"),
     ]
+
+
+def drain(
+    url: str, executable: Path, mix: MixedWorkload, *, batch: bool, **settings: str
+) -> tuple[harness.Sample, harness.Sample]:
+    """Publish a backlog, let a worker process it, and return its first and last samples."""
+    end = from_seconds(time.time())
+    start = end - from_seconds(mix.duration)
+    events = mix.events(start)
+    asyncio.run(_fill(url, events, range(start + SECOND, end, SECOND), batch=batch))
+    with harness.running_worker(url, executable, **settings) as worker:
+        samples = _watch_drain(worker, len(events))
+        _check_decisions(url, events)
+    return samples
 
 
 async def _fill(url: str, events: Sequence[TimedEvent], ticks: range, *, batch: bool) -> None:

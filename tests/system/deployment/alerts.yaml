@@ -63,8 +63,8 @@ tests:
       - {series: 'seatwarden_shards{instance="w2", state="live"}', values: 4x4 3x16}
       - {series: 'seatwarden_shards{instance="w2", state="standby"}', values: 4x4 5x16}
     promql_expr_test:
-      - {expr: 'count(ALERTS{alertstate="firing"})', eval_time: 3m}
-      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+      - {expr: 'count(ALERTS{alertstate="firing", alertname!~"Archive.*"})', eval_time: 3m}
+      - expr: count by (alertname) (ALERTS{alertstate="firing", alertname!~"Archive.*"})
         eval_time: 5m
         exp_samples: [{labels: '{alertname="ShardsUnowned"}', value: 1}]
 
@@ -75,11 +75,11 @@ tests:
       - {series: 'seatwarden_ready{job="seatwarden", instance="w1"}', values: 1x4 0x6}
       - {series: 'seatwarden_shards{instance="w1", state="live"}', values: 8x4 0x6}
     promql_expr_test:
-      - {expr: 'count(ALERTS{alertstate="firing"})', eval_time: 2m}
-      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+      - {expr: 'count(ALERTS{alertstate="firing", alertname!~"Archive.*"})', eval_time: 2m}
+      - expr: count by (alertname) (ALERTS{alertstate="firing", alertname!~"Archive.*"})
         eval_time: 3m30s
         exp_samples: [{labels: '{alertname="NoLiveShards"}', value: 1}]
-      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+      - expr: count by (alertname) (ALERTS{alertstate="firing", alertname!~"Archive.*"})
         eval_time: 5m
         exp_samples:
           - {labels: '{alertname="NoLiveShards"}', value: 1}
@@ -93,7 +93,7 @@ tests:
       - {series: 'seatwarden_ready{job="seatwarden", instance="w2"}', values: 1x20}
       - {series: 'seatwarden_shards{instance="w2", state="live"}', values: 8x20}
     promql_expr_test:
-      - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
+      - expr: count by (alertname, instance) (ALERTS{alertstate="firing", alertname!~"Archive.*"})
         eval_time: 5m
         exp_samples: [{labels: '{alertname="WorkerNotReady", instance="w1"}', value: 1}]
 
@@ -120,7 +120,7 @@ tests:
       - {series: 'seatwarden_event_loop_lag_seconds_bucket{instance="w1", le="0.5"}', values: 0+120x40}
       - {series: 'seatwarden_event_loop_lag_seconds_bucket{instance="w1", le="+Inf"}', values: 0+120x40}
     promql_expr_test:
-      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+      - expr: count by (alertname) (ALERTS{alertstate="firing", alertname!~"Archive.*"})
         eval_time: 20m
         exp_samples:
           - {labels: '{alertname="BacklogHigh"}', value: 1}
@@ -160,11 +160,11 @@ tests:
       - {series: 'rabbitmq_disk_space_available_bytes{instance="b1"}', values: 80000000000x4 11000000000x30}
       - {series: 'rabbitmq_disk_space_available_limit_bytes{instance="b1"}', values: 4000000000x40}
     promql_expr_test:
-      - {expr: 'count(ALERTS{alertstate="firing"})', eval_time: 2m}
-      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+      - {expr: 'count(ALERTS{alertstate="firing", alertname!~"Archive.*"})', eval_time: 2m}
+      - expr: count by (alertname) (ALERTS{alertstate="firing", alertname!~"Archive.*"})
         eval_time: 4m
         exp_samples: [{labels: '{alertname="NoEngineConsumers"}', value: 1}]
-      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+      - expr: count by (alertname) (ALERTS{alertstate="firing", alertname!~"Archive.*"})
         eval_time: 9m
         exp_samples:
           - {labels: '{alertname="NoEngineConsumers"}', value: 1}
@@ -180,3 +180,56 @@ tests:
         eval_time: 2m
         exp_samples: [{labels: '{engine="a"}', value: 1}]
       - {expr: 'ALERTS{alertname="DecisionsUnapplied"}', eval_time: 5m}
+
+  - name: the archiver disappears
+    interval: 1m
+    input_series:
+      - {series: 'seatwarden_archive_ready{instance="a"}', values: 1x5 stale}
+      - {series: 'seatwarden_archive_lag_seconds{instance="a"}', values: 5x5 stale}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing", alertname=~"Archive.*"})
+        eval_time: 8m
+      - expr: count by (alertname) (ALERTS{alertstate="firing", alertname=~"Archive.*"})
+        eval_time: 15m
+        exp_samples: [{labels: '{alertname="ArchiverDown"}', value: 1}]
+      - expr: count by (alertname) (ALERTS{alertstate="firing", alertname=~"Archive.*"})
+        eval_time: 75m
+        exp_samples: [{labels: '{alertname="ArchiverDown"}', value: 1}, {labels: '{alertname="ArchiveBehind"}', value: 1}]
+
+  - name: the database fails, and the archiver then catches up
+    interval: 1m
+    input_series:
+      - {series: 'seatwarden_archive_ready{instance="a"}', values: 0x80 1x20}
+      - {series: 'seatwarden_archive_lag_seconds{instance="a"}', values: 0+60x90 5x10}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing", alertname=~"Archive.*"})
+        eval_time: 10m
+        exp_samples: [{labels: '{alertname="ArchiverDown"}', value: 1}]
+      - expr: count by (alertname) (ALERTS{alertstate="firing", alertname=~"Archive.*"})
+        eval_time: 85m
+        exp_samples: [{labels: '{alertname="ArchiveBehind"}', value: 1}]
+      - expr: count by (alertname) (ALERTS{alertstate="firing", alertname=~"Archive.*"})
+        eval_time: 95m
+
+  - name: an archiver starts with a gap, later finds an unreadable record, and is replaced
+    interval: 1m
+    input_series:
+      - {series: 'seatwarden_archive_ready{instance="a"}', values: 1x240}
+      - {series: 'seatwarden_archive_lag_seconds{instance="a"}', values: 5x240}
+      - {series: 'seatwarden_archive_gaps{instance="a"}', values: 1x150 stale}
+      - {series: 'seatwarden_archive_gaps{instance="b"}', values: _x160 NaN 1x80}
+      - {series: 'seatwarden_archive_unreadable_records{instance="a"}', values: 0x80 1x70 stale}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing", alertname=~"Archive.*"})
+        eval_time: 1m
+        exp_samples: [{labels: '{alertname="ArchiveGap"}', value: 1}]
+      - expr: count by (alertname) (ALERTS{alertstate="firing", alertname=~"Archive.*"})
+        eval_time: 85m
+        exp_samples: [{labels: '{alertname="ArchiveRecordsUnreadable"}', value: 1}]
+      - expr: count by (alertname) (ALERTS{alertstate="firing", alertname=~"Archive.*"})
+        eval_time: 162m
+    alert_rule_test:
+      - {eval_time: 222m, alertname: ArchiverDown}
+      - {eval_time: 222m, alertname: ArchiveBehind}
+      - {eval_time: 222m, alertname: ArchiveGap}
+      - {eval_time: 222m, alertname: ArchiveRecordsUnreadable}

@@ -1,4 +1,4 @@
-"""Check that PromQL queries use only metrics and labels that a worker exports."""
+"""Check that PromQL queries use only metrics and labels that the service exports."""
 
 from __future__ import annotations
 
@@ -6,6 +6,10 @@ import re
 from collections.abc import Iterable, Iterator, Mapping
 from typing import NamedTuple
 
+from prometheus_client import generate_latest
+
+from actors.audit.archiver import Archiver
+from actors.audit.database import Archive
 from tests.support.telemetry import samples, scrape
 from tests.support.workers import running_worker
 
@@ -60,12 +64,13 @@ def query_errors(expressions: Iterable[str], exported: ExportedMetrics) -> Itera
 
 
 async def exported_metrics() -> ExportedMetrics:
-    """Scrape a worker on the in-memory broker after it has processed two turns."""
+    """Scrape an archiver, and a worker that has processed two turns."""
     async with running_worker() as harness:
         await harness.start_turn("u1", to_call=0, turn_seconds=1)
         await harness.start_turn("u2", subject="t2/1", format="tournament")
         await harness.advance(40)  # until the decision counts as unapplied
         page = await scrape(harness.worker)
+    page += generate_latest(Archiver(Archive("never-opened.db")).registry).decode()
     exported: dict[str, dict[str, set[str]]] = {}
     for name, labels in samples(page):
         values = exported.setdefault(name, {})

@@ -62,7 +62,8 @@ def test_queries_use_the_dashboard_variables() -> None:
             assert target["datasource"]["uid"] == panel["datasource"]["uid"] == "${datasource}"
             selectors = re.findall(r"(?:seatwarden|process)_\w+(\{[^}]*)?", target["expr"])
             assert selectors
-            assert all('instance=~"$instance"' in matchers for matchers in selectors)
+            if "seatwarden_archive_" not in target["expr"]:  # the variable selects workers
+                assert all('instance=~"$instance"' in matchers for matchers in selectors)
     variables = [item["name"] for item in DASHBOARD["templating"]["list"]]
     assert variables == ["datasource", "instance", "docs"]
 

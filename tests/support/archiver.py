@@ -1,0 +1,39 @@
+"""The archiver as a process, and records for it to store."""
+
+import asyncio
+from collections.abc import Iterable
+from typing import Any
+
+import sqlalchemy as sa
+
+from actors.audit.database import Archive
+from actors.audit.schema import records
+from actors.policy import load_bundled, simulate
+from actors.shard import audit_messages
+from actors.shard.shard import Shard
+from actors.worker.messages import output_message
+from tests.support.service import TIMEOUT_SECONDS, Service
+from tests.support.workload import TimedEvent
+
+
+def archiver_process(amqp_url: str, archive_url: str, **settings: str) -> Service:
+    """Prepare `seatwarden archive run`."""
+    return Service(amqp_url, settings, ("--archive", archive_url), command="archive run")
+
+
+def simulated_records(events: Iterable[TimedEvent]) -> list[Any]:
+    """Return the decisions that the events lead to, and the histories of all turns."""
+    shard = Shard(load_bundled(), record_histories=True)
+    outputs = simulate.run_outputs((event.body for event in events), shard)
+    decisions = [output_message(output) for output in outputs if output.name == "decision.made"]
+    return audit_messages.collect(decisions, shard.drain_timelines())
+
+
+async def wait_for_record(archive: Archive, record_id: str) -> None:
+    """Wait until a record is committed."""
+    async with asyncio.timeout(TIMEOUT_SECONDS):
+        while True:
+            with archive.read() as db:
+                if db.scalar(sa.select(records.c.seq).where(records.c.id == record_id)):
+                    return
+            await asyncio.sleep(0.02)

@@ -1,0 +1,106 @@
+"""Every record is archived exactly once, despite crashes, a database outage and two archivers."""
+
+import asyncio
+import signal
+import sqlite3
+from collections.abc import Iterator
+from contextlib import AsyncExitStack, closing, contextmanager
+
+import pytest
+import sqlalchemy as sa
+
+from actors.audit.chain import load_bodies
+from actors.audit.database import Archive
+from actors.audit.schema import records
+from actors.broker.rabbitmq import RabbitTransport
+from actors.broker.topology import shared_topology
+from actors.shard import audit_messages
+from tests.conftest import Broker
+from tests.support.archiver import archiver_process, simulated_records, wait_for_record
+from tests.support.cli import invoke
+from tests.support.histories import START
+from tests.support.workload import MixedWorkload
+
+# Once records are inserted, the process sends itself SIGKILL before a given statement or commit.
+CRASHING_MAIN = """
+import os, sys, sqlalchemy
+from actors.__main__ import main
+
+point, steps = int(sys.argv.pop(1)), []
+
+def step(connection, cursor=None, statement="COMMIT", *_):
+    if len(steps) > point:
+        os.kill(os.getpid(), 9)
+    if steps or statement.startswith("INSERT INTO records"):
+        steps.append(statement)
+
+for name in ("before_cursor_execute", "commit"):
+    sqlalchemy.event.listen(sqlalchemy.Engine, name, step)
+main()
+"""
+RECORDS_PER_ROUND = 60
+
+
+@contextmanager
+def database_outage(archive: Archive, request: pytest.FixtureRequest) -> Iterator[None]:
+    """Crash and restart PostgreSQL. SQLite has no server, so lock the file instead."""
+    if archive.path:
+        with closing(sqlite3.connect(archive.path, timeout=60)) as connection:
+            connection.execute("BEGIN EXCLUSIVE")
+            yield
+        return
+    server = request.getfixturevalue("postgres")
+    server.stop()
+    try:
+        yield
+    finally:
+        server.start()
+
+
+@pytest.mark.parametrize("kills", [pytest.param(4, marks=pytest.mark.smoke), 20])
+async def test_every_record_is_stored_once(
+    broker: Broker, archive_url: str, kills: int, request: pytest.FixtureRequest
+) -> None:
+    events = simulated_records(MixedWorkload(1000, 60, timeout_share=1).events(START))
+    sent = 0
+    async with AsyncExitStack() as stack:
+        archive = stack.enter_context(Archive(archive_url))
+        connection = await RabbitTransport(broker.url).connect()
+        stack.push_async_callback(connection.close)
+        await connection.declare(shared_topology())
+
+        async def publish() -> None:
+            """Publish more records, in messages that overlap as after a worker's crash."""
+            nonlocal sent
+            for _ in range(RECORDS_PER_ROUND // 10):
+                sent += 10
+                (message,) = audit_messages.encode(events[max(0, sent - 15) : sent], {})
+                await connection.publish(message)
+
+        first = await stack.enter_async_context(archiver_process(broker.url, archive_url))
+        first.kill()
+        for kill in range(kills):
+            await publish()
+            first.start(["-c", CRASHING_MAIN, str(kill % 5)])
+            assert await first.wait_for_exit() == -signal.SIGKILL
+
+        seen = len(first.log_lines())
+        first.start()
+        second = await stack.enter_async_context(archiver_process(broker.url, archive_url))
+        await first.wait_for("archive_ready", after=seen)
+        await second.wait_for("archive_ready")
+        await publish()
+        with database_outage(archive, request):
+            await publish()
+            for archiver in (first, second):
+                assert (await archiver.wait_for("archive_retrying"))["source"] == "database"
+        while sent < len(events):
+            await publish()
+        await wait_for_record(archive, events[-1]["id"])
+        assert (await first.stop(), await second.stop()) == (0, 0)
+
+        with archive.read() as db:
+            bodies = db.scalars(sa.select(records.c.body).order_by(records.c.seq))
+            assert load_bodies(db, bodies) == events
+    result = await asyncio.to_thread(invoke, "archive", "verify", "--archive", archive_url)
+    assert result.exit_code == 0, result.output
