@@ -70,7 +70,7 @@ async def exported_metrics() -> ExportedMetrics:
         await harness.start_turn("u2", subject="t2/1", format="tournament")
         await harness.advance(40)  # until the decision counts as unapplied
         page = await scrape(harness.worker)
-    page += generate_latest(Archiver(Archive("never-opened.db")).registry).decode()
+    page += generate_latest(Archiver(Archive("never-opened.db")).registry)
     exported: dict[str, dict[str, set[str]]] = {}
     for name, labels in samples(page):
         values = exported.setdefault(name, {})

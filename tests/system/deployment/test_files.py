@@ -240,7 +240,7 @@ def test_image_tag_matches_the_version() -> None:
 
 
 def test_image_uses_tested_dependencies() -> None:
-    pinned = re.compile(r"^[\w.-]+==.*$|^ +--hash=\S+", re.MULTILINE)
+    pinned = re.compile(r"^[\w.-]+==\S+|^ +--hash=\S+", re.MULTILINE)
     strip = str.maketrans("", "", " \\")
     shipped, tested = (
         {line.translate(strip) for line in pinned.findall(file.read_text())}
