@@ -50,6 +50,16 @@ from statecharts.base.formatting import escape_unprintable
 
 DEFAULT_ARCHIVE = "seatwarden-archive.db"
 
+
+def _id_option(noun: str) -> object:
+    def check(value: str | None) -> str | None:
+        if value and value.encode(errors="replace").decode() != value:
+            raise typer.BadParameter("must be valid UTF-8")
+        return value
+
+    return typer.Option(metavar="ID", help=f"Select this {noun}.", callback=check)
+
+
 ArchiveOption = Annotated[
     str | None,
     typer.Option(
@@ -58,10 +68,10 @@ ArchiveOption = Annotated[
         help="SQLite file or PostgreSQL URL. Overrides SEATWARDEN_ARCHIVE_URL.",
     ),
 ]
-TurnOption = Annotated[str | None, typer.Option(metavar="ID", help="Select this turn.")]
-HandOption = Annotated[str | None, typer.Option(metavar="ID", help="Select this hand.")]
-TableOption = Annotated[str | None, typer.Option(metavar="ID", help="Select this table.")]
-PlayerOption = Annotated[str | None, typer.Option(metavar="ID", help="Select this player.")]
+TurnOption = Annotated[str | None, _id_option("turn")]
+HandOption = Annotated[str | None, _id_option("hand")]
+TableOption = Annotated[str | None, _id_option("table")]
+PlayerOption = Annotated[str | None, _id_option("player")]
 SinceOption = Annotated[
     str | None,
     typer.Option(metavar="TIME", help="Start of the time range, such as 2026-01-31T20:15:00Z."),

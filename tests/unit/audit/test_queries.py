@@ -304,6 +304,7 @@ def test_moved_flag(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     ("arguments", "expected"),
     [
         ([], "--turn ID"),
+        (["--player", "\udcff"], "UTF-8"),
         (["--turn", "u", "--amqp", "http://x"], "SEATWARDEN_AMQP_URL"),
         (["--turn", "u", "--amqp", "amqp://127.0.0.1:1/"], "127.0.0.1:1"),
         ([*SINCE, "--moved", "--unapplied"], "only one of"),
