@@ -1,1 +1,1 @@
-"""Read the audit stream and explain how turns ended."""
+"""Archive the audit stream and explain how turns ended."""
