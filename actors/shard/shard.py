@@ -110,7 +110,7 @@ class Shard:
         self.expired_gateways: list[str] = []
         """The gateways whose heartbeats expired. The caller reports them and clears the list."""
         self._resets: dict[int, tuple[SessionReset, ...]] = {}
-        self._outages: tuple[Outage, ...] = ()
+        self.outages: tuple[Outage, ...] = ()
         self._corrections: Corrections = ()
         self._latest_times: dict[str, int] = {}
         self._watermark = 0
@@ -157,7 +157,7 @@ class Shard:
         try:
             if event.name is Trigger.GATEWAY_HEARTBEAT:
                 was_down = self.gateways.is_down(event.source)
-                if not self.gateways.record_heartbeat(event, arrival, self._outages):
+                if not self.gateways.record_heartbeat(event, arrival, self.outages):
                     return EventResult(Verdict.IGNORED, outputs, "duplicate or outdated heartbeat")
                 if not was_down:
                     return EventResult(Verdict.APPLIED, outputs)
@@ -173,7 +173,7 @@ class Shard:
             outputs.append(self._reject(received, rejection))
             return EventResult(Verdict.REJECTED, outputs, rejection.detail, rejection)
         if event.name is Trigger.PLAYER_CONNECTED and result.verdict is Verdict.APPLIED:
-            self.gateways.record_connect(event.source, arrival, self._outages)
+            self.gateways.record_connect(event.source, arrival, self.outages)
         return result
 
     def query(self, event: Event, at: int, *, with_decisions: bool = True) -> TableState:
@@ -219,11 +219,6 @@ class Shard:
             else:
                 return outputs
 
-    @property
-    def outages(self) -> tuple[Outage, ...]:
-        """The most recent outages."""
-        return self._outages
-
     def apply_outage(self, outage: Outage, at: int) -> list[Output]:
         """Postpone the deadlines that fall within an outage, including ones set later, to its end.
 
@@ -234,8 +229,8 @@ class Shard:
         Returns:
             The messages that announce the new deadlines.
         """
-        merged, others = _merge_outage(outage, self._outages)
-        self._outages = (*others, merged)[-MAX_OUTAGES:]
+        merged, others = _merge_outage(outage, self.outages)
+        self.outages = (*others, merged)[-MAX_OUTAGES:]
         self.gateways.apply_outage(merged)
         outputs: list[Output] = []
         for key in self.deadlines.within(merged.start, merged.end):
@@ -438,7 +433,7 @@ class Shard:
     def _fire_timer(
         self, actor: SeatActor, due: int, processed_at: int | None, outputs: list[Output]
     ) -> None:
-        if actor.seat.state is State.BUFFER and any(due == end for _, end in self._outages):
+        if actor.seat.state is State.BUFFER and any(due == end for _, end in self.outages):
             # The outage restarted the TTLs, so a crash just before it is still undetected.
             wait = Outage(due, self.gateways.pending_expiry(actor.seat, due))
             if wait.end > due:
@@ -493,7 +488,7 @@ class Shard:
 
     def _context(self, table_id: str) -> ShardContext:
         table = self._store.tables[table_id].state
-        return ShardContext(table, self._resets, self._outages, self.storms.recent)
+        return ShardContext(table, self._resets, self.outages, self.storms.recent)
 
     # -- Turn histories
 
@@ -589,12 +584,12 @@ class Shard:
         self._resets = {}
         for reset in snapshot.resets:
             self._resets[reset.source] = (*self._resets.get(reset.source, ()), reset)
-        self._outages, self._watermark = snapshot.outages, snapshot.watermark
+        self.outages, self._watermark = snapshot.outages, snapshot.watermark
 
     def _build_snapshot(self, seats: Seats, tables: Tables) -> ShardSnapshot:
         resets = tuple(reset for by_gateway in self._resets.values() for reset in by_gateway)
         return ShardSnapshot(
-            seats, tables, resets, self._outages,
+            seats, tables, resets, self.outages,
             self._store.seq_floor, self._store.last_sweep, self._watermark, self.storms.recent,
             self.gateways.snapshot(),
             corrections=self._corrections, latest_times=tuple(self._latest_times.items()),

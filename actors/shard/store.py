@@ -40,7 +40,6 @@ class SeatStore:
     """Holds seat actors by table, and tracks which have changed for the journal."""
 
     def __init__(self) -> None:
-        """Create an empty store."""
         self.tables: dict[str, StoredTable] = {}
         self.state_counts: Counter[State] = Counter(dict.fromkeys(State, 0))
         """The number of seats in each state."""

@@ -64,7 +64,6 @@ class StormDetector:
     """Counts a shard's disconnected players and remembers recent storms."""
 
     def __init__(self) -> None:
-        """Create a detector with no players."""
         self.recent: tuple[Storm, ...] = ()
         self._counts: dict[str, _PolicyCounts] = {}
 

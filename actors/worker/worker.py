@@ -101,7 +101,8 @@ class Worker:
         self._unready_since: float | None = None
         """The event loop time at which the worker stopped being ready."""
         self._connection: Connection | None = None
-        self._is_blocked = False
+        self.is_blocked = False
+        """Whether the broker has blocked the connection. Updated once a second."""
         self._unready_reason = "the worker is starting"
         """The last known reason for not being ready."""
         self._delay = 0.0
@@ -214,11 +215,6 @@ class Worker:
         """Apply these policies to new turns. Open turns keep their policy."""
         self._active.policies = policies
 
-    @property
-    def policies(self) -> Policies:
-        """The active policies."""
-        return self._active.policies
-
     def owns(self, shards: int) -> bool:
         """Return whether exactly this many shards are live on this worker."""
         return (
@@ -238,18 +234,13 @@ class Worker:
             return Readiness(self._since, "")
         problems = (supervisor.problem for supervisor in self.supervisors)
         unready = tuple(problem for problem in problems if problem is not None)
-        reason = self._unready_reason if self._is_blocked or not unready else _describe(unready)
+        reason = self._unready_reason if self.is_blocked or not unready else _describe(unready)
         return Readiness(self._since, reason, unready)
 
     @property
     def is_connected(self) -> bool:
         """Whether there is a connection to the broker."""
         return self._connection is not None
-
-    @property
-    def is_blocked(self) -> bool:
-        """Whether the broker has blocked the connection. Updated once a second."""
-        return self._is_blocked
 
     async def backlogs(self) -> dict[int, int]:
         """Return the number of waiting messages for each owned shard.
@@ -265,7 +256,7 @@ class Worker:
 
     def _update_readiness(self) -> None:
         states = {supervisor.state for supervisor in self.supervisors}
-        is_healthy = states <= READY_STATES and not self._is_blocked
+        is_healthy = states <= READY_STATES and not self.is_blocked
         if states and is_healthy:
             if not self.ready.is_set():
                 self._log.info("ready")
@@ -290,9 +281,9 @@ class Worker:
 
     def _update_blocked(self) -> None:
         is_blocked = self._connection is not None and self._connection.is_blocked
-        if is_blocked == self._is_blocked:
+        if is_blocked == self.is_blocked:
             return
-        self._is_blocked = is_blocked
+        self.is_blocked = is_blocked
         if is_blocked:
             self._unready_reason = "the broker is blocking publishers: memory or disk alarm"
             self._log.warning("connection_blocked", reason=self._unready_reason)

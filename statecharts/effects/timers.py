@@ -3,7 +3,6 @@
 from statecharts.base.digests import digest64
 from statecharts.base.states import State, Trigger
 from statecharts.model.context import skip_outages
-from statecharts.model.presence import sessions_at
 from statecharts.model.seat import MAX_EXTENSIONS, MAX_PAUSES, PresenceSnapshot, Turn
 from statecharts.model.step import Step
 from statecharts.model.transitions import Transition
@@ -177,4 +176,5 @@ def snapshot_presence(step: Step, turn: Turn, instant: int) -> PresenceSnapshot:
     """Return the acting player's sessions at an instant."""
     player = digest64(turn.player_id)
     player_sessions = (session for session in step.seat.sessions if session.player == player)
-    return PresenceSnapshot(instant, tuple(sessions_at(player_sessions, instant)))
+    earlier = (session for session in player_sessions if session.since <= instant)
+    return PresenceSnapshot(instant, tuple(earlier))

@@ -289,18 +289,13 @@ def _validate_without_blanks(data: dict[str, Any], model: type[Payload]) -> Payl
     try:
         return model.model_validate(data)
     except ValidationError as error:
-        detail = _describe_errors(error)
+        problems = format_errors(error, "amounts")
+        detail = "; ".join(f"data.{problem}" for problem in problems[:MAX_REPORTED_ERRORS])
+        if omitted := problems[MAX_REPORTED_ERRORS:]:
+            detail += f"; and {len(omitted)} more"
         if (required - data.keys()).intersection(map(to_snake, data)):
             detail += "; field names must be in snake_case"
         raise EventRejectedError(RejectionCode.INVALID, detail) from None
-
-
-def _describe_errors(error: ValidationError) -> str:
-    """Describe the first few invalid fields."""
-    problems = format_errors(error, "amounts")
-    description = "; ".join(f"data.{problem}" for problem in problems[:MAX_REPORTED_ERRORS])
-    omitted = len(problems) - MAX_REPORTED_ERRORS
-    return f"{description}; and {omitted} more" if omitted > 0 else description
 
 
 def _extract_identity(raw: Mapping[str, Any], trace: TraceContext | None) -> EventIdentity:

@@ -328,15 +328,8 @@ class SeatAdvice(TurnOutput):
     """
 
     def data(self) -> dict[str, Any]:
-        return {
-            **super().data(),
-            "policy": self.policy.model_dump(),
-            "advice": self.advice,
-            "when": self.when,
-            "decisions": self.decisions,
-            "hands": self.hands,
-            **_omit_none(at_most_seconds=self.at_most_seconds),
-        }
+        own_fields = self.model_dump(exclude=set(TurnOutput.model_fields), exclude_none=True)
+        return {**super().data(), **own_fields}
 
 
 class ConnectionStorm(Output):
@@ -378,15 +371,8 @@ class ConnectionStorm(Output):
         )
 
     def data(self) -> dict[str, Any]:
-        return {
-            "policy": self.policy.model_dump(),
-            "gateway": self.gateway,
-            "lost": self.lost,
-            "open_turns": self.open_turns,
-            "within_seconds": self.within_seconds,
-            "held_until": None if self.held_until is None else to_rfc3339(self.held_until),
-            "one_of_them": self.one_of_them,
-        }
+        held_until = None if self.held_until is None else to_rfc3339(self.held_until)
+        return {**self.model_dump(exclude=set(Output.model_fields)), "held_until": held_until}
 
 
 class SeatState(BaseModel):
@@ -474,17 +460,9 @@ class EventRefused(Output):
         return digest128(self.name, *event, self.player_id, self.code, self.body_digest, self.at)
 
     def data(self) -> dict[str, Any]:
-        optional = {
-            "table_id": self.table_id,
-            "seat": self.seat,
-            "hand_id": self.hand_id,
-            "turn_id": self.turn_id,
-            "player_id": self.player_id,
-        }
+        ids = {"table_id", "seat", "hand_id", "turn_id", "player_id"}
+        reason = {"refused_source", "refused_id", "code", "detail"}
         return {
-            "refused_source": self.refused_source,
-            "refused_id": self.refused_id,
-            "code": self.code.value,
-            "detail": self.detail,
-            **{name: value for name, value in optional.items() if value is not None},
+            **self.model_dump(mode="json", include=reason),
+            **self.model_dump(include=ids, exclude_none=True),
         }

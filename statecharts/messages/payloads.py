@@ -80,11 +80,6 @@ class EventType:
     audit_fields: tuple[str, ...]
     example: Mapping[str, JsonValue]
 
-    @property
-    def summary(self) -> str:
-        """The first line of the payload's docstring."""
-        return (self.model.__doc__ or self.name).partition("\n")[0]
-
 
 EVENT_TYPES: dict[str, EventType] = {}
 """Every event type by name, in order of declaration."""
@@ -95,8 +90,8 @@ def event_type(
     *,
     scope: Scope,
     producers: Iterable[Producer],
-    audit_fields: tuple[str, ...],
-    example: Mapping[str, JsonValue],
+    audit_fields: tuple[str, ...] = (),
+    example: Mapping[str, JsonValue] | None = None,
 ) -> Callable[[type[PayloadT]], type[PayloadT]]:
     """Declare an event type whose payload is the decorated class.
 
@@ -114,7 +109,7 @@ def event_type(
 
     def register(model: type[PayloadT]) -> type[PayloadT]:
         EVENT_TYPES[name] = EventType(
-            name, model, scope, frozenset(producers), audit_fields, example
+            name, model, scope, frozenset(producers), audit_fields, example or {}
         )
         return model
 
@@ -515,13 +510,7 @@ class HandEnded(HandPayload):
     time after a number of hands."""
 
 
-@event_type(
-    Trigger.TABLE_CLOSED,
-    scope=Scope.TABLE,
-    producers={Producer.ENGINE},
-    audit_fields=(),
-    example={},
-)
+@event_type(Trigger.TABLE_CLOSED, scope=Scope.TABLE, producers={Producer.ENGINE})
 class TableClosed(Payload):
     """The table closed.
 
@@ -529,13 +518,7 @@ class TableClosed(Payload):
     """
 
 
-@event_type(
-    Trigger.TABLE_PAUSED,
-    scope=Scope.TABLE,
-    producers={Producer.ENGINE},
-    audit_fields=(),
-    example={},
-)
+@event_type(Trigger.TABLE_PAUSED, scope=Scope.TABLE, producers={Producer.ENGINE})
 class TablePaused(Payload):
     """The table was paused.
 
@@ -543,13 +526,7 @@ class TablePaused(Payload):
     """
 
 
-@event_type(
-    Trigger.TABLE_RESUMED,
-    scope=Scope.TABLE,
-    producers={Producer.ENGINE},
-    audit_fields=(),
-    example={},
-)
+@event_type(Trigger.TABLE_RESUMED, scope=Scope.TABLE, producers={Producer.ENGINE})
 class TableResumed(Payload):
     """The table was resumed.
 
@@ -557,13 +534,7 @@ class TableResumed(Payload):
     """
 
 
-@event_type(
-    Trigger.TABLE_CLAIMED,
-    scope=Scope.TABLE,
-    producers={Producer.ENGINE},
-    audit_fields=(),
-    example={},
-)
+@event_type(Trigger.TABLE_CLAIMED, scope=Scope.TABLE, producers={Producer.ENGINE})
 class TableClaimed(Payload):
     """An engine took over the table.
 
@@ -572,13 +543,7 @@ class TableClaimed(Payload):
     """
 
 
-@event_type(
-    Trigger.TABLE_QUERY,
-    scope=Scope.TABLE,
-    producers={Producer.ENGINE, Producer.GATEWAY},
-    audit_fields=(),
-    example={},
-)
+@event_type(Trigger.TABLE_QUERY, scope=Scope.TABLE, producers={Producer.ENGINE, Producer.GATEWAY})
 class TableQuery(Payload):
     """A request for the table's state.
 

@@ -11,7 +11,7 @@ Different sessions may use different clocks, so they are compared by effective t
 capped at the arrival time). Ids are digests, and times are microseconds since the Unix epoch.
 """
 
-from collections.abc import Callable, Iterable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from enum import IntEnum
 from typing import NamedTuple
 
@@ -189,11 +189,6 @@ def last_disconnected_session(sessions: Iterable[Session], player: int) -> Sessi
     if once_connected:
         return max(once_connected, key=lambda session: session.since)
     return min(ended, key=lambda session: session.since, default=None)
-
-
-def sessions_at(sessions: Iterable[Session], instant: int) -> Iterator[Session]:
-    """Yield the sessions whose status dates from `instant` or before."""
-    return (session for session in sessions if session.since <= instant)
 
 
 def _connect(session: Session, event: PresenceEvent) -> Session:

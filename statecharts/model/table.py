@@ -1,6 +1,7 @@
 """The immutable state that the seats of a poker table share.
 
-Ids are stored as digests, and times are microseconds since the Unix epoch. Timestamps are compared only within one source, except for claims.
+Ids are stored as digests, and times are microseconds since the Unix epoch. Timestamps are compared
+only within one source, except for claims.
 """
 
 from typing import NamedTuple

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from enum import Enum
+from functools import partial
 from itertools import product
 from typing import Self
 
@@ -153,21 +154,8 @@ def transition(
     )
 
 
-def internal(
-    name: str,
-    sources: States,
-    triggers: Triggers,
-    *,
-    description: str,
-    effect: Effect,
-    when: Requirements = (),
-    citation: str | None = None,
-) -> tuple[TableEntry, ...]:
-    """Declare transitions that run an effect without changing state."""
-    return tuple(
-        Transition(*fields, description, citation, None, effect)
-        for fields in _expand(name, sources, triggers, when)
-    )
+internal = partial(transition, target=None)
+"""Declare transitions that run an effect without changing state."""
 
 
 def ignore(
