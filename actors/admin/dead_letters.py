@@ -18,10 +18,10 @@ import pydantic_core
 
 from actors.admin.formatting import pluralize
 from actors.broker.slots import BROADCAST_KEY, routing_key
+from actors.broker.streams import StreamTimeoutError, next_delivery
 from actors.broker.topology import DEAD_LETTERS, EVENTS, shared_topology
 from actors.broker.transport import (
     Connection,
-    ConnectionLostError,
     Consumer,
     Delivery,
     Message,
@@ -295,8 +295,9 @@ async def fetch_dead_letters(
         letters = []
         scanned = 0
         while scanned < min(stats.messages, PREFETCH):
-            delivery = await _next_delivery(connection, arrived)
-            if delivery is None:
+            try:
+                delivery = await next_delivery(connection, DEAD_LETTERS, arrived, TIMEOUT_SECONDS)
+            except StreamTimeoutError:
                 break
             scanned += 1
             letter = parse_dead_letter(delivery)
@@ -332,25 +333,6 @@ async def _check_delivery_limit(connection: Connection) -> None:
             " '^seatwarden\\.dead-letters$' '{\"delivery-limit\": -1}'\n"
             "Then repeat this command with --assume-no-delivery-limit."
         )
-
-
-async def _next_delivery(
-    connection: Connection, arrived: asyncio.Queue[Delivery]
-) -> Delivery | None:
-    """Return the next delivery, or None after a timeout."""
-    if not arrived.empty():
-        return arrived.get_nowait()
-    get = asyncio.ensure_future(arrived.get())
-    try:
-        futures: set[asyncio.Future[Any]] = {get, connection.lost}
-        await asyncio.wait(futures, timeout=TIMEOUT_SECONDS, return_when=asyncio.FIRST_COMPLETED)
-        if get.done():
-            return get.result()
-        if connection.lost.done():
-            raise ConnectionLostError(connection.lost.result())
-        return None
-    finally:
-        get.cancel()
 
 
 class RedrivePlan(NamedTuple):

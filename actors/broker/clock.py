@@ -3,6 +3,7 @@
 import asyncio
 import time
 from collections.abc import Sequence
+from contextlib import suppress
 from typing import NamedTuple, Protocol
 
 MAX_OFFSET_NS = 100_000_000
@@ -54,15 +55,10 @@ class SystemClock(Clock):
         return self._now_ns // 1_000
 
     async def wait(self, wakeup: asyncio.Event, until: int | None) -> None:
-        if until is None:
-            await wakeup.wait()
-            return
-        seconds = (until - self.now()) / 1_000_000
-        try:
-            async with asyncio.timeout(max(0.0, seconds)):
+        seconds = None if until is None else max(0.0, (until - self.now()) / 1_000_000)
+        with suppress(TimeoutError):
+            async with asyncio.timeout(seconds):
                 await wakeup.wait()
-        except TimeoutError:
-            return
 
 
 class VirtualClock(Clock):

@@ -51,7 +51,7 @@ async def find_end_offset(connection: Connection, stream: str) -> int:
         if await connection.publish(marker) is not PublishResult.CONFIRMED:
             raise StreamMissingError(f"the stream {stream} does not accept messages")
         while True:
-            delivery = await _next_delivery(connection, stream, deliveries)
+            delivery = await next_delivery(connection, stream, deliveries, READ_TIMEOUT_SECONDS)
             if delivery.kind == END_MARKER_TYPE and delivery.body == marker.body:
                 return delivery.offset or 0
             await reader.acknowledge(delivery.tag)
@@ -75,7 +75,7 @@ async def read_range(
 
     async def read() -> AsyncIterator[Delivery]:
         while True:
-            delivery = await _next_delivery(connection, stream, deliveries)
+            delivery = await next_delivery(connection, stream, deliveries, READ_TIMEOUT_SECONDS)
             if (delivery.offset or 0) >= until:
                 return
             yield delivery
@@ -108,7 +108,7 @@ async def read_batches(
         is_idle = deliveries.empty()
         try:
             async with asyncio.timeout(quiet_seconds):
-                batch = [await _next_delivery(connection, stream, deliveries)]
+                batch = [await next_delivery(connection, stream, deliveries, READ_TIMEOUT_SECONDS)]
         except TimeoutError:
             return []
         if is_idle and prefetch > 1:
@@ -126,23 +126,22 @@ async def read_batches(
         await close_consumer(reader)
 
 
-async def _next_delivery(
-    connection: Connection, stream: str, deliveries: asyncio.Queue[Delivery]
+async def next_delivery(
+    connection: Connection, stream: str, deliveries: asyncio.Queue[Delivery], seconds: float
 ) -> Delivery:
+    """Return the next delivery, or raise `StreamTimeoutError` or `ConnectionLostError`."""
     if not deliveries.empty():
         return deliveries.get_nowait()
     get = asyncio.ensure_future(deliveries.get())
     try:
         futures: set[asyncio.Future[Any]] = {get, connection.lost}
-        await asyncio.wait(
-            futures, timeout=READ_TIMEOUT_SECONDS, return_when=asyncio.FIRST_COMPLETED
-        )
+        await asyncio.wait(futures, timeout=seconds, return_when=asyncio.FIRST_COMPLETED)
         if get.done():
             return get.result()
         if connection.lost.done():
             raise ConnectionLostError(connection.lost.result())
         raise StreamTimeoutError(
-            f"timed out reading the stream {stream}: no message for {READ_TIMEOUT_SECONDS:g} s"
+            f"timed out reading the stream {stream}: no message for {seconds:g} s"
         )
     finally:
         get.cancel()

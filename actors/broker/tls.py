@@ -36,7 +36,7 @@ def create_context(url: str) -> ssl.SSLContext:
     files = tls_files(url)
     for option in files:
         _check_readable(option, files[option])
-    context = _create_verifying_context(files.get("cafile"))
+    context = _create_verifying_context(files.get("cafile"), "amqp_ca_file")
     context.minimum_version = ssl.TLSVersion.TLSv1_2
     if "certfile" in files:
         _load_client_certificate(context, files)
@@ -46,11 +46,11 @@ def create_context(url: str) -> ssl.SSLContext:
     return context
 
 
-def _create_verifying_context(cafile: str | None) -> ssl.SSLContext:
+def _create_verifying_context(cafile: str | None, setting: str) -> ssl.SSLContext:
     try:
         return ssl.create_default_context(ssl.Purpose.SERVER_AUTH, cafile=cafile)
     except (ssl.SSLError, OSError):
-        raise TlsError(f"amqp_ca_file: {cafile} contains no valid PEM certificate") from None
+        raise TlsError(f"{setting}: {cafile} contains no valid PEM certificate") from None
 
 
 def _load_client_certificate(context: ssl.SSLContext, files: Mapping[str, str]) -> None:
@@ -78,23 +78,13 @@ def _load_client_certificate(context: ssl.SSLContext, files: Mapping[str, str]) 
         if reason == "KEY_VALUES_MISMATCH":
             detail = f"{setting}: the key in {key_path} does not match {certificate}"
             raise TlsError(detail) from None
-        _check_certificate(certificate)
+        _create_verifying_context(certificate, "amqp_cert_file")  # The certificate may be at fault.
         raise TlsError(f"{setting}: {key_path} contains no valid PEM private key") from None
-
-
-def _check_certificate(file: str) -> None:
-    """Raise TlsError for a file without a certificate."""
-    try:
-        ssl.create_default_context(cafile=file)
-    except (ssl.SSLError, OSError):
-        detail = f"amqp_cert_file: {file} contains no valid PEM certificate"
-        raise TlsError(detail) from None
 
 
 def _check_readable(option: str, file: str) -> None:
     try:
-        with Path(file).open("rb"):
-            pass
+        Path(file).open("rb").close()
     except (OSError, ValueError) as error:
         detail = error.strerror if isinstance(error, OSError) else "invalid path"
         raise TlsError(f"{SETTINGS[option]}: {file} cannot be read: {detail}") from None

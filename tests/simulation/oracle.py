@@ -153,7 +153,7 @@ class Oracle:
     # -- Inputs
 
     def _read_journal(self, journal: str) -> JournalHistory:
-        stream = self._world.broker._directory[journal]
+        stream = self._world.broker.directory[journal]
         assert isinstance(stream, Stream)
         fence, history = FencingFilter(known_committed=True), JournalHistory()
         part = self._world.plan.sizes.get(

@@ -8,13 +8,10 @@ from actors.broker.clock import Clock, SystemClock
 from actors.broker.memory.directory import Directory, Store, locked_reply
 from actors.broker.memory.queues import MessageQueue, Reader, Stream, Subscriber, UnknownTagError
 from actors.broker.transport import (
-    Binding,
     Delivery,
     Message,
     PublishResult,
-    QueueStats,
     StreamPosition,
-    Topology,
 )
 
 Consumer = Subscriber | Reader
@@ -51,8 +48,8 @@ class MemoryBroker:
         """
         self._clock = clock or SystemClock()
         self._timestamps = timestamps
-        self._running = True
-        self._directory = Directory(self._clock.now)
+        self.is_running = True
+        self.directory = Directory(self._clock.now)
         self._peers: dict[Peer, list[Consumer]] = {}
         self._held_confirms: list[Callable[[], None]] | None = None
         self._loses_confirms = False
@@ -71,7 +68,7 @@ class MemoryBroker:
 
     def messages(self, queue: str) -> list[Message]:
         """Return a queue's messages in order, including unacknowledged ones."""
-        return self._directory[queue].messages()
+        return self.directory[queue].messages()
 
     def cut(self, connection: Peer, reason: str) -> None:
         """Drop a connection. Data in transit is lost; unconfirmed messages that arrived remain."""
@@ -81,18 +78,18 @@ class MemoryBroker:
         connection.drop(reason)
         for subscriber in subscribers:
             self._remove_consumer(subscriber)
-        for name in self._directory.owned(connection):
-            self._directory.remove(name)
+        for name in self.directory.owned(connection):
+            self.directory.remove(name)
 
     def stop(self) -> None:
         """Drop all connections and refuse new ones. Durable queues keep their messages."""
-        self._running = False
+        self.is_running = False
         for connection in self.connections:
             self.cut(connection, "the in-memory broker was stopped")
 
     def start(self) -> None:
         """Accept connections again."""
-        self._running = True
+        self.is_running = True
 
     def hold_confirms(self) -> None:
         """Accept messages but delay their confirms until `release_confirms`."""
@@ -124,13 +121,13 @@ class MemoryBroker:
 
     def delete(self, queue: str) -> None:
         """Delete a queue as an operator would, which drops its consumers' connections."""
-        store = self._directory[queue]
+        store = self.directory[queue]
         affected = [
             peer
             for peer, consumers in self._peers.items()
             if any(consumer.queue is store for consumer in consumers)
         ]
-        self._directory.remove(queue)
+        self.directory.remove(queue)
         for peer in affected:
             self.cut(peer, f"the broker cancelled the consumer of queue '{queue}'")
 
@@ -148,36 +145,11 @@ class MemoryBroker:
 
     # Requests from clients
 
-    @property
-    def is_running(self) -> bool:
-        """Whether it accepts connections."""
-        return self._running
-
     def accept(self, connection: Peer) -> None:
         """Register a new connection."""
         self._peers[connection] = []
         if self._blocked:
             connection.block()
-
-    def declare(self, connection: Peer, topology: Topology) -> None:
-        """Handle `Connection.declare`."""
-        self._directory.declare(connection, topology)
-
-    def differences(self, connection: Peer, topology: Topology) -> list[str]:
-        """Handle `Connection.differences`."""
-        return self._directory.differences(connection, topology)
-
-    def unbind(self, bindings: Iterable[Binding]) -> None:
-        """Handle `Connection.unbind`."""
-        self._directory.unbind(bindings)
-
-    def queue_stats(self, connection: Peer, queue: str) -> QueueStats | None:
-        """Handle `Connection.queue_stats`."""
-        return self._directory.queue_stats(connection, queue)
-
-    def remove(self, connection: Peer, queue: str) -> bool:
-        """Handle `Connection.delete`."""
-        return self._directory.delete(connection, queue)
 
     def publish(
         self, connection: Peer, message: Message, confirm: Callable[[PublishResult], None]
@@ -187,7 +159,7 @@ class MemoryBroker:
             detail = f"user_id property set to '{message.user}' but authenticated user was"
             self.cut(connection, f"PRECONDITION_FAILED - {detail} '{connection.user}'")
             return
-        targets = self._directory.targets(message)
+        targets = self.directory.targets(message)
         if targets is None:
             self.cut(connection, f"NOT_FOUND - no exchange '{message.exchange}'")
             return
@@ -208,7 +180,7 @@ class MemoryBroker:
         since: StreamPosition | None,
     ) -> Consumer | None:
         """Register a consumer, or drop the connection and return None if the request is invalid."""
-        store = self._directory.get(name)
+        store = self.directory.get(name)
         if store is None:
             self.cut(connection, f"NOT_FOUND - no queue '{name}'")
             return None
@@ -248,7 +220,7 @@ class MemoryBroker:
             self.cut(connection, f"PRECONDITION_FAILED - unknown delivery tag {tag}")
 
     def _queue(self, name: str) -> MessageQueue:
-        store = self._directory[name]
+        store = self.directory[name]
         if isinstance(store, Stream):
             raise KeyError(f"'{name}' is a stream")
         return store
@@ -271,4 +243,4 @@ class MemoryBroker:
         consumer.leave()
         queue = consumer.queue
         if queue.properties.kind == "private" and not queue.subscribers:
-            self._directory.remove(queue.properties.name)
+            self.directory.remove(queue.properties.name)

@@ -83,10 +83,7 @@ class MemoryTransport:
     """A `Transport` that connects to a `MemoryBroker`."""
 
     def __init__(
-        self,
-        broker: MemoryBroker,
-        latency: Callable[[], float] | None = None,
-        user: str = "guest",
+        self, broker: MemoryBroker, latency: Callable[[], float] | None = None, user: str = "guest"
     ) -> None:
         """Store the connection parameters.
 
@@ -113,10 +110,7 @@ class MemoryConnection:
     broker_version = "memory"
 
     def __init__(
-        self,
-        broker: MemoryBroker,
-        latency: Callable[[], float] | None = None,
-        user: str = "guest",
+        self, broker: MemoryBroker, latency: Callable[[], float] | None = None, user: str = "guest"
     ) -> None:
         self.user = user
         self._loop = asyncio.get_running_loop()
@@ -126,29 +120,25 @@ class MemoryConnection:
         self._broker = broker
         self._sent = Pipe(latency)
         self._received = Pipe(latency)
-        self._blocked = False
+        self.is_blocked = False
         self._pending: dict[asyncio.Future[Any], None] = {}
         broker.accept(self)
 
-    @property
-    def is_blocked(self) -> bool:
-        return self._blocked
-
     async def declare(self, topology: Topology) -> None:
-        await self.request(lambda: self._broker.declare(self, topology))
+        await self.request(lambda: self._broker.directory.declare(self, topology))
 
     async def differences(self, topology: Topology) -> list[str]:
-        return await self.request(lambda: self._broker.differences(self, topology))
+        return await self.request(lambda: self._broker.directory.differences(self, topology))
 
     async def unbind(self, bindings: Iterable[Binding]) -> None:
         to_remove = tuple(bindings)
-        await self.request(lambda: self._broker.unbind(to_remove))
+        await self.request(lambda: self._broker.directory.unbind(to_remove))
 
     async def queue_stats(self, queue: str) -> QueueStats | None:
-        return await self.request(lambda: self._broker.queue_stats(self, queue))
+        return await self.request(lambda: self._broker.directory.queue_stats(self, queue))
 
     async def delete(self, queue: str) -> bool:
-        return await self.request(lambda: self._broker.remove(self, queue))
+        return await self.request(lambda: self._broker.directory.delete(self, queue))
 
     async def consume(
         self, queue: str, deliver: Callable[[Delivery], None], *, prefetch: int
@@ -251,7 +241,7 @@ class MemoryConnection:
             return
         self._reason = reason
         self._received.close()
-        self._blocked = False
+        self.is_blocked = False
         if not self.lost.done():
             self.lost.set_result(reason)
         for reply in tuple(self._pending):
@@ -259,7 +249,7 @@ class MemoryConnection:
                 reply.set_exception(ConnectionLostError(reason))
 
     def _set_blocked(self, *, blocked: bool) -> None:
-        self._blocked = blocked
+        self.is_blocked = blocked
 
     def _perform(self, action: Callable[[], T], reply: asyncio.Future[T]) -> None:
         try:

@@ -145,22 +145,18 @@ class Directory:
     def differences(self, connection: object, topology: Topology) -> list[str]:
         """Implement `Connection.differences`."""
         differences = []
-        for exchange in topology.exchanges:
-            label = f"exchange '{exchange.name}'"
-            if exchange.name not in self._routers:
+        entities: list[Exchange | Queue] = [*topology.exchanges, *topology.queues]
+        for entity in entities:
+            label = f"{type(entity).__name__.lower()} '{entity.name}'"
+            if entity.name not in (self._stores if isinstance(entity, Queue) else self._routers):
                 differences.append(f"{label}: missing")
             try:
-                self._check_exchange(exchange)
-            except TopologyConflictError as conflict:
-                differences.append(f"{label}: {_strip_reply_code(conflict)}")
-        for queue in topology.queues:
-            label = f"queue '{queue.name}'"
-            if queue.name not in self._stores:
-                differences.append(f"{label}: missing")
-            try:
-                self._check_queue(connection, queue)
-            except TopologyConflictError as conflict:
-                differences.append(f"{label}: {_strip_reply_code(conflict)}")
+                if isinstance(entity, Queue):
+                    self._check_queue(connection, entity)
+                else:
+                    self._check_exchange(entity)
+            except TopologyConflictError as error:
+                differences.append(f"{label}: {str(error).removeprefix('PRECONDITION_FAILED - ')}")
         return differences
 
     def unbind(self, bindings: Iterable[Binding]) -> None:
@@ -225,7 +221,3 @@ class Directory:
 def locked_reply(queue: str) -> str:
     """Return the reply text for access to another connection's private queue."""
     return f"RESOURCE_LOCKED - queue '{queue}' is private to another connection"
-
-
-def _strip_reply_code(conflict: TopologyConflictError) -> str:
-    return str(conflict).removeprefix("PRECONDITION_FAILED - ")

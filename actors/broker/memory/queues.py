@@ -120,11 +120,14 @@ class Subscriber(Channel[_Entry]):
 
     def join(self) -> None:
         """Start consuming."""
-        self.queue.join(self)
+        self.queue.subscribers.append(self)
+        self.queue.dispatch()
 
     def leave(self) -> None:
         """Stop consuming."""
-        self.queue.leave(self)
+        self.queue.subscribers.remove(self)
+        self.queue.requeue(self.revoke())
+        self.queue.dispatch()
 
 
 class MessageQueue:
@@ -166,7 +169,11 @@ class MessageQueue:
     @property
     def consumers(self) -> int:
         """The reported consumer count, at most 1 for a single-active queue."""
-        return min(len(self.subscribers), 1) if self._is_single else len(self.subscribers)
+        return (
+            min(len(self.subscribers), 1)
+            if self.properties.single_active
+            else len(self.subscribers)
+        )
 
     def put(self, message: Message) -> None:
         """Append a message."""
@@ -177,28 +184,17 @@ class MessageQueue:
         self._next_position += 1
         self.dispatch()
 
-    def join(self, subscriber: Subscriber) -> None:
-        """Add a consumer after the existing ones."""
-        self.subscribers.append(subscriber)
-        self.dispatch()
-
-    def leave(self, subscriber: Subscriber) -> None:
-        """Remove a consumer and requeue its deliveries at their original positions."""
-        self.subscribers.remove(subscriber)
-        self._requeue(subscriber.revoke())
-        self.dispatch()
-
     def revoke(self) -> None:
         """Requeue and redeliver the active consumers' unacknowledged messages."""
-        active = islice(self.subscribers, 1 if self._is_single else None)
+        active = islice(self.subscribers, 1 if self.properties.single_active else None)
         for subscriber in active:
-            self._requeue(subscriber.revoke())
+            self.requeue(subscriber.revoke())
         self.dispatch()
 
     def force_failover(self) -> None:
         """Make the next consumer active and redeliver the previous one's messages to it."""
         if self.subscribers:
-            self._requeue(self.subscribers[0].revoke())
+            self.requeue(self.subscribers[0].revoke())
             self.subscribers.rotate(-1)
             self.dispatch()
 
@@ -216,11 +212,8 @@ class MessageQueue:
             for entry in sorted((*unacked, *self._ready), key=lambda entry: entry.position)
         ]
 
-    @property
-    def _is_single(self) -> bool:
-        return self.properties.single_active
-
-    def _requeue(self, entries: list[_Entry]) -> None:
+    def requeue(self, entries: list[_Entry]) -> None:
+        """Return unacknowledged messages to their original positions."""
         for entry in entries:
             entry.requeue_count += 1
         self._ready = deque(sorted((*entries, *self._ready), key=lambda entry: entry.position))
@@ -233,7 +226,7 @@ class MessageQueue:
             self._ready.popleft()
 
     def _next_subscriber(self) -> Subscriber | None:
-        if self._is_single:
+        if self.properties.single_active:
             first = self.subscribers[0] if self.subscribers else None
             return first if first and first.has_room else None
         for _ in range(len(self.subscribers)):

@@ -5,18 +5,7 @@ import errno
 import socket
 import ssl
 
-from aiormq.exceptions import (
-    AMQPError,
-    ChannelAccessRefused,
-    ChannelLockedResource,
-    ChannelNotFoundEntity,
-    ChannelPreconditionFailed,
-    InvalidFrameError,
-    ProbableAuthenticationError,
-)
-from aiormq.exceptions import (
-    AuthenticationError as AuthMechanismError,
-)
+from aiormq import exceptions as amqp
 
 from actors.broker.transport import (
     AccessRefusedError,
@@ -27,7 +16,7 @@ from actors.broker.transport import (
     VhostAccessError,
 )
 
-CONNECTION_ERRORS = (AMQPError, OSError, RuntimeError)
+CONNECTION_ERRORS = (amqp.AMQPError, OSError, RuntimeError)
 
 _REFUSED = "connection refused; check the host and port, and that the broker is running"
 _CLOSED = "the server closed the connection; check that this is an AMQP port"
@@ -44,9 +33,9 @@ _VHOST_DENIED = (
 
 _CAUSES: tuple[tuple[type[BaseException], str], ...] = (
     (TimeoutError, "timed out"),
-    (ProbableAuthenticationError, "wrong user name or password ({})"),
-    (AuthMechanismError, "no supported authentication mechanism ({})"),
-    (InvalidFrameError, _VHOST_DENIED),
+    (amqp.ProbableAuthenticationError, "wrong user name or password ({})"),
+    (amqp.AuthenticationError, "no supported authentication mechanism ({})"),
+    (amqp.InvalidFrameError, _VHOST_DENIED),
     (socket.gaierror, "host name not found ({})"),
     (ssl.SSLCertVerificationError, "TLS: the broker's certificate failed verification: {}"),
     (ssl.SSLError, "TLS failed: {}"),
@@ -138,9 +127,9 @@ def translate_connect_error(error: BaseException, url: str) -> ConnectError:
     """Return the transport error for a failed connection attempt. `url` must be redacted."""
     kind = ConnectError
     for candidate in (error, error.__cause__):
-        if isinstance(candidate, AuthMechanismError | ProbableAuthenticationError):
+        if isinstance(candidate, amqp.AuthenticationError | amqp.ProbableAuthenticationError):
             kind = AuthenticationError
-        elif isinstance(candidate, InvalidFrameError):
+        elif isinstance(candidate, amqp.InvalidFrameError):
             kind = VhostAccessError
     message = _diagnose(error)
     if message == _CLOSED and url.startswith("amqps:"):
@@ -148,13 +137,15 @@ def translate_connect_error(error: BaseException, url: str) -> ConnectError:
     return kind(f"cannot connect to {url}: {message}")
 
 
-def translate_channel_error(error: AMQPError) -> TransportError:
+def translate_channel_error(error: amqp.AMQPError) -> TransportError:
     """Return the transport error for a request that the broker rejected."""
     # RabbitMQ also replies 404 for a queue that exists but is unavailable, as during start-up.
-    if isinstance(error, ChannelNotFoundEntity) and describe(error).startswith("NOT_FOUND - no "):
+    if isinstance(error, amqp.ChannelNotFoundEntity) and describe(error).startswith(
+        "NOT_FOUND - no "
+    ):
         return NotFoundError(describe(error))
-    if isinstance(error, ChannelPreconditionFailed | ChannelLockedResource):
+    if isinstance(error, amqp.ChannelPreconditionFailed | amqp.ChannelLockedResource):
         return TopologyConflictError(describe(error))
-    if isinstance(error, ChannelAccessRefused):
+    if isinstance(error, amqp.ChannelAccessRefused):
         return AccessRefusedError(f"{describe(error)}; the user lacks a permission")
     return TransportError(describe(error))
