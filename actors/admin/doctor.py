@@ -157,15 +157,8 @@ async def _run_check(
     except BrokerBlockedError:
         raise
     except BROKER_ERRORS as error:
-        message = str(error)
-        return [
-            Finding(
-                name,
-                Level.ERROR,
-                message,
-                _GRANT_PERMISSIONS if _ACCESS_REFUSED in message else _SEE_LOG,
-            )
-        ]
+        remedy = _GRANT_PERMISSIONS if _ACCESS_REFUSED in str(error) else _SEE_LOG
+        return [Finding(name, Level.ERROR, str(error), remedy)]
 
 
 def _diagnose_connect_error(error: ConnectError) -> list[Finding]:

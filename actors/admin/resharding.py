@@ -7,7 +7,7 @@ generation, so the old one stays active if an earlier step fails.
 
 import asyncio
 from collections.abc import Iterable
-from dataclasses import replace
+from dataclasses import dataclass, replace
 
 from structlog.typing import FilteringBoundLogger
 
@@ -48,23 +48,15 @@ class ReshardError(Exception):
     """Resharding cannot proceed. The old layout is still active."""
 
 
+@dataclass
 class Resharder:
-    """Moves the state of all tables to a new set of shards."""
+    """Moves the state of all tables to new shards. The fields configure the temporary worker."""
 
-    def __init__(
-        self,
-        transport: Transport,
-        policies: Policies,
-        clock: Clock,
-        options: Options,
-        log: FilteringBoundLogger,
-    ) -> None:
-        """Store the configuration for the temporary worker that drains the old queues."""
-        self._transport = transport
-        self._policies = policies
-        self._clock = clock
-        self._options = options
-        self._log = log
+    transport: Transport
+    policies: Policies
+    clock: Clock
+    options: Options
+    log: FilteringBoundLogger
 
     async def run(self, shards: int) -> Layout:
         """Create and activate a layout with `shards` shards, and return it.
@@ -75,7 +67,7 @@ class Resharder:
             LayoutError: If there is no active layout or the new one cannot be stored.
             TransportError: If the connection fails.
         """
-        connection = await self._transport.connect()
+        connection = await self.transport.connect()
         try:
             old = await layout.require(connection)
             await self._require_idle(connection, old)
@@ -108,7 +100,7 @@ class Resharder:
         """Run a temporary worker until the old queues are empty."""
         stop = asyncio.Event()
         worker = Worker(
-            self._transport, self._policies, self._clock, self._options, self._log, "reshard"
+            self.transport, self.policies, self.clock, self.options, self.log, "reshard"
         )
         task = asyncio.ensure_future(worker.run(stop))
         try:
@@ -137,7 +129,7 @@ class Resharder:
             for shard in range(old.shards)
         ]
         try:
-            restored = [await journal.open(self._policies) for journal in journals]
+            restored = [await journal.open(self.policies) for journal in journals]
             unconfirmed = sum(len(record.outbox) for record in restored)
             if unconfirmed:
                 raise ReshardError(
@@ -157,18 +149,13 @@ class Resharder:
         for shard, record in enumerate(restored):
             await self._forward_remaining(connection, old.queue(shard), set(record.dedup_keys))
             if not await connection.delete(old.queue(shard)):
-                self._log.error(
+                self.log.error(
                     "old_queue_not_deleted",
                     queue=old.queue(shard),
                     hint="it has a consumer or messages, which no worker will process;"
                     " inspect it, then run `rabbitmqctl delete_queue`",
                 )
         return new
-
-    def _principal(self, delivery: Delivery) -> str | None:
-        """Return the original publisher, or None if publisher permissions are not enforced."""
-        publishers = self._options.publishers
-        return None if publishers is None else publishers.principal(delivery)
 
     async def _forward_remaining(
         self, connection: Connection, queue: str, dedup_keys: set[str]
@@ -183,7 +170,8 @@ class Resharder:
                         delivery = await arrived.get()
                 except TimeoutError:
                     return
-                principal = self._principal(delivery)
+                publishers = self.options.publishers
+                principal = None if publishers is None else publishers.principal(delivery)
                 key = dedup_key(delivery, principal)
                 if not (is_tick(delivery) or is_probe(delivery) or key in dedup_keys):
                     headers = relay_headers(principal)

@@ -121,14 +121,10 @@ async def apply(
         await connection.declare(active.bindings())
         changes.append(f"bound the shard queues to {EVENTS}")
     problems = []
-    for shard in range(active.shards):
-        journal = active.journal(shard)
-        error = await _check_journal(connection, journal, policies)
-        if error is None:
-            continue
+    for shard, error in (await journal_errors(connection, active, policies)).items():
         if recreate_journals:
             await _recreate_journal(connection, active, shard, now)
-            changes.append(f"recreated {journal}")
+            changes.append(f"recreated {active.journal(shard)}")
         else:
             problems.append(f"{error}; --recreate-journals replaces it, abandoning open turns")
     return changes, problems
@@ -190,9 +186,10 @@ async def journal_errors(
     """Try to restore every journal, and return the errors by shard number."""
     errors = {}
     for shard in range(active.shards):
-        error = await _check_journal(connection, active.journal(shard), policies)
-        if error is not None:
-            errors[shard] = error
+        try:
+            await read_journal(connection, active.journal(shard), policies)
+        except JournalError as error:
+            errors[shard] = str(error)
     return errors
 
 
@@ -246,14 +243,6 @@ async def read_journal(connection: Connection, journal: str, policies: Policies)
     if last is None:
         raise JournalError(f"the journal {journal} is empty")
     return (await reader.restore(connection, journal, last, policies)).record
-
-
-async def _check_journal(connection: Connection, journal: str, policies: Policies) -> str | None:
-    try:
-        await read_journal(connection, journal, policies)
-    except JournalError as error:
-        return str(error)
-    return None
 
 
 async def _find_missing_bindings(connection: Connection, active: Layout) -> AsyncIterator[str]:

@@ -173,17 +173,13 @@ def redrive_(
             {"dead_letter_id": letter.id, "code": expected}
             for letter, expected in plan.expected_rejections
         ]
-        to_send = [letter.id for letter in plan.to_send]
-        typer.echo(
-            json.dumps(
-                {
-                    "redriven": count,
-                    "dead_letter_ids": to_send,
-                    "expected_rejections": rejections,
-                    "skipped": skipped,
-                }
-            )
-        )
+        report = {
+            "redriven": count,
+            "dead_letter_ids": [letter.id for letter in plan.to_send],
+            "expected_rejections": rejections,
+            "skipped": skipped,
+        }
+        typer.echo(json.dumps(report))
     else:
         typer.echo(f"{len(plan.to_send)} would be redriven" if dry_run else f"{count} redriven")
 

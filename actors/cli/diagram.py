@@ -35,14 +35,8 @@ class Format(StrEnum):
     TABLE = "table"
 
 
-_FORMATS_BY_SUFFIX = {
-    ".mmd": Format.MERMAID,
-    ".svg": Format.SVG,
-    ".png": Format.PNG,
-    ".dot": Format.DOT,
-    ".scxml": Format.SCXML,
-    ".md": Format.TABLE,
-}
+_SUFFIXES = {Format.MERMAID: ".mmd", Format.TABLE: ".md"}
+_FORMATS_BY_SUFFIX = {_SUFFIXES.get(format_, f".{format_}"): format_ for format_ in Format}
 
 
 def diagram(

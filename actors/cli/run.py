@@ -6,7 +6,8 @@ import os
 import signal
 import socket
 from collections.abc import Callable, Mapping
-from contextlib import AbstractAsyncContextManager, AsyncExitStack
+from contextlib import AsyncExitStack
+from dataclasses import dataclass, field
 from functools import partial
 from importlib.util import find_spec
 from pathlib import Path
@@ -25,7 +26,6 @@ from actors.cli.common import EXIT_FAILURE, PolicyDirectoryOption, PolicyOption,
 from actors.cli.connection import AmqpOption, require_policies, require_settings
 from actors.cli.settings import Settings, describe_unknown_variables
 from actors.policy import PolicyError
-from actors.shard.spans import Exporter
 from actors.worker.layout import LayoutError
 from actors.worker.telemetry import TracingError, can_trace
 from actors.worker.telemetry.endpoint import ListenError, can_serve_http, listen, parse_address
@@ -148,7 +148,9 @@ async def serve(settings: Settings, active: Policies, log: FilteringBoundLogger)
     async with AsyncExitStack() as stack:
         exporter = None
         if settings.traces is not None:
-            exporter = await stack.enter_async_context(_export_traces(name, log))
+            from actors.worker.telemetry import tracing  # noqa: PLC0415 - optional dependency
+
+            exporter = await stack.enter_async_context(tracing.export_traces(name, log))
         clock, options = SystemClock(), settings.options
         worker = Worker(transport, active, clock, options, log, name, ready, exporter)
         load = partial(policies.load_for_service, settings.policy, settings.policies)
@@ -157,22 +159,10 @@ async def serve(settings: Settings, active: Policies, log: FilteringBoundLogger)
         reload_task = asyncio.create_task(reloader.run())
         stack.callback(reload_task.cancel)
         if listener is not None:
-            await stack.enter_async_context(_serve_health(listener, worker, log))
+            from actors.worker.health import serve_health  # noqa: PLC0415 - optional dependency
+
+            await stack.enter_async_context(serve_health(listener, worker, log))
         await worker.run(stopping)
-
-
-def _serve_health(
-    listener: socket.socket, worker: Worker, log: FilteringBoundLogger
-) -> AbstractAsyncContextManager[None]:
-    from actors.worker.health import serve_health  # noqa: PLC0415 - optional dependency
-
-    return serve_health(listener, worker, log)
-
-
-def _export_traces(name: str, log: FilteringBoundLogger) -> AbstractAsyncContextManager[Exporter]:
-    from actors.worker.telemetry.tracing import export_traces  # noqa: PLC0415 - optional dependency
-
-    return export_traces(name, log)
 
 
 class ReadyFile(asyncio.Event):
@@ -195,22 +185,16 @@ class ReadyFile(asyncio.Event):
             self._file.unlink(missing_ok=True)
 
 
+@dataclass
 class PolicyReloader:
     """Reloads policies on request. If any file is invalid, the active policies are kept."""
 
-    def __init__(
-        self,
-        active: Policies,
-        load: Callable[[], Policies],
-        activate: Callable[[Policies], None],
-        log: FilteringBoundLogger,
-    ) -> None:
-        """Start from `active`. Each successful result of `load` is passed to `activate`."""
-        self._active = active
-        self._load = load
-        self._activate = activate
-        self._log = log
-        self._requested = asyncio.Event()
+    active: Policies
+    load: Callable[[], Policies]
+    activate: Callable[[Policies], None]
+    """Receives each successful result of `load`."""
+    log: FilteringBoundLogger
+    _requested: asyncio.Event = field(default_factory=asyncio.Event, init=False)
 
     def request(self) -> None:
         """Request a reload. A request during a reload causes one more."""
@@ -222,31 +206,31 @@ class PolicyReloader:
             await self._requested.wait()
             self._requested.clear()
             try:
-                reloaded = await asyncio.to_thread(self._load)  # file I/O must not delay decisions
+                reloaded = await asyncio.to_thread(self.load)  # file I/O must not delay decisions
             except PolicyError as error:
                 for problem in error.problems:
                     fields = {key: value for key, value in problem._asdict().items() if value}
-                    self._log.error("policy_invalid", **fields)
-                self._log.error(
+                    self.log.error("policy_invalid", **fields)
+                self.log.error(
                     "policy_reload_failed", reason="invalid policy", detail=_POLICIES_KEPT
                 )
             except Exception as error:  # noqa: BLE001 - a reload must not stop the worker
-                self._log.error(
+                self.log.error(
                     "policy_reload_failed",
                     reason="internal error",
                     detail=_POLICIES_KEPT,
                     exc_info=error,
                 )
             else:
-                before, self._active = self._active, reloaded
-                self._activate(reloaded)
-                self._log.info(
+                before, self.active = self.active, reloaded
+                self.activate(reloaded)
+                self.log.info(
                     "policies_reloaded",
                     policy=reloaded.default.name,
                     digest=reloaded.default.digest,
                     **_policy_changes(before, reloaded),
                 )
-                _warn_overridden(reloaded, self._log)
+                _warn_overridden(reloaded, self.log)
 
 
 def _policy_changes(before: Policies, after: Policies) -> dict[str, dict[str, str]]:

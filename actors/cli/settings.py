@@ -3,6 +3,7 @@
 import os
 import re
 from collections.abc import Iterable
+from dataclasses import fields
 from difflib import get_close_matches
 from pathlib import Path
 from typing import Any, Literal, Self
@@ -30,7 +31,7 @@ from actors.broker.tls import SETTINGS, create_context
 from actors.broker.topology import DEFAULT_RETENTION, Retention
 from actors.policy import DEFAULT
 from actors.worker.options import COMMIT_INTERVAL_SECONDS, STALL_THRESHOLD_SECONDS, Options
-from actors.worker.permissions import Publishers, parse_publishers
+from actors.worker.permissions import parse_publishers
 from actors.worker.telemetry.endpoint import parse_address
 from statecharts.messages.errors import format_errors
 
@@ -208,25 +209,10 @@ class Settings(BaseSettings):
     @property
     def options(self) -> Options:
         """The settings that a `Worker` uses."""
-        return Options(
-            prefetch=self.prefetch,
-            commit_batch_size=self.commit_batch_size,
-            commit_interval_seconds=self.commit_interval_seconds,
-            trust_broker_timestamps=self.trust_broker_timestamps,
-            max_clock_lag=self.max_clock_lag,
-            lease_seconds=self.lease_seconds,
-            shards=self.shards,
-            audit=self.audit,
-            audit_all_turns=self.audit_all_turns,
-            outage_threshold_seconds=self.outage_threshold_seconds,
-            all_changes=self.all_changes,
-            reconnect_timeout_seconds=self.reconnect_timeout_seconds,
-            publishers=None if self.publishers is None else self._parse_publishers(self.publishers),
-            stall_threshold_seconds=STALL_THRESHOLD_SECONDS,
-        )
-
-    def _parse_publishers(self, text: str) -> Publishers:
-        return parse_publishers(text, url_user(self.amqp_url))
+        values = self.model_dump(include={option.name for option in fields(Options)})
+        if self.publishers is not None:
+            values["publishers"] = parse_publishers(self.publishers, url_user(self.amqp_url))
+        return Options(**values, audit=self.audit, stall_threshold_seconds=STALL_THRESHOLD_SECONDS)
 
     def without_secrets(self) -> dict[str, Any]:
         """Return the settings by name, with passwords redacted."""
