@@ -1,7 +1,5 @@
 """Generate the AsyncAPI 3.0 document. `send` and `receive` are from the service's viewpoint."""
 
-from typing import Any
-
 from actors.broker.slots import BROADCAST_KEY, SLOTS
 from actors.broker.topology import DEAD_LETTERS, DECISIONS, EVENTS
 from actors.contract import examples, schemas
@@ -71,9 +69,13 @@ def _camel_case(name: str) -> str:
     return first + "".join(part.title() for part in rest)
 
 
+def _bindings(fields: Schema) -> Schema:
+    return {"amqp": {**fields, "bindingVersion": BINDING_VERSION}}
+
+
 def _exchange(name: str) -> Schema:
     exchange = {"name": name, "type": "topic", "durable": True, "autoDelete": False, "vhost": "/"}
-    return {"amqp": {"is": "routingKey", "exchange": exchange, "bindingVersion": BINDING_VERSION}}
+    return _bindings({"is": "routingKey", "exchange": exchange})
 
 
 def _message_references(*names: str) -> Schema:
@@ -85,6 +87,7 @@ def _message_references(*names: str) -> Schema:
 def _channels() -> Schema:
     global_events = [name for name in EVENT_TYPES if EVENT_TYPES[name].scope is Scope.GLOBAL]
     table_events = [name for name in EVENT_TYPES if name not in global_events]
+    durable = {"durable": True, "exclusive": False, "autoDelete": False, "vhost": "/"}
     return {
         "events": {
             "address": "{slot}.{suffix}",
@@ -111,19 +114,7 @@ def _channels() -> Schema:
             "title": "Dead letters",
             "description": "Rejected messages. Inspect them with `seatwarden dead-letters`.",
             "messages": _message_references(DEAD_LETTER),
-            "bindings": {
-                "amqp": {
-                    "is": "queue",
-                    "queue": {
-                        "name": DEAD_LETTERS,
-                        "durable": True,
-                        "exclusive": False,
-                        "autoDelete": False,
-                        "vhost": "/",
-                    },
-                    "bindingVersion": BINDING_VERSION,
-                }
-            },
+            "bindings": _bindings({"is": "queue", "queue": {"name": DEAD_LETTERS, **durable}}),
         },
     }
 
@@ -151,51 +142,38 @@ def _output_channel(output: type[Output]) -> Schema:
 
 
 def _operations() -> Schema:
-    receives = {"bindings": {"amqp": {"ack": True, "bindingVersion": BINDING_VERSION}}}
-    sends = {
-        "bindings": {
-            "amqp": {
-                "deliveryMode": PERSISTENT,
-                "mandatory": True,
-                "bindingVersion": BINDING_VERSION,
-            }
+    def operation(action: str, channel: str, summary: str) -> Schema:
+        publishing = {"deliveryMode": PERSISTENT, "mandatory": True}
+        return {
+            "action": action,
+            "channel": {"$ref": f"#/channels/{channel}"},
+            "summary": summary,
+            "bindings": _bindings(publishing if action == "send" else {"ack": True}),
         }
-    }
+
     return {
-        "receiveEvents": {
-            "action": "receive",
-            "channel": {"$ref": "#/channels/events"},
-            "summary": "Receive seat and table events from engines and gateways.",
-            **receives,
-        },
-        "receiveEventsForAll": {
-            "action": "receive",
-            "channel": {"$ref": "#/channels/eventsForAll"},
-            "summary": "Receive events that apply to all tables, such as a gateway reset.",
-            **receives,
-        },
+        "receiveEvents": operation(
+            "receive", "events", "Receive seat and table events from engines and gateways."
+        ),
+        "receiveEventsForAll": operation(
+            "receive",
+            "eventsForAll",
+            "Receive events that apply to all tables, such as a gateway reset.",
+        ),
         **{
-            _camel_case(f"send.{name}"): {
-                "action": "send",
-                "channel": {"$ref": f"#/channels/{_camel_case(name)}"},
-                "summary": describe_model(output),
-                **sends,
-            }
-            for name, output in OUTPUTS.items()
+            _camel_case(f"send.{name}"): operation("send", _camel_case(name), describe_model(model))
+            for name, model in OUTPUTS.items()
         },
-        "sendDeadLetter": {
-            "action": "send",
-            "channel": {"$ref": "#/channels/deadLetters"},
-            "summary": "Store a rejected message, with the reason in its headers.",
-            **sends,
-        },
+        "sendDeadLetter": operation(
+            "send", "deadLetters", "Store a rejected message, with the reason in its headers."
+        ),
     }
 
 
 def _messages() -> Schema:
-    components = {}
-    for name in (*EVENT_TYPES, *OUTPUTS):
-        schema = _schema(name)
+    components, by_name = {}, schemas.all_schemas()
+    dead_letter = by_name.pop(DEAD_LETTER)
+    for name, schema in by_name.items():
         components[_camel_case(name)] = {
             "name": full_type(name),
             "title": name,
@@ -204,15 +182,7 @@ def _messages() -> Schema:
             "payload": {"$ref": f"#/components/schemas/{_camel_case(name)}"},
             "examples": [{"payload": example} for example in schema["examples"]],
         }
-    components[_camel_case(BATCH)] = {
-        "name": BATCH,
-        "title": BATCH,
-        "summary": schemas.batch_schema()["description"],
-        "contentType": batches.CONTENT_TYPE,
-        "payload": {"$ref": f"#/components/schemas/{_camel_case(BATCH)}"},
-        "examples": [{"payload": examples.BATCH}],
-    }
-    dead_letter = schemas.dead_letter_schema()
+    components[BATCH] |= {"name": BATCH, "contentType": batches.CONTENT_TYPE}
     components[_camel_case(DEAD_LETTER)] = {
         "name": DEAD_LETTER,
         "title": DEAD_LETTER,
@@ -224,22 +194,11 @@ def _messages() -> Schema:
     return components
 
 
-def _schema(name: str) -> Schema:
-    return schemas.input_schema(name) if name in EVENT_TYPES else schemas.output_schema(name)
-
-
 def _schemas() -> Schema:
     """Return the schemas without `$schema`: AsyncAPI's own dialect supports all their keywords."""
-    components: dict[str, Any] = {
-        _camel_case(name): _schema(name) for name in (*EVENT_TYPES, *OUTPUTS)
-    }
-    components[_camel_case(BATCH)] = {
-        **schemas.batch_schema(),
-        "items": {
-            "oneOf": [{"$ref": f"#/components/schemas/{_camel_case(name)}"} for name in EVENT_TYPES]
-        },
-    }
-    components[_camel_case(DEAD_LETTER)] = schemas.dead_letter_schema()
+    components = {_camel_case(name): schema for name, schema in schemas.all_schemas().items()}
+    inputs = [{"$ref": f"#/components/schemas/{_camel_case(name)}"} for name in EVENT_TYPES]
+    components[BATCH]["items"] = {"oneOf": inputs}
     for schema in components.values():
         del schema["$schema"], schema["examples"]
     return components

@@ -1,12 +1,10 @@
 """Read, regenerate and check the bundled JSON Schemas and AsyncAPI document."""
 
 import json
-from collections.abc import Iterator
 from pathlib import Path
 
 from actors.contract import asyncapi, schemas
-from actors.contract.messages import BATCH, DEAD_LETTER, OUTPUTS, Schema
-from statecharts.messages.payloads import EVENT_TYPES
+from actors.contract.messages import Schema
 
 FOLDER = Path(__file__).parent / "files"
 ASYNCAPI_FILE = "asyncapi.json"
@@ -28,7 +26,8 @@ def read(file: str) -> bytes:
 
 def generate() -> dict[str, bytes]:
     """Generate the contents of every file from the message models, keyed by file name."""
-    return {name: _encode(schema) for name, schema in _schemas()}
+    files = {file_name(name): _encode(schema) for name, schema in schemas.all_schemas().items()}
+    return {**files, ASYNCAPI_FILE: _encode(asyncapi.document())}
 
 
 def write(folder: Path = FOLDER) -> None:
@@ -48,16 +47,6 @@ def check(folder: Path = FOLDER) -> list[str]:
     return sorted(
         name for name in expected.keys() | actual.keys() if expected.get(name) != actual.get(name)
     )
-
-
-def _schemas() -> Iterator[tuple[str, Schema]]:
-    for name in EVENT_TYPES:
-        yield file_name(name), schemas.input_schema(name)
-    yield file_name(BATCH), schemas.batch_schema()
-    for name in OUTPUTS:
-        yield file_name(name), schemas.output_schema(name)
-    yield file_name(DEAD_LETTER), schemas.dead_letter_schema()
-    yield ASYNCAPI_FILE, asyncapi.document()
 
 
 def _encode(schema: Schema) -> bytes:

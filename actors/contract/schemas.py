@@ -105,6 +105,16 @@ _TRACE: Schema = {
 }
 
 
+def all_schemas() -> dict[str, Schema]:
+    """Return the schema of every message, by name."""
+    return {
+        **{name: input_schema(name) for name in EVENT_TYPES},
+        **{name: output_schema(name) for name in OUTPUTS},
+        BATCH: batch_schema(),
+        DEAD_LETTER: dead_letter_schema(),
+    }
+
+
 def input_schema(name: str) -> Schema:
     """Return the CloudEvent schema of an input event, such as `turn.started`."""
     event_type = EVENT_TYPES[name]
