@@ -58,6 +58,7 @@ Expectation = Annotated[tuple[Any, ...], Field(min_length=1)]
 """An expected entry, which may omit trailing values and attributes."""
 
 _ARRIVAL = TypeAdapter(Seconds)
+_KINDS = ("decisions", "states", "uncovered", "refused", "time_bank_used", "advice", "storms")
 _DEFAULT_SEAT = {"seat": 1, "table": "t1"}
 
 
@@ -83,7 +84,7 @@ class Scenario(BaseModel):
     @property
     def has_expectations(self) -> bool:
         """Whether the scenario checks at least one kind of output."""
-        return any(getattr(self, kind) is not None for kind in _COLLECTORS)
+        return any(getattr(self, kind) is not None for kind in _KINDS)
 
     @field_validator("events", mode="before")
     @classmethod
@@ -174,7 +175,7 @@ def load(path: Path, folder: Path | None = None) -> tuple[Policies, tuple[Scenar
     policies, scenarios = read(parse_document(text, str(path)), str(path), select_policy)
     for scenario in scenarios:
         if not scenario.has_expectations:
-            kinds = ", ".join(_COLLECTORS)
+            kinds = ", ".join(_KINDS)
             raise ScenarioError(
                 f"{path}: {scenario.name!r} has no expectations; add any of {kinds}"
             )
@@ -240,11 +241,10 @@ def find_mismatches(scenario: Scenario, outputs: list[Output]) -> list[Mismatch]
     If anything differs, rejected events are listed too, because they are often the cause.
     """
     mismatches = []
-    for kind, collect in _COLLECTORS.items():
+    for kind, actual in _collect(outputs).items():
         expected = getattr(scenario, kind)
         if expected is None:
             continue
-        actual = collect(outputs)
         if len(expected) != len(actual) or not all(map(_matches, expected, actual)):
             mismatches.append(Mismatch(kind, [list(entry) for entry in expected], actual))
     rejections = [output for output in outputs if isinstance(output, EventRefused)]
@@ -256,7 +256,7 @@ def find_mismatches(scenario: Scenario, outputs: list[Output]) -> list[Mismatch]
 
 def to_expectations(outputs: list[Output]) -> dict[str, list[Any]]:
     """Convert outputs to the expectations of a scenario that would pass."""
-    actual = {kind: collect(outputs) for kind, collect in _COLLECTORS.items()}
+    actual = _collect(outputs)
     if not any(used for _, used, _ in actual["time_bank_used"]):
         del actual["time_bank_used"]
     compact = {
@@ -358,96 +358,29 @@ def _elapsed(timestamp: int) -> float:
     return (timestamp - START) / SECOND
 
 
-def _collect_decisions(outputs: list[Output]) -> list[Entry]:
-    return [
-        [
-            _elapsed(output.at),
-            output.action.value,
-            {
-                "rule": output.rule.value,
-                **({"card": output.card} if output.card else {}),
-                "turn_id": output.turn_id,
-                "seat": output.seat,
-                "table": output.table_id,
-            },
-        ]
-        for output in outputs
-        if isinstance(output, DecisionMade)
-    ]
-
-
-def _collect_states(outputs: list[Output]) -> list[Entry]:
-    return [
-        [
-            _elapsed(output.at),
-            output.to.value,
-            None if output.until is None else _elapsed(output.until),
-            {"seat": output.seat, "table": output.table_id},
-        ]
-        for output in outputs
-        if isinstance(output, SeatChanged)
-    ]
-
-
-def _collect_uncovered(outputs: list[Output]) -> list[Entry]:
-    return [
-        [_elapsed(output.at), output.turn_id, {}]
-        for output in outputs
-        if isinstance(output, TurnUncovered)
-    ]
-
-
-def _collect_storms(outputs: list[Output]) -> list[Entry]:
-    return [
-        [
-            _elapsed(output.at),
-            output.lost,
-            output.open_turns,
-            {
-                "gateway": output.gateway,
-                "held_until": None if output.held_until is None else _elapsed(output.held_until),
-            },
-        ]
-        for output in outputs
-        if isinstance(output, ConnectionStorm)
-    ]
-
-
-def _advice_attributes(output: SeatAdvice) -> dict[str, Any]:
-    limit = {} if output.at_most_seconds is None else {"at_most_seconds": output.at_most_seconds}
-    return {"when": output.when, **limit, "seat": output.seat, "table": output.table_id}
-
-
-def _collect_advice(outputs: list[Output]) -> list[Entry]:
-    return [
-        [_elapsed(output.at), output.advice, _advice_attributes(output)]
-        for output in outputs
-        if isinstance(output, SeatAdvice)
-    ]
-
-
-def _collect_rejections(outputs: list[Output]) -> list[Entry]:
-    return [
-        [_elapsed(output.at), output.code.value, {}]
-        for output in outputs
-        if isinstance(output, EventRefused)
-    ]
-
-
-def _collect_time_bank_used(outputs: list[Output]) -> list[Entry]:
-    return [
-        [_elapsed(output.at), output.time_bank_used_ms / 1000, {}]
-        for output in outputs
-        if isinstance(output, SeatChanged) and output.time_bank_used_ms is not None
-    ]
-
-
-_COLLECTORS: Mapping[str, Callable[[list[Output]], list[Entry]]] = {
-    "decisions": _collect_decisions,
-    "states": _collect_states,
-    "uncovered": _collect_uncovered,
-    "refused": _collect_rejections,
-    "time_bank_used": _collect_time_bank_used,
-    "advice": _collect_advice,
-    "storms": _collect_storms,
-}
+def _collect(outputs: list[Output]) -> dict[str, list[Entry]]:
+    """Convert outputs to scenario notation, grouped by kind of expectation."""
+    entries: dict[str, list[Entry]] = {kind: [] for kind in _KINDS}
+    for output in outputs:
+        at, seat = _elapsed(output.at), {"seat": output.seat, "table": output.table_id}
+        if isinstance(output, DecisionMade):
+            card = {"card": output.card} if output.card else {}
+            attributes = {"rule": output.rule.value, **card, "turn_id": output.turn_id, **seat}
+            entries["decisions"].append([at, output.action.value, attributes])
+        elif isinstance(output, SeatChanged):
+            until = None if output.until is None else _elapsed(output.until)
+            entries["states"].append([at, output.to.value, until, seat])
+            if output.time_bank_used_ms is not None:
+                entries["time_bank_used"].append([at, output.time_bank_used_ms / 1000, {}])
+        elif isinstance(output, TurnUncovered):
+            entries["uncovered"].append([at, output.turn_id, {}])
+        elif isinstance(output, EventRefused):
+            entries["refused"].append([at, output.code.value, {}])
+        elif isinstance(output, SeatAdvice):
+            timing = output.model_dump(include={"when", "at_most_seconds"}, exclude_none=True)
+            entries["advice"].append([at, output.advice, {**timing, **seat}])
+        elif isinstance(output, ConnectionStorm):
+            held_until = None if output.held_until is None else _elapsed(output.held_until)
+            hold = {"gateway": output.gateway, "held_until": held_until}
+            entries["storms"].append([at, output.lost, output.open_turns, hold])
+    return entries
