@@ -241,7 +241,8 @@ class Table:
             case Action.CLOSE:
                 yield events.disconnect(player, now, now)
             case Action.CHOOSE | Action.WITHDRAW:
-                yield events.choose_card(player, now, self._choose_card(step, current))
+                choice = self._choose_card(step, current)
+                yield events.create(Trigger.CARD_CHOSEN, now, choice, player.gateway, player.seat)
             case Action.RESET:
                 yield from self._restart_gateway(player)
 

@@ -4,7 +4,6 @@ import json
 import random
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
-from decimal import Decimal
 from typing import Any
 
 from actors.broker.slots import BROADCAST_KEY, routing_key
@@ -115,59 +114,42 @@ class EventFactory:
         trigger: Trigger,
         at: int,
         data: Mapping[str, Any],
-        *,
         source: str = ENGINE,
         seat: int | None = None,
         timestamp: int | None = None,
     ) -> InputEvent:
         """Create an event that arrives at `at`; its event time is `timestamp`, by default `at`."""
         time = at if timestamp is None else timestamp
+        subject = self.table_id if seat is None else f"{self.table_id}/{seat}"
         event = {
             "specversion": "1.0",
             "id": f"{self.table_id}-{next(self.ids)}",
             "source": source,
             "type": f"seatwarden.{trigger}.v1",
             "time": to_rfc3339(time),
-            **({} if trigger is Trigger.GATEWAY_RESET else {"subject": self._subject(seat)}),
+            **({} if trigger is Trigger.GATEWAY_RESET else {"subject": subject}),
             "data": dict(data),
         }
         return InputEvent(trigger, self.table_id, time, at, event, self._snapshot_table())
 
     def connect(self, player: Player, at: int, *, sole: bool = False) -> InputEvent:
         """Open a session and return its `player.connected` event."""
-        data = {"player_id": player.id, "session_id": player.connect()}
-        return self._gateway_event(
-            Trigger.PLAYER_CONNECTED, player, at, {**data, **({"sole": True} if sole else {})}
-        )
+        data: dict[str, Any] = {"player_id": player.id, "session_id": player.connect()}
+        if sole:
+            data["sole"] = True
+        return self.create(Trigger.PLAYER_CONNECTED, at, data, player.gateway, player.seat)
 
     def disconnect(self, player: Player, at: int, timestamp: int) -> InputEvent:
         """Close the oldest session, last seen at `timestamp`, and return the event."""
         reason = "ping-timeout" if timestamp < at else "closed"
         data = {"player_id": player.id, "session_id": player.sessions.pop(0), "reason": reason}
-        return self._gateway_event(Trigger.PLAYER_DISCONNECTED, player, at, data, timestamp)
-
-    def choose_card(self, player: Player, at: int, data: Mapping[str, Any]) -> InputEvent:
-        """Return a `card.chosen` event."""
-        return self._gateway_event(Trigger.CARD_CHOSEN, player, at, data)
+        return self.create(
+            Trigger.PLAYER_DISCONNECTED, at, data, player.gateway, player.seat, timestamp
+        )
 
     def reset(self, gateway: str, at: int) -> InputEvent:
         """Return a `gateway.reset` event."""
         return self.create(Trigger.GATEWAY_RESET, at, {"gateway": gateway}, source=gateway)
-
-    def _gateway_event(
-        self,
-        trigger: Trigger,
-        player: Player,
-        at: int,
-        data: Mapping[str, Any],
-        timestamp: int | None = None,
-    ) -> InputEvent:
-        return self.create(
-            trigger, at, data, source=player.gateway, seat=player.seat, timestamp=timestamp
-        )
-
-    def _subject(self, seat: int | None) -> str:
-        return self.table_id if seat is None else f"{self.table_id}/{seat}"
 
     def _snapshot_table(self) -> TableSnapshot:
         game = self.game
@@ -197,16 +179,12 @@ def game_fields(turn: Turn) -> dict[str, Any]:
     return {
         "kind": "betting",
         "street": turn.street,
-        "to_call": _format_amount(turn.to_call),
-        "contributed": _format_amount(turn.contributed),
-        "pots": [_format_amount(pot) for pot in turn.pots],
-        "big_blind": _format_amount(turn.big_blind),
-        **({} if turn.stack is None else {"stack": _format_amount(turn.stack)}),
+        "to_call": f"{turn.to_call:f}",
+        "contributed": f"{turn.contributed:f}",
+        "pots": [f"{pot:f}" for pot in turn.pots],
+        "big_blind": f"{turn.big_blind:f}",
+        **({} if turn.stack is None else {"stack": f"{turn.stack:f}"}),
     }
-
-
-def _format_amount(amount: Decimal) -> str:
-    return f"{amount:f}"
 
 
 def event_name(event: Mapping[str, Any]) -> str:

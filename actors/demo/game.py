@@ -1,7 +1,7 @@
 """Replay of recorded hands with PokerKit, and their assignment to tables.
 
 An automatic action can make a hand diverge from its record. From then on, recorded actions are
-played key they are legal; otherwise the player checks or folds.
+played where they are legal; otherwise the player checks or folds.
 
 Two PokerKit behaviours differ from card room rules and are corrected here: a short blind lowers
 the price of a call, and a player is asked to act when no opponent could respond to a bet.

@@ -3,7 +3,7 @@
 import tomllib
 import warnings
 from collections import defaultdict
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 from decimal import Decimal
 from importlib import resources
@@ -99,18 +99,16 @@ def parse_hands(text: str, name: str) -> list[RecordedHand]:
             [HandHistory.loads(text)] if is_single_hand else list(HandHistory.loads_all(text))
         )
     return [
-        record
+        _convert(history, f"{name} {number}")
         for number, history in enumerate(histories, 1)
-        for record in _convert_if_playable(history, f"{name} {number}")
+        if any(history.blinds_or_straddles or ()) and history.variant in VARIANTS
     ]
 
 
-def _convert_if_playable(history: HandHistory, name: str) -> Iterator[RecordedHand]:
-    if not any(history.blinds_or_straddles or ()) or history.variant not in VARIANTS:
-        return
+def _convert(history: HandHistory, name: str) -> RecordedHand:
     fields = history.user_defined_fields
     game = fields.get("_game")
-    yield RecordedHand(
+    return RecordedHand(
         name=name,
         variant=normalize_variant(game) if game else VARIANTS[history.variant],
         history=_separate_dead_blinds(history),

@@ -125,25 +125,18 @@ class Listener(Protocol):
         """Handle a CloudEvent from the service."""
 
 
+@dataclass
 class LiveRun:
     """Publishes an engine's events on schedule and passes it the service's decisions."""
 
-    def __init__(
-        self,
-        engine: Engine,
-        connection: Connection,
-        clock: Clock,
-        listeners: Sequence[Listener],
-        hold: Callable[[int | None], None] = lambda _: None,
-    ) -> None:
-        """Prepare a run. `hold` is called with the time at which the engine next advances."""
-        self._engine = engine
-        self._connection = connection
-        self._clock = clock
-        self._listeners = listeners
-        self._hold = hold
-        self._inbox: deque[Delivery] = deque()
-        self._wakeup = asyncio.Event()
+    engine: Engine
+    connection: Connection
+    clock: Clock
+    listeners: Sequence[Listener]
+    hold: Callable[[int | None], None] = lambda _: None
+    """Called with the time at which the engine next advances."""
+    _inbox: deque[Delivery] = field(default_factory=deque, init=False)
+    _wakeup: asyncio.Event = field(default_factory=asyncio.Event, init=False)
 
     async def run(self) -> None:
         """Play until every table has closed.
@@ -158,18 +151,18 @@ class LiveRun:
             queues=(Queue(queue, kind="private"),),
             bindings=(Binding(queue, DECISIONS),),
         )
-        await self._connection.declare(topology)
-        workers = await self._connection.queue_stats(WORKERS)
+        await self.connection.declare(topology)
+        workers = await self.connection.queue_stats(WORKERS)
         if workers is not None and not workers.consumers:
             raise NoWorkerError("no worker is running: start `seatwarden run` on this broker first")
-        consumer = await self._connection.consume(queue, self._enqueue, prefetch=PREFETCH)
-        self._connection.lost.add_done_callback(lambda _: self._wakeup.set())
-        while (at := self._engine.next_time()) is not None:
-            self._hold(at)
-            await self._clock.wait(self._wakeup, at)
+        consumer = await self.connection.consume(queue, self._enqueue, prefetch=PREFETCH)
+        self.connection.lost.add_done_callback(lambda _: self._wakeup.set())
+        while (at := self.engine.next_time()) is not None:
+            self.hold(at)
+            await self.clock.wait(self._wakeup, at)
             self._wakeup.clear()
-            if self._connection.lost.done():
-                raise ConnectionLostError(self._connection.lost.result())
+            if self.connection.lost.done():
+                raise ConnectionLostError(self.connection.lost.result())
             if last := self._process_inbox():
                 await consumer.acknowledge(last.tag, multiple=True)
             await asyncio.gather(*map(self._publish, self._pop_due_events()))
@@ -180,32 +173,32 @@ class LiveRun:
         while self._inbox:
             last = self._inbox.popleft()
             event = json.loads(last.body)
-            if event["data"].get("table_id") not in self._engine.table_ids:
+            if event["data"].get("table_id") not in self.engine.table_ids:
                 continue  # not one of the demo's tables
             if event_name(event) == DecisionMade.name:
-                self._engine.receive_decision(event["data"])
-            for listener in self._listeners:
+                self.engine.receive_decision(event["data"])
+            for listener in self.listeners:
                 listener.on_output(event)
         return last
 
     def _pop_due_events(self) -> list[InputEvent]:
-        now, due = self._clock.now(), []
-        while (at := self._engine.next_time()) is not None and at <= now:
-            if event := self._engine.advance():
+        now, due = self.clock.now(), []
+        while (at := self.engine.next_time()) is not None and at <= now:
+            if event := self.engine.advance():
                 due.append(event)
         return due
 
     async def _publish(self, event: InputEvent) -> None:
         """Publish until confirmed."""
         while (
-            result := await self._connection.publish(event.message)
+            result := await self.connection.publish(event.message)
         ) is not PublishResult.CONFIRMED:
             if result is PublishResult.RETURNED:
                 raise NoWorkerError(
                     "the events are unroutable: start `seatwarden run` on this broker first"
                 )
             await asyncio.sleep(RETRY_SECONDS)
-        for listener in self._listeners:
+        for listener in self.listeners:
             listener.on_input(event)
 
     def _enqueue(self, delivery: Delivery) -> None:
