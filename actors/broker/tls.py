@@ -56,7 +56,11 @@ def _create_verifying_context(cafile: str | None, setting: str) -> ssl.SSLContex
 def _load_client_certificate(context: ssl.SSLContext, files: Mapping[str, str]) -> None:
     """Load the client certificate and key, or raise a `TlsError` that names the faulty file."""
     certificate, key = files["certfile"], files.get("keyfile")
-    password = _read_password(files["keypasswordfile"]) if "keypasswordfile" in files else None
+    password_file = files.get("keypasswordfile")
+    try:
+        password = read_secret(Path(password_file)) if password_file else None
+    except ValueError as error:
+        raise TlsError(f"amqp_key_password_file: {error}") from None
     is_encrypted = False
 
     def get_password() -> str:
@@ -90,13 +94,14 @@ def _check_readable(option: str, file: str) -> None:
         raise TlsError(f"{SETTINGS[option]}: {file} cannot be read: {detail}") from None
 
 
-def _read_password(file: str) -> str:
+def read_secret(file: Path, content: str = "password") -> str:
+    """Read a one-line file, or raise a `ValueError` that never includes its content."""
     try:
-        lines = Path(file).read_text().splitlines()
+        lines = file.read_text().splitlines()
+    except OSError as error:
+        raise ValueError(f"{file} cannot be read: {error.strerror}") from None
     except UnicodeDecodeError:
-        raise TlsError(f"amqp_key_password_file: {file} is not a text file") from None
+        raise ValueError(f"{file} is not a text file") from None
     if len(lines) != 1 or not lines[0]:
-        raise TlsError(
-            f"amqp_key_password_file: {file} must contain only the password, on one line"
-        )
+        raise ValueError(f"{file} must contain only the {content}, on one line")
     return lines[0]

@@ -189,11 +189,11 @@ class ReadyFile(asyncio.Event):
 class PolicyReloader:
     """Reloads policies on request. If any file is invalid, the active policies are kept."""
 
-    active: Policies
-    load: Callable[[], Policies]
-    activate: Callable[[Policies], None]
+    _active: Policies
+    _load: Callable[[], Policies]
+    _activate: Callable[[Policies], None]
     """Receives each successful result of `load`."""
-    log: FilteringBoundLogger
+    _log: FilteringBoundLogger
     _requested: asyncio.Event = field(default_factory=asyncio.Event, init=False)
 
     def request(self) -> None:
@@ -206,31 +206,31 @@ class PolicyReloader:
             await self._requested.wait()
             self._requested.clear()
             try:
-                reloaded = await asyncio.to_thread(self.load)  # file I/O must not delay decisions
+                reloaded = await asyncio.to_thread(self._load)  # file I/O must not delay decisions
             except PolicyError as error:
                 for problem in error.problems:
                     fields = {key: value for key, value in problem._asdict().items() if value}
-                    self.log.error("policy_invalid", **fields)
-                self.log.error(
+                    self._log.error("policy_invalid", **fields)
+                self._log.error(
                     "policy_reload_failed", reason="invalid policy", detail=_POLICIES_KEPT
                 )
             except Exception as error:  # noqa: BLE001 - a reload must not stop the worker
-                self.log.error(
+                self._log.error(
                     "policy_reload_failed",
                     reason="internal error",
                     detail=_POLICIES_KEPT,
                     exc_info=error,
                 )
             else:
-                before, self.active = self.active, reloaded
-                self.activate(reloaded)
-                self.log.info(
+                before, self._active = self._active, reloaded
+                self._activate(reloaded)
+                self._log.info(
                     "policies_reloaded",
                     policy=reloaded.default.name,
                     digest=reloaded.default.digest,
                     **_policy_changes(before, reloaded),
                 )
-                _warn_overridden(reloaded, self.log)
+                _warn_overridden(reloaded, self._log)
 
 
 def _policy_changes(before: Policies, after: Policies) -> dict[str, dict[str, str]]:

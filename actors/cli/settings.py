@@ -27,7 +27,7 @@ from actors.broker.address import (
     with_password,
 )
 from actors.broker.slots import SLOTS
-from actors.broker.tls import SETTINGS, create_context
+from actors.broker.tls import SETTINGS, create_context, read_secret
 from actors.broker.topology import DEFAULT_RETENTION, Retention
 from actors.policy import DEFAULT
 from actors.worker.options import COMMIT_INTERVAL_SECONDS, STALL_THRESHOLD_SECONDS, Options
@@ -133,7 +133,7 @@ class Settings(BaseSettings):
     @classmethod
     def _check_password_file(cls, file: Path | None) -> Path | None:
         if file is not None:
-            _read_password(file)
+            read_secret(file)
         return file
 
     @field_validator("amqp_url")
@@ -143,7 +143,7 @@ class Settings(BaseSettings):
             raise ValueError(f"{problem}; expected amqp://user:password@host:5672/virtual-host")
         file = info.data.get("amqp_password_file")
         if file is not None:
-            url = with_password(url, _read_password(file))
+            url = with_password(url, read_secret(file))
         for option, setting in SETTINGS.items():
             path = info.data.get(setting)
             if path is not None and option in tls_files(url):
@@ -160,7 +160,7 @@ class Settings(BaseSettings):
     @classmethod
     def _read_archive_url(cls, url: str | None, info: ValidationInfo) -> str | None:
         file = info.data.get("archive_url_file")
-        return url or (_read_password(file, "URL") if file else None)
+        return url or (read_secret(file, "URL") if file else None)
 
     @field_validator("publishers")
     @classmethod
@@ -219,19 +219,6 @@ class Settings(BaseSettings):
         secret = r"(?<=password=).*|(?<=:)(?!//).*(?=@)"
         archive = self.archive_url and re.sub(secret, "***", self.archive_url)
         return {**self.model_dump(), "amqp_url": redact_url(self.amqp_url), "archive_url": archive}
-
-
-def _read_password(file: Path, content: str = "password") -> str:
-    """Read a password file. Errors never include the file's content."""
-    try:
-        lines = file.read_text().splitlines()
-    except OSError as error:
-        raise ValueError(f"{file} cannot be read: {error.strerror}") from None
-    except UnicodeDecodeError:
-        raise ValueError(f"{file} is not a text file") from None
-    if len(lines) != 1 or not lines[0]:
-        raise ValueError(f"{file} must contain only the {content}, on one line")
-    return lines[0]
 
 
 def describe_unknown_variables(environment: Iterable[str]) -> list[str]:

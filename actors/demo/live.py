@@ -30,6 +30,7 @@ from actors.demo.events import InputEvent, event_name
 from actors.policy import simulate
 from actors.shard.shard import Shard
 from actors.worker.options import Options
+from actors.worker.tasks import sleep_unless_stopped
 from actors.worker.telemetry.logs import create_logger
 from actors.worker.worker import Worker
 from statecharts.base.states import Trigger
@@ -84,11 +85,7 @@ class ScaledClock(Clock):
     async def wait(self, wakeup: asyncio.Event, until: int | None) -> None:
         while not wakeup.is_set() and (until is None or self.now() < until):
             step = _MAX_STEP // 2 if until is None else min(_MAX_STEP // 2, until - self._now)
-            try:
-                async with asyncio.timeout(step / SECOND / self.speed):
-                    await wakeup.wait()
-            except TimeoutError:
-                continue
+            await sleep_unless_stopped(step / SECOND / self.speed, wakeup)
 
 
 @asynccontextmanager

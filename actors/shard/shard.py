@@ -559,7 +559,9 @@ class Shard:
 
     def snapshot(self) -> ShardSnapshot:
         """Return a full snapshot."""
-        return self._build_snapshot(*self._store.select_all())
+        tables = self._store.tables
+        seats = [(table_id, number) for table_id in tables for number in tables[table_id].seats]
+        return self.partial_snapshot([*seats, *tables])
 
     def partial_snapshot(self, keys: Collection[SeatKey | str]) -> ShardSnapshot:
         """Return a snapshot limited to the given seat keys and table ids."""

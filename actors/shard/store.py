@@ -153,13 +153,6 @@ class SeatStore:
                 del self.tables[table_id]
                 self._changed_tables[table_id] = None
 
-    def select_all(self) -> tuple[Seats, Tables]:
-        """Return all seats and tables."""
-        keys = (
-            (table_id, number) for table_id, entry in self.tables.items() for number in entry.seats
-        )
-        return self.select(keys, self.tables)
-
     def select(self, seats: Iterable[SeatKey], tables: Iterable[str]) -> tuple[Seats, Tables]:
         """Return the given seats and tables, with None for those that do not exist."""
         return {key: self._seat(key) for key in seats}, {

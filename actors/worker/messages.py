@@ -100,11 +100,6 @@ def relay_headers(principal: str | None) -> Headers:
     return {} if principal is None else {ORIGINAL_PUBLISHER_HEADER: principal}
 
 
-def was_rerouted(delivery: Delivery) -> bool:
-    """Return whether the event has already been rerouted."""
-    return REROUTED in delivery.headers
-
-
 def _redrive_headers(delivery: Delivery) -> Headers:
     """Copy the redrive count and first rejection time, so repeated redrives can be detected."""
     count, first = delivery.headers.get(REDRIVEN), delivery.headers.get(FIRST_REJECTED)

@@ -336,7 +336,7 @@ class DeliveryProcessor:
         if event.name is Trigger.TABLE_QUERY:
             return self._answer(event, extract(), now)
         if not is_routed_correctly(delivery.routing_key, event.table_id):
-            if not messages.was_rerouted(delivery):
+            if messages.REROUTED not in delivery.headers:
                 self._count(self._metrics.events, event.name, SkipReason.REROUTED)
                 self._skip(delivery, now)
                 return [messages.reroute(extract(), event.table_id, self._principal(delivery))]

@@ -2,6 +2,7 @@
 
 import asyncio
 from collections.abc import Coroutine
+from contextlib import suppress
 from typing import Any, TypeVar
 
 T = TypeVar("T")
@@ -20,11 +21,9 @@ def unwrap_group(
 
 async def sleep_unless_stopped(seconds: float, stop: asyncio.Event) -> None:
     """Sleep for `seconds` or until `stop` is set."""
-    try:
+    with suppress(TimeoutError):
         async with asyncio.timeout(seconds):
             await stop.wait()
-    except TimeoutError:
-        return
 
 
 async def run_unless_stopped(coroutine: Coroutine[Any, Any, T], stop: asyncio.Event) -> T | None:

@@ -213,7 +213,7 @@ class Journal:
         for part in parts:
             self._send(part)
         await self._wait_for(read_back)
-        removed = _removed_entries(record.changes)
+        removed = [key for key, entry in entries.items() if entry is None]
         checkpoint.register(
             self._record_offset, entries, removed,
             record.outbox[-1].number if record.outbox else 0, record.sent_through,
@@ -314,15 +314,8 @@ class Journal:
             await self._consumer.acknowledge(self._last_tag, multiple=True)
 
 
-def _entries(snapshot: ShardSnapshot) -> dict[Entry, None]:
-    return dict.fromkeys([*snapshot.seats, *snapshot.tables])
-
-
-def _removed_entries(snapshot: ShardSnapshot) -> list[Entry]:
-    return [
-        *(key for key, entry in snapshot.seats.items() if entry is None),
-        *(key for key, entry in snapshot.tables.items() if entry is None),
-    ]
+def _entries(snapshot: ShardSnapshot) -> dict[Entry, object]:
+    return dict([*snapshot.seats.items(), *snapshot.tables.items()])
 
 
 async def initialize_journal(

@@ -57,9 +57,7 @@ def create_logger(
         "FilteringBoundLogger",
         structlog.wrap_logger(
             structlog.PrintLogger(sys.stderr),
-            wrapper_class=structlog.make_filtering_bound_logger(
-                logging.getLevelNamesMapping()[level.upper()]
-            ),
+            wrapper_class=structlog.make_filtering_bound_logger(level),
             processors=[
                 structlog.processors.add_log_level,
                 structlog.processors.TimeStamper(fmt="iso", utc=True),
