@@ -75,37 +75,6 @@ class ShardSnapshot:
     latest_times: tuple[tuple[str, int], ...] = ()
 
 
-def dump(snapshot: ShardSnapshot) -> dict[str, Any]:
-    """Convert a full snapshot to JSON-serializable values."""
-    return {
-        "seats": [dump_seat(entry) for entry in snapshot.seats.values() if entry is not None],
-        "tables": [
-            dump_table(table_id, entry)
-            for table_id, entry in snapshot.tables.items()
-            if entry is not None
-        ],
-        **dump_metadata(snapshot),
-    }
-
-
-def load(data: Mapping[str, Any], policies: Mapping[str, Policy]) -> ShardSnapshot:
-    """Rebuild a snapshot from the output of `dump`.
-
-    Args:
-        data: The decoded JSON.
-        policies: The policies of the snapshot's turns, by digest.
-
-    Raises:
-        SnapshotError: If a seat cannot be restored.
-    """
-    entries = [load_seat(seat, policies) for seat in data["seats"]]
-    return load_metadata(
-        data,
-        {(entry.value.table_id, entry.value.number): entry for entry in entries},
-        dict(load_table(table) for table in data["tables"]),
-    )
-
-
 def dump_seat(entry: SnapshotEntry[Seat]) -> tuple[Any, ...]:
     """Convert a seat and its turn history to JSON-serializable values."""
     history_data = None if entry.history is None else history.dump(entry.history)
@@ -113,7 +82,11 @@ def dump_seat(entry: SnapshotEntry[Seat]) -> tuple[Any, ...]:
 
 
 def load_seat(data: Sequence[Any], policies: Mapping[str, Policy]) -> SnapshotEntry[Seat]:
-    """Rebuild a seat from the output of `dump_seat`. Arguments and errors are as for `load`."""
+    """Rebuild a seat from the output of `dump_seat`, given the policies by digest.
+
+    Raises:
+        SnapshotError: If the seat cannot be restored.
+    """
     last_arrival, history_data, seat_data, *timeout_data = data
     turn_history = None if history_data is None else history.load(history_data)
     timeouts = tuple(map(_TIMEOUT.validate_python, timeout_data))

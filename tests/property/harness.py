@@ -16,7 +16,7 @@ from hypothesis import note
 from actors.policy import load_bundled
 from actors.policy.diff import possible_rules
 from actors.shard.shard import EventResult, Shard, Verdict
-from actors.shard.snapshots import build_context, dump, load
+from actors.shard.snapshots import build_context
 from statecharts.machine import forecast_decision
 from statecharts.messages.events import decode
 from statecharts.messages.outputs import DecisionMade, Output, SeatAdvice, SeatChanged, TurnOutput
@@ -32,6 +32,7 @@ from tests.property.model import (
     seconds,
     turns,
 )
+from tests.support.snapshots import dump, load
 
 POLICIES = load_bundled()
 START = 1_767_225_600 * SECOND

@@ -19,7 +19,7 @@ from actors.broker.slots import BROADCAST_KEY, routing_key
 from actors.broker.topology import EVENTS
 from actors.broker.transport import Delivery, Message
 from actors.shard.shard import Shard
-from actors.shard.snapshots import ShardSnapshot, dump, load
+from actors.shard.snapshots import ShardSnapshot
 from actors.worker.journal import Record
 from actors.worker.mailbox import Received
 from actors.worker.options import Options
@@ -34,6 +34,7 @@ from tests.property.harness import POLICIES, START, encode_event
 from tests.property.model import ModelEvent
 from tests.property.strategies import SEAT_EVENTS
 from tests.support.messages import BODIES, JSON_VALUES
+from tests.support.snapshots import dump, load
 from tests.support.telemetry import counts
 
 BATCH_ERROR_PREFIX = re.compile(r"batch element at index \d+: ")

@@ -9,12 +9,12 @@ from typing import Any
 
 from actors import policy as policies
 from actors.shard.shard import Shard
-from actors.shard.snapshots import dump, load
 from statecharts.base.time import SECOND, from_rfc3339, from_seconds, to_rfc3339
 from statecharts.messages.events import decode
 from statecharts.messages.outputs import Output
 from statecharts.model.context import Outage
 from statecharts.policies.policy import Policies, Policy
+from tests.support.snapshots import dump, load
 
 POLICIES = policies.load_bundled()
 START = from_rfc3339("2026-03-01T20:15:00Z")

@@ -16,7 +16,6 @@ from typing import TYPE_CHECKING, Any
 import structlog
 
 from actors import policy as policies
-from actors.broker.clock import VirtualClock
 from actors.broker.memory import MemoryBroker, MemoryTransport
 from actors.broker.slots import routing_key
 from actors.broker.topology import DEAD_LETTERS, DECISIONS, EVENTS, Layout, shared_topology
@@ -33,6 +32,7 @@ from actors.worker.options import Options
 from actors.worker.ticks import TICK_TYPE
 from actors.worker.worker import Worker
 from statecharts.base.time import SECOND, from_rfc3339, from_seconds, to_rfc3339
+from tests.support.clock import VirtualClock
 
 if TYPE_CHECKING:
     from collections.abc import AsyncIterator, Awaitable, Callable

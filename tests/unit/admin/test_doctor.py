@@ -7,7 +7,6 @@ import pytest
 from actors import policy as policies
 from actors.admin.doctor import CheckContext, Finding, Level, check_decisions, check_policies
 from actors.admin.topology import backend_topology
-from actors.broker.clock import VirtualClock
 from actors.broker.memory import MemoryBroker, MemoryTransport
 from actors.shard.shard import Shard
 from actors.worker.options import Options
@@ -15,6 +14,7 @@ from statecharts.base.time import SECOND
 from statecharts.messages.payloads import Producer
 from statecharts.policies.policy import Policies
 from tests.support.audit import audit_with
+from tests.support.clock import VirtualClock
 from tests.support.histories import (
     FOLDED,
     FREE_CHECK,

@@ -11,7 +11,6 @@ from dataclasses import replace
 
 import pytest
 
-from actors.broker.clock import VirtualClock
 from actors.broker.memory import MemoryBroker, MemoryConnection, MemoryTransport
 from actors.broker.transport import (
     Binding,
@@ -24,6 +23,7 @@ from actors.broker.transport import (
     Queue,
     Topology,
 )
+from tests.support.clock import VirtualClock
 
 SHARD = Topology(
     exchanges=(Exchange("events"),),

@@ -15,7 +15,6 @@ from typing import Any
 import pytest
 
 from actors import policy as policies
-from actors.broker.clock import VirtualClock
 from actors.broker.memory import MemoryBroker, MemoryTransport
 from actors.broker.slots import BROADCAST_KEY, routing_key
 from actors.broker.topology import DECISIONS, EVENTS, PROBE_TYPE, shared_topology
@@ -35,6 +34,7 @@ from actors.contract.conformance.watcher import PREFETCH, Watcher
 from actors.shard.shard import Shard
 from statecharts.base.time import SECOND, from_rfc3339, from_seconds, to_rfc3339
 from statecharts.messages.events import decode
+from tests.support.clock import VirtualClock
 from tests.support.recordings import demo_recording
 
 START = from_rfc3339("2026-03-01T20:00:00Z")

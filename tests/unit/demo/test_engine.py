@@ -8,7 +8,6 @@ from collections import Counter, defaultdict
 import pytest
 
 from actors import policy as policies
-from actors.broker.clock import VirtualClock
 from actors.demo import game, hand_history, script
 from actors.demo.engine import Engine, run_in_virtual_time
 from actors.demo.events import InputEvent
@@ -22,6 +21,7 @@ from statecharts.base.time import MILLISECOND, SECOND
 from statecharts.messages.events import decode
 from statecharts.messages.outputs import DecisionMade, Output, SeatChanged
 from statecharts.policies.rules import Rule
+from tests.support.clock import VirtualClock
 
 POLICIES = policies.load_bundled()
 HANDS = hand_history.load_bundled_hands()

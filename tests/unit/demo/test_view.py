@@ -14,7 +14,6 @@ from rich.console import Console
 from typer.testing import CliRunner
 
 from actors import policy as policies
-from actors.broker.clock import VirtualClock
 from actors.demo import game, hand_history, script
 from actors.demo.engine import Engine, run_in_virtual_time
 from actors.demo.events import InputEvent
@@ -25,6 +24,7 @@ from actors.shard.shard import Shard
 from statecharts.base.states import State
 from statecharts.base.time import SECOND
 from tests.support.cli import app, invoke
+from tests.support.clock import VirtualClock
 
 run_demo = partial(invoke, "demo")
 

@@ -13,7 +13,7 @@ from actors.audit.formatting import format_turn
 from actors.shard.history import MAX_ENTRIES, PROTECTED_ENTRIES
 from actors.shard.recorder import HistoryRecorder
 from actors.shard.shard import DUPLICATE_REASON, Shard
-from actors.shard.snapshots import ShardSnapshot, dump, load
+from actors.shard.snapshots import ShardSnapshot
 from actors.shard.timeline import (
     entry_count,
 )
@@ -39,6 +39,7 @@ from tests.support.histories import (
     entries_of,
     play,
 )
+from tests.support.snapshots import dump, load
 
 REASONS = {entry.id: entry.description for entry in TABLE}
 

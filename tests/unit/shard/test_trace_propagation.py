@@ -9,7 +9,6 @@ from typing import Any
 import pytest
 
 from actors import policy as policies
-from actors.shard import snapshots
 from actors.shard.shard import Shard, Verdict
 from statecharts.base.time import SECOND, from_rfc3339, to_rfc3339
 from statecharts.messages.events import decode
@@ -18,6 +17,7 @@ from statecharts.messages.traces import TraceContext
 from statecharts.model.context import Outage
 from statecharts.model.seat import Seat
 from statecharts.policies.policy import Policies, Policy
+from tests.support.snapshots import dump, load
 
 POLICIES = policies.load_bundled()
 START = from_rfc3339("2026-03-01T12:00:00Z")
@@ -35,9 +35,9 @@ def unchanged(shard: Shard) -> Shard:
 
 def restarted(shard: Shard) -> Shard:
     """Return a shard restored from this one's JSON snapshot."""
-    data = json.loads(json.dumps(snapshots.dump(shard.snapshot())))
+    data = json.loads(json.dumps(dump(shard.snapshot())))
     other = Shard(POLICIES)
-    other.restore(snapshots.load(data, POLICIES.by_digest))
+    other.restore(load(data, POLICIES.by_digest))
     return other
 
 

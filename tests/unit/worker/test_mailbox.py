@@ -10,7 +10,6 @@ from unittest import mock
 
 import pytest
 
-from actors.broker.clock import VirtualClock
 from actors.worker.mailbox import (
     BATCH_BUDGET_SECONDS,
     MIN_BATCH_SIZE,
@@ -19,6 +18,7 @@ from actors.worker.mailbox import (
 )
 from actors.worker.options import Options
 from statecharts.base.time import SECOND, from_seconds
+from tests.support.clock import VirtualClock
 from tests.support.telemetry import counts
 from tests.support.workers import running_worker
 

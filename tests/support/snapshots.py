@@ -1,0 +1,18 @@
+"""Convert a full shard snapshot to and from the JSON of a journal record."""
+
+from collections.abc import Mapping
+from typing import Any
+
+from actors.shard.snapshots import ShardSnapshot, load_metadata, load_seat, load_table
+from actors.worker.journal import records
+from statecharts.policies.policy import Policy
+
+
+def dump(snapshot: ShardSnapshot) -> dict[str, Any]:
+    return records.parse(records.encode(records.Record(snapshot), None, all_keys=True))
+
+
+def load(data: Mapping[str, Any], policies: Mapping[str, Policy]) -> ShardSnapshot:
+    entries = [load_seat(seat, policies) for seat in data["seats"]]
+    seats = {(entry.value.table_id, entry.value.number): entry for entry in entries}
+    return load_metadata(data["metadata"], seats, dict(map(load_table, data["tables"])))
