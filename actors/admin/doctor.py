@@ -9,11 +9,7 @@ from typing import NamedTuple
 from uuid import uuid4
 
 from actors.admin import owners, topology
-from actors.admin.connection import (
-    BROKER_ERRORS,
-    BrokerBlockedError,
-    with_connection,
-)
+from actors.admin.connection import BROKER_ERRORS, BrokerBlockedError, with_connection
 from actors.admin.formatting import pluralize
 from actors.admin.owners import Ownership, ShardStatus
 from actors.broker.clock import Clock

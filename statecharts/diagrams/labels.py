@@ -5,14 +5,7 @@ from collections.abc import Iterator, Mapping
 from statecharts.base.states import PRESENCE_TRIGGERS, State, Trigger
 from statecharts.base.time import SECOND
 from statecharts.effects import timeouts
-from statecharts.guards.timeouts import (
-    Bet,
-    ConnectedBuffer,
-    Decider,
-    Grace,
-    GraceUses,
-    Player,
-)
+from statecharts.guards.timeouts import Bet, ConnectedBuffer, Decider, Grace, GraceUses, Player
 from statecharts.model.transitions import Condition, Guard, Transition
 from statecharts.policies.policy import Policy
 from statecharts.policies.rules import Rule

@@ -10,10 +10,7 @@ from statecharts.base.digests import digest64
 from statecharts.base.states import BETTING_STATES, TURN_TIME_STATES, State, Trigger
 from statecharts.model.context import skip_outages
 from statecharts.model.grace import is_available, is_used_up, protection_left, qualifies_for_grace
-from statecharts.model.presence import (
-    SessionStatus,
-    last_disconnected_session,
-)
+from statecharts.model.presence import SessionStatus, last_disconnected_session
 from statecharts.model.step import Step
 from statecharts.model.transitions import Condition
 from statecharts.policies.policy import Policy

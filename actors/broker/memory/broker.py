@@ -7,12 +7,7 @@ from typing import Protocol
 from actors.broker.clock import Clock, SystemClock
 from actors.broker.memory.directory import Directory, Store, locked_reply
 from actors.broker.memory.queues import MessageQueue, Reader, Stream, Subscriber, UnknownTagError
-from actors.broker.transport import (
-    Delivery,
-    Message,
-    PublishResult,
-    StreamPosition,
-)
+from actors.broker.transport import Delivery, Message, PublishResult, StreamPosition
 
 Consumer = Subscriber | Reader
 
