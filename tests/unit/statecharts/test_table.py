@@ -130,9 +130,17 @@ def test_default_policy_disables_optional_features() -> None:
             assert not entry.is_enabled(ADDA52), entry.id
 
 
-@pytest.mark.parametrize("entry", ENTRY_BY_CASE.values(), ids=lambda entry: entry.id)
-def test_entry_is_reachable_and_behaves_as_declared(entry: TableEntry) -> None:
-    entry = _reached(entry)
+def test_entries_are_reachable_and_behave_as_declared(subtests: pytest.Subtests) -> None:
+    # Subtests stay in one process. With parameters, every xdist worker would repeat the walks.
+    for entry in ENTRY_BY_CASE.values():
+        with subtests.test(entry.id):
+            _check_entry(_reached(entry))
+    for effect in TRANSITION_BY_EFFECT:
+        with subtests.test(effect):
+            _check_failing_effect_leaves_seat_unchanged(effect)
+
+
+def _check_entry(entry: TableEntry) -> None:
     example = find_examples()[entry.id]
     before = dump(example.seat)
     if isinstance(entry, Rejected):
@@ -150,8 +158,7 @@ def test_entry_is_reachable_and_behaves_as_declared(entry: TableEntry) -> None:
     assert dump(example.seat) == before, "the step modified its input"
 
 
-@pytest.mark.parametrize("effect", TRANSITION_BY_EFFECT)
-def test_failing_effect_leaves_seat_unchanged(effect: str) -> None:
+def _check_failing_effect_leaves_seat_unchanged(effect: str) -> None:
     entry = _reached(TRANSITION_BY_EFFECT[effect])
     assert isinstance(entry, Transition)
     example = find_examples()[entry.id]
