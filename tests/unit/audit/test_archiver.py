@@ -12,12 +12,12 @@ from actors.audit.archiver import Archiver
 from actors.audit.chain import load_bodies
 from actors.audit.database import Archive, ArchiveError
 from actors.audit.schema import records, unreadable
-from actors.broker.clock import VirtualClock
 from actors.broker.memory import MemoryBroker, MemoryTransport
 from actors.broker.topology import AUDIT
 from actors.broker.transport import Message, Queue, Topology
 from actors.shard import audit_messages, late_reports
 from statecharts.base.time import SECOND, to_rfc3339
+from tests.support.clock import VirtualClock
 
 
 def report(number: int, **changes: Any) -> dict[str, Any]:
