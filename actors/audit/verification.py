@@ -87,6 +87,7 @@ def summarize(db: sa.Connection) -> str:
     kind = records.c.kind
     counts = {row[0]: row[1] for row in db.execute(sa.select(kind, sa.func.count()).group_by(kind))}
     oldest = db.scalar(sa.select(sa.func.min(records.c.time)).where(kind == Kind.TURN))
+    counts.pop(Kind.TOMBSTONE, None)
     before = find_pruned(db).before
     return (
         f"Records intact: {sum(counts.values())}. Erasures: {counts.get(Kind.ERASURE, 0)}."
