@@ -10,6 +10,7 @@ from itertools import count, product
 from pathlib import Path
 from random import Random
 from statistics import median
+from typing import Any
 
 import sqlalchemy as sa
 
@@ -82,7 +83,7 @@ def _multiply(db: sa.Connection, factor: int) -> None:
     copy = copies.union_all(sa.select(copies.c.number + 1).where(copies.c.number < factor - 1))
     steps = {"seq": 10 * TEMPLATE.turns, "time": int(TEMPLATE.duration * SECOND)}
     for table in (players, records):
-        columns: dict[str, sa.ColumnElement[object]] = dict(table.c.items())
+        columns: dict[str, sa.ColumnElement[Any]] = dict(table.c.items())
         for name in columns.keys() & _ID_COLUMNS:
             columns[name] = columns[name].concat(".").concat(sa.cast(copy.c.number, sa.Text))
         for name in columns.keys() & steps:
