@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from dataclasses import replace
 from itertools import islice
 
 from actors.audit import queries
@@ -66,6 +67,8 @@ async def get_turn(monitor: Monitor, match: TurnFilter) -> Json:
     if seat := next(_open_turns(monitor, match), None):
         return {**NO_RECORD, "open": seat}
     page, coverage = await _search(monitor, match, 1, None)
+    if not page.turns and match.until:  # A decided turn gets a later time when it closes.
+        page, coverage = await _search(monitor, replace(match, until=None), 1, None)
     if not page.turns:
         raise ApiError(404, "unknown-turn", "this turn is not in the archive", coverage)
     return describe_record(page.turns[0]["data"])

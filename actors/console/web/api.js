@@ -37,7 +37,10 @@ async function request(path, options) {
   let response;
   try {
     response = await fetch(path, { ...options, signal: AbortSignal.timeout(TIMEOUT_MS) });
-  } catch {
+  } catch (error) {
+    if (error.name === "TimeoutError") {
+      throw new ApiError(0, "Request timed out", "Try again. For a report, shorten the period.");
+    }
     throw new ApiError(
       0,
       "Console server unreachable",

@@ -166,5 +166,9 @@ async def test_reused_turn_id_is_selected_by_time(harness: WorkerHarness, consol
     await harness.advance(5)
     await console.update_archive()
     rows = (await console.get("/api/turns?q=u1")).json["turns"]
+    applied = {"hand_id": "h2", "turn_id": "u1", "by": "decision"}
+    await harness.publish("turn.acted", applied, subject="t1/2")  # The links must stay valid.
+    await harness.advance(1)
+    await console.update_archive()
     turns = [await console.get(f"/api/turn?table=t1&turn=u1&at={row['at']}") for row in rows]
     assert [turn.json["record"]["hand_id"] for turn in turns] == ["h2", "h1"]
