@@ -19,6 +19,7 @@ from actors.audit.schema import REVISION
 TIMEOUT_SECONDS = 10
 """How long to wait for a connection or for the write lock."""
 _ADVISORY_LOCK = int.from_bytes(b"seatward")
+_INSUFFICIENT_PRIVILEGE = "42501"
 _MIGRATION_LOCK = threading.Lock()  # Alembic keeps its context in global variables.
 _EXPECTED = "expected a file path or postgresql://user:password@host/database"
 
@@ -132,8 +133,10 @@ class Archive:
                     connection.exec_driver_sql(statement)
                 yield connection
         except (sa.exc.DBAPIError, sa.exc.TimeoutError) as error:
-            # Further lines may quote a row.
-            cause = str(getattr(error, "orig", error)).partition("\n")[0]
+            original = getattr(error, "orig", error)
+            cause = str(original).partition("\n")[0]  # Further lines may quote a row.
+            if getattr(original, "sqlstate", None) == _INSUFFICIENT_PRIVILEGE:
+                cause += "; reading needs SELECT on all tables, and writing the archiver's role"
             raise ArchiveError(
                 "archive_unavailable", f"cannot use the archive {self.name}: {cause}"
             ) from error

@@ -16,11 +16,13 @@ from actors.audit.chain import load_bodies
 from actors.audit.facts import ACKNOWLEDGED, Decision, Event, find_ending
 from actors.audit.schema import Kind, players, records, state
 from actors.shard.late_reports import LateReportIndex
+from statecharts.base.formatting import escape_unprintable
 from statecharts.base.time import to_rfc3339
 
 Condition = sa.ColumnElement[bool]
 _ID_FIELDS = ("turn", "hand", "player", "table")
 _MAX_GAPS_SHOWN = 10
+_MAX_REFUSALS_SHOWN = 5
 _other = records.alias("other")
 # An engine may reuse ids, so a turn is identified by its start or its deadline as well.
 _SAME_IDS = _other.c.turn_key == records.c.turn_key
@@ -45,7 +47,7 @@ class TurnFilter:
     since: int | None = None
     until: int | None = None
     any_ids: tuple[str, ...] = ()
-    """Ids of unknown type, as typed into a search box. Only `find_turns` uses them."""
+    """Ids of unknown type, as typed into a search box. `conditions` ignores them."""
 
     def conditions(self) -> list[Condition]:
         """Return the filter as conditions on the `records` table."""
@@ -171,6 +173,17 @@ def find_moved_deadlines(db: sa.Connection, turns: TurnFilter, limit: int) -> li
     """Return up to `limit` state changes in which an outage moved a deadline, newest first."""
     rows = db.execute(_select(Kind.MOVED_DEADLINE).where(*turns.conditions()).limit(limit))
     return load_bodies(db, [row.body for row in rows])
+
+
+def describe_refusals(db: sa.Connection, turns: TurnFilter) -> list[str]:
+    """Describe the latest rejected events. A turn whose start was rejected has no other record."""
+    query = _select(Kind.REFUSAL).limit(_MAX_REFUSALS_SHOWN)
+    rows = {row for ids in _assign_ids(turns) for row in db.execute(query.where(*ids.conditions()))}
+    line = "An event for turn {turn_id} was rejected at {0} ({code}): {detail}."
+    return [
+        escape_unprintable(line.format(event["time"], **event["data"]))
+        for event in load_bodies(db, [row.body for row in sorted(rows)[-_MAX_REFUSALS_SHOWN:]])
+    ]
 
 
 def policy_text(db: sa.Connection, digest: str) -> str | None:

@@ -23,8 +23,8 @@ _KINDS = {
     "seatwarden.decision.made.v1": Kind.DECISION,
     "seatwarden.seat.changed.v1": Kind.MOVED_DEADLINE,
     "seatwarden.connection.storm.v1": Kind.STORM,
+    "seatwarden.event.refused.v1": Kind.REFUSAL,
     # Where these concern a recorded turn, its history has them.
-    "seatwarden.event.refused.v1": None,
     "seatwarden.seat.advice.v1": None,
     "seatwarden.turn.uncovered.v1": None,
 }
@@ -47,6 +47,7 @@ _REQUIRED: dict[Kind, dict[str, type]] = {
         "missed": str,
     },
     Kind.MOVED_DEADLINE: {**_IDS, "to": str, "until": object},
+    Kind.REFUSAL: {"turn_id": str, "code": str, "detail": str},
     Kind.POLICY: {"name": str, "digest": str, "text": str},
     Kind.STORM: {"policy": dict, "one_of_them": str},
 }
@@ -67,7 +68,11 @@ def to_record(event: Event, now: int = 0) -> Record | None:
     if event["type"] not in _KINDS:
         raise ValueError("unknown type; upgrade the archiver before the workers")
     kind, data = _KINDS[event["type"]], event["data"]
-    if kind is None or (kind is Kind.MOVED_DEADLINE and data["trigger"] != Trigger.OUTAGE):
+    if (
+        kind is None
+        or (kind is Kind.MOVED_DEADLINE and data["trigger"] != Trigger.OUTAGE)
+        or (kind is Kind.REFUSAL and not data.get("turn_id"))
+    ):
         return None
     for name, expected in _REQUIRED[kind].items():
         if not isinstance(data[name], expected):
@@ -75,7 +80,7 @@ def to_record(event: Event, now: int = 0) -> Record | None:
     time = now if kind is Kind.POLICY else from_rfc3339(event["time"])
     row: dict[str, Any] = {"id": event["id"], "time": time}
     if kind not in {Kind.POLICY, Kind.STORM}:
-        row |= {name: data[name] for name in _IDS} | extract_facts(event)
+        row |= {name: data.get(name) for name in _IDS} | extract_facts(event)
         row["turn_key"] = digest128(row["table_id"], row["seat"], row["hand_id"], row["turn_id"])
     if kind is Kind.DECISION:
         row |= {"time": from_rfc3339(data["deadline"]), "late_ms": data["late_ms"]}

@@ -13,12 +13,13 @@ REVISION = "0001"
 
 
 class Kind(StrEnum):
-    """The kinds of record. The first four concern one turn."""
+    """The kinds of record. The first five concern one turn."""
 
     TURN = "turn"
     DECISION = "decision"
     LATE_REPORT = "late_report"
     MOVED_DEADLINE = "moved_deadline"
+    REFUSAL = "refusal"
     STORM = "storm"
     POLICY = "policy"
     GAP = "gap"

@@ -123,10 +123,13 @@ def explain(
 def _find_turns(db: sa.Connection, turns: TurnFilter, limit: int, subject: str) -> list[Event]:
     missing = (
         f"no record found for {escape_unprintable(subject)}. Use the ids exactly as the engine sent"
-        " them. A turn has no record until it is decided or closed. If its start was rejected,"
-        " look in `seatwarden dead-letters`"
+        " them. A turn has no history until it is decided or closed, or if its start was rejected"
     )
-    return _latest(db, queries.find_turns(db, turns, limit + 1).turns, limit, missing)
+    found = queries.find_turns(db, turns, limit + 1).turns
+    if len(found) <= limit:  # Otherwise this could scan years of a table's records.
+        for line in queries.describe_refusals(db, turns):
+            typer.echo(line, err=True)
+    return _latest(db, found, limit, missing)
 
 
 def _list_decisions(

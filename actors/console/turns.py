@@ -6,6 +6,8 @@ from collections.abc import Iterator
 from dataclasses import replace
 from itertools import islice
 
+import sqlalchemy as sa
+
 from actors.audit import queries
 from actors.audit.answer import explain_sentences, session_ids
 from actors.audit.facts import Event, find_decision
@@ -110,10 +112,12 @@ def describe_record(data: Event) -> Json:
 async def _search(
     monitor: Monitor, match: TurnFilter, limit: int, before: Cursor | None
 ) -> tuple[queries.Page, str]:
-    return await query(
-        monitor.archive,
-        lambda db: (queries.find_turns(db, match, limit, before), queries.coverage(db).describe()),
-    )
+    def read(db: sa.Connection) -> tuple[queries.Page, str]:
+        page = queries.find_turns(db, match, limit, before)
+        refusals = [] if page.turns else queries.describe_refusals(db, match)
+        return page, " ".join([*refusals, queries.coverage(db).describe()])
+
+    return await query(monitor.archive, read)
 
 
 def _open_turns(monitor: Monitor, match: TurnFilter) -> Iterator[Json]:

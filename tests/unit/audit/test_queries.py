@@ -15,10 +15,13 @@ import yaml
 from actors.audit.answer import explain_outcome
 from actors.audit.facts import extract_facts
 from actors.audit.formatting import format_decision
-from actors.audit.queries import TurnFilter, coverage, find_decisions, find_turns
+from actors.audit.queries import TurnFilter, coverage, describe_refusals, find_decisions, find_turns
 from actors.audit.report import build_report
 from actors.cli import archive
+from actors.shard import audit_messages
+from actors.shard.shard import build_rejection_notice
 from statecharts.base.time import SECOND, to_rfc3339
+from statecharts.messages.errors import EventIdentity, EventRejectedError, RejectionCode
 from statecharts.messages.outputs import DecisionMade
 from statecharts.policies.policy import Policy
 from tests.support.audit import archived, audit_with
@@ -87,6 +90,23 @@ def test_control_characters_are_escaped(tmp_path: Path) -> None:
     turn = {**FREE_CHECK, "player_id": "p\x1b[31m\u202e"}
     [line] = decision_lines(tmp_path / "a.db", play(TimedEvent("turn.started", 0, turn)))
     assert r"player p\x1b[31m\u202e, " in line
+
+
+@pytest.mark.parametrize("known", [{}, {"table_id": "t1", "seat": 0, "player_id": "p9"}])
+def test_rejected_start_is_found(archive_url: str, known: dict[str, Any]) -> None:
+    errors = (
+        EventRejectedError(
+            RejectionCode.INVALID, "no \x1b pots", EventIdentity(turn_id=turn, **known)
+        )
+        for turn in ("h77-12", "another", None)
+    )
+    notices = [build_rejection_notice(e, START, str(n)).cloudevent() for n, e in enumerate(errors)]
+    with archived(archive_url, *audit_messages.encode(notices, {})) as db:
+        assert coverage(db).unreadable == 0
+        assert len(describe_refusals(db, TurnFilter())) == 2
+        [line] = describe_refusals(db, TurnFilter(any_ids=("h77-12",)))
+    assert r"(invalid): no \x1b pots" in line
+    assert line in call("--turn", "h77-12", "--archive", archive_url).stderr
 
 
 def postponed_turn(turn: str = "h77-12") -> ShardDriver:
