@@ -210,8 +210,8 @@ class Settings(BaseSettings):
 
     def without_secrets(self) -> dict[str, Any]:
         """Return the settings by name, with passwords redacted."""
-        secret = r"(?<=password=).*|(?<=:)(?!//).*(?=@)"
-        archive = self.archive_url and re.sub(secret, "***", self.archive_url)
+        pattern = r"(?<=password=).*|(?<=:)(?!//).*(?=@)"
+        archive = self.archive_url and re.sub(pattern, "***", self.archive_url)
         return {**self.model_dump(), "amqp_url": redact_url(self.amqp_url), "archive_url": archive}
 
 
