@@ -45,6 +45,7 @@ from statecharts.model.presence import (
     apply_presence_event,
     apply_reset,
     apply_suspension,
+    is_connected,
 )
 from statecharts.model.seat import PresenceSnapshot, Seat, Turn
 from statecharts.model.step import OutageDetected, Step, TimerFired
@@ -68,15 +69,25 @@ ABANDONED = Transition(
 )
 """A placeholder entry for the history of an abandoned turn. It is never run."""
 
+# The library is much faster with plain strings than with enum members.
+_STATES = {state.value: state for state in State}
+_ORDINARY_CHANGES = {
+    (State.IDLE, Trigger.TURN_STARTED, State.ACTING),
+    (State.ACTING, Trigger.TURN_ACTED, State.IDLE),
+}
+
 
 @dataclass(slots=True)
 class _Draft(Step):
     """A step in progress, with the table entry that matched."""
 
+    state_name: str = ""
+    """The name of the seat's state, which the `transitions` library reads and sets."""
+    omit_ordinary: bool = False
     entry: TableEntry | None = None
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(slots=True)
 class Outcome:
     """The result of a step: the new seat, the table entries taken and the outputs."""
 
@@ -101,6 +112,8 @@ def step(
     effective_time: int,
     policy: Policy,
     context: ShardContext,
+    *,
+    omit_ordinary: bool = False,
 ) -> Outcome:
     """Apply an event, a deadline or an outage to a seat, atomically.
 
@@ -111,6 +124,8 @@ def step(
         effective_time: The event's own time, capped at its arrival time.
         policy: The policy for a turn that this step opens. An open turn keeps its policy.
         context: The table and shard state that guards and effects may read.
+        omit_ordinary: Whether to omit `seat.changed` when a connected player's untraced turn
+            enters `acting` on schedule, or leaves it with an action. `seq` advances regardless.
 
     Returns:
         The new seat and the messages to publish.
@@ -119,24 +134,25 @@ def step(
         EventRejectedError: If the transition table rejects the event.
     """
     draft = _Draft(seat.copy(), event, at, effective_time, policy, context, context.table)
+    draft.state_name, draft.omit_ordinary = str(seat.state), omit_ordinary
     if event.name in PRESENCE_TRIGGERS:
         _record_presence(draft)
         _reset_disconnected_turns(draft)
-    entries: list[TableEntry] = []
+    entries: tuple[TableEntry, ...] = ()
     while True:
         # The draft is both the model and the argument passed to conditions and callbacks.
         MACHINE.events[event.name].trigger(draft, draft)
         entry = draft.entry
-        if isinstance(entry, Rejected):
-            raise EventRejectedError(entry.code, entry.description, draft.message.identity)
         assert entry is not None  # noqa: S101 - the table is exhaustive
-        entries.append(entry)
+        entries += (entry,)
         if not isinstance(entry, Transition):
-            return Outcome(seat, tuple(entries), trace=event.trace)
+            if isinstance(entry, Rejected):
+                raise EventRejectedError(entry.code, entry.description, draft.message.identity)
+            return Outcome(seat, entries, trace=event.trace)
         if not entry.redispatch:
             table = None if draft.table is context.table else draft.table
             trace, outputs = _propagate_trace(draft, seat.turn)
-            return Outcome(draft.seat, tuple(entries), outputs, table, trace)
+            return Outcome(draft.seat, entries, outputs, table, trace)
 
 
 def forecast_decision(seat: Seat, context: ShardContext) -> DecisionMade | None:
@@ -203,13 +219,19 @@ def abandon(seat: Seat, at: int) -> Outcome | None:
 
 def build_machine(table: Iterable[TableEntry]) -> Machine:
     """Register every table entry as a transition with one condition and one callback."""
-    machine = Machine(model=None, states=State, initial=State.IDLE, auto_transitions=False)
+    machine = Machine(
+        model=None,
+        states=[*_STATES],
+        initial=None,
+        auto_transitions=False,
+        model_attribute="state_name",
+    )
     # Guards are mutually exclusive, so order affects only speed. Try transitions first.
     for entry in sorted(table, key=lambda entry: not isinstance(entry, Transition)):
         machine.add_transition(
             trigger=entry.trigger.value,
-            source=entry.source,
-            dest=entry.target if isinstance(entry, Transition) else None,
+            source=entry.source.value,
+            dest=entry.target.value if isinstance(entry, Transition) and entry.target else None,
             conditions=entry.matches,
             after=partial(_run_effect, entry),
         )
@@ -221,23 +243,33 @@ def _run_effect(entry: TableEntry, draft: _Draft) -> None:
     draft.entry = entry
     if not isinstance(entry, Transition):
         return
-    turn = draft.seat.turn
-    connected = draft.is_connected() if turn else None
+    seat = draft.seat
+    seat.state, turn, sessions = _STATES[draft.state_name], seat.turn, draft.sessions()
     entry.effect(draft, entry)
-    turn = draft.seat.turn or turn
-    if entry.target is not None:
-        assert turn is not None  # noqa: S101 - every state change involves a turn
-        draft.outputs.append(_seat_changed(draft, entry, turn, connected))
+    if entry.target is None and draft.rescheduled_by is None:
+        return
+    turn = seat.turn or turn
+    assert turn is not None  # noqa: S101 - only turns have states and deadlines
+    connected = is_connected(sessions, seat.player, turn.engine_connected)
+    if (
+        draft.omit_ordinary
+        and (entry.source, entry.trigger, entry.target) in _ORDINARY_CHANGES
+        and connected
+        and turn.started <= turn.timestamp
+        and not (draft.rescheduled_by or draft.event.trace or turn.trace)
+    ):
+        seat.seq += 1
+    elif entry.target is not None:
+        draft.outputs.append(_seat_changed(draft, entry, turn, connected=connected))
     if draft.rescheduled_by is not None:
-        assert turn is not None  # noqa: S101 - only turns have deadlines
-        change = _seat_changed(draft, entry, turn, connected)
+        change = _seat_changed(draft, entry, turn, connected=connected)
         draft.outputs.append(
             change.model_copy(update={"from_": change.to, "trigger": draft.rescheduled_by})
         )
 
 
 def _seat_changed(
-    draft: Step, transition: Transition, turn: Turn, connected: bool | None
+    draft: Step, transition: Transition, turn: Turn, *, connected: bool
 ) -> SeatChanged:
     seat = draft.seat
     closes = transition.source in OPEN_STATES and seat.state not in OPEN_STATES
@@ -255,7 +287,7 @@ def _seat_changed(
         to=seat.state,
         trigger=transition.trigger,
         until=seat.deadline,
-        connected=draft.is_connected() if connected is None else connected,
+        connected=connected,
         time_bank_used_ms=bank_used(draft, transition, turn) // MILLISECOND if closes else None,
         budget_left_ms=None if remaining is None else remaining // MILLISECOND,
         starts_late=transition.trigger is Trigger.TURN_STARTED
@@ -330,7 +362,7 @@ def _correct_snapshot(
     draft: Step, snapshot: PresenceSnapshot, acting_player: int | None
 ) -> PresenceSnapshot:
     """Apply a report to a snapshot, unless it is late and could take time away from the player."""
-    if draft.state is State.BUFFER or cap_at_pause(draft.turn, draft.at) > snapshot.at:
+    if draft.seat.state is State.BUFFER or cap_at_pause(draft.turn, draft.at) > snapshot.at:
         if draft.was_connected(snapshot) == snapshot.starts_bank:
             return snapshot
         if draft.opened_session and not snapshot.starts_bank:

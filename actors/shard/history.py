@@ -146,6 +146,22 @@ class TurnHistory(NamedTuple):
         return self._replace(entries=tuple(kept), omitted=self.omitted + dropped)
 
 
+class TurnStart(NamedTuple):
+    """Stands in for the history of a turn in which nothing has happened since an ordinary start.
+
+    It holds the parts of the start's `EventEntry` that the seat does not.
+    """
+
+    id: str
+    source: str
+    timestamp: int
+    arrival: int
+    processed_at: int | None
+    transition: str
+    values: tuple[Any, ...]
+    """The values of the event type's `audit_fields`."""
+
+
 def empty_history(turn: Turn) -> TurnHistory:
     """Return an empty history for a turn whose start was not recorded."""
     policy = (turn.policy.name, turn.policy.digest)
@@ -168,19 +184,23 @@ _TAGS = {kind: tag for tag, kind in _KINDS.items()}
 _PAYLOAD_INDEX = EventEntry._fields.index("payload")
 
 
-def dump(history: TurnHistory) -> list[Any]:
+def dump(history: TurnHistory | TurnStart) -> list[Any]:
     """Convert a history to JSON-serializable values."""
+    if isinstance(history, TurnStart):
+        return [*history]
     *header, sessions, entries, omitted, end_sessions, timed_out_at = history
     tagged = [[_TAGS[type(entry)], *entry] for entry in entries]
     return [*header, sessions, tagged, omitted, end_sessions, timed_out_at]
 
 
-def load(data: list[Any]) -> TurnHistory | None:
+def load(data: list[Any]) -> TurnHistory | TurnStart | None:
     """Rebuild a history from the output of `dump`, or return None if it is unreadable.
 
     An unreadable history must not prevent the turn from being restored and decided.
     """
     try:
+        if len(data) == len(TurnStart._fields):
+            return TurnStart._make((*data[:-1], tuple(map(_freeze, data[-1]))))
         history = TurnHistory._make(data)
         name, digest = history.policy
         return history._replace(
@@ -195,9 +215,10 @@ def load(data: list[Any]) -> TurnHistory | None:
 
 def _load_entry(kind: str, *values: Any) -> Entry:  # noqa: ANN401 - the fields of any entry
     if _KINDS[kind] is EventEntry:
-        payload = {
-            name: tuple(value) if isinstance(value, list) else value
-            for name, value in values[_PAYLOAD_INDEX].items()
-        }
+        payload = {name: _freeze(value) for name, value in values[_PAYLOAD_INDEX].items()}
         values = (*values[:_PAYLOAD_INDEX], payload)
     return _KINDS[kind](*values)
+
+
+def _freeze(value: object) -> object:
+    return tuple(value) if isinstance(value, list) else value

@@ -19,8 +19,10 @@ from actors.shard.history import (
     SessionSummary,
     TransitionEntry,
     TurnHistory,
+    TurnStart,
     UncoveredEntry,
     Verdict,
+    empty_history,
 )
 from actors.shard.late_reports import MAX_TIMEOUTS, RETENTION, LateReport, build_timeout
 from actors.shard.seat_actor import SeatActor
@@ -33,7 +35,7 @@ from statecharts.machine import Outcome
 from statecharts.messages.errors import EventRejectedError, RejectionCode
 from statecharts.messages.events import Event
 from statecharts.messages.outputs import DecisionMade, SeatAdvice, SeatChanged, TurnUncovered
-from statecharts.messages.payloads import CardChosen, TurnActed, TurnStarted
+from statecharts.messages.payloads import EVENT_TYPES, CardChosen, TurnActed, TurnStarted
 from statecharts.model.context import Outage, ShardContext
 from statecharts.model.presence import Sessions, is_connected
 from statecharts.model.seat import Seat, Turn
@@ -45,6 +47,7 @@ from statecharts.policies.rules import Action
 _OPENING_EFFECTS = (open_turn, publish_uncovered)
 """The effects that start a new history."""
 _IN_TIME_STATES = (State.ACTING, State.TIME_BANK, State.DISCARDING)
+_START_FIELDS = EVENT_TYPES[Trigger.TURN_STARTED].audit_fields
 _ID_FIELDS = ("hand_id", "turn_id", "player_id")
 _OTHER_TURN_FIELDS = ("hand_id", "turn_id")
 """The fields recorded for a `turn.started` other than the one that opened the turn."""
@@ -87,17 +90,23 @@ class HistoryRecorder:
             with self._isolate_errors(actor):
                 self._correct_timeouts(actor, cause, policy, context)
         table_entry = outcome.entries[-1]
+        if not outcome.outputs and outcome.seat.state is not before.state:  # see `is_ordinary`
+            assert isinstance(cause, ReceivedEvent)  # noqa: S101 - only events are ordinary
+            actor.history = _turn_start(cause, table_entry) if outcome.seat.turn else None
+            return
         opens = isinstance(table_entry, Transition) and table_entry.effect in _OPENING_EFFECTS
         if actor.history is None and not opens:
             return
         with self._isolate_errors(actor):
-            if self._skip_uneventful and _ends_uneventfully(actor, cause, context.outages):
+            history = _expand(actor.history, before) if actor.history else None
+            is_closed = self._skip_uneventful and outcome.seat.turn is None
+            if is_closed and history and _ends_uneventfully(history, cause, context.outages):
                 actor.history = None
                 return
             entries = [*_output_entries(cause, outcome, context.outages)] if outcome.outputs else []
-            if actor.history is not None:
-                event_entry = _event_entry(cause, actor.history, outcome.entries[0], outcome.seat)
-                self._append(actor, actor.history, event_entry, entries)
+            if history is not None:
+                event_entry = _event_entry(cause, history, outcome.entries[0], outcome.seat)
+                self._append(actor, history, event_entry, entries)
             if opens:
                 assert isinstance(cause, ReceivedEvent)  # noqa: S101 - only events open a turn
                 history = _new_history(cause, policy, outcome.seat)
@@ -118,28 +127,30 @@ class HistoryRecorder:
         rejection: EventRejectedError | None = None,
     ) -> None:
         """Record a rejected or duplicate event."""
-        history = actor.history
-        if history is None:
+        if actor.history is None:
             return
         with self._isolate_errors(actor):
+            history = _expand(actor.history, actor.seat)
             actor.history = history.add(_unapplied_entry(received, history, reason, rejection))
 
     def record_undecoded(
         self, actor: SeatActor, rejection: EventRejectedError, processed_at: int
     ) -> None:
         """Record a message for this seat that could not be decoded."""
-        history = actor.history
-        if history is None:
+        if actor.history is None:
             return
         with self._isolate_errors(actor):
+            history = _expand(actor.history, actor.seat)
             actor.history = history.add(_undecoded_entry(rejection, processed_at))
 
-    def record_abandoned(self, actor: SeatActor, cause: object, outcome: Outcome) -> None:
+    def record_abandoned(
+        self, actor: SeatActor, before: Seat, cause: object, outcome: Outcome
+    ) -> None:
         """Close the history of a turn that was abandoned after an internal error."""
-        history = actor.history
-        if history is None:
+        if actor.history is None:
             return
         with self._isolate_errors(actor):
+            history = _expand(actor.history, before)
             transition = outcome.entries[-1]
             (notice,) = outcome.outputs
             assert isinstance(transition, Transition)  # noqa: S101 - see `machine.abandon`
@@ -206,7 +217,7 @@ class HistoryRecorder:
                     self._emit(actor, entry.at)
 
     def _emit(self, actor: SeatActor, at: int) -> None:
-        if actor.history is not None:
+        if isinstance(actor.history, TurnHistory):
             seat = actor.seat
             self.timelines.append(Timeline(seat.table_id, seat.number, at, actor.history))
 
@@ -224,19 +235,65 @@ class HistoryRecorder:
             self.internal_errors.append(error)
 
 
-def _ends_uneventfully(actor: SeatActor, cause: object, outages: tuple[Outage, ...]) -> bool:
-    """Return whether the player has just acted, and a complete history shows nothing to dispute."""
-    history = actor.history
-    if history is None or actor.seat.turn is not None or not isinstance(cause, ReceivedEvent):
-        return False
-    data = cause.event.data
+def is_ordinary(actor: SeatActor, event: Event, outages: tuple[Outage, ...]) -> bool:
+    """Return whether a history can do without the ordinary `seat.changed` that an event causes.
+
+    The entries of a start can be rebuilt, and an uneventful turn's history is discarded.
+    """
+    turn = actor.seat.turn
+    return turn is None or (
+        isinstance(actor.history, TurnStart)
+        and _is_undisturbed_action(event, turn.turn_id, turn.started, outages)
+    )
+
+
+def _turn_start(received: ReceivedEvent, table_entry: TableEntry) -> TurnStart:
+    event, arrival, processed_at, _ = received
+    values = tuple(map(vars(event.data).get, _START_FIELDS))
+    return TurnStart(
+        event.id, event.source, event.reported_time, arrival, processed_at, table_entry.id, values
+    )
+
+
+def _expand(start: TurnHistory | TurnStart, seat: Seat) -> TurnHistory:
+    """Return a full history. For a `TurnStart`, the seat must be as the start left it."""
+    if isinstance(start, TurnHistory):
+        return start
+    turn, name, transition = seat.turn, Trigger.TURN_STARTED.value, start.transition
+    assert turn is not None  # noqa: S101 - the start opened it
+    fields = zip(_START_FIELDS, start.values, strict=True)
+    payload = {field: value for field, value in fields if value is not None}
+    change = State.IDLE.value, seat.state.value, name, seat.deadline, transition
+    entries = (
+        EventEntry(
+            name, *start[:5], turn.started, "applied", transition, None, None, None, payload
+        ),
+        TransitionEntry(start.arrival, *change, connected=True, processed_at=None),
+    )
+    sessions = _summarize_sessions(seat.sessions, turn.player_id)
+    return empty_history(turn)._replace(sessions=sessions, entries=entries)
+
+
+def _is_undisturbed_action(
+    event: Event, turn_id: str, started_at: int, outages: tuple[Outage, ...]
+) -> bool:
+    """Return whether an event is the player's own action in a turn that had no outage."""
+    data = event.data
     return (
         isinstance(data, TurnActed)
-        and (data.by, data.turn_id) == ("player", history.turn_id)
+        and (data.by, data.turn_id) == ("player", turn_id)
+        and not (outages and any(outage.end > started_at for outage in outages))
+    )
+
+
+def _ends_uneventfully(history: TurnHistory, cause: object, outages: tuple[Outage, ...]) -> bool:
+    """Return whether the player has just acted, and a complete history shows nothing to dispute."""
+    return (
+        isinstance(cause, ReceivedEvent)
+        and _is_undisturbed_action(cause.event, history.turn_id, history.started_at, outages)
         and not history.omitted
         and any(isinstance(e, TransitionEntry) and e.source == State.IDLE for e in history.entries)
         and all(map(_is_routine, history.entries))
-        and all(outage.end <= history.started_at for outage in outages)
     )
 
 
@@ -268,7 +325,7 @@ def _remember_timeout(
     if timeout := build_timeout(before, before.turn, timer.due, context.table.accounts):
         actor.timeouts = (*actor.timeouts, timeout)[-MAX_TIMEOUTS:]
         if actor.history is not None:
-            actor.history = actor.history._replace(
+            actor.history = _expand(actor.history, before)._replace(
                 end_sessions=_summarize_sessions(timeout.sessions, timeout.player_id),
                 timed_out_at=timeout.ended_at,
             )

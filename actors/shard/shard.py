@@ -14,13 +14,14 @@ from actors.shard.gateways import MAX_GATEWAYS, GatewayMonitor
 from actors.shard.history import empty_history
 from actors.shard.late_reports import LateReport
 from actors.shard.queries import describe_seat
-from actors.shard.recorder import HistoryRecorder, ReceivedEvent
+from actors.shard.recorder import HistoryRecorder, ReceivedEvent, is_ordinary
 from actors.shard.seat_actor import SeatActor
 from actors.shard.snapshots import SeatKey, ShardSnapshot
 from actors.shard.spans import SpanCollector
 from actors.shard.store import DeadlineQueue, Seats, SeatStore, Tables
 from actors.shard.storms import DISCONNECT_TRIGGERS, StormDetector
 from actors.shard.timeline import Timeline
+from statecharts import machine
 from statecharts.base.digests import digest64
 from statecharts.base.states import State, Trigger
 from statecharts.base.time import MILLISECOND, SECOND
@@ -54,7 +55,7 @@ class Verdict(StrEnum):
     REJECTED = "refused"
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(slots=True)
 class EventResult:
     """The result of applying one event.
 
@@ -81,6 +82,7 @@ class Shard:
         max_clock_lag: int | None = None,
         record_histories: bool = False,
         skip_uneventful: bool = False,
+        all_changes: bool = True,
         spans: SpanCollector | None = None,
     ) -> None:
         """Create an empty shard.
@@ -92,6 +94,8 @@ class Shard:
             record_histories: Whether to record turn histories for the audit stream. If so, the
                 caller must call `drain_timelines` and `drain_late_reports` regularly.
             skip_uneventful: Whether to omit the turns that a connected player played in time.
+            all_changes: If False, the `seat.changed` messages of such omitted turns, which are
+                not published by default, need not be built.
             spans: Collects tracing spans, if tracing is enabled.
         """
         self.policies = policies
@@ -103,8 +107,9 @@ class Shard:
         self._recorder = (
             HistoryRecorder(skip_uneventful=skip_uneventful) if record_histories else None
         )
+        self._omit_ordinary = skip_uneventful and not all_changes and spans is None
         self._store = SeatStore()
-        self.deadlines = DeadlineQueue(self._store.deadline)
+        self.deadlines = DeadlineQueue()
         self.storms = StormDetector()
         self.gateways = GatewayMonitor()
         self.expired_gateways: list[str] = []
@@ -123,7 +128,7 @@ class Shard:
     @property
     def state_counts(self) -> Counter[State]:
         """The number of seats in each state."""
-        return self._store.state_counts
+        return Counter(self._store.state_counts)
 
     def unapplied(self, now: int) -> dict[str, list[Seat]]:
         """Return the result of `find_unapplied` for this shard's seats."""
@@ -294,7 +299,7 @@ class Shard:
         event, arrival, _, effective_time = received
         if event.name is Trigger.TURN_STARTED:
             self._check_unique_turn_id(event)
-        if not self._update_shared_state(event, effective_time, arrival):
+        if event.seat is None and not self._update_shared_state(event, effective_time, arrival):
             self._record_unapplied(actors, received, DUPLICATE_REASON)
             if self.spans is not None:
                 self.spans.record_event(received, Verdict.IGNORED)
@@ -368,13 +373,14 @@ class Shard:
         """Reject a `turn.started` whose turn id is in use at another seat of the table."""
         turn_id = event.payload(TurnStarted).turn_id
         for number, actor in self._store.tables[event.table_id].seats.items():
-            if actor.has_turn(turn_id) and not self._is_duplicate_start(event):
+            turn = actor.seat.turn
+            if turn and turn.turn_id == turn_id and not self._is_duplicate_start(event):
                 detail = f"data.turn_id: already in use at seat {number}; must be unique per table"
                 raise EventRejectedError(RejectionCode.TURN_ID_REUSED, detail, event.identity)
 
     def _update_shared_state(self, event: Event, effective_time: int, arrival: int) -> bool:
         """Apply an event to table or gateway state. Return False for a redundant table event."""
-        if event.seat is None and event.table_id:
+        if event.table_id:
             before = self._store.tables[event.table_id].state
             after = apply_table_event(before, event, effective_time, arrival)
             if after is before:
@@ -404,10 +410,7 @@ class Shard:
     def _is_duplicate_start(self, event: Event) -> bool:
         """Return whether the seat has already seen the turn that an event starts."""
         turn_id = event.payload(TurnStarted).turn_id
-        return any(
-            actor.has_turn(turn_id) or actor.seat.has_closed(turn_id)
-            for actor in self._addressed_actors(event)
-        )
+        return any(actor.seat.has_seen(turn_id) for actor in self._addressed_actors(event))
 
     # -- Steps
 
@@ -419,7 +422,7 @@ class Shard:
         outputs: list[Output],
     ) -> None:
         """Fire these seats' deadlines that are strictly earlier than `before`, earliest first."""
-        while True:
+        while self.deadlines.next(before):
             due = [
                 (deadline, actor.seat.table_id, actor.seat.number, actor)
                 for actor in actors
@@ -453,23 +456,29 @@ class Shard:
         outputs: list[Output],
     ) -> Outcome | None:
         """Step one actor. On an internal error, abandon its open turn and return None."""
-        outcome, seat, deadline = None, actor.seat, actor.seat.deadline
-        event, effective_time = (
-            (cause.event, cause.effective_time) if isinstance(cause, ReceivedEvent) else (cause, at)
-        )
+        outcome, seat = None, actor.seat
         context = self._context(seat.table_id)
         try:
-            outcome = actor.handle(event, at, effective_time, policy, context)
+            if isinstance(cause, ReceivedEvent):
+                event, actor.last_arrival = cause.event, at
+                omit = self._omit_ordinary and is_ordinary(actor, event, self.outages)
+                outcome = machine.step(
+                    seat, event, at, cause.effective_time, policy, context, omit_ordinary=omit
+                )
+            else:
+                outcome = machine.step(seat, cause, at, at, policy, context)
         except EventRejectedError:
             raise
         except Exception as error:  # noqa: BLE001 - one seat must not stop the others
             self.internal_errors.append(error)
-            result = actor.abandon(at)
+            result = machine.abandon(seat, at)
             if result is not None:
+                actor.seat = result.seat
                 outputs.extend(result.outputs)
                 if self._recorder:
-                    self._recorder.record_abandoned(actor, cause, result)
+                    self._recorder.record_abandoned(actor, seat, cause, result)
         else:
+            actor.seat = outcome.seat
             outputs.extend(outcome.outputs)
             if outcome.table is not None:
                 self._store.update_table(actor.seat.table_id, outcome.table)
@@ -481,7 +490,7 @@ class Shard:
         updated = actor.seat
         key = (updated.table_id, updated.number)
         self._store.count_transition(seat.state, updated.state)
-        self.deadlines.move(key, deadline, actor.seat.deadline)
+        self.deadlines.move(key, updated.deadline)
         actor.player = self.storms.update(key, actor.player, updated)
         self._store.mark_changed(key)
         return outcome
@@ -572,12 +581,12 @@ class Shard:
 
     def restore(self, snapshot: ShardSnapshot) -> None:
         """Replace the shard's state with a full snapshot."""
-        self.deadlines, self.storms = DeadlineQueue(self._store.deadline), StormDetector()
+        self.deadlines, self.storms = DeadlineQueue(), StormDetector()
         for key, actor in self._store.restore(snapshot, keep_histories=self._recorder is not None):
             if self._recorder and actor.history is None and actor.seat.turn:
                 # The previous owner recorded no history, or it was unreadable.
                 actor.history = empty_history(actor.seat.turn)
-            self.deadlines.move(key, None, actor.seat.deadline)
+            self.deadlines.move(key, actor.seat.deadline)
             actor.player = self.storms.update(key, None, actor.seat)
         self.storms.recent = snapshot.storms
         self.gateways = GatewayMonitor(snapshot.gateways)

@@ -12,7 +12,7 @@ from pydantic import TypeAdapter
 
 from actors.shard import history
 from actors.shard.gateways import Gateway
-from actors.shard.history import TurnHistory
+from actors.shard.history import TurnHistory, TurnStart
 from actors.shard.late_reports import Timeout
 from statecharts.model import seat as seats
 from statecharts.model.clocks import Correction, Corrections
@@ -38,7 +38,7 @@ class SnapshotEntry(NamedTuple, Generic[Value]):
 
     value: Value
     last_arrival: int
-    history: TurnHistory | None = None
+    history: TurnHistory | TurnStart | None = None
     """The history of a seat's current turn, if the shard records histories."""
     timeouts: tuple[Timeout, ...] = ()
     """A seat's recent timeouts for which a disconnect may still be reported."""

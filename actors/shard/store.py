@@ -2,8 +2,7 @@
 
 import heapq
 import math
-from collections import Counter
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 
 from actors.shard.seat_actor import SeatActor
@@ -41,7 +40,7 @@ class SeatStore:
 
     def __init__(self) -> None:
         self.tables: dict[str, StoredTable] = {}
-        self.state_counts: Counter[State] = Counter(dict.fromkeys(State, 0))
+        self.state_counts = dict.fromkeys(State, 0)
         """The number of seats in each state."""
         self.seq_floor = 0
         """The initial sequence number of new seats. Keeps numbers increasing after an eviction."""
@@ -57,11 +56,6 @@ class SeatStore:
         """Return the actor of a seat, if there is one."""
         entry = self.tables.get(key[0])
         return entry.seats.get(key[1]) if entry else None
-
-    def deadline(self, key: SeatKey) -> int | None:
-        """Return the deadline of a seat, if it has one."""
-        actor = self.actor(key)
-        return actor.seat.deadline if actor else None
 
     def affected_actors(self, event: Event) -> list[SeatActor]:
         """Return the existing actors that an event affects, ordered by table and seat."""
@@ -101,11 +95,13 @@ class SeatStore:
         entry = self.ensure_table(table_id, arrival)
         entry.last_arrival = arrival
         self._changed_tables[table_id] = None
-        if event.seat is not None and event.seat not in entry.seats:
+        if event.seat is None:
+            return self.affected_actors(event)
+        if event.seat not in entry.seats:
             seat = Seat(table_id, event.seat, seq=self.seq_floor)
             entry.seats[event.seat] = SeatActor(seat, arrival)
             self.state_counts[seat.state] += 1
-        return self.affected_actors(event)
+        return [entry.seats[event.seat]]
 
     @property
     def changed_seat_count(self) -> int:
@@ -133,10 +129,11 @@ class SeatStore:
         self._changed_seats, self._changed_tables = {}, {}
         return seats, tables
 
-    def sweep(self, arrival: int) -> Iterator[SeatActor]:
-        """Evict idle seats and tables, using arrival time as the clock, and yield the seats."""
+    def sweep(self, arrival: int) -> list[SeatActor]:
+        """Evict idle seats and tables, using arrival time as the clock, and return the seats."""
+        evicted: list[SeatActor] = []
         if arrival < self.last_sweep + SWEEP_INTERVAL:
-            return
+            return evicted
         self.last_sweep = arrival
         before = arrival - EVICT_AFTER
         for table_id, entry in list(self.tables.items()):
@@ -148,10 +145,11 @@ class SeatStore:
                     del entry.seats[number]
                     self.state_counts[actor.seat.state] -= 1
                     self._changed_seats[table_id, number] = None
-                    yield actor
+                    evicted.append(actor)
             if not entry.seats and entry.last_arrival < before:
                 del self.tables[table_id]
                 self._changed_tables[table_id] = None
+        return evicted
 
     def select(self, seats: Iterable[SeatKey], tables: Iterable[str]) -> tuple[Seats, Tables]:
         """Return the given seats and tables, with None for those that do not exist."""
@@ -168,7 +166,7 @@ class SeatStore:
             for table_id, entry in snapshot.tables.items()
             if entry is not None
         }
-        self.state_counts = Counter(dict.fromkeys(State, 0))
+        self.state_counts = dict.fromkeys(State, 0)
         self.seq_floor, self.last_sweep = snapshot.seq_floor, snapshot.last_sweep
         for (table_id, number), seat in snapshot.seats.items():
             if seat is not None:
@@ -196,37 +194,35 @@ class DeadlineQueue:
     Superseded entries are deleted lazily. The heap is rebuilt once they outnumber the live ones.
     """
 
-    def __init__(self, current_deadline: Callable[[SeatKey], int | None]) -> None:
-        """Create an empty queue. `current_deadline` returns a seat's deadline, or None."""
-        self._current_deadline = current_deadline
-        self._size = 0
-        self._heap: list[tuple[int, str, int]] = []
+    def __init__(self) -> None:
+        self._live: dict[SeatKey, tuple[int, SeatKey]] = {}
+        self._heap: list[tuple[int, SeatKey]] = []
 
     def __len__(self) -> int:
-        return self._size
+        return len(self._live)
 
-    def move(self, seat: SeatKey, before: int | None, after: int | None) -> None:
-        """Record that a seat's deadline changed. None means no deadline."""
-        if before == after:
-            return
-        self._size += (after is not None) - (before is not None)
-        if after is not None:
-            heapq.heappush(self._heap, (after, *seat))
-        if len(self._heap) > 2 * self._size + _SLACK:
-            self._heap = sorted({entry for entry in self._heap if self._is_current(entry)})
+    def move(self, seat: SeatKey, deadline: int | None) -> None:
+        """Set a seat's deadline. None means no deadline."""
+        if deadline is None:
+            self._live.pop(seat, None)
+        elif self._live.get(seat) != (entry := (deadline, seat)):
+            self._live[seat] = entry
+            heapq.heappush(self._heap, entry)
+        if len(self._heap) > 2 * len(self._live) + _SLACK:
+            self._heap = sorted(self._live.values())
 
     def next(self, before: float = math.inf) -> tuple[int, SeatKey] | None:
         """Return the earliest deadline strictly before a time, with its seat, or None."""
         while self._heap and self._heap[0][0] < before:
             entry = self._heap[0]
             if self._is_current(entry):
-                return entry[0], entry[1:]
+                return entry
             heapq.heappop(self._heap)
         return None
 
     def within(self, start: int, end: float) -> list[SeatKey]:
         """Return the seats with a deadline in [start, end), earliest first."""
-        found, pending = set[tuple[int, str, int]](), [0]
+        found, pending = set[tuple[int, SeatKey]](), [0]
         while pending:
             index = pending.pop()
             if index < len(self._heap) and self._heap[index][0] < end:
@@ -234,7 +230,7 @@ class DeadlineQueue:
                 entry = self._heap[index]
                 if entry[0] >= start and self._is_current(entry):
                     found.add(entry)
-        return [entry[1:] for entry in sorted(found)]
+        return [seat for _, seat in sorted(found)]
 
-    def _is_current(self, entry: tuple[int, str, int]) -> bool:
-        return self._current_deadline(entry[1:]) == entry[0]
+    def _is_current(self, entry: tuple[int, SeatKey]) -> bool:
+        return self._live.get(entry[1]) is entry

@@ -5,11 +5,10 @@ seats, so they can be rebuilt after a restart. Gateways are identified by a dige
 `source`, and times are microseconds since the Unix epoch.
 """
 
-from collections import Counter
+from collections import Counter, defaultdict
 from collections.abc import Iterator
 from dataclasses import dataclass, field
 from heapq import heappop, heappush
-from typing import NamedTuple
 
 from actors.shard.snapshots import SeatKey
 from statecharts.base.digests import digest64
@@ -19,7 +18,7 @@ from statecharts.messages.events import Event
 from statecharts.messages.outputs import ConnectionStorm, PolicyRef
 from statecharts.model.context import ANY_GATEWAY, Storm
 from statecharts.model.presence import is_connected, last_disconnected_session, latest_session
-from statecharts.model.seat import Seat
+from statecharts.model.seat import Seat, Turn
 from statecharts.policies.policy import Policy
 
 MAX_STORMS = 64
@@ -27,7 +26,8 @@ DISCONNECT_TRIGGERS = (Trigger.PLAYER_DISCONNECTED, Trigger.GATEWAY_RESET, Trigg
 """The events that can start a storm."""
 
 
-class Player(NamedTuple):
+@dataclass(slots=True)
+class Player:
     """A player whose turn it is: their policy's digest, latest gateway and disconnect time.
 
     The player counts until the turn closes. Stopping at the decision instead would make the counts
@@ -44,7 +44,7 @@ class _PolicyCounts:
     """Open turns and recent disconnects under one policy, by gateway. `ANY_GATEWAY` has totals."""
 
     policy: Policy
-    open_turns: Counter[int] = field(default_factory=Counter)
+    open_turns: defaultdict[int, int] = field(default_factory=lambda: defaultdict(int))
     disconnected: Counter[int] = field(default_factory=Counter)
     counted: dict[SeatKey, Player] = field(default_factory=dict)
     """The players included in `disconnected`."""
@@ -78,15 +78,15 @@ class StormDetector:
         Returns:
             The player now counted for the seat, or None if it has no turn.
         """
-        after = _player(seat)
-        if after == before:
-            return before
+        turn = seat.turn if seat else None
+        after = _player(seat, turn) if seat and turn else None
         if before is not None:
+            if after is not None and after == before:
+                return before
             self._count(key, before, -1)
-        if after is not None:
-            assert seat is not None  # noqa: S101 - implied by `_player`
-            assert seat.turn is not None  # noqa: S101 - implied by `_player`
-            self._counts.setdefault(after.policy, _PolicyCounts(seat.turn.policy))
+        if turn and after:
+            if after.policy not in self._counts:
+                self._counts[after.policy] = _PolicyCounts(turn.policy)
             self._count(key, after, 1)
         return after
 
@@ -129,9 +129,10 @@ class StormDetector:
 
     def _count(self, key: SeatKey, player: Player, delta: int) -> None:
         counts = self._counts[player.policy]
-        for gateway in {ANY_GATEWAY, player.gateway}:
-            counts.open_turns[gateway] += delta
-        if delta < 0:
+        counts.open_turns[ANY_GATEWAY] += delta
+        if player.gateway != ANY_GATEWAY:
+            counts.open_turns[player.gateway] += delta
+        if player.disconnected_at is not None and delta < 0:
             self._remove_disconnect(counts, key, player)
         elif player.disconnected_at is not None:
             heappush(counts.expiry_heap, (player.disconnected_at, key))
@@ -155,10 +156,8 @@ class StormDetector:
             counts.disconnected.subtract({ANY_GATEWAY, player.gateway})
 
 
-def _player(seat: Seat | None) -> Player | None:
-    if seat is None or seat.turn is None:
-        return None
-    turn, player = seat.turn, digest64(seat.turn.player_id)
+def _player(seat: Seat, turn: Turn) -> Player:
+    player = seat.player
     disconnected = not is_connected(seat.sessions, player, turn.engine_connected)
     session = (last_disconnected_session if disconnected else latest_session)(seat.sessions, player)
     if session is None:

@@ -202,6 +202,7 @@ class Lease:
             max_clock_lag=lag,
             record_histories=True,
             skip_uneventful=not options.audit_all_turns,
+            all_changes=options.all_changes,
             spans=spans,
         )
         turns = (seat.value.turn for seat in restored.changes.seats.values() if seat)

@@ -26,6 +26,7 @@ from statecharts.model.seat import (
     AwayStatus,
     Choice,
     Departure,
+    Seat,
     Turn,
     is_marked_away,
     is_newer_status,
@@ -35,62 +36,64 @@ from statecharts.model.step import Step
 from statecharts.model.transitions import Transition
 from statecharts.policies.policy import Policy
 
+_NO_AMOUNTS = Amounts(0, 0, 0, 0, 0, None)
+
 
 def open_turn(step: Step, _transition: Transition) -> None:
     """Open a turn whose timer counts from the event's effective time."""
-    start = step.payload(TurnStarted)
-    _record_start(step)
+    start, event, seat, policy = step.payload(TurnStarted), step.message, step.seat, step.policy
+    source, started, paused_at = digest64(event.source), step.effective_time, step.table.paused_at
+    _record_start(seat, start, source, event.timestamp)
     turn_time = from_seconds(start.turn_seconds)
-    turn_end = step.effective_time + turn_time + _early_extensions(step)
-    paused_at = step.context.table.paused_at
-    is_away = step.policy.away_status != "not_offered" and is_marked_away(
-        step.seat.statuses, digest64(start.player_id)
-    )
+    turn_end = started + turn_time
+    for extension in seat.extensions:  # an extension may arrive before the start
+        if extension.turn == digest64(start.turn_id):
+            turn_end += extension.duration
+    is_away = policy.away_status != "not_offered" and is_marked_away(seat.statuses, seat.player)
     checksum, fingerprint = step.start_hashes()
-    turn = Turn(
-        turn_id=start.turn_id,
-        hand_id=start.hand_id,
-        player_id=start.player_id,
-        kind=start.kind,
-        policy=step.policy,
-        engine=step.table.recipient(step.message.source, step.timestamp),
-        source=step.source,
-        timestamp=step.timestamp,
-        started=step.effective_time,
+    betting = start if isinstance(start, BettingTurn) else None
+    amounts = betting.scaled_amounts() if betting else _NO_AMOUNTS
+    seat.turn = turn = Turn(
+        start.turn_id,
+        start.hand_id,
+        start.player_id,
+        start.kind,
+        policy,
+        step.table.recipient(event.source, event.timestamp),
+        source,
+        event.timestamp,
+        started,
         deadline=schedule(step, turn_end),
         engine_connected=start.connected,
+        to_call=betting.to_call if betting else None,
+        bet=amounts.to_call,
+        contributed=_money_in_pot(amounts, policy),
+        pot=amounts.pot if policy.grace_pot_basis == "total" else amounts.main_pot,
+        big_blind=amounts.big_blind,
+        protection_left=betting.protection_left if betting else None,
         turn_time=turn_time,
-        away_action_at=schedule(step, step.effective_time) if is_away else None,
-        paused_at=None if paused_at is None else max(paused_at, step.effective_time),
         bank=from_seconds(start.time_bank_seconds) if isinstance(start, TimeBankTurn) else 0,
         checksum=checksum,
         fingerprint=fingerprint,
     )
-    step.seat.turn = turn
-    if step.policy.consecutive_grace_seconds and step.is_connected():
+    if is_away:
+        turn = turn._replace(away_action_at=schedule(step, started))
+    if paused_at is not None:
+        turn = turn._replace(paused_at=max(paused_at, started))
+    if policy.consecutive_grace_seconds and step.is_connected():
         step.account = step.account.after_reconnect()  # only the engine may have reported it
-    if step.policy.grace_starts_at == "disconnect":
+    if step.table.pause_intervals and policy.grace_starts_at == "disconnect":
         turn = turn._replace(pauses=_pauses_before(step, turn))
-    if isinstance(start, BettingTurn):
-        amounts = start.scaled_amounts()
-        turn = turn._replace(
-            to_call=start.to_call,
-            bet=amounts.to_call,
-            contributed=_money_in_pot(amounts, step.policy),
-            pot=amounts.pot if step.policy.grace_pot_basis == "total" else amounts.main_pot,
-            big_blind=amounts.big_blind,
-            protection_left=start.protection_left,
-        )
-    elif isinstance(start, DiscardTurn):
-        step.seat.turn = turn._replace(cards=start.cards, choice=_choice_at_start(step, start))
+    if isinstance(start, DiscardTurn):
+        seat.turn = turn._replace(cards=start.cards, choice=_choice_at_start(step, start))
         return
-    step.seat.turn = with_end_snapshots(step, turn, turn_end) if turn.deadline != turn_end else turn
+    seat.turn = with_end_snapshots(step, turn, turn_end) if turn.deadline != turn_end else turn
 
 
 def publish_uncovered(step: Step, _transition: Transition) -> None:
     """Notify the engine that the policy does not cover this turn, at most once per hand."""
     start = step.payload(TurnStarted)
-    _record_start(step)
+    _record_start(step.seat, start, step.source, step.timestamp)
     _, fingerprint = step.start_hashes()
     step.seat.remember_closed(start.turn_id, fingerprint)
     if step.seat.uncovered_hand == digest64(start.hand_id):
@@ -134,18 +137,11 @@ def _pauses_before(step: Step, turn: Turn) -> tuple[tuple[int, int], ...]:
     return tuple((start, end) for start, end in intervals if end is not None and end > start)
 
 
-def _early_extensions(step: Step) -> int:
-    """Return the total of the extensions that arrived before the turn started."""
-    turn = digest64(step.payload(TurnPayload).turn_id)
-    return sum(extension.duration for extension in step.seat.extensions if extension.turn == turn)
-
-
-def _record_start(step: Step) -> None:
-    step.seat.player = digest64(step.payload(TurnStarted).player_id)
-    starts = step.seat.latest_starts
-    latest = max(dict(starts).get(step.source, step.timestamp), step.timestamp)
-    others = tuple(pair for pair in starts if pair[0] != step.source)
-    step.seat.latest_starts = (*others, (step.source, latest))[-MAX_SOURCES:]
+def _record_start(seat: Seat, start: TurnStarted, source: int, timestamp: int) -> None:
+    """Record a start, which the guard has found to be the latest from its source."""
+    seat.player = digest64(start.player_id)
+    others = [pair for pair in seat.latest_starts if pair[0] != source]
+    seat.latest_starts = (*others, (source, timestamp))[-MAX_SOURCES:]
 
 
 def _choice_at_start(step: Step, start: DiscardTurn) -> Choice | None:
@@ -205,8 +201,7 @@ def apply_away_status(step: Step, transition: Transition) -> None:
 def close_after_action(step: Step, transition: Transition) -> None:
     """Close the turn. The player's own action also clears their away status."""
     if step.payload(TurnActed).by == "player":
-        policy = step.turn.policy
-        player = digest64(step.turn.player_id)
+        policy, player = step.turn.policy, step.seat.player
         # Record the action even if the player is present: an older away event may still arrive.
         tracks_absence = policy.away_status != "not_offered" or bool(policy.advice)
         if tracks_absence or is_marked_away(step.seat.statuses, player):
@@ -236,8 +231,10 @@ def _mark_back(step: Step, player: int) -> None:
 
 def close_turn(step: Step, _transition: Transition) -> None:
     """Close the turn and store its id so that it cannot be reopened."""
-    charge_grace(step)
-    step.seat.remember_closed(step.turn.turn_id, step.turn.fingerprint)
+    turn = step.turn
+    if turn.grace_started:
+        charge_grace(step)
+    step.seat.remember_closed(turn.turn_id, turn.fingerprint)
     step.seat.turn = None
 
 

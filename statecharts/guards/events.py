@@ -45,26 +45,27 @@ class Start(Condition):
 
     @classmethod
     def evaluate(cls, step: Step) -> Start:  # noqa: PLR0911 - one return per result
-        start = step.payload(TurnStarted)
-        if step.message.reported_time < step.at - STALE_AFTER:
+        start, event, seat, table = step.payload(TurnStarted), step.message, step.seat, step.table
+        kind, stack = start.kind, start.stack
+        if event.reported_time < step.at - STALE_AFTER:
             return cls.STALE
-        if start.kind == "betting" and start.stack is not None and money.is_zero(start.stack):
+        if kind == "betting" and stack is not None and money.is_zero(stack):
             return cls.NO_CHIPS
         if isinstance(start, DiscardTurn) and start.chosen not in (None, *start.cards):
             return cls.UNKNOWN_CARD
-        if TurnId.evaluate(step) is not TurnId.UNKNOWN:
+        if seat.has_seen(start.turn_id):
             return cls.DUPLICATE if _is_same_turn(step) else cls.TURN_ID_REUSED
-        if digest64(start.hand_id) in step.table.ended_hands:
+        if table.ended_hands and digest64(start.hand_id) in table.ended_hands:
             # The table stores no time per hand, but a new turn follows the end of every hand.
-            is_new = all(step.timestamp > ended.latest for ended in step.table.hand_watermarks)
+            is_new = all(step.timestamp > ended.latest for ended in table.hand_watermarks)
             return cls.HAND_ID_REUSED if is_new else cls.HAND_ENDED
-        if _is_superseded(step):
+        if _is_superseded(seat.latest_starts, digest64(event.source), event.timestamp):
             return cls.SUPERSEDED
-        if _has_departed(step, digest64(start.player_id)):
+        if (seat.departures or table.closings) and _has_departed(step, digest64(start.player_id)):
             return cls.DEPARTED
-        if step.policy.uncovered_reason(start.format, start.kind, start.variant):
+        if step.policy.uncovered_reason(start.format, kind, start.variant):
             return cls.UNCOVERED
-        return cls.DISCARD if start.kind == "discard" else cls.TURN
+        return cls.DISCARD if kind == "discard" else cls.TURN
 
 
 class TurnId(Condition):
@@ -257,17 +258,16 @@ def _is_same_turn(step: Step) -> bool:
     return fingerprint == closed
 
 
-def _is_superseded(step: Step) -> bool:
+def _is_superseded(starts: tuple[tuple[int, int], ...], source: int, timestamp: int) -> bool:
     """Return whether the same source has already started a later turn in this seat.
 
     An equal timestamp also counts if another source has started a turn since. The event is then
     a duplicate whose turn id may no longer be stored.
     """
-    starts = step.seat.latest_starts
-    latest = dict(starts).get(step.source)
-    if latest is None or step.timestamp > latest:
-        return False
-    return step.timestamp < latest or starts[-1][0] != step.source
+    for other, latest in starts:
+        if other == source and timestamp <= latest:
+            return timestamp < latest or starts[-1][0] != source
+    return False
 
 
 def _has_departed(step: Step, player: int) -> bool:

@@ -120,7 +120,7 @@ class LateExtension(Condition):
             return cls.TOO_LATE
         cutoff = turn.timer_end + max(turn.policy.buffer, turn.policy.report_wait)
         now = turn.paused_at or step.at
-        if step.state is not State.BUFFER and now > skip_outages(cutoff, step.context.outages):
+        if step.seat.state is not State.BUFFER and now > skip_outages(cutoff, step.context.outages):
             return cls.TOO_LATE
         return cls.TURN if turn.bank_started is None else cls.TIME_BANK
 
@@ -202,7 +202,7 @@ class TimeBank(Condition):
     @classmethod
     def evaluate(cls, step: Step) -> TimeBank:
         turn = step.turn
-        if step.state is not State.ACTING or not turn.bank:
+        if step.seat.state is not State.ACTING or not turn.bank:
             return cls.NONE
         rule = turn.policy.time_bank_while_disconnected
         starts = (
@@ -315,7 +315,7 @@ class Protection(Condition):
         if rule is None or not _has_protection(step):
             return cls.NONE
         sessions = step.sessions()
-        if step.state is State.BUFFER:  # after only a reconnect, the reason is unknown
+        if step.seat.state is State.BUFFER:  # after only a reconnect, the reason is unknown
             snapshot = turn.end_snapshots[-1]
             sessions = () if step.was_connected(snapshot) else snapshot.sessions
         session = last_disconnected_session(sessions, digest64(turn.player_id))

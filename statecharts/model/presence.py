@@ -165,12 +165,12 @@ def is_connected(sessions: Iterable[Session], player: int, engine_connected: boo
 
 def latest_session(sessions: Iterable[Session], player: int) -> Session | None:
     """Return the player's session that connected or disconnected most recently, if any."""
-    candidates = [
-        session
-        for session in sessions
-        if session.player == player and session.status is not SessionStatus.GONE
-    ]
-    return max(candidates, key=lambda session: session.since, default=None)
+    latest = None
+    for session in sessions:
+        is_later = latest is None or session.since > latest.since
+        if is_later and session.player == player and session.status is not SessionStatus.GONE:
+            latest = session
+    return latest
 
 
 def last_disconnected_session(sessions: Iterable[Session], player: int) -> Session | None:

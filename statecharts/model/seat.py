@@ -7,7 +7,8 @@ Ids that are never published are stored as digests.
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass, fields, replace
+from dataclasses import dataclass, fields
+from operator import attrgetter
 from typing import Any, NamedTuple
 
 from pydantic import SkipValidation, TypeAdapter
@@ -96,7 +97,10 @@ def with_status(statuses: AwayStatuses, update: AwayStatus) -> AwayStatuses:
 
 def is_marked_away(statuses: AwayStatuses, player: int) -> bool:
     """Return whether the last status received marks the player as away."""
-    return next((status.away for status in reversed(statuses) if status.player == player), False)
+    for status in reversed(statuses):
+        if status.player == player:
+            return status.away
+    return False
 
 
 class PresenceSnapshot(NamedTuple):
@@ -229,7 +233,7 @@ class Seat:
 
     def copy(self) -> Seat:
         """Return an independent copy. A shallow one is enough, as all values are immutable."""
-        return replace(self)
+        return Seat(*_seat_values(self))
 
     def remember_closed(self, turn_id: str, fingerprint: int) -> None:
         """Store a turn's id so that it cannot be reopened."""
@@ -248,6 +252,10 @@ class Seat:
     def has_closed(self, turn_id: str) -> bool:
         """Return whether this is the id of a recently closed or decided turn."""
         return self.closed_fingerprint(digest64(turn_id)) is not None
+
+    def has_seen(self, turn_id: str) -> bool:
+        """Return whether this is the id of the current turn or of a recent one."""
+        return (self.turn is not None and self.turn.turn_id == turn_id) or self.has_closed(turn_id)
 
     def next_seq(self) -> int:
         """Increment and return the sequence number for the next output."""
@@ -281,6 +289,7 @@ class SnapshotError(Exception):
 _SEAT_ADAPTER = TypeAdapter(Seat)
 _TURN_ADAPTER = TypeAdapter(Turn)
 _SEAT_FIELDS = tuple(field.name for field in fields(Seat))
+_seat_values = attrgetter(*_SEAT_FIELDS)
 _POLICY_INDEX = Turn._fields.index("policy")
 _DECISION_INDEX = Turn._fields.index("decision")
 

@@ -5,8 +5,10 @@ from enum import Enum
 from typing import ClassVar
 from zlib import crc32
 
+from pydantic_core import to_json
+
 from statecharts.base.digests import digest64
-from statecharts.base.states import State, Trigger
+from statecharts.base.states import Trigger
 from statecharts.base.time import from_seconds
 from statecharts.messages.events import Event
 from statecharts.messages.outputs import Output
@@ -51,6 +53,7 @@ class TimerFired:
     name: Trigger = Trigger.DEADLINE
     """The trigger, from `Seat.timer_trigger`."""
     trace: ClassVar[TraceContext | None] = None
+    data: ClassVar[None] = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -60,6 +63,7 @@ class OutageDetected:
     outage: Outage
     name: Trigger = Trigger.OUTAGE
     trace: ClassVar[TraceContext | None] = None
+    data: ClassVar[None] = None
 
 
 @dataclass(slots=True)
@@ -87,15 +91,6 @@ class Step:
     """Set by an effect that moves a deadline, so that the machine publishes `seat.changed`."""
     outputs: list[Output] = field(default_factory=list)
     """The messages to publish, in order."""
-
-    @property
-    def state(self) -> State:
-        """The seat's state, which the `transitions` library reads and sets."""
-        return self.seat.state
-
-    @state.setter
-    def state(self, value: State) -> None:
-        self.seat.state = value
 
     @property
     def turn(self) -> Turn:
@@ -147,12 +142,10 @@ class Step:
         return payload.player_id if isinstance(payload, SeatVacated) else None
 
     def payload(self, model: type[PayloadT]) -> PayloadT:
-        """Return the event's payload.
-
-        Raises:
-            TypeError: If the payload is not an instance of `model`.
-        """
-        return self.message.payload(model)
+        """Return the event's payload, typed as `model`."""
+        data = self.event.data
+        assert isinstance(data, model)  # noqa: S101 - guaranteed by the trigger
+        return data
 
     def start_hashes(self) -> tuple[int, int]:
         """Return the checksum and the fingerprint of a `turn.started` event, as in `Turn`.
@@ -160,9 +153,13 @@ class Step:
         The event id is left out: a retry may have a new one, and an engine whose counters were
         reset repeats old ones. So is `connected`, which may change before a retry.
         """
-        payload = self.message.data.model_dump_json(exclude={"connected"}, exclude_defaults=True)
-        checksum = crc32(payload.encode())
-        with_time = crc32(b"%d" % self.message.reported_time, checksum)
+        event = self.message
+        fields = {name: value for name, value in vars(event.data).items() if value is not None}
+        fields.pop("connected", None)
+        if fields.get("time_bank_seconds") == 0:  # the default is 0, but an explicit value is 0.0
+            del fields["time_bank_seconds"]
+        checksum = crc32(to_json(fields))
+        with_time = crc32(b"%d" % event.reported_time, checksum)
         return checksum, with_time % FINGERPRINT_MASK + 1  # 0 is `NEVER_STARTED`
 
     def as_choice(self, payload: CardChosen | DiscardTurn) -> Choice:

@@ -30,7 +30,9 @@ class Pipeline:
     def __init__(self) -> None:
         self.seconds = defaultdict[str, float](float)
         self.audit_bytes = 0
-        self._shard = Shard(load_bundled(), record_histories=True, skip_uneventful=True)
+        self._shard = Shard(
+            load_bundled(), record_histories=True, skip_uneventful=True, all_changes=False
+        )
 
     def process(self, events: Iterable[TimedEvent], batch_size: int = COMMIT_BATCH_SIZE) -> None:
         remaining = iter(events)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+from collections.abc import Iterator
 from typing import Any
 
 from hypothesis import given
@@ -12,6 +13,7 @@ from actors.audit.formatting import format_turn
 from actors.shard.history import MAX_ENTRIES
 from actors.shard.shard import Shard
 from actors.shard.timeline import Timeline
+from actors.worker.messages import should_publish
 from statecharts.base.states import OPEN_STATES, State
 from statecharts.base.time import SECOND
 from statecharts.messages.outputs import SeatChanged, TurnUncovered
@@ -82,3 +84,28 @@ def test_recording_histories_does_not_change_outputs(
     for timeline in timelines:
         assert len(timeline.history.entries) <= MAX_ENTRIES
         assert [*format_turn(json.loads(json.dumps(timeline.as_json())))]
+
+
+@given(st.lists(SEAT_EVENTS, max_size=20))
+def test_omitting_ordinary_changes_affects_neither_messages_nor_histories(
+    events: list[tuple[str, dict[str, Any], int, int]],
+) -> None:
+    def run(*, all_changes: bool) -> Iterator[object]:
+        shard = Shard(
+            POLICIES, record_histories=True, skip_uneventful=True, all_changes=all_changes
+        )
+        now = START
+        for name, data, wait, delay in events:
+            now += wait * SECOND
+            if name == "outage":
+                outputs = shard.apply_outage(Outage(now - SECOND, now + 3 * SECOND), now)
+            else:
+                event = ModelEvent(
+                    name, now - delay * SECOND, data, seat=1, id="e", source="/source"
+                )
+                outputs = apply_event(shard, event, now).outputs
+            yield [output for output in outputs if should_publish(output, all_changes=False)]
+            shard.restore(restore_copy(shard).snapshot())
+        yield shard.fire(END_OF_TIME), shard.drain_timelines(), shard.internal_errors
+
+    assert [*run(all_changes=False)] == [*run(all_changes=True)]

@@ -20,13 +20,13 @@ def test_ordered_by_time_table_and_seat(
     changes: list[tuple[str, int, int | None]],
 ) -> None:
     current: dict[SeatKey, int] = {}
-    deadlines = DeadlineQueue(current.get)
+    deadlines = DeadlineQueue()
 
     def move(key: SeatKey, time: int | None) -> None:
-        before = current.pop(key, None)
+        current.pop(key, None)
         if time is not None:
             current[key] = time
-        deadlines.move(key, before, time)
+        deadlines.move(key, time)
 
     for table, seat, time in changes:
         move((table, seat), time)
@@ -40,11 +40,8 @@ def test_ordered_by_time_table_and_seat(
 
 
 def test_heap_stays_bounded() -> None:
-    current: dict[SeatKey, int] = {}
-    deadlines = DeadlineQueue(current.get)
+    deadlines = DeadlineQueue()
     for time in range(10_000):
-        before = current.get(("t1", 1))
-        current["t1", 1] = time
-        deadlines.move(("t1", 1), before, time)
+        deadlines.move(("t1", 1), time)
     assert deadlines.next() == (9_999, ("t1", 1))
     assert len(deadlines._heap) < 100  # noqa: SLF001 - the heap size has no public accessor
