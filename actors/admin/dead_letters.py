@@ -17,7 +17,7 @@ from typing import Any, NamedTuple
 import pydantic_core
 
 from actors.admin.formatting import pluralize
-from actors.broker.slots import BROADCAST_KEY, routing_key
+from actors.broker.slots import BROADCAST_KEY, group_of, routing_key
 from actors.broker.streams import StreamTimeoutError, next_delivery
 from actors.broker.topology import DEAD_LETTERS, EVENTS, shared_topology
 from actors.broker.transport import (
@@ -145,13 +145,15 @@ class DeadLetter:
 
     @property
     def routing_key(self) -> str:
-        """The routing key for republishing. A batch is routed by its first event."""
+        """The routing key for republishing. A batch goes to its first event's slot group."""
         first = self.event[0] if isinstance(self.event, list) and self.event else None
         attributes = self.attributes if first is None else _read_attributes(first)
         if attributes.get("type") in _BROADCASTS:
             return BROADCAST_KEY
         table = _parse_table_id(attributes)
-        return routing_key(table) if table else _ANY_SLOT
+        if not table:
+            return _ANY_SLOT
+        return routing_key(table) if first is None else f"{group_of(table)}.redriven"
 
 
 def parse_dead_letter(delivery: Delivery) -> DeadLetter:

@@ -13,6 +13,7 @@ from structlog.typing import FilteringBoundLogger
 
 from actors.admin.formatting import pluralize
 from actors.broker.clock import Clock
+from actors.broker.slots import GROUPS
 from actors.broker.topology import EVENTS, WORKERS, Layout, is_probe
 from actors.broker.transport import (
     Connection,
@@ -27,7 +28,7 @@ from actors.shard.snapshots import ShardSnapshot
 from actors.worker import layout
 from actors.worker.journal import Journal, Record, initialize_journal
 from actors.worker.layout import ACTIVE, PREPARED, declare_missing
-from actors.worker.messages import relay_headers
+from actors.worker.messages import relay_headers, select_owned
 from actors.worker.options import Options
 from actors.worker.processor import dedup_key
 from actors.worker.ticks import is_tick
@@ -140,14 +141,14 @@ class Resharder:
             for shard, record in enumerate(repartition(restored, new)):
                 await initialize_journal(connection, new.journal(shard), record)
             await declare_missing(connection, new.queues())
-            await connection.unbind(old.bindings().bindings)
+            await connection.unbind(reversed(old.bindings().bindings))
             await connection.declare(new.bindings())
             await layout.publish(connection, new, ACTIVE)
         finally:
             for journal in journals:
                 await journal.close()
         for shard, record in enumerate(restored):
-            await self._forward_remaining(connection, old.queue(shard), set(record.dedup_keys))
+            await self._forward_remaining(connection, old, shard, set(record.dedup_keys))
             if not await connection.delete(old.queue(shard)):
                 self.log.error(
                     "old_queue_not_deleted",
@@ -158,9 +159,10 @@ class Resharder:
         return new
 
     async def _forward_remaining(
-        self, connection: Connection, queue: str, dedup_keys: set[str]
+        self, connection: Connection, old: Layout, shard: int, dedup_keys: set[str]
     ) -> None:
         """Republish events that reached an old queue after it was drained."""
+        queue = old.queue(shard)
         arrived: asyncio.Queue[Delivery] = asyncio.Queue()
         consumer = await connection.consume(queue, arrived.put_nowait, prefetch=1000)
         try:
@@ -173,12 +175,17 @@ class Resharder:
                 publishers = self.options.publishers
                 principal = None if publishers is None else publishers.principal(delivery)
                 key = dedup_key(delivery, principal)
-                if not (is_tick(delivery) or is_probe(delivery) or key in dedup_keys):
+                owned = select_owned(delivery, old.slots(shard))
+                if owned and not (is_tick(delivery) or is_probe(delivery) or key in dedup_keys):
                     headers = relay_headers(principal)
+                    routing_key = delivery.routing_key
+                    if routing_key.partition(".")[0] in GROUPS:
+                        # Another old shard may have passed on the original's deduplication key.
+                        routing_key = f"{routing_key[:60]}.moved"
                     moved = Message(
                         EVENTS,
-                        delivery.routing_key,
-                        delivery.body,
+                        routing_key,
+                        owned.body,
                         headers=headers,
                         reply_to=delivery.reply_to,
                         correlation_id=delivery.correlation_id,

@@ -6,7 +6,7 @@ from hashlib import sha256
 from typing import Any, NamedTuple
 
 from actors.admin.formatting import pluralize
-from actors.broker.slots import BROADCAST_KEY, SLOTS
+from actors.broker.slots import SLOTS
 from actors.broker.streams import StreamMissingError, find_end_offset, read_range
 from actors.broker.topology import (
     AUDIT,
@@ -213,11 +213,11 @@ async def _create(
 
 async def _unbind(connection: Connection, old: Layout) -> None:
     """Unbind the queues of a generation whose shard count is unknown."""
+    keys = [binding.key for binding in reversed(old.bindings().bindings)]
     for shard in range(SLOTS):
         queue = old.queue(shard)
         if await connection.queue_stats(queue) is None:
             return
-        keys = (*(f"{slot}.#" for slot in range(SLOTS)), BROADCAST_KEY)
         await connection.unbind(Binding(queue, EVENTS, key) for key in keys)
 
 

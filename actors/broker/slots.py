@@ -1,12 +1,19 @@
 """Hash slots and routing keys.
 
 Each table hashes to one of 256 slots, and each shard owns a range of slots. Publishers route by
-slot, so they do not need to know how many shards there are.
+slot, so they do not need to know how many shards there are. A batch for several tables is routed by
+their slot group, and reaches every shard that owns a part of that group.
 """
 
 from zlib import crc32
 
 SLOTS = 256
+GROUP_SIZE = 32
+GROUPS = {
+    f"{first}-{first + GROUP_SIZE - 1}": range(first, first + GROUP_SIZE)
+    for first in range(0, SLOTS, GROUP_SIZE)
+}
+"""The slot groups, by their name in a routing key."""
 BROADCAST_KEY = "all"
 """The routing key that reaches every shard."""
 
@@ -20,6 +27,11 @@ def slot_of(table_id: str) -> int:
     return crc32(table_id.encode()) % SLOTS
 
 
+def group_of(table_id: str) -> str:
+    """Return the name of a table's slot group, such as `32-63`."""
+    return [*GROUPS][slot_of(table_id) // GROUP_SIZE]
+
+
 def routing_key(table_id: str) -> str:
     """Return the routing key for a table's events."""
     # Only the slot affects routing. The id is shortened to fit AMQP's limit of 255 bytes.
@@ -27,6 +39,9 @@ def routing_key(table_id: str) -> str:
 
 
 def is_routed_correctly(key: str, table_id: str) -> bool:
-    """Return whether a routing key has the table's slot. An empty `table_id` means a broadcast."""
+    """Return whether a routing key covers the table's slot. An empty `table_id` is a broadcast."""
     prefix = key.partition(".")[0]
-    return prefix == (str(slot_of(table_id)) if table_id else BROADCAST_KEY)
+    if not table_id:
+        return prefix == BROADCAST_KEY
+    slot = slot_of(table_id)
+    return slot in GROUPS[prefix] if prefix in GROUPS else prefix == str(slot)

@@ -2,7 +2,7 @@
 
 from typing import NamedTuple
 
-from actors.broker.slots import BROADCAST_KEY, SLOTS, slot_of
+from actors.broker.slots import BROADCAST_KEY, GROUPS, SLOTS, slot_of
 from actors.broker.transport import Binding, Delivery, Exchange, Queue, Topology
 
 EVENTS = "seatwarden.events"
@@ -73,14 +73,24 @@ class Layout(NamedTuple):
         )
 
     def bindings(self) -> Topology:
-        """Return the bindings that route each slot, and all broadcasts, to the shards."""
-        return Topology(
-            bindings=tuple(
-                Binding(self.queue(shard), EVENTS, key)
-                for shard in range(self.shards)
-                for key in (*(f"{slot}.#" for slot in self.slots(shard)), BROADCAST_KEY)
-            )
+        """Return the bindings that route slot groups, slots and broadcasts to the shards.
+
+        Declare them in order and remove them in reverse. A partly bound group would lose events,
+        so publishers use a group's key only after a slot's key has proved routable.
+        """
+        shards = {self.queue(shard): self.slots(shard) for shard in range(self.shards)}
+        groups = (
+            Binding(queue, EVENTS, f"{name}.#")
+            for name, group in GROUPS.items()
+            for queue, slots in shards.items()
+            if slots.start < group.stop and group.start < slots.stop
         )
+        others = (
+            Binding(queue, EVENTS, key)
+            for queue, slots in shards.items()
+            for key in (*(f"{slot}.#" for slot in slots), BROADCAST_KEY)
+        )
+        return Topology(bindings=(*groups, *others))
 
     def journals(self) -> Topology:
         """Return the journal streams. They have no age limit, so idle state never expires."""

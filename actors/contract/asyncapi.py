@@ -1,6 +1,6 @@
 """Generate the AsyncAPI 3.0 document. `send` and `receive` are from the service's viewpoint."""
 
-from actors.broker.slots import BROADCAST_KEY, SLOTS
+from actors.broker.slots import BROADCAST_KEY, GROUPS, SLOTS
 from actors.broker.topology import DEAD_LETTERS, DECISIONS, EVENTS
 from actors.contract import examples, schemas
 from actors.contract.messages import BATCH, DEAD_LETTER, OUTPUTS, Schema, describe_model
@@ -12,8 +12,9 @@ BINDING_VERSION = "0.3.0"
 """The version of AsyncAPI's binding for AMQP 0-9-1."""
 PERSISTENT = 2
 _SLOT_PARAMETER: Schema = {
-    "description": f"`crc32(utf8(table_id)) % {SLOTS}` in decimal: 4 for `table-7`, 55 for `t1`.",
-    "examples": ["55"],
+    "description": f"`crc32(utf8(table_id)) % {SLOTS}` in decimal: 4 for `table-7`, 55 for `t1`. "
+    f"A batch for several slots uses their slot group instead: {', '.join(GROUPS)}.",
+    "examples": ["55", "32-63"],
 }
 _TOKEN = (
     "The characters `%.*#` become `%25`, `%2E`, `%2A` and `%23`. If the result is over "

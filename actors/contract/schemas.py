@@ -171,8 +171,8 @@ def batch_schema() -> Schema:
     return {
         "$schema": _DIALECT,
         "title": BATCH,
-        "description": "An array of events for one routing slot. They are processed in order, and "
-        "rejecting one does not affect the others.",
+        "description": "An array of events for one slot or slot group. Each table's events are "
+        "processed in order, and rejecting one does not affect the others.",
         "type": "array",
         "minItems": 1,
         "maxItems": MAX_EVENTS,

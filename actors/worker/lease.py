@@ -115,12 +115,14 @@ class Lease:
         self,
         context: WorkerContext,
         queue: str,
+        slots: range,
         journal: Journal,
         consumer: Consumer,
         mailbox: Mailbox,
     ) -> None:
         self._context = context
         self._queue = queue
+        self._slots = slots
         self._journal = journal
         self._consumer = consumer
         self._mailbox = mailbox
@@ -209,7 +211,14 @@ class Lease:
         self._known_policies = {turn.policy.digest: turn.policy for turn in turns if turn}
         """Every policy that a turn may have, including those since replaced, by digest."""
         self._processor = DeliveryProcessor(
-            shard, options, context.log, context.metrics, restored, clock.now(), clock.steps
+            shard,
+            options,
+            context.log,
+            context.metrics,
+            restored,
+            clock.now(),
+            clock.steps,
+            self._slots,
         )
         self._outbox = Outbox(context.log, context.metrics, clock)
         self._outbox.restore(restored.outbox, restored.sent_through)

@@ -1,10 +1,12 @@
 """Builders for outgoing messages: outputs, dead letters and republished events."""
 
 import re
+from contextlib import suppress
+from dataclasses import replace
 
 import pydantic_core
 
-from actors.broker.slots import BROADCAST_KEY, routing_key
+from actors.broker.slots import BROADCAST_KEY, GROUPS, routing_key, slot_of
 from actors.broker.topology import DEAD_LETTER_EXCHANGE, DECISIONS, EVENTS
 from actors.broker.transport import ORIGINAL_PUBLISHER_HEADER, Delivery, Headers, Message
 from statecharts.base.states import State, Trigger
@@ -77,8 +79,34 @@ def dead_letter(
     return Message(DEAD_LETTER_EXCHANGE, rejection.code.value, body, content_type, headers=headers)
 
 
+def select_owned(delivery: Delivery, slots: range) -> Delivery | None:
+    """Return the part of a delivery that belongs to the shard with `slots`, or None.
+
+    Shards that share a slot group each receive its messages. Every element belongs to exactly one
+    of them: the owner of its table or, if it is unreadable or misrouted, of the group's first slot.
+    """
+    group = GROUPS.get(delivery.routing_key.partition(".")[0])
+    if group is None or (group[0] in slots and group[-1] in slots):
+        return delivery
+    try:
+        elements = batches.split(delivery.body)
+    except EventRejectedError:  # A single event, or a batch that is rejected as a whole.
+        return delivery if _slot_in_group(delivery.body, group) in slots else None
+    owned = [element for element in elements if _slot_in_group(element, group) in slots]
+    return replace(delivery, body=b"[%b]" % b",".join(owned)) if owned else None
+
+
+def _slot_in_group(body: bytes, group: range) -> int:
+    with suppress(ValueError, EventRejectedError):
+        events.check_size(body)
+        match pydantic_core.from_json(body):
+            case {"subject": str(subject)} if (slot := slot_of(subject.partition("/")[0])) in group:
+                return slot
+    return group[0]
+
+
 def unbatch(delivery: Delivery, element: bytes, principal: str | None = None) -> Message:
-    """Return a message that republishes one element of a batch to the batch's slot."""
+    """Return a message that republishes one element of a batch to its slot or slot group."""
     headers = {**relay_headers(principal), **_redrive_headers(delivery)}
     # Keep only the slot: replacing invalid UTF-8 may have made the rest of the key too long.
     slot, dot, _ = delivery.routing_key.partition(".")

@@ -13,7 +13,7 @@ from prometheus_client import Counter
 from structlog.typing import FilteringBoundLogger
 
 from actors.broker.clock import ClockStep
-from actors.broker.slots import is_routed_correctly
+from actors.broker.slots import SLOTS, is_routed_correctly
 from actors.broker.topology import is_probe
 from actors.broker.transport import Delivery, Message
 from actors.shard.shard import Shard, Verdict, build_rejection_notice
@@ -54,6 +54,7 @@ class DeliveryProcessor:
         restored: The state read from the journal.
         now: The current time.
         clock_steps: The clock's growing list of forward steps.
+        slots: The shard's slots.
     """
 
     def __init__(
@@ -65,10 +66,12 @@ class DeliveryProcessor:
         restored: Record,
         now: int,
         clock_steps: Sequence[ClockStep] = (),
+        slots: range = range(SLOTS),
     ) -> None:
         shard.restore(restored.changes)
         self._clock_steps, self._steps_applied = clock_steps, len(clock_steps)
         self.shard = shard
+        self._slots = slots
         self.arrivals = ArrivalTracker(
             restored.changes.watermark, now, trust_broker_timestamps=options.trust_broker_timestamps
         )
@@ -157,6 +160,10 @@ class DeliveryProcessor:
             self._count(self._metrics.events, UNDECODED, SkipReason.DUPLICATE)
             self._skip(delivery, now)
             return []
+        if (owned := messages.select_owned(delivery, self._slots)) is None:
+            self._skip(delivery, now)
+            return []
+        delivery = owned
         if is_batch(delivery.body):
             return self._process_batch(delivery, now)
         self.events += 1
@@ -195,8 +202,9 @@ class DeliveryProcessor:
         self._mark_processed(self._key(delivery))
         self.events += 1
         self._log.error("poison_batch_split")
+        owned = messages.select_owned(delivery, self._slots)
         try:
-            elements = split(delivery.body)
+            elements = split(owned.body) if owned else []
         except EventRejectedError as rejection:
             return self._reject(delivery, rejection, now)
         self._count(self._metrics.events, UNDECODED, SkipReason.SPLIT)

@@ -79,6 +79,7 @@ class ShardSupervisor:
         shard: The shard number.
         queue: The name of the shard's queue.
         journal: The name of the shard's journal stream.
+        slots: The shard's slots.
         on_change: Called after `state` is updated.
     """
 
@@ -88,9 +89,11 @@ class ShardSupervisor:
         shard: int,
         queue: str,
         journal: str,
+        slots: range,
         on_change: Callable[[], None],
     ) -> None:
         self.shard = shard
+        self._slots = slots
         self.state = OwnershipState.INACTIVE
         self.since = context.clock.now()
         """When `state` last changed, in microseconds since the epoch."""
@@ -202,7 +205,7 @@ class ShardSupervisor:
             context.connection, self._journal, uuid4().hex, context.options.lease_seconds
         )
         leases_lost = context.metrics.leases_lost
-        self._lease = Lease(context, self._queue, journal, consumer, mailbox)
+        self._lease = Lease(context, self._queue, self._slots, journal, consumer, mailbox)
         try:
             await self._lease.hold(
                 self._release, self._on_live, check_writable=self._lost_last_lease

@@ -192,6 +192,7 @@ class Worker:
                 shard,
                 active_layout.queue(shard),
                 active_layout.journal(shard),
+                active_layout.slots(shard),
                 self._update_readiness,
             )
             for shard in range(active_layout.shards)

@@ -77,7 +77,8 @@ class Benchmark:
 
         def measure(executable: Path) -> list[Result]:
             results = []
-            for batch in (False, True):
+            # An older worker may not route this client's batches.
+            for batch in (False, True) if executable == EXECUTABLE else (False,):
                 rate, *costs = throughput.measure(self.node, executable, mix, batch=batch)
                 results += [rate.relative_to(*consumers), *costs]
             return results
@@ -119,7 +120,11 @@ class Benchmark:
         if self.reference is None:
             return current
         reference = [old._replace(name=f"reference {old.name}") for old in measure(self.reference)]
-        return [*map(Result.relative_to, current, reference), *reference]
+        return [
+            *map(Result.relative_to, current, reference),
+            *current[len(reference) :],
+            *reference,
+        ]
 
 
 PARTS = {

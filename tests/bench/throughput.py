@@ -68,7 +68,7 @@ def drain(
 async def _fill(url: str, events: Sequence[TimedEvent], ticks: range, *, batch: bool) -> None:
     connection = await RabbitTransport(url).connect()
     try:
-        async with open_engine(url, batch=True) as publisher:
+        async with open_engine(url) as publisher:
 
             def publish(event: TimedEvent) -> Awaitable[object]:
                 if batch:

@@ -194,7 +194,7 @@ def _partial_batch_commit() -> Iterator[None]:
 class Mutation:
     """A deliberate bug, the violation that it must cause, and the conditions that expose it."""
 
-    patch: Callable[[], AbstractContextManager[None]]
+    patch: Callable[[], AbstractContextManager[object]]
     violation: str
     """A regular expression for the oracle's message."""
     faults: tuple[str, ...]
@@ -228,6 +228,12 @@ MUTATIONS = {
     "reject-rest-of-batch": Mutation(_reject_rest_of_batch, LOST_EVENT, ("drop-connection",)),
     "partial-batch-commit": Mutation(
         _partial_batch_commit, LOST_EVENT, ("crash-at-step", "drop-connection"), first_seed=39
+    ),
+    "apply-whole-shared-batch": Mutation(
+        lambda: mock.patch("actors.worker.messages.select_owned", lambda delivery, _: delivery),
+        r"applied \d+ times, sent 0",
+        ("drop-connection",),
+        {"shards": 5},
     ),
     "trace-not-restored": Mutation(
         _trace_not_restored,

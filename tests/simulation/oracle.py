@@ -12,13 +12,14 @@ A probe is an empty message with which a standby worker checks whether it is the
 from __future__ import annotations
 
 import json
+import re
 from collections import Counter, defaultdict
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, field, replace
 from typing import Any
 
 from actors.broker.memory.queues import Stream
-from actors.broker.slots import is_routed_correctly
+from actors.broker.slots import GROUPS, is_routed_correctly, slot_of
 from actors.broker.topology import AUDIT, DEAD_LETTER_EXCHANGE, DEAD_LETTERS, DECISIONS, PROBE_TYPE
 from actors.broker.transport import Delivery, Message
 from actors.worker import messages
@@ -91,7 +92,7 @@ class Oracle:
                 continue
             history = self._read_journal(journal)
             outbox += history.outbox
-            arrivals = [*self._arrivals(queue)]
+            arrivals = [*self._arrivals(queue, self._world.layout.slots(shard))]
             self._check_processed(queue, history, arrivals)
             self._check_order(queue, history, arrivals)
             if self._has_broker_timestamps:
@@ -173,7 +174,7 @@ class Oracle:
                 history.new_key_counts.append(self._world.recording.new_key_counts.get(key, 0))
         return history
 
-    def _arrivals(self, queue: str) -> Iterator[Arrival]:
+    def _arrivals(self, queue: str, slots: range) -> Iterator[Arrival]:
         watermark = 0
         for entry in self._world.broker.history[queue]:
             message = entry.message
@@ -182,8 +183,12 @@ class Oracle:
             watermark = max(watermark, entry.at)
             if message.kind == TICK_TYPE:
                 continue
+            group = GROUPS.get(message.routing_key.partition(".")[0])
             for body in _elements(message.body):
-                yield _decode_arrival(replace(message, body=body), watermark)
+                table = re.search(rb'"subject": "([^/"]*)', body)
+                slot = slot_of(table[1].decode()) if table else -1
+                if group is None or (slot if slot in group else group[0]) in slots:
+                    yield _decode_arrival(replace(message, body=body), watermark)
 
     def _check_processed(
         self, queue: str, history: JournalHistory, arrivals: list[Arrival]

@@ -13,7 +13,7 @@ import random
 from dataclasses import dataclass
 from typing import Any
 
-from actors.broker.slots import BROADCAST_KEY, routing_key
+from actors.broker.slots import BROADCAST_KEY, GROUPS, routing_key
 from actors.worker.options import Options
 from statecharts.base.digests import digest128
 from statecharts.base.time import MILLISECOND, SECOND, from_rfc3339, to_rfc3339
@@ -373,11 +373,12 @@ def _heartbeats(seed: int) -> list[ScheduledMessage]:
 
 
 def _batched(messages: list[ScheduledMessage], seed: int) -> tuple[ScheduledMessage, ...]:
-    """Combine some messages into batches per slot, each sent at its last message's time."""
+    """Combine some messages into batches per slot or group, sent at its last message's time."""
     rng = random.Random(f"batches {seed}")
     share = rng.choice((0, 0, 0.5, 0.9))
     max_size = rng.choice((1, 3, 8, 20))
     max_wait = rng.choice((1.0, 4.0, 8.0))
+    groups = {str(slot): name for name in GROUPS for slot in GROUPS[name]} if seed % 4 else {}
     scheduled: list[ScheduledMessage] = []
     waiting: dict[str, list[ScheduledMessage]] = {}
 
@@ -388,10 +389,12 @@ def _batched(messages: list[ScheduledMessage], seed: int) -> tuple[ScheduledMess
             elements.insert(rng.randint(0, len(elements)), rng.choice(INVALID_ELEMENTS))
         space = rng.choice((b"", b" ", b"\n"))
         body = b"[" + (b"," + space).join(elements) + space + b"]"
-        scheduled.append(ScheduledMessage(batch[-1].at, batch[0].key, body))
+        key = f"{slot}.engine" if slot in GROUPS else batch[0].key
+        scheduled.append(ScheduledMessage(batch[-1].at, key, body))
 
     for message in messages:
         slot = message.key.partition(".")[0]
+        slot = groups.get(slot, slot)
         if rng.random() < 0.03 and waiting:  # Misroute the message.
             slot = rng.choice([*waiting])
         if waiting.get(slot) and message.at - waiting[slot][0].at > max_wait:

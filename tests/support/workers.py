@@ -276,12 +276,13 @@ async def running_worker(
     options: Options | None = None,
     *,
     timestamps: bool = False,
+    shards: int = 1,
     policy_set: Policies | None = None,
     exporter: Exporter | None = None,
 ) -> AsyncIterator[WorkerHarness]:
     """Yield a harness whose worker is ready, and shut the worker down on exit."""
     harness = WorkerHarness(
-        options, timestamps=timestamps, policy_set=policy_set, exporter=exporter
+        options, timestamps=timestamps, shards=shards, policy_set=policy_set, exporter=exporter
     )
     await harness.connect_backend()
     harness.start()

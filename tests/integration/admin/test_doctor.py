@@ -185,7 +185,7 @@ async def test_altered_topology(broker: Broker) -> None:
     assert any(
         "x-max-length" in finding.message and "delete it" in finding.remedy for finding in findings
     )
-    assert any("missing binding for routing key 128.#" in finding.message for finding in findings)
+    assert any("routing key 128-159.#" in finding.message for finding in findings)
 
 
 async def test_shard_count_mismatch_is_a_warning(broker: Broker) -> None:

@@ -28,7 +28,7 @@ from tests.support.rabbitmq.nodes import Node
 from tests.support.rabbitmq.proxy import Proxy
 
 EVENT = TableClosed(table_id="t1")
-TABLES = ("t1", "t2", "t3")
+TABLES = ("t1", "t2", "t5")  # t1 and t5 share a slot group.
 
 
 async def bound_queue(channel: AbstractChannel, key: str = "#") -> AbstractQueue:
@@ -49,8 +49,18 @@ async def drain(queue: AbstractQueue) -> list[AbstractIncomingMessage]:
     return messages
 
 
+def bodies(messages: list[AbstractIncomingMessage]) -> list[bytes]:
+    return [
+        body
+        for message in messages
+        for body in (
+            batches.split(message.body) if batches.is_batch(message.body) else [message.body]
+        )
+    ]
+
+
 def names(messages: list[AbstractIncomingMessage]) -> list[str]:
-    return [json.loads(message.body)["type"].split(".")[2] for message in messages]
+    return [json.loads(body)["type"].split(".")[2] for body in bodies(messages)]
 
 
 def publish_rounds(publisher: Engine, rounds: int) -> list[asyncio.Future[str]]:
@@ -59,8 +69,7 @@ def publish_rounds(publisher: Engine, rounds: int) -> list[asyncio.Future[str]]:
 
 async def assert_complete_and_ordered(queue: AbstractQueue, ids: list[str]) -> None:
     # Deduplicating by body also checks that retries are byte-identical.
-    bodies = dict.fromkeys(message.body for message in await drain(queue))
-    events = [json.loads(body) for body in bodies]
+    events = [json.loads(body) for body in dict.fromkeys(bodies(await drain(queue)))]
     for index, table in enumerate(TABLES):
         received = [event["id"] for event in events if event["subject"] == table]
         assert received == ids[index :: len(TABLES)]
@@ -76,8 +85,8 @@ async def test_gateway_lifecycle(url: str, queue: AbstractQueue) -> None:
         await gateway.flush()
     messages = await drain(queue)
     assert names(messages) == ["reset", "heartbeat", *["connected"] * 2, "disconnected", "reset"]
-    assert {message.routing_key for message in messages} == {"55.gateway", "all"}
-    age = datetime.now(UTC) - datetime.fromisoformat(json.loads(messages[4].body)["time"])
+    assert {message.routing_key for message in messages} == {"55.gateway", "32-63.gateway", "all"}
+    age = datetime.now(UTC) - datetime.fromisoformat(json.loads(bodies(messages)[4])["time"])
     assert age // timedelta(hours=1) == 1
     first = messages[0]
     assert first.delivery_mode == aio_pika.DeliveryMode.PERSISTENT
@@ -137,8 +146,8 @@ async def test_query_and_start_time_out(url: str, proxy: Proxy) -> None:
 
 async def test_order_survives_connection_loss(url: str, proxy: Proxy, queue: AbstractQueue) -> None:
     async with open_engine(url) as publisher:
-        confirmations = publish_rounds(publisher, 20)
-        for index in (5, 20, 35):
+        confirmations = publish_rounds(publisher, 600)
+        for index in (0, 300, 900):
             await confirmations[index]
             proxy.cut()
         ids = await asyncio.gather(*confirmations)
@@ -177,7 +186,7 @@ async def test_order_survives_a_broker_crash(own_node: Node) -> None:
     async with open_engine(own_node.url) as publisher:
         await asyncio.to_thread(own_node.restart)  # Flushes the topology to disk on RabbitMQ 3.
         confirmations = publish_rounds(publisher, 20)
-        await confirmations[5]
+        await confirmations[0]
         own_node.kill()
         confirmations += publish_rounds(publisher, 20)
         await asyncio.to_thread(own_node.start)
@@ -187,26 +196,14 @@ async def test_order_survives_a_broker_crash(own_node: Node) -> None:
         await assert_complete_and_ordered(await channel.get_queue("events"), ids)
 
 
-async def test_batch_is_resent_unchanged_after_a_lost_confirm(
-    url: str, proxy: Proxy, queue: AbstractQueue
-) -> None:
-    async with open_engine(url, batch=True) as publisher:
-        await publisher.publish(EVENT)
-        await queue.purge()
-        proxy.delay(0.5)
-        publisher.publish(EVENT)
-        publisher.publish(EVENT)
-        while (original := await queue.get(no_ack=True, fail=False)) is None:
-            continue
-        proxy.cut()
-        proxy.delay(0)
-        later_id = await publisher.publish(EVENT)
-    retry, later = await drain(queue)
-    assert retry.body == original.body
-    assert json.loads(later.body)["id"] == later_id
+async def test_returned_batch_restarts_with_one_event(url: str, channel: AbstractChannel) -> None:
+    queue = await bound_queue(channel, "55.#")
+    async with open_engine(url) as publisher:
+        ids = await asyncio.gather(*(publisher.publish(EVENT) for _ in range(3)))
+    assert [json.loads(message.body)["id"] for message in await drain(queue)] == ids
 
 
-async def test_unroutable_event_blocks_only_its_table(
+async def test_unroutable_event_blocks_only_its_slot_group(
     url: str, channel: AbstractChannel, caplog: pytest.LogCaptureFixture
 ) -> None:
     queue = await bound_queue(channel, "4.#")
@@ -274,18 +271,18 @@ async def test_cancelling_does_not_withdraw_the_event(url: str, queue: AbstractQ
     assert len(await drain(queue)) == 1
 
 
-@pytest.mark.parametrize(("count", "players"), [(300, 0), (30, 200)])
+@pytest.mark.parametrize(("count", "players"), [(300, 0), (6, 80)])
 async def test_batches_respect_the_service_limits(
     url: str, queue: AbstractQueue, count: int, players: int
 ) -> None:
     event = HandEnded(table_id="t1", hand_id="h1", players=["p" * 256] * players)
-    async with open_engine(url, batch=True) as publisher:
+    async with open_engine(url) as publisher:
         ids = await asyncio.gather(*(publisher.publish(event) for _ in range(count)))
-    first, second = await drain(queue)
-    assert first.content_type == batches.CONTENT_TYPE
-    assert len(first.body) <= batches.MAX_BYTES
-    assert len(json.loads(first.body)) <= batches.MAX_EVENTS
-    assert [item["id"] for item in json.loads(first.body) + json.loads(second.body)] == ids
+    single, full, _ = messages = await drain(queue)
+    assert (single.routing_key, full.routing_key) == ("55.engine", "32-63.engine")
+    assert full.content_type == batches.CONTENT_TYPE
+    assert len(full.body) <= 64 * 1024
+    assert [json.loads(body)["id"] for body in bodies(messages)] == ids
 
 
 @pytest.mark.parametrize(("step", "expected"), [(0, 1e-6), (-0.5, 1e-6), (-3600, -3600)])

@@ -23,7 +23,7 @@ from tests.system.deployment.broker import DeployedBroker, deploy
 DEBIAN_GOPATH = Path("/usr/share/gocode")
 NPM_OPTIONS = ("--ignore-scripts", "--no-audit", "--prefer-offline")
 # A stall on a busy machine must not count as an outage, which would move deadlines.
-SETTINGS = {"SEATWARDEN_OUTAGE_THRESHOLD_SECONDS": "60", "SEATWARDEN_SHARDS": "2"}
+SETTINGS = {"SEATWARDEN_OUTAGE_THRESHOLD_SECONDS": "60", "SEATWARDEN_SHARDS": "5"}
 
 pytestmark = pytest.mark.seatwarden(time_scale=1)
 

@@ -108,6 +108,9 @@ async def test_full_turn_with_restricted_users(deployed: DeployedBroker) -> None
             assert (seat.engine, seat.decision) == ("/engine/2", decision)
             await other.publish(decision.applied())
         assert (await gateway.query("t1")).seats[0].state == "idle"
+        for seat_number in range(3):  # The last two form a batch.
+            gateway.connect("t5", seat_number, f"p{seat_number}")
+        assert len((await gateway.query("t5")).seats) == 3
         assert decision.rule == "nothing-in-pot"
         await receive(deployed, "decision.made", action="fold")
         await receive(deployed, "seat.changed", to="idle")

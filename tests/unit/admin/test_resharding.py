@@ -17,7 +17,7 @@ from actors.broker.memory import MemoryTransport
 from actors.broker.memory.client import MemoryConnection
 from actors.broker.topology import Layout
 from actors.worker import layout
-from tests.support.workers import WorkerHarness, running_worker, settle
+from tests.support.workers import WorkerHarness, running_worker, settle, turn_started
 
 
 @pytest.fixture(autouse=True)
@@ -51,6 +51,18 @@ async def test_open_turns_and_queued_events_are_preserved() -> None:
         await harness.advance(60)
         assert sorted(turn for turn, *_ in harness.decisions()) == ["u1", "u2"]
         assert harness.payloads("event.refused") == []
+
+
+async def test_late_shared_batch_is_moved_once_in_order(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(Resharder, "_drain", AsyncMock())
+    first, second, other = turn_started("u1"), turn_started("u2"), turn_started("u3", "t5/1")
+    async with running_worker(shards=5) as harness:
+        await harness.stop()
+        await harness.publish_raw(first, "55.engine")
+        await harness.publish_raw(b"[%b,%b]" % (second, other), "32-63.engine")
+        new = await make_resharder(harness).run(1)
+        moved = [message.body.strip(b"[]") for message in harness.broker.messages(new.queue(0))]
+        assert moved == [other, first, second]
 
 
 async def test_repeated_resharding_decides_a_turn_once() -> None:

@@ -70,7 +70,7 @@ async def test_apply_recreates_a_missing_queue(
     broker.delete("seatwarden.shard.1.2")
     differences = await topology.check(connection, SPEC, POLICIES)
     assert any("seatwarden.shard.1.2" in line and "missing" in line for line in differences)
-    assert "missing binding for routing key 128.# (and 63 more)" in differences
+    assert "missing binding for routing key 128-159.# (and 65 more)" in differences
     changes, problems = await apply(connection)
     assert changes == [
         "created seatwarden.shard.1.2",

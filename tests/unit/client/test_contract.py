@@ -9,10 +9,10 @@ import pytest
 from jsonschema import Draft202012Validator
 from pydantic import ValidationError
 
-from actors.broker.slots import slot_of
+from actors.broker.slots import group_of, slot_of
 from seatwarden_client import Decision, HandEnded, InputEvent, OutputEvent, events, outputs
 from seatwarden_client._consumer import queue_name, token
-from seatwarden_client._publisher import encode, routing_key
+from seatwarden_client._publisher import encode, group_key, routing_key
 from statecharts.messages.errors import EventRejectedError
 from statecharts.messages.events import decode
 from tests.support.clients import CLIENTS
@@ -154,4 +154,5 @@ def test_slots_match_the_published_vectors() -> None:
     for table_id, slot, word, queue in json.loads((CLIENTS / "slots.json").read_text()):
         assert slot_of(table_id) == slot
         assert routing_key(table_id, "engine") == f"{slot}.engine"
+        assert group_key(table_id, "engine") == f"{group_of(table_id)}.engine"
         assert (token(table_id), queue_name("engine", table_id)) == (word, queue)

@@ -43,6 +43,8 @@ from tests.support.workers import (
 )
 
 KEY = routing_key("t1")
+GROUP_KEY = "32-63.engine"
+"""Covers t5 (slot 46) and t1 (slot 55), which have different owners with 5 or 24 shards."""
 DISCONNECT = {"player_id": "p1", "session_id": "s1"}
 
 
@@ -115,6 +117,20 @@ async def test_misrouted_event_is_rerouted_individually() -> None:
         await harness.advance(24)
         assert [turn for turn, *_ in harness.decisions()] == ["u1", "u3", "u2"]
         assert harness.dead_letters() == []
+
+
+@pytest.mark.parametrize("shards", [1, 5, 8, 24])
+async def test_one_shard_handles_each_element_for_a_slot_group(shards: int) -> None:
+    invalid = encode_event("turn.acted", "bad", {})
+    turns = [turn_started(f"u{table}", f"t{table}/1") for table in (1, 2, 5)]
+    async with running_worker(shards=shards) as harness:
+        for body in (batch([*turns, b"{\xff}", invalid]), b"[1", turn_started("u6", "t1/2")):
+            await harness.publish_raw(body, GROUP_KEY)
+        await harness.publish("turn.cancelled", {"turn_id": "u1"})
+        await harness.advance(24)
+        assert sorted(turn for turn, *_ in harness.decisions()) == ["u2", "u5", "u6"]
+        assert sorted(body for body, _ in dead_letters(harness)) == [b"[1", invalid, b"{\xff}"]
+        assert harness.worker.counts["rerouted"] == 1
 
 
 @pytest.mark.parametrize("steps", range(0, 60, 3))
@@ -216,10 +232,10 @@ async def test_poison_batch_is_split(
 ) -> None:
     crash_on_event(monkeypatch, "poison")
     poison = encode_event("seat.vacated", "poison", {"player_id": "p9"})
-    async with running_worker() as harness:
+    async with running_worker(shards=5) as harness:
         await harness.advance(1)
         await harness.publish_raw(
-            batch([turn_started("u1"), poison, turn_started("u2", "t1/2")]), KEY
+            batch([turn_started("u1"), poison, turn_started("u2", "t5/2")]), GROUP_KEY
         )
         await harness.publish_raw(
             batch([turn_started("u3", "t1/3"), turn_started("u4", "t1/4")]), KEY
@@ -263,7 +279,7 @@ async def redrive_letters(harness: WorkerHarness, selection: Filter) -> int:
     connection = await MemoryTransport(harness.broker).connect()
     async with fetch_dead_letters(connection, selection) as fetched:
         for letter in fetched.letters:
-            assert letter.routing_key == KEY
+            assert letter.routing_key == (KEY if letter.table else "32-63.redriven")
         plan = plan_redrive(fetched.letters, selection, harness.clock.now(), include_redriven=False)
         sent = await redrive(connection, fetched.consumer, plan.to_send)
     await connection.close()

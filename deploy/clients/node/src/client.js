@@ -3,7 +3,8 @@ import { setMaxListeners } from 'node:events';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Connection, permanentError } from './connection.js';
 import { ClientError, withTimeout } from './errors.js';
-import { checkTableId, decode, encode } from './messages.js';
+import { checkTableId, decode, encode, encodeBatch } from './messages.js';
+import { groupKey } from './routing.js';
 
 const REMEMBERED_IDS = 100_000;
 const QUERY_RETRY_MS = 2000;
@@ -12,26 +13,18 @@ const DEFAULTS = { timeoutMs: 10_000, startTimeoutMs: 30_000, maxPending: 10_000
 /** Runs each table's tasks one at a time. Tables do not block each other. */
 class TableQueues {
   #tails = new Map();
-  size = 0;
 
   add(tableId, task) {
-    const result = this.drain(tableId).then(task);
+    const result = Promise.resolve(this.#tails.get(tableId)).then(task);
     const finish = () => {
-      this.size--;
       if (this.#tails.get(tableId) === tail) this.#tails.delete(tableId);
     };
     const tail = result.then(finish, finish);
     this.#tails.set(tableId, tail);
-    this.size++;
-    return result;
-  }
-
-  async drain(tableId) {
-    await this.#tails.get(tableId);
   }
 
   async drainAll() {
-    while (this.size) await Promise.all(this.#tails.values());
+    while (this.#tails.size) await Promise.all(this.#tails.values());
   }
 }
 
@@ -47,7 +40,8 @@ function parseUrl(text) {
 /** What engines and gateways share. `index.d.ts` documents the public methods. */
 export class Client {
   #stop = new AbortController();
-  #outgoing = new TableQueues();
+  #outgoing = new Map(); // Unconfirmed events by slot group.
+  #pending = 0;
   #incoming = new TableQueues();
   #handledIds = new Set();
   #queries = new Map();
@@ -78,13 +72,17 @@ export class Client {
     this.#checkRunning();
     // Without its disconnect, a player would count as connected and lose their grace period.
     const endsSessions = type === 'player.disconnected' || type === 'gateway.reset';
-    if (this.#outgoing.size >= this.#options.maxPending && !endsSessions) {
-      const problem = `${this.#outgoing.size} events are unconfirmed: check the broker`;
+    if (this.#pending >= this.#options.maxPending && !endsSessions) {
+      const problem = `${this.#pending} events are unconfirmed: check the broker`;
       throw new ClientError('buffer-full', problem, this.#lastError);
     }
-    const message = encode(this.#options, type, fields, time);
-    const send = async () => (await this.#connected()).send(message);
-    return this.#outgoing.add(fields.table_id, () => this.#retry(`Publishing ${type}`, send));
+    const event = encode(this.#options, type, fields, time);
+    event.confirmed = new Promise((resolve, reject) => Object.assign(event, { resolve, reject }));
+    event.settled = event.confirmed.catch(() => {}); // Awaiting the confirm is optional.
+    this.#pending++;
+    if (this.#outgoing.has(event.group)) this.#outgoing.get(event.group).push(event);
+    else this.#sendGroup(event.group, [event]);
+    return event.confirmed;
   }
 
   async query(table_id) {
@@ -100,7 +98,8 @@ export class Client {
       return withTimeout(reply, QUERY_RETRY_MS, () => new Error('No reply'));
     };
     try {
-      const asking = this.#outgoing.drain(table_id).then(() => this.#retry('The query', ask));
+      const last = this.#outgoing.get(groupKey(table_id, this.#options.role))?.at(-1);
+      const asking = Promise.resolve(last?.settled).then(() => this.#retry('The query', ask));
       const problem = `No state received for table ${table_id}: check that a worker is running`;
       const { type, data } = decode(await this.#limit(Promise.race([reply, asking]), problem));
       if (type !== 'event.refused') return data;
@@ -148,7 +147,7 @@ export class Client {
   async #close() {
     const flush = async () => {
       await this.#incoming.drainAll();
-      await this.#outgoing.drainAll();
+      while (this.#outgoing.size) await [...this.#outgoing.values()][0].at(-1).settled;
     };
     try {
       if (this.#isStarting || this.#stop.signal.aborted) return;
@@ -157,6 +156,26 @@ export class Client {
       this.#stop.abort(new ClientError('closed', 'The client is closed: create a new one'));
       await this.#connection?.close();
     }
+  }
+
+  /** Keep one message in flight, so that retries cannot reorder. Waiting events form a batch. */
+  async #sendGroup(group, events) {
+    this.#outgoing.set(group, events);
+    try {
+      for (let isFirst = true; events.length; isFirst = false) {
+        const count = await this.#retry('Publishing', async (failures) => {
+          // A single event's confirm proves that the group is bound to all of its shards.
+          const message = isFirst || failures ? events[0] : encodeBatch(events);
+          await (await this.#connected()).send(message);
+          return message.count;
+        });
+        this.#pending -= count;
+        for (const event of events.splice(0, count)) event.resolve();
+      }
+    } catch (error) {
+      for (const event of events) event.reject(error); // The client has stopped.
+    }
+    this.#outgoing.delete(group);
   }
 
   #checkRunning() {
@@ -247,7 +266,7 @@ export class Client {
     for (let failures = 0; ; failures++) {
       this.#stop.signal.throwIfAborted();
       try {
-        return await operation();
+        return await operation(failures);
       } catch (error) {
         this.#warn(`${name} failed`, error);
         await this.#backOff(failures);

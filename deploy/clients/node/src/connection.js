@@ -62,13 +62,13 @@ export class Connection {
   }
 
   /** Publish once, and resolve when the message is routed and confirmed. */
-  async send({ id, routingKey, body }, correlationId) {
+  async send({ id, routingKey, body, count }, correlationId) {
     if (!this.isOpen) throw new Error('Not connected');
     const properties = {
       persistent: true,
       mandatory: true,
       messageId: id,
-      contentType: 'application/cloudevents+json',
+      contentType: `application/cloudevents${count > 1 ? '-batch' : ''}+json`,
       userId: this.#options.userId,
       ...(correlationId && { correlationId, replyTo: REPLIES }),
     };

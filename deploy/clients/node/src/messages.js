@@ -1,8 +1,10 @@
 import { randomUUID } from 'node:crypto';
 import { ClientError } from './errors.js';
-import { slotOf } from './routing.js';
+import { groupKey, slotOf } from './routing.js';
 
 const AMOUNTS = ['to_call', 'contributed', 'contributed_voluntarily', 'pots', 'big_blind', 'stack'];
+const MAX_BYTES = 64 * 1024;
+const MAX_BATCH_EVENTS = 256;
 
 let lastMicroseconds = 0;
 
@@ -46,7 +48,26 @@ export function encode({ role, source }, type, { table_id, seat, ...data }, time
     data,
   };
   const routingKey = isGlobal ? 'all' : `${slotOf(table_id)}.${role}`;
-  return { id: event.id, routingKey, body: Buffer.from(JSON.stringify(event)) };
+  const group = isGlobal ? 'all' : groupKey(table_id, role);
+  const body = Buffer.from(JSON.stringify(event));
+  if (body.length > MAX_BYTES) {
+    throw new ClientError('invalid', `The event has ${body.length} bytes: the limit is ${MAX_BYTES}`);
+  }
+  return { id: event.id, routingKey, group, body, count: 1 };
+}
+
+/** Return one message with as many of a slot group's oldest events as fit. */
+export function encodeBatch(events) {
+  const bodies = [];
+  let size = 1;
+  for (const { body } of events.slice(0, MAX_BATCH_EVENTS)) {
+    size += body.length + 1;
+    if (size > MAX_BYTES) break;
+    bodies.push(body);
+  }
+  if (bodies.length < 2) return events[0];
+  const [{ id, group }] = events;
+  return { id, routingKey: group, body: Buffer.from(`[${bodies.join()}]`), count: bodies.length };
 }
 
 /** Decode an output, shortening its type to a name such as `decision.made`. */

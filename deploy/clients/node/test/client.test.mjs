@@ -12,10 +12,10 @@ import { WebSocket, WebSocketServer } from 'ws';
 
 const { ENGINE_URL, GATEWAY_URL, OPERATOR_URL, VECTORS } = process.env;
 const UNREACHABLE = 'amqp://127.0.0.1:1';
-let table_id, cleanups, operator, published, logged;
+let table_id, cleanups, operator, published, keys, logged;
 
 beforeEach(async () => {
-  [table_id, published, logged] = [`Стол.${randomUUID()}`, [], []];
+  [table_id, published, keys, logged] = [`Стол.${randomUUID()}`, [], [], []];
   const connection = await amqp.connect(OPERATOR_URL);
   cleanups = [() => connection.close()];
   operator = await connection.createChannel();
@@ -23,7 +23,10 @@ beforeEach(async () => {
   for (const key of ['all', '*.engine', '*.gateway']) {
     await operator.bindQueue(queue, 'seatwarden.events', key);
   }
-  await operator.consume(queue, ({ content }) => published.push(JSON.parse(content)));
+  await operator.consume(queue, ({ content, fields }) => {
+    keys.push(fields.routingKey);
+    published.push(...[JSON.parse(content)].flat());
+  });
 });
 
 afterEach(async () => {
@@ -134,16 +137,26 @@ for (const failure of ['cut', 'freeze']) {
   test(`events keep their order when the connection fails: ${failure}`, async () => {
     const proxy = await startProxy(ENGINE_URL);
     const engine = await startEngine({ url: [UNREACHABLE, proxy.url], timeoutMs: 3000 });
-    const hands = Array.from({ length: 20 }, (_, index) => `h${index}`);
+    const hands = Array.from({ length: 600 }, (_, index) => `h${index}`);
     const confirms = hands.map((hand_id) => engine.publish('hand.ended', { table_id, hand_id }));
     await confirms[5];
     proxy[failure]();
     await Promise.all(confirms);
-    await until(() => published.at(-1)?.data.hand_id === 'h19');
+    await until(() => published.at(-1)?.data.hand_id === 'h599');
     const distinct = new Map(published.map((event) => [JSON.stringify(event), event.data.hand_id]));
     assert.deepEqual([...distinct.values()], hands);
   });
 }
+
+test('waiting events of a slot group form a batch, which a query follows', async () => {
+  const engine = await startEngine();
+  for (const id of ['t1', 't1', 't5']) engine.publish('table.paused', { table_id: id });
+  assert.equal((await engine.query('t5')).paused, true);
+  await until(() => sent('table.query').length);
+  assert.deepEqual(keys.slice(0, 3), ['55.engine', '32-63.engine', '46.engine']);
+  const oversized = turn({ hand_id: 'h'.repeat(65_536) });
+  assert.throws(() => engine.publish('turn.started', oversized), { code: 'invalid' });
+});
 
 test('an outage skips heartbeats, but keeps disconnects even with a full buffer', async () => {
   const proxy = await startProxy(GATEWAY_URL);

@@ -4,9 +4,8 @@ import asyncio
 import json
 from collections import deque
 from contextlib import suppress
-from dataclasses import dataclass, field
 from datetime import UTC, datetime, timedelta
-from itertools import islice
+from itertools import accumulate, islice
 from typing import Literal, NamedTuple
 from uuid import uuid4
 from zlib import crc32
@@ -35,11 +34,13 @@ from seatwarden_client.events import (
 EXCHANGE = "seatwarden.events"
 REPLY_QUEUE = "amq.rabbitmq.reply-to"
 CONTENT_TYPE = "application/cloudevents+json"
+BATCH_CONTENT_TYPE = "application/cloudevents-batch+json"
 QUERY_RETRY_SECONDS = 2
 CLOCK_TOLERANCE = timedelta(seconds=1)
 SLOTS = 256
+GROUP_SIZE = 32
 MAX_EVENT_BYTES = 64 * 1024
-MAX_BATCH_BYTES = 1024 * 1024
+MAX_BATCH_BYTES = MAX_EVENT_BYTES  # A worker's prefetch limit counts messages, not bytes.
 MAX_BATCH_EVENTS = 256
 
 Role = Literal["engine", "gateway"]
@@ -48,6 +49,14 @@ Role = Literal["engine", "gateway"]
 def routing_key(table_id: str | None, role: Role) -> str:
     """Return the routing key for a table, or for every shard if `table_id` is `None`."""
     return "all" if table_id is None else f"{crc32(table_id.encode()) % SLOTS}.{role}"
+
+
+def group_key(table_id: str | None, role: Role) -> str:
+    """Return the routing key for a batch with events of the table's slot group."""
+    if table_id is None:
+        return "all"
+    first = crc32(table_id.encode()) % SLOTS // GROUP_SIZE * GROUP_SIZE
+    return f"{first}-{first + GROUP_SIZE - 1}.{role}"
 
 
 def encode(event: InputEvent, source: str, event_id: str, time: datetime) -> bytes:
@@ -81,47 +90,23 @@ def encode(event: InputEvent, source: str, event_id: str, time: datetime) -> byt
 
 class _PendingEvent(NamedTuple):
     id: str
+    table_id: str | None
     body: bytes
     confirmation: asyncio.Future[str]
     settled: asyncio.Event  # Unlike the confirmation, the caller cannot cancel it.
 
 
-@dataclass
-class _TableBuffer:
-    """A table's unconfirmed events, of which the first `in_flight` form the current message."""
-
-    events: deque[_PendingEvent] = field(default_factory=deque)
-    in_flight: int = 0
-
-    def current_message(self, max_events: int) -> tuple[bytes, str]:
-        """Return the body and content type to send. They do not change until `confirm`."""
-        if not self.in_flight:
-            size = 1
-            for event in islice(self.events, max_events):
-                size += len(event.body) + 1
-                if size > MAX_BATCH_BYTES:
-                    break
-                self.in_flight += 1
-        if self.in_flight == 1:
-            return self.events[0].body, CONTENT_TYPE
-        bodies = (event.body for event in islice(self.events, self.in_flight))
-        return b"[" + b",".join(bodies) + b"]", "application/cloudevents-batch+json"
-
-    def confirm(self) -> int:
-        """Resolve and remove the events in flight, and return their number."""
-        count, self.in_flight = self.in_flight, 0
-        for _ in range(count):
-            event = self.events.popleft()
-            event.settled.set()
-            if not event.confirmation.done():
-                event.confirmation.set_result(event.id)
-        return count
+def _batch_length(buffer: deque[_PendingEvent]) -> int:
+    """Return how many of the oldest events fit in one message."""
+    sizes = accumulate(len(event.body) + 1 for event in islice(buffer, MAX_BATCH_EVENTS))
+    return max(1, sum(size < MAX_BATCH_BYTES for size in sizes))
 
 
 class Publisher:
     """Publishes events and retries them until the broker confirms them.
 
-    Each table has at most one message in flight, so a retry cannot reorder a table's events.
+    Each slot group has at most one message in flight, so a retry cannot reorder a table's events.
+    The events that accumulate behind it form the next batch.
     """
 
     def __init__(
@@ -133,7 +118,6 @@ class Publisher:
         user_id: str | None = None,
         confirm_seconds: float = 5,
         max_pending: int = 10_000,
-        batch: bool = False,
     ) -> None:
         self.pending = 0
         self._connector = connector
@@ -142,9 +126,8 @@ class Publisher:
         self._user_id = user_id
         self._confirm_seconds = confirm_seconds
         self._max_pending = max_pending
-        self._batch_size = MAX_BATCH_EVENTS if batch else 1
         self._last_time = datetime.min.replace(tzinfo=UTC)
-        self._buffers: dict[str | None, _TableBuffer] = {}
+        self._buffers: dict[str, deque[_PendingEvent]] = {}
         self._replies: dict[str, asyncio.Queue[bytes]] = {}
         self._link: Link | None = None
         self._senders: set[asyncio.Task[None]] = set()
@@ -154,8 +137,8 @@ class Publisher:
         replies = await link.channel.get_queue(REPLY_QUEUE, ensure=False)
         await replies.consume(self._receive_reply, no_ack=True)
         self._link = link
-        for table_id in list(self._buffers):
-            self._start_sender(link, table_id)
+        for group in list(self._buffers):
+            self._start_sender(link, group)
 
     async def detach(self) -> None:
         """Stop sending. Unconfirmed events wait for the next link."""
@@ -178,16 +161,17 @@ class Publisher:
 
         table_id = event.table_id if isinstance(event, TableEvent) else None
         confirmation: asyncio.Future[str] = asyncio.Future()
-        buffer = self._buffers.setdefault(table_id, _TableBuffer())
-        buffer.events.append(_PendingEvent(event_id, body, confirmation, asyncio.Event()))
+        group = group_key(table_id, self._role)
+        buffer = self._buffers.setdefault(group, deque())
+        buffer.append(_PendingEvent(event_id, table_id, body, confirmation, asyncio.Event()))
         self.pending += 1
-        if len(buffer.events) == 1 and self._link is not None:
-            self._start_sender(self._link, table_id)
+        if len(buffer) == 1 and self._link is not None:
+            self._start_sender(self._link, group)
         return confirmation
 
     async def flush(self) -> None:
         """Wait for the events that are queued now, but not for later ones."""
-        for event in [buffer.events[-1] for buffer in self._buffers.values()]:
+        for event in [buffer[-1] for buffer in self._buffers.values()]:
             await event.settled.wait()
 
     async def send_once(self, event: InputEvent, correlation_id: str | None = None) -> bool:
@@ -210,8 +194,8 @@ class Publisher:
 
     async def request(self, query: TableQuery) -> bytes:
         """Send a query after its table's queued events, and repeat it until there is a reply."""
-        if buffer := self._buffers.get(query.table_id):
-            await buffer.events[-1].settled.wait()
+        if buffer := self._buffers.get(group_key(query.table_id, self._role)):
+            await buffer[-1].settled.wait()
         correlation_id = uuid4().hex
         replies = self._replies[correlation_id] = asyncio.Queue()
         try:
@@ -236,7 +220,7 @@ class Publisher:
         self._last_time = now
         return now
 
-    def _start_sender(self, link: Link, table_id: str | None) -> None:
+    def _start_sender(self, link: Link, group: str) -> None:
         def on_done(task: asyncio.Task[None]) -> None:
             self._senders.discard(task)
             if task.cancelled():
@@ -244,19 +228,34 @@ class Publisher:
             elif error := task.exception():
                 link.fail(error)
 
-        sender = asyncio.create_task(self._send_table(link, table_id))
+        sender = asyncio.create_task(self._send_group(link, group))
         self._senders.add(sender)
         sender.add_done_callback(on_done)
 
-    async def _send_table(self, link: Link, table_id: str | None) -> None:
-        buffer, key = self._buffers[table_id], routing_key(table_id, self._role)
-        while buffer.events:
-            body, content_type = buffer.current_message(self._batch_size)
-            backoff = Backoff(max_seconds=2)
-            while not await self._send(link, Message(body, content_type=content_type), key):
+    async def _send_group(self, link: Link, group: str) -> None:
+        # The first event, and the first after a failure, goes alone. Its confirm proves that the
+        # service has finished binding the group to all of its shards.
+        buffer, count, backoff = self._buffers[group], 1, Backoff(max_seconds=2)
+        while buffer:
+            if count == 1:
+                message = Message(buffer[0].body, content_type=CONTENT_TYPE)
+                key = routing_key(buffer[0].table_id, self._role)
+            else:
+                body = b"[%b]" % b",".join(event.body for event in islice(buffer, count))
+                message, key = Message(body, content_type=BATCH_CONTENT_TYPE), group
+            if not await self._send(link, message, key):
+                count = 1
                 await backoff.sleep()
-            self.pending -= buffer.confirm()
-        del self._buffers[table_id]
+                continue
+            for _ in range(count):
+                event = buffer.popleft()
+                event.settled.set()
+                if not event.confirmation.done():
+                    event.confirmation.set_result(event.id)
+            self.pending -= count
+            count = _batch_length(buffer)
+            backoff.reset()
+        del self._buffers[group]
 
     async def _send(self, link: Link, message: Message, key: str) -> bool:
         """Return whether the broker accepted a message. Connection and channel errors propagate."""
@@ -281,7 +280,7 @@ class Publisher:
     def fail_pending(self, error: ClientError) -> None:
         """Discard the unconfirmed events, and raise an error from their futures."""
         for buffer in self._buffers.values():
-            for event in buffer.events:
+            for event in buffer:
                 event.settled.set()
                 if not event.confirmation.done():
                     event.confirmation.set_exception(error)

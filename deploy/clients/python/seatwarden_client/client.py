@@ -52,7 +52,6 @@ class Options(TypedDict, total=False):
         confirm_seconds: How long to wait for a confirm before reconnecting. Defaults to 5.
         drain_seconds: How long leaving `async with` waits for confirms. Defaults to 10.
         max_pending: The maximum number of unconfirmed events. Defaults to 10,000.
-        batch: Whether to send a table's waiting events as one message. Off by default.
     """
 
     on_event: Callable[[OutputEvent], object] | None
@@ -62,7 +61,6 @@ class Options(TypedDict, total=False):
     confirm_seconds: float
     drain_seconds: float
     max_pending: int
-    batch: bool
 
 
 async def _maybe_await(result: object) -> None:
@@ -92,7 +90,6 @@ class Client(ABC):
         confirm_seconds: float = 5,
         drain_seconds: float = 10,
         max_pending: int = 10_000,
-        batch: bool = False,
     ) -> None:
         if not 0 < len(source) <= events.MAX_STRING_LENGTH:
             raise ValueError(f"source must have 1 to {events.MAX_STRING_LENGTH} characters")
@@ -109,7 +106,6 @@ class Client(ABC):
             user_id=user_id,
             confirm_seconds=confirm_seconds,
             max_pending=max_pending,
-            batch=batch,
         )
         self._subscribed = asyncio.Event()
         self._open = False
