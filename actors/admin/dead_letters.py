@@ -29,7 +29,7 @@ from actors.broker.transport import (
     QueueStats,
     close_consumer,
 )
-from actors.worker.messages import FIRST_REJECTED, PUBLISHER, REDRIVEN, relay_headers
+from actors.worker.messages import FIRST_REJECTED, PUBLISHER, REDRIVEN, TRUNCATED, relay_headers
 from statecharts.base.digests import digest128
 from statecharts.base.formatting import escape_unprintable
 from statecharts.base.states import Trigger
@@ -67,7 +67,7 @@ _REMEDIES: Mapping[RejectionCode, str] = {
     RejectionCode.INVALID: "Correct the field named in each message's detail, then drop these.",
     RejectionCode.TOO_LARGE: (
         "Keep events within 64 KiB, 16 nesting levels and 256 characters per string, and batches"
-        " within 1 MiB and 256 events. Then drop these."
+        " within 256 KiB and 256 events. Then drop these."
     ),
     RejectionCode.UNKNOWN_CARD: (
         "The chosen card matched no open discard turn. Redrive only while that turn is open."
@@ -124,6 +124,8 @@ class DeadLetter:
     """The parsed body, or None if it is not JSON."""
     attributes: dict[str, str] = field(repr=False)
     """The readable CloudEvents attributes."""
+    is_truncated: bool = False
+    """Whether `body` is only the start of an oversized message."""
 
     @property
     def table(self) -> str | None:
@@ -179,6 +181,7 @@ def parse_dead_letter(delivery: Delivery) -> DeadLetter:
         publisher=_text_header(delivery, PUBLISHER),
         event=event,
         attributes=_read_attributes(event),
+        is_truncated=TRUNCATED in delivery.headers,
     )
 
 
@@ -363,7 +366,9 @@ def plan_redrive(
     override = "(use --code or --id to force)"
     for letter in sorted(letters, key=lambda letter: (letter.rejected_at or 0, letter.tag)):
         predicted = predict_rejection(letter, now)
-        if letter.redriven and not include_redriven:
+        if letter.is_truncated:
+            plan.skipped.append((letter, "the body was truncated and cannot be redriven"))
+        elif letter.redriven and not include_redriven:
             plan.skipped.append((letter, "already redriven (use --include-redriven to force)"))
         elif not selection.is_explicit and letter.code not in RETRYABLE_CODES:
             plan.skipped.append((letter, f"code {letter.code!r} is not retryable {override}"))
@@ -378,6 +383,8 @@ def plan_redrive(
 
 def predict_rejection(letter: DeadLetter, now: int) -> str | None:
     """Return the code with which a message is certain to be rejected again, if any."""
+    if letter.is_truncated:
+        return str(RejectionCode.TOO_LARGE)
     try:
         if is_batch(letter.body):
             Batch(letter.body)  # checks only the array; the worker validates each event

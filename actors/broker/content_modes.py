@@ -14,7 +14,7 @@ from datetime import UTC, datetime
 import pydantic_core
 
 _MAX_BYTES = 1 << 20
-"""A larger body is rejected anyway, and converting it could exceed the broker's size limit."""
+"""A larger body is rejected anyway, and converting it would delay other messages."""
 _ATTRIBUTE = re.compile(r"(?:cloudevents[_:]|ce[-_])(?!data$)([a-z0-9]+)", re.IGNORECASE)
 _AMQP_VALUE = re.compile(rb"\x00\x53\x77(?:[\xa0\xa1](.)|[\xb0\xb1](.{4})|\x40)", re.DOTALL)
 """The start of an `amqp-value` section: bytes or a string with a short or long length, or null.

@@ -18,6 +18,8 @@ WORKERS = "seatwarden.workers"
 PROBE_TYPE = "seatwarden.probe"
 """AMQP type of the empty messages that test routing, permissions and shard ownership."""
 
+MAX_MESSAGE_BYTES = 256 << 10
+"""The largest journal or audit message, and `max_message_size` in the bundled rabbitmq.conf."""
 GIB = 1 << 30
 SEGMENT_BYTES = 32 << 20
 

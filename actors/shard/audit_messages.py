@@ -14,7 +14,7 @@ from typing import Any
 import pydantic_core
 import yaml
 
-from actors.broker.topology import AUDIT, DECISIONS
+from actors.broker.topology import AUDIT, DECISIONS, MAX_MESSAGE_BYTES
 from actors.broker.transport import Message
 from actors.shard.late_reports import LateReport
 from actors.shard.timeline import Timeline
@@ -49,9 +49,17 @@ def encode(records: Sequence[Mapping[str, Any]], policies: Mapping[str, Policy])
     named = {ref["digest"] for record in records if (ref := record["data"].get("policy"))}
     texts = [_policy_record(policies[digest]) for digest in sorted(named & policies.keys())]
     body = pydantic_core.to_json([*texts, *records])
-    if len(body) > MAX_BYTES and (half := len(records) // 2):
+    compressed = zlib.compress(body, wbits=_GZIP)
+    is_too_large = len(body) > MAX_BYTES or len(compressed) > MAX_MESSAGE_BYTES
+    if is_too_large and (half := len(records) // 2):
         return encode(records[:half], policies) + encode(records[half:], policies)
-    return [Message("", AUDIT, zlib.compress(body, wbits=_GZIP), "application/gzip", KIND)]
+    if is_too_large and len(entries := [*records[0]["data"].get("entries", ())]) > 1:
+        # The broker would reject this history forever. Only extremely long ids make it so large.
+        entries.remove(max(entries[1:], key=lambda entry: len(str(entry))))
+        data = {**records[0]["data"], "entries": entries}
+        data["omitted_entries"] += 1
+        return encode([{**records[0], "data": data}], policies)
+    return [Message("", AUDIT, compressed, "application/gzip", KIND)]
 
 
 def decode(body: bytes) -> list[Any]:

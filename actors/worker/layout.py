@@ -1,4 +1,4 @@
-"""Reading and creating the shard layout.
+"""Reading and creating the shard layout, and restoring deleted parts of the topology.
 
 Layouts are published to a dedicated stream, so that all workers agree on the number of shards. A
 layout is published as prepared before its queues are created, and as active afterwards. The last
@@ -9,7 +9,17 @@ import json
 from dataclasses import replace
 
 from actors.broker import streams
-from actors.broker.topology import LAYOUT, Layout, Retention, shared_topology
+from actors.broker.slots import SLOTS
+from actors.broker.topology import (
+    AUDIT,
+    DEAD_LETTERS,
+    EVENTS,
+    LAYOUT,
+    PROBE_TYPE,
+    Layout,
+    Retention,
+    shared_topology,
+)
 from actors.broker.transport import Connection, Message, PublishResult, Topology
 from actors.shard.snapshots import ShardSnapshot
 from actors.worker.journal import Record, initialize_journal
@@ -23,6 +33,8 @@ ORPHANED_QUEUE = (
     " abandon any open turns"
 )
 NO_LAYOUT = "there is no layout on this broker: run `seatwarden topology apply` first"
+REBIND_ROUNDS = 16
+"""AMQP cannot list bindings, so each is declared again once in this many checks."""
 MAX_GENERATION_GAP = 8
 """Stop searching for queues after this many consecutive missing generations."""
 
@@ -108,6 +120,39 @@ async def find_or_create(connection: Connection, shards: int, audit: Retention, 
     await declare_missing(connection, layout.queues())
     await connection.declare(layout.bindings())
     return layout
+
+
+async def restore_routing(connection: Connection, layout: Layout, check: int) -> list[str]:
+    """Restore deleted exchanges and their shard bindings, and return what was wrong.
+
+    `check` counts the calls, and selects the slot to probe.
+    """
+    exchanges = Topology(shared_topology().exchanges)
+    problems = await connection.differences(exchanges)
+    probe = Message(EVENTS, f"{check % SLOTS}.probe", b"", kind=PROBE_TYPE, expires=1)
+    if not problems and await connection.publish(probe) is PublishResult.RETURNED:
+        problems = [f"bindings of '{EVENTS}': missing"]
+    if problems:
+        await connection.declare(replace(exchanges, bindings=layout.bindings().bindings))
+    return problems
+
+
+async def restore_queues(
+    connection: Connection, layout: Layout, audit: Retention, check: int
+) -> list[str]:
+    """Restore deleted shared queues and streams, and return what was wrong.
+
+    `check` counts the calls, and selects the shard bindings to declare again. Shard queues and
+    journals need no check, because deleting one cancels its consumers.
+    """
+    shared = shared_topology(audit)
+    bindings = layout.bindings().bindings[check % REBIND_ROUNDS :: REBIND_ROUNDS]
+    created = await declare_missing(connection, shared.only(LAYOUT))
+    if created:
+        await publish(connection, layout, ACTIVE)
+    queues = tuple(queue for queue in shared.queues if queue.name in {AUDIT, DEAD_LETTERS})
+    created += await declare_missing(connection, Topology((), queues, shared.bindings + bindings))
+    return [f"queue '{name}': missing" for name in created]
 
 
 async def prepare(connection: Connection, proposal: Layout) -> Layout:

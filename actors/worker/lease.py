@@ -128,6 +128,9 @@ class Lease:
         self._mailbox = mailbox
         self._ticks: set[asyncio.Task[PublishResult]] = set()
         self._is_restored = False
+        self._is_queue_checked = False
+        self._retained: list[Delivery] = []
+        """The processed delivery that is still unacknowledged, if any."""
         self._events_since_tick = 0
         """Events processed since the last tick was sent."""
         self._batcher = AdaptiveBatcher(
@@ -287,10 +290,7 @@ class Lease:
             await clock.wait(asyncio.Event(), self._owner.since + from_seconds(age))
 
     async def _process_batch(self, batch: list[Received]) -> None:
-        """Apply and commit a batch, then acknowledge all but its last delivery.
-
-        If this worker dies, the broker redelivers that last message, which activates a standby.
-        """
+        """Apply and commit a batch, then acknowledge it."""
         loop, processor = asyncio.get_running_loop(), self._processor
         processor.shard.policies = self._context.active.policies
         self._known_policies |= processor.shard.policies.by_digest
@@ -302,6 +302,9 @@ class Lease:
                 self._mailbox.put_back(batch[index:])
                 del batch[index:]
                 break
+            if not self._is_queue_checked and not is_probe(delivery):
+                self._is_queue_checked = True
+                messages.extend(processor.detect_data_loss(delivery, now))
             attempts = processor.attempt_count(delivery)
             if attempts <= MAX_ATTEMPTS:
                 messages.extend(processor.process(received, now, self._ticker))
@@ -319,9 +322,20 @@ class Lease:
             await self._commit(messages)
             self._context.metrics.commit_batch_size.observe(events + ticks)
         self._events_since_tick += events
-        if (last := deliveries[-1].tag) > 1:
-            self._watchdog.check()
-            await self._consumer.acknowledge(last - 1, multiple=True)
+        await self._acknowledge(deliveries)
+
+    async def _acknowledge(self, deliveries: list[Delivery]) -> None:
+        """Acknowledge everything except the latest event or tick. A probe would expire.
+
+        Its redelivery activates a standby if this worker dies, and proves that the queue is intact.
+        """
+        self._watchdog.check()
+        pending = [*self._retained, *deliveries]
+        while len(pending) > 1 and is_probe(pending[-1]):
+            await self._consumer.acknowledge(pending.pop().tag)
+        self._retained = [pending.pop()]
+        if pending:
+            await self._consumer.acknowledge(pending[-1].tag, multiple=True)
 
     def _next_batch(self) -> tuple[list[Received], list[Delivery]]:
         """Return the next batch and the suspected poison messages in it.
@@ -362,6 +376,7 @@ class Lease:
             processor.last_heartbeat,
             dict(processor.attempts),
             self._owner,
+            processor.expects_redelivery,
         )
         loop, metrics = asyncio.get_running_loop(), self._context.metrics
         exporter, spans = self._context.exporter, processor.shard.spans

@@ -8,6 +8,7 @@ from typing import NamedTuple
 
 from actors.broker.clock import Clock
 from actors.broker.transport import Delivery
+from actors.worker.messages import truncate_oversized
 from actors.worker.ticks import is_tick
 
 BATCH_BUDGET_SECONDS = 0.03
@@ -78,6 +79,7 @@ class Mailbox:
 
     def put(self, delivery: Delivery) -> None:
         """Append a delivery."""
+        delivery = truncate_oversized(delivery)
         self._received.append(Received(self._clock.now(), self._stall_detector.beat(), delivery))
         self.wakeup.set()
         if is_tick(delivery):

@@ -21,6 +21,11 @@ REDRIVEN = "seatwarden-redriven"
 """Header with the number of times an event was redriven from the dead-letter queue."""
 FIRST_REJECTED = "seatwarden-first-refused"
 """Header with the RFC 3339 time at which a redriven event was first rejected."""
+TRUNCATED = "seatwarden-truncated"
+"""Header with the original size of a body that was cut to `TRUNCATED_BYTES`."""
+TRUNCATED_BYTES = 4096
+_SENDER = "seatwarden-sender"
+"""Header with the `source` of a truncated body, which may have been in the discarded part."""
 
 MAX_TIMESTAMP_LENGTH = 64
 """A longer `FIRST_REJECTED` header is dropped, because any publisher can set it."""
@@ -47,9 +52,25 @@ def output_message(output: Output) -> Message:
     return Message(DECISIONS, output.routing_key, output.encode(), id=output.id())
 
 
-def find_sender(body: bytes) -> str | None:
+def size_limit(body: bytes) -> int:
+    """Return the maximum size of an event or batch that starts like `body`."""
+    return batches.MAX_BYTES if batches.is_batch(body[: batches.MAX_BYTES]) else events.MAX_BYTES
+
+
+def truncate_oversized(delivery: Delivery) -> Delivery:
+    """Keep only the start of an oversized body, so that it fills neither memory nor the journal."""
+    body = delivery.body
+    if len(body) <= events.MAX_BYTES or len(body) <= size_limit(body):
+        return delivery
+    headers = {**delivery.headers, TRUNCATED: len(body), _SENDER: find_sender(delivery) or ""}
+    return replace(delivery, body=body[:TRUNCATED_BYTES], headers=headers)
+
+
+def find_sender(delivery: Delivery) -> str | None:
     """Return the first `source` in a body that could not be parsed, to address its refusal."""
-    match = _SOURCE.search(body, 0, batches.MAX_BYTES)
+    if sender := delivery.headers.get(_SENDER):
+        return str(sender)[:TRUNCATED_BYTES]
+    match = _SOURCE.search(delivery.body, 0, batches.MAX_BYTES)
     try:
         return str(pydantic_core.from_json(match[1])) if match else None
     except ValueError:
@@ -59,7 +80,7 @@ def find_sender(body: bytes) -> str | None:
 def dead_letter(
     delivery: Delivery, rejection: EventRejectedError, received: int, principal: str | None = None
 ) -> Message:
-    """Return a dead letter with the original body and the reason for its rejection.
+    """Return a dead letter with the body, truncated if oversized, and the rejection.
 
     Args:
         delivery: The rejected delivery.
@@ -74,6 +95,10 @@ def dead_letter(
         **({} if principal is None else {PUBLISHER: principal}),
         **_redrive_headers(delivery),
     }
+    delivery = truncate_oversized(delivery)  # An element of a batch is still complete.
+    if isinstance(size := delivery.headers.get(TRUNCATED), int):
+        headers[TRUNCATED] = size
+        headers["detail"] = f"{rejection.detail} (truncated to {TRUNCATED_BYTES} bytes)"
     body = delivery.body
     content_type = batches.CONTENT_TYPE if batches.is_batch(body) else events.CONTENT_TYPE
     return Message(DEAD_LETTER_EXCHANGE, rejection.code.value, body, content_type, headers=headers)

@@ -14,7 +14,7 @@ from itertools import islice, takewhile
 from structlog.typing import FilteringBoundLogger
 
 from actors.broker.clock import Clock
-from actors.broker.topology import DECISIONS
+from actors.broker.topology import DEAD_LETTER_EXCHANGE, DECISIONS
 from actors.broker.transport import Connection, Message, PublishResult
 from actors.worker.journal import OutboxEntry
 from actors.worker.telemetry.metrics import Metrics
@@ -24,12 +24,13 @@ from statecharts.messages.outputs import DecisionMade
 MIN_RETRY_SECONDS = 0.2
 MAX_RETRY_SECONDS = 5.0
 MAX_ATTEMPTS = 20
-"""Failed publishes before a message is dropped (about 90 seconds)."""
+"""Attempts before a message that a full queue rejects is dropped (about 90 seconds)."""
 MAX_UNCONFIRMED = 10_000
 """The shard pauses at this many unconfirmed messages, not counting those awaiting a retry."""
 MAX_RETRYING = 10_000
-"""While this many messages await a retry, further failed messages are dropped immediately."""
+"""While this many messages await a retry, further failures are dropped or pause the shard."""
 PUBLISH_BATCH_SIZE = 500
+_BOUNDED_EXCHANGES = (DECISIONS, DEAD_LETTER_EXCHANGE)
 _DECISION_KEY_PREFIX = f"{DecisionMade.name}."
 
 
@@ -82,7 +83,7 @@ class Outbox:
         """Wait until the outbox is below `MAX_UNCONFIRMED`."""
         async with self._progress:
             await self._progress.wait_for(
-                lambda: len(self._unconfirmed) - len(self._failures) < MAX_UNCONFIRMED
+                lambda: len(self) - min(len(self._failures), MAX_RETRYING) < MAX_UNCONFIRMED
             )
 
     async def flush(self) -> None:
@@ -136,7 +137,7 @@ class Outbox:
             if self._is_final(self._unconfirmed[number], result):
                 self._remove(number)
             else:
-                self._record_failure(number)
+                self._record_failure(number, result)
         if not self._failures:
             self._has_failures.clear()
         async with self._progress:
@@ -164,11 +165,10 @@ class Outbox:
     def _is_final(self, message: Message, result: PublishResult) -> bool:
         """Return whether a message needs no retry.
 
-        A message that matches no binding is not retried, because the backend manages its own
-        queues. A message addressed directly to a stream is retried, because streams are briefly
-        unavailable while the broker starts.
+        An output that matches no binding is not retried, because the backend manages its own
+        queues. Any other message waits until the worker has restored its destination.
         """
-        if result is PublishResult.RETURNED and message.exchange:
+        if result is PublishResult.RETURNED and message.exchange == DECISIONS:
             if message.routing_key.startswith(_DECISION_KEY_PREFIX):
                 self._metrics.unrouted.inc()
                 self._log.error(
@@ -180,13 +180,16 @@ class Outbox:
             return True
         return result is PublishResult.CONFIRMED
 
-    def _record_failure(self, number: int) -> None:
-        key = self._unconfirmed[number].routing_key
+    def _record_failure(self, number: int, result: PublishResult) -> None:
+        message = self._unconfirmed[number]
+        key = message.routing_key
         attempts = self._failures[number] = self._failures.get(number, 0) + 1
         self._has_failures.set()
         if attempts == 1:
             self._log.warning("publish_failed", key=key)
-        if attempts >= MAX_ATTEMPTS or len(self._failures) > MAX_RETRYING:
+        # Waiting for a full queue would stop the shard, and each retry sends other queues a copy.
+        is_full = result is PublishResult.NACKED and message.exchange in _BOUNDED_EXCHANGES
+        if is_full and (attempts >= MAX_ATTEMPTS or len(self._failures) > MAX_RETRYING):
             self._log.error("message_dropped", key=key)
             self._metrics.dropped.inc()
             self._remove(number)

@@ -81,6 +81,7 @@ class DeliveryProcessor:
         """Unfinished attempts at suspected poison messages, by deduplication key."""
         self.dedup_window = max(options.prefetch, restored.dedup_window)
         """The number of keys to retain, which is the number of possible redeliveries."""
+        self.expects_redelivery = restored.expects_redelivery
         self._metrics = metrics
         self._reported_timestamp_rejections = 0
         self._options = options
@@ -130,8 +131,25 @@ class DeliveryProcessor:
             since = min(since, arrival - self._outage_threshold)
         elif arrival <= last_outage_end or not self._is_outage(since, arrival):
             return self._emit(outputs) if outputs else []
-        outage = Outage(since, max(arrival, now) + self._outage_threshold)
-        outputs += self.shard.apply_outage(outage, now)
+        return self._emit([*outputs, *self._apply_outage(since, max(arrival, now), now)])
+
+    def detect_data_loss(self, first: Delivery, now: int) -> list[Message]:
+        """Check a lease's first event or tick for a queue that was recreated or purged.
+
+        Owners always leave a message unacknowledged, so an intact queue starts with a redelivery.
+        """
+        is_lost = self.expects_redelivery and not first.redelivered
+        self.expects_redelivery = True
+        if not is_lost:
+            return []
+        since = min(self.last_heartbeat or now, now)
+        self._count(self._metrics.queues_lost)
+        self._log.error("shard_queue_lost", since=to_rfc3339(since))
+        return self._emit(self._apply_outage(since, now, now))
+
+    def _apply_outage(self, since: int, until: int, now: int) -> list[Output]:
+        outage = Outage(since, until + self._outage_threshold)
+        outputs = self.shard.apply_outage(outage, now)
         # The wait for a new shard's first worker needs no alert unless events were waiting too.
         if not self._is_new_shard:
             self._count(self._metrics.outages)
@@ -141,7 +159,7 @@ class DeliveryProcessor:
                 end=to_rfc3339(outage.end),
                 postponed=len(outputs),
             )
-        return self._emit(outputs)
+        return outputs
 
     def process(self, received: Received, now: int, ticker: ticks.Ticker) -> list[Message]:
         """Process one delivery and return the messages to publish after the commit."""
@@ -164,6 +182,12 @@ class DeliveryProcessor:
             self._skip(delivery, now)
             return []
         delivery = owned
+        if isinstance(size := delivery.headers.get(messages.TRUNCATED), int):
+            self.events += 1
+            self._skip(delivery, now)
+            limit = messages.size_limit(delivery.body)
+            detail = f"the message has {size} bytes; the limit is {limit}"
+            return self._reject(delivery, EventRejectedError(RejectionCode.TOO_LARGE, detail), now)
         if is_batch(delivery.body):
             return self._process_batch(delivery, now)
         self.events += 1
@@ -415,7 +439,7 @@ class DeliveryProcessor:
         self.shard.record_rejection(rejection, now)
         notice = build_rejection_notice(rejection, now, digest128(delivery.body.hex()))
         if notice.recipient is None:
-            notice = notice.model_copy(update={"recipient": messages.find_sender(delivery.body)})
+            notice = notice.model_copy(update={"recipient": messages.find_sender(delivery)})
         if self.shard.spans is not None:
             self.shard.spans.record_rejection(notice, rejection, now, now)
         if replies.can_reply(delivery):

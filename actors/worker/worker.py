@@ -1,6 +1,7 @@
 """The worker: connects to the broker, supervises every shard and reports readiness."""
 
 import asyncio
+import itertools
 import random
 from collections import Counter
 from dataclasses import dataclass
@@ -9,6 +10,7 @@ from structlog.typing import FilteringBoundLogger
 
 from actors.broker.clock import Clock
 from actors.broker.streams import StreamMissingError
+from actors.broker.topology import Layout
 from actors.broker.transport import (
     Connection,
     ConnectionLostError,
@@ -36,6 +38,7 @@ from statecharts.policies.policy import Policies
 
 MIN_RECONNECT_SECONDS = 0.1
 MAX_RECONNECT_SECONDS = 10.0
+TOPOLOGY_CHECK_SECONDS = 1.0
 STOP_SECONDS = 10.0
 """The timeout for a graceful shutdown. A blocked broker may never respond."""
 
@@ -105,6 +108,7 @@ class Worker:
         """Whether the broker has blocked the connection. Updated once a second."""
         self._unready_reason = "the worker is starting"
         """The last known reason for not being ready."""
+        self._is_topology_intact = True
         self._delay = 0.0
         """The current reconnect backoff in seconds."""
 
@@ -203,6 +207,7 @@ class Worker:
                     tasks.create_task(self._fail_when_lost(connection)),
                     tasks.create_task(rebalance(connection, self.supervisors)),
                     tasks.create_task(stall_detector.run()),
+                    tasks.create_task(self._maintain_topology(connection, active_layout)),
                 ]
                 await asyncio.gather(
                     *(tasks.create_task(supervisor.run(stop)) for supervisor in self.supervisors)
@@ -211,6 +216,26 @@ class Worker:
                     task.cancel()
         except BaseExceptionGroup as errors:
             raise unwrap_group(errors, (TransportError,)) from None
+
+    async def _maintain_topology(self, connection: Connection, active: Layout) -> None:
+        """Restore whatever is deleted from the broker, and fail readiness if that is impossible."""
+        for check in itertools.count():
+            await asyncio.sleep(TOPOLOGY_CHECK_SECONDS)
+            # An error here ends the leases: turns must not time out while events cannot arrive.
+            found = await layout.restore_routing(connection, active, check)
+            try:
+                found += await layout.restore_queues(connection, active, self._options.audit, check)
+                self._is_topology_intact = True
+            except ConnectionLostError:
+                raise
+            except (TransportError, LayoutError) as error:
+                if self._is_topology_intact:
+                    self._log.error("topology_restore_failed", reason=str(error))
+                self._is_topology_intact = False
+                self._unready_reason = f"cannot restore the topology: {error}"
+            if found:
+                self._log.error("topology_restored", problems=found)
+            self._update_readiness()
 
     def set_policies(self, policies: Policies) -> None:
         """Apply these policies to new turns. Open turns keep their policy."""
@@ -257,7 +282,7 @@ class Worker:
 
     def _update_readiness(self) -> None:
         states = {supervisor.state for supervisor in self.supervisors}
-        is_healthy = states <= READY_STATES and not self.is_blocked
+        is_healthy = states <= READY_STATES and not self.is_blocked and self._is_topology_intact
         if states and is_healthy:
             if not self.ready.is_set():
                 self._log.info("ready")

@@ -80,6 +80,16 @@ groups:
           summary: "{{ $labels.instance }} dropped messages that the broker repeatedly rejected."
           runbook: deploy/README.md#messagesdropped
 
+      # The loss can be found at start-up, before the first scrape, which increase() would miss.
+      - alert: ShardDataLost
+        expr: >-
+          increase(seatwarden_shard_queues_lost_total[10m]) > 0
+          or (seatwarden_shard_queues_lost_total > 0 and time() - process_start_time_seconds < 600)
+        labels: {severity: page}
+        annotations:
+          summary: A shard queue was deleted or purged, and any events in it were lost.
+          runbook: deploy/README.md#sharddatalost
+
       - alert: LeasesLost
         expr: sum(increase(seatwarden_leases_lost_total{reason!="connection"}[15m])) > 3
         labels: {severity: ticket}

@@ -15,7 +15,7 @@ from statecharts.messages.errors import EventRejectedError, RejectionCode
 from statecharts.messages.events import Event
 
 CONTENT_TYPE = "application/cloudevents-batch+json"
-MAX_BYTES = 1024 * 1024
+MAX_BYTES = 256 * 1024
 MAX_EVENTS = 256
 """A worker processes a batch without yielding, so this bounds the delay to its other work."""
 MAX_SCANNED_TOKENS = 50_000

@@ -276,4 +276,5 @@ class _StateBuilder:
             last["last_heartbeat"],
             last["attempts"],
             Owner(*last["owner"]) if last["owner"] else None,
+            last["expects_redelivery"],
         )

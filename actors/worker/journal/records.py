@@ -15,6 +15,7 @@ from typing import Any, NamedTuple
 import pydantic_core
 from pydantic import ValidationError
 
+from actors.broker.topology import MAX_MESSAGE_BYTES
 from actors.broker.transport import Delivery, Message
 from actors.shard import snapshots
 from actors.shard.snapshots import SeatKey, ShardSnapshot
@@ -24,7 +25,7 @@ from statecharts.policies.policy import Policies, Policy
 VERSION = 6
 """The format of a record, including its seat snapshots. Other versions are rejected."""
 
-MAX_PART_BYTES = 1 << 20
+MAX_PART_BYTES = MAX_MESSAGE_BYTES
 RECORD = "seatwarden.record"
 MARKER = "seatwarden.marker"
 EPOCH, NUMBER, PART_INDEX, MORE = "epoch", "number", "part", "more"
@@ -67,6 +68,8 @@ class Record:
     attempts: Mapping[str, int] = field(default_factory=dict)
     """Attempt counts of suspected poison messages, by deduplication key."""
     owner: Owner | None = None
+    expects_redelivery: bool = False
+    """Whether an owner has left a message unacknowledged in the shard's queue."""
 
 
 class PartHeader(NamedTuple):
@@ -180,6 +183,7 @@ def encode(record: Record, restore_offset: int | None, *, all_keys: bool) -> byt
         "all_keys": all_keys,
         "dedup_window": record.dedup_window,
         "attempts": record.attempts,
+        "expects_redelivery": record.expects_redelivery,
     }
     return pydantic_core.to_json(data)
 

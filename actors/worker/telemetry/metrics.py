@@ -74,10 +74,11 @@ class Metrics:
         self.storms = counter("storms", "Disconnect storms detected")
         self.gateway_expiries = counter("gateway_expiries", "Gateway heartbeats that expired")
         self.outages = counter("outages", "Outages, which postpone deadlines")
+        self.queues_lost = counter("shard_queues_lost", "Shard queues found recreated or purged")
         self.redeliveries = counter("redeliveries", "Messages redelivered by the broker")
         self.batches = counter("batches", "Batch messages accepted")
         self.unrouted = counter("unrouted_decisions", "Decisions that matched no queue")
-        self.dropped = counter("dropped_messages", "Messages dropped after failed publishes")
+        self.dropped = counter("dropped_messages", "Messages that a full queue kept rejecting")
         self.internal_errors = counter(
             "internal_errors", "Unexpected exceptions while processing messages"
         )

@@ -42,6 +42,7 @@ tests:
       - {eval_time: 20m, alertname: BacklogHigh}
       - {eval_time: 20m, alertname: InternalErrors}
       - {eval_time: 20m, alertname: MessagesDropped}
+      - {eval_time: 20m, alertname: ShardDataLost}
       - {eval_time: 20m, alertname: LeasesLost}
       - {eval_time: 20m, alertname: OutageDetected}
       - {eval_time: 20m, alertname: GatewayExpired}
@@ -107,6 +108,11 @@ tests:
       - {series: 'seatwarden_unrouted_decisions_total{instance="w1"}', values: 0x38 1x2}
       - {series: 'seatwarden_internal_errors_total{instance="w1"}', values: 0x38 1x2}
       - {series: 'seatwarden_dropped_messages_total{instance="w1"}', values: 0x38 1x2}
+      - {series: 'seatwarden_shard_queues_lost_total{instance="w1"}', values: 0x38 1x2}
+      - {series: 'seatwarden_shard_queues_lost_total{instance="new"}', values: _x38 1x2}
+      - {series: 'process_start_time_seconds{instance="new"}', values: _x38 1130x2}
+      - {series: 'seatwarden_shard_queues_lost_total{instance="old"}', values: 1x40}
+      - {series: 'process_start_time_seconds{instance="old"}', values: 0x40}
       - {series: 'seatwarden_outages_total{instance="w1"}', values: 0x38 1x2}
       - {series: 'seatwarden_gateway_expiries_total{instance="w1"}', values: 0x38 1x2}
       - {series: 'seatwarden_unreadable_ticks_total{instance="w1"}', values: 0x38 1x2}
@@ -135,6 +141,7 @@ tests:
           - {labels: '{alertname="GatewayExpired"}', value: 1}
           - {labels: '{alertname="EventLoopLag"}', value: 1}
           - {labels: '{alertname="MessagesDropped"}', value: 1}
+          - {labels: '{alertname="ShardDataLost"}', value: 2}
           - {labels: '{alertname="LeasesLost"}', value: 1}
 
   - name: a gateway reports disconnects late

@@ -50,7 +50,7 @@ async def test_decision_survives_a_crash_loop(deployed: DeployedBroker) -> None:
 
 
 async def test_full_gateway_queue_drops_only_its_own_messages(deployed: DeployedBroker) -> None:
-    bodies = [("/engine/1", bytes([number]) * 2**20) for number in range(20)]
+    bodies = [("/engine/1", bytes([number]) * 2**18) for number in range(80)]
     await publish(deployed, "seat.changed", bodies)
     assert (await peek(deployed, Producer.GATEWAY, "/gateway/1"))[0] > 0
     assert (await peek(deployed, Producer.ENGINE, "/engine/1"))[0] == 0

@@ -1,11 +1,12 @@
 """Which turns reach the audit stream, and the format of its messages."""
 
 import gzip
+import random
 from unittest.mock import patch
 
 import pytest
 
-from actors.broker.topology import AUDIT
+from actors.broker.topology import AUDIT, MAX_MESSAGE_BYTES
 from actors.policy import parse
 from actors.shard.audit_messages import MAX_BYTES, decode, encode
 from actors.shard.history import MAX_ENTRIES
@@ -131,3 +132,10 @@ UNREADABLE = {
 def test_unreadable_message_raises_with_the_reason(reason: str) -> None:
     with pytest.raises(ValueError, match=reason):
         decode(UNREADABLE[reason])
+
+
+def test_incompressible_histories_fit_the_broker_limit() -> None:
+    entries = ["start", random.Random(0).randbytes(MAX_MESSAGE_BYTES).hex(), "decision"]
+    messages = encode([{"data": {"entries": entries, "omitted_entries": 0}}] * 2, {})
+    shortened = {"data": {"entries": ["start", "decision"], "omitted_entries": 1}}
+    assert [decode(message.body) for message in messages] == [[shortened]] * 2

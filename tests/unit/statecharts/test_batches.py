@@ -134,7 +134,7 @@ def test_batch_limits() -> None:
 def test_element_size_limit() -> None:
     full = event("full")
     full = full[:-1] + b" " * (events.MAX_BYTES - len(full)) + b"}"
-    assert decode_all(batch(*[full] * 10)) == ["full"] * 10
+    assert decode_all(batch(*[full] * 3)) == ["full"] * 3
     assert decode_all(batch(full, full[:-1] + b" }", event())) == ["full", "too-large", "e1"]
 
 

@@ -94,9 +94,9 @@ PATHOLOGICAL_BATCHES = {
     "commas": repeat(b",", template=b"[[x%s]]"),
     "spaces": repeat(b" ", template=b"[x%s"),
     "one-number": repeat(b"9"),
-    "numbers": batch(*[b"9" * 4000] * 255),
-    "keys": batch(b"{" + b",".join(b'"%d":1' % n for n in range(90_000)) + b"}"),
-    "deep-commas": batch(b"[" * 100 + b",".join([b"1"] * 400_000) + b"]" * 100),
+    "numbers": batch(*[b"9" * 4000] * 63),
+    "keys": batch(b"{" + b",".join(b'"%d":1' % n for n in range(22_000)) + b"}"),
+    "deep-commas": batch(b"[" * 100 + b",".join([b"1"] * 100_000) + b"]" * 100),
 }
 
 

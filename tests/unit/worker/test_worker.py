@@ -2,12 +2,16 @@
 
 from __future__ import annotations
 
+import asyncio
+
 import pytest
 
+from actors.broker.memory import MemoryTransport
 from actors.broker.slots import routing_key
-from actors.broker.topology import DECISIONS
+from actors.broker.topology import AUDIT, DEAD_LETTERS, DECISIONS, shared_topology
 from actors.broker.transport import Binding, Queue, Topology
 from actors.worker.options import Options
+from actors.worker.ticks import probe_message
 from tests.support.workers import QUEUE, running_worker, settle, turn_started
 
 
@@ -201,6 +205,37 @@ async def test_full_consumer_queue_does_not_block_decisions() -> None:
         await harness.start_turn(to_call=0)
         await harness.advance(21)
         assert [turn for turn, *_ in harness.decisions()] == ["u1"]
+
+
+@pytest.mark.parametrize("queue", [AUDIT, DEAD_LETTERS])
+async def test_message_waits_for_a_deleted_queue(
+    queue: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("actors.worker.outbox.MAX_ATTEMPTS", 1)
+    async with running_worker() as harness, asyncio.timeout(30):
+        harness.broker.delete(queue)
+        await harness.publish_raw(b"{", "55.t1")
+        await harness.declare(shared_topology())
+        while not harness.broker.depth(queue):
+            await harness.advance(0.05)
+            await asyncio.sleep(0.05)
+
+
+@pytest.mark.parametrize("is_deleted", [False, True])
+async def test_only_a_recreated_queue_is_data_loss(is_deleted: bool) -> None:
+    async with running_worker() as harness:
+        await harness.start_turn(to_call=0, turn_seconds=1)
+        standby = await MemoryTransport(harness.broker).connect()
+        await standby.publish(probe_message(QUEUE))  # The last delivery, which then expires.
+        await settle()
+        await harness.kill()
+        if is_deleted:
+            harness.broker.delete(QUEUE)
+        await harness.advance(2)
+        harness.start()
+        await harness.advance(1)
+        assert harness.worker.counts["shard_queues_lost"] == is_deleted
+        assert bool(harness.decisions()) != is_deleted
 
 
 async def test_internal_error_in_step_abandons_turn(
