@@ -1,6 +1,7 @@
 """The `run` and `config` commands, and the wiring of a worker process."""
 
 import asyncio
+import gc
 import logging
 import os
 import signal
@@ -34,6 +35,8 @@ from actors.worker.worker import Worker, WorkerAbortedError
 from statecharts.policies.policy import Policies
 
 _POLICIES_KEPT = "the previous policies remain active"
+_GC_THRESHOLD = 50_000
+"""Net allocations between collections. The default of 700 rescans every prefetched message."""
 
 
 def run(
@@ -78,6 +81,8 @@ def run(
     )
     log = create_logger(settings.log_format, settings.log_level)
     active = require_policies(settings)
+    gc.freeze()  # Scanning the imported modules would pause decisions at every full collection.
+    gc.set_threshold(_GC_THRESHOLD)
     try:
         with asyncio.Runner(loop_factory=loop_factory(settings.loop)) as runner:
             runner.run(serve(settings, active, log))

@@ -203,18 +203,22 @@ class Shard:
         )
         return max((entry.last_arrival for entry in entries), default=0)
 
-    def fire(self, before: int, processed_at: int | None = None) -> list[Output]:
+    def fire(
+        self, before: int, processed_at: int | None = None, limit: float = math.inf
+    ) -> list[Output]:
         """Fire overdue deadlines and gateway expiries, earliest first. An expiry wins a tie.
 
         Args:
             before: Only deadlines strictly before this time fire.
             processed_at: The wall-clock time, used only to report delays. None in a simulation.
+            limit: The most to fire. Another call continues where this one stopped.
 
         Returns:
             The messages to publish. Each is dated at its deadline.
         """
         outputs: list[Output] = []
-        while True:
+        while limit > 0:
+            limit -= 1
             expiry = self.gateways.next_expiry(before)
             if earliest := self.deadlines.next(expiry[0] if expiry else before):
                 due, key = earliest
@@ -222,7 +226,12 @@ class Shard:
             elif expiry:
                 self._expire_gateway(*expiry, processed_at, outputs)
             else:
-                return outputs
+                break
+        return outputs
+
+    def has_overdue(self, before: int) -> bool:
+        """Return whether `fire` has anything to fire before a time."""
+        return bool(self.deadlines.next(before) or self.gateways.next_expiry(before))
 
     def apply_outage(self, outage: Outage, at: int) -> list[Output]:
         """Postpone the deadlines that fall within an outage, including ones set later, to its end.

@@ -290,7 +290,11 @@ class Lease:
             await clock.wait(asyncio.Event(), self._owner.since + from_seconds(age))
 
     async def _process_batch(self, batch: list[Received]) -> None:
-        """Apply and commit a batch, then acknowledge it."""
+        """Apply and commit a batch, then acknowledge it.
+
+        A tick with many deadlines ends the batch and takes several commits. As the last delivery,
+        it is redelivered after a crash, so the next owner fires the rest before any later event.
+        """
         loop, processor = asyncio.get_running_loop(), self._processor
         processor.shard.policies = self._context.active.policies
         self._known_policies |= processor.shard.policies.by_digest
@@ -298,7 +302,8 @@ class Lease:
         now, messages = self._context.clock.now(), list[Message]()
         for index, received in enumerate(batch):
             delivery = received.delivery
-            if processor.events >= self._batcher.size:  # One delivery can hold many events.
+            # One delivery can hold many events.
+            if processor.events >= self._batcher.size or processor.unfinished_tick:
                 self._mailbox.put_back(batch[index:])
                 del batch[index:]
                 break
@@ -323,6 +328,9 @@ class Lease:
             self._context.metrics.commit_batch_size.observe(events + ticks)
         self._events_since_tick += events
         await self._acknowledge(deliveries)
+        while processor.unfinished_tick:
+            await self._outbox.wait_for_capacity()
+            await self._commit(processor.fire(processor.unfinished_tick, self._context.clock.now()))
 
     async def _acknowledge(self, deliveries: list[Delivery]) -> None:
         """Acknowledge everything except the latest event or tick. A probe would expire.

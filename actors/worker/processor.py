@@ -4,6 +4,7 @@ This module does no broker I/O. Its results depend only on the deliveries, their
 passed in, which are in microseconds since the epoch.
 """
 
+from collections import OrderedDict, defaultdict
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import replace
 from functools import partial
@@ -38,6 +39,8 @@ POISON_DELIVERY_COUNT = 3
 """A message redelivered this often is suspected of crashing workers (a poison message)."""
 MAX_TICK_GAP = ticks.TICK_INTERVAL * 3 // 2
 """A longer gap between ticks may have delayed gateway heartbeats as well."""
+MAX_DEADLINES = 64
+"""The most deadlines that a tick fires before their decisions are committed and published."""
 MAX_SUSPECTS = 4096
 MAX_SKEW_WARNINGS = 64
 """The maximum number of publishers per lease whose clock skew is logged."""
@@ -88,7 +91,7 @@ class DeliveryProcessor:
         self._publishers = options.publishers
         self._log = log
         self._outage_threshold = from_seconds(options.outage_threshold_seconds)
-        self._recent_keys = dict.fromkeys(restored.dedup_keys)
+        self._recent_keys = OrderedDict.fromkeys(restored.dedup_keys)
         """Recent deduplication keys, oldest first."""
         self._skewed_sources: set[str] = set()
         """Event sources whose clock skew has been logged."""
@@ -97,10 +100,12 @@ class DeliveryProcessor:
         self._uncommitted_keys: list[str] = []
         self.events = 0
         """Events processed since the last record, counting each element of a batch."""
+        self.unfinished_tick: int | None = None
+        """The arrival time of a tick with deadlines left. Pass it to `fire` before any delivery."""
         self.replies: list[Message] = []
         """Replies to queries. The caller sends them after the commit and clears the list."""
         self._pending_decisions: list[DecisionMade] = []
-        self._pending_counts: list[tuple[Counter, tuple[str, ...]]] = []
+        self._pending_counts = defaultdict[tuple[Counter, tuple[str, ...]], int](int)
         """Increments deferred until the commit, so that a retried batch is not counted twice."""
         self._is_new_shard = restored.owner is None and not restored.changes.seats
         """True until the first owner of an empty shard applies an event or a tick."""
@@ -123,13 +128,14 @@ class DeliveryProcessor:
                 trusted = self._options.trust_broker_timestamps
                 skipped = min(size, arrival - start) if trusted else size
                 outputs += self.shard.apply_clock_step(skipped, now)
-        last_outage_end = max((outage.end for outage in self.shard.outages), default=0)
         if self.arrivals.clock_moved_backwards:
             self.arrivals.clock_moved_backwards = False
             self._log.error("clock_stepped_back", hint="check NTP on all workers and the broker")
             self.last_heartbeat = min(since, arrival)
             since = min(since, arrival - self._outage_threshold)
-        elif arrival <= last_outage_end or not self._is_outage(since, arrival):
+        elif not self._is_outage(since, arrival) or any(
+            arrival <= outage.end for outage in self.shard.outages
+        ):
             return self._emit(outputs) if outputs else []
         return self._emit([*outputs, *self._apply_outage(since, max(arrival, now), now)])
 
@@ -193,6 +199,12 @@ class DeliveryProcessor:
         self.events += 1
         return self._process_event(partial(decode, delivery.body), delivery, lambda: delivery, now)
 
+    def fire(self, before: int, now: int) -> list[Message]:
+        """Fire one batch of a tick's deadlines, and return the messages to publish."""
+        outputs = self.shard.fire(before, now, min(MAX_DEADLINES, self._options.commit_batch_size))
+        self.unfinished_tick = before if self.shard.has_overdue(before) else None
+        return self._emit(outputs)
+
     def is_suspect(self, delivery: Delivery) -> bool:
         """Return whether a delivery is unprocessed and may have crashed previous owners."""
         count = delivery.headers.get("x-delivery-count")
@@ -249,8 +261,8 @@ class DeliveryProcessor:
 
     def report_committed(self) -> None:
         """Update the metrics and log the decisions of the record that was just committed."""
-        for counter, labels in self._pending_counts:
-            (counter.labels(*labels) if labels else counter).inc()
+        for (counter, labels), amount in self._pending_counts.items():
+            (counter.labels(*labels) if labels else counter).inc(amount)
         self._pending_counts.clear()
         self._metrics.rejected_timestamps.inc(
             self.arrivals.rejected_timestamps - self._reported_timestamp_rejections
@@ -264,13 +276,13 @@ class DeliveryProcessor:
         self._pending_decisions.clear()
 
     def _count(self, counter: Counter, *labels: str) -> None:
-        self._pending_counts.append((counter, labels))
+        self._pending_counts[counter, labels] += 1
 
     def _mark_processed(self, key: str) -> None:
-        self._recent_keys.pop(key, None)
         self._recent_keys[key] = None
+        self._recent_keys.move_to_end(key)
         if len(self._recent_keys) > self.dedup_window:
-            del self._recent_keys[next(iter(self._recent_keys))]
+            self._recent_keys.popitem(last=False)
         self._uncommitted_keys.append(key)
         self.attempts.pop(key, None)
 
@@ -299,7 +311,7 @@ class DeliveryProcessor:
         self.last_heartbeat = max(arrival, self.last_heartbeat or 0)
         if own:
             ticker.record_arrival(tick, arrival)
-        return [*outgoing, *self._emit(self.shard.fire(arrival, now))]
+        return [*outgoing, *self.fire(arrival, now)]
 
     def _skip(self, delivery: Delivery, now: int) -> None:
         self.arrivals.skip(delivery.headers.get("timestamp_in_ms"), now)
@@ -484,6 +496,8 @@ class DeliveryProcessor:
             self._count(self._metrics.gateway_expiries)
             self._log.warning("gateway_expired", gateway=gateway)
         self.shard.expired_gateways.clear()
+        if not outputs:
+            return []
         for output in outputs:
             if isinstance(output, DecisionMade):
                 self._pending_decisions.append(output)

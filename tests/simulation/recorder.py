@@ -5,6 +5,7 @@ The oracle considers only operations whose record was committed.
 
 from __future__ import annotations
 
+import math
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass, field
@@ -30,9 +31,10 @@ class EventApplied:
 
 @dataclass(frozen=True, slots=True)
 class DeadlinesFired:
-    """All deadlines before a given time were fired."""
+    """Up to `limit` deadlines before a given time were fired."""
 
     before: int
+    limit: float
 
 
 @dataclass(frozen=True, slots=True)
@@ -74,9 +76,11 @@ class RecordingShard(Shard):
         self.operations.append(EventApplied(event.id, arrival))
         return super().apply(event, arrival, processed_at)
 
-    def fire(self, before: int, processed_at: int | None = None) -> list[Output]:
-        self.operations.append(DeadlinesFired(before))
-        return super().fire(before, processed_at)
+    def fire(
+        self, before: int, processed_at: int | None = None, limit: float = math.inf
+    ) -> list[Output]:
+        self.operations.append(DeadlinesFired(before, limit))
+        return super().fire(before, processed_at, limit)
 
     def apply_outage(self, outage: Outage, at: int) -> list[Output]:
         self.operations.append(OutageApplied(outage, at))

@@ -96,7 +96,7 @@ class Replay:
                     return
                 self._replayed[operation] += 1
             elif isinstance(operation, DeadlinesFired):
-                self.outputs += self.shard.fire(operation.before)
+                self.outputs += self.shard.fire(operation.before, limit=operation.limit)
             elif isinstance(operation, OutageApplied):
                 self._apply_outage(operation)
                 self._remaining_outages -= 1
