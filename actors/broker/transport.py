@@ -108,7 +108,7 @@ class Topology:
 
 @dataclass(frozen=True, slots=True)
 class Message:
-    """An outgoing message, always published as persistent and mandatory.
+    """An outgoing message, always published as persistent.
 
     An empty `exchange` is the default exchange, where the routing key is a queue name.
     """
@@ -128,6 +128,8 @@ class Message:
     """The `user_id` property. Naming another user closes the connection."""
     reply_to: str | None = None
     correlation_id: str | None = None
+    mandatory: bool = field(default=True, compare=False)
+    """Whether the broker returns the message if it is unroutable, instead of confirming it."""
 
 
 class PublishResult(Enum):

@@ -133,9 +133,7 @@ class Lease:
         """The processed delivery that is still unacknowledged, if any."""
         self._events_since_tick = 0
         """Events processed since the last tick was sent."""
-        self._batcher = AdaptiveBatcher(
-            context.options.commit_batch_size, from_seconds(context.options.commit_interval_seconds)
-        )
+        self._batcher = AdaptiveBatcher(context.options.commit_batch_size)
 
     async def hold(
         self, release: asyncio.Event, on_live: Callable[[], None], *, check_writable: bool
@@ -238,7 +236,8 @@ class Lease:
             self._ticker,
             self._processor.shard.deadlines,
         )
-        batcher, mailbox = self._batcher, self._mailbox
+        mailbox, next_batch = self._mailbox, 0
+        interval = from_seconds(self._context.options.commit_interval_seconds)
         await self._commit([])  # Proves that this epoch is the newest.
         # Extra ticks under load keep the watermark and the deadlines moving.
         events_per_tick = max(1, self._context.options.prefetch // 4)
@@ -250,23 +249,17 @@ class Lease:
                 due = now
             if now >= due and self._send_tick(tasks, now):
                 continue
-            await clock.wait(mailbox.wakeup, due if now < due else None)
-            mailbox.wakeup.clear()
-            if mailbox and (now := clock.now()) < batcher.next_start:
-                await clock.wait(
-                    mailbox.has_tick,
-                    min(batcher.next_start, due) if now < due else batcher.next_start,
-                )
-            if mailbox and (
-                (now := clock.now()) >= batcher.next_start or mailbox.has_tick.is_set()
-            ):
-                mailbox.has_tick.clear()
-                batcher.start_batch(now)
+            if mailbox and (now >= next_batch or mailbox.urgent.is_set()):
+                mailbox.urgent.clear()
                 await self._process_next_batch()
+                next_batch = now + interval
                 if ticker.has_returned:
                     on_live()
-            if mailbox:
-                mailbox.wakeup.set()
+            elif mailbox:
+                await clock.wait(mailbox.urgent, min(next_batch, due) if now < due else next_batch)
+            else:
+                mailbox.wakeup.clear()
+                await clock.wait(mailbox.wakeup, due if now < due else None)
 
     async def _process_next_batch(self) -> None:
         """Process the next batch, first journaling any attempt at a suspected poison message."""
@@ -317,6 +310,8 @@ class Lease:
                 messages.extend(processor.split_poison_batch(delivery, now))
             else:
                 messages.extend(processor.dead_letter_poison(delivery, now))
+        if self._mailbox:  # The batch was full, and a tick may be among the rest.
+            self._mailbox.urgent.set()
         deliveries = [received.delivery for received in batch]
         events, ticks = processor.events, sum(map(is_tick, deliveries))
         # One tick can fire the deadlines of many seats.

@@ -9,6 +9,7 @@ from typing import NamedTuple
 from actors.broker.clock import Clock
 from actors.broker.transport import Delivery
 from actors.worker.messages import truncate_oversized
+from actors.worker.options import Options
 from actors.worker.ticks import is_tick
 
 BATCH_BUDGET_SECONDS = 0.03
@@ -65,11 +66,12 @@ class Received(NamedTuple):
 class Mailbox:
     """Unprocessed deliveries in queue order."""
 
-    def __init__(self, clock: Clock, stall_detector: StallDetector) -> None:
+    def __init__(self, clock: Clock, stall_detector: StallDetector, options: Options) -> None:
         self.wakeup = asyncio.Event()
         """Set on every delivery and cleared by the consumer."""
-        self.has_tick = asyncio.Event()
-        """Set when a tick arrives. Ticks fire deadlines, so they do not wait for a batch."""
+        self.urgent = asyncio.Event()
+        """Set by a tick, a query or a full batch, none of which waits for the commit interval."""
+        self._full_batch = min(options.commit_batch_size, options.prefetch - 1)
         self._clock = clock
         self._stall_detector = stall_detector
         self._received: deque[Received] = deque()
@@ -82,8 +84,8 @@ class Mailbox:
         delivery = truncate_oversized(delivery)
         self._received.append(Received(self._clock.now(), self._stall_detector.beat(), delivery))
         self.wakeup.set()
-        if is_tick(delivery):
-            self.has_tick.set()
+        if is_tick(delivery) or delivery.reply_to or len(self._received) >= self._full_batch:
+            self.urgent.set()
 
     @property
     def first(self) -> Delivery:
@@ -100,32 +102,20 @@ class Mailbox:
 
 
 class AdaptiveBatcher:
-    """Chooses the size and timing of commit batches.
+    """Chooses the size of commit batches.
 
     Ticks are only sent and received between batches. Large batches on a slow machine would delay
     them long enough to look like an outage, so the batch size adapts to the measured speed.
 
-    Every batch costs one commit, so a busy shard waits for the next interval boundary. All shards
-    share these boundaries and therefore run back to back, while the CPU caches are warm.
-
     Args:
         max_events: The initial and maximum batch size.
-        interval: Microseconds between batches, or 0 for no delay.
     """
 
-    def __init__(self, max_events: int, interval: int = 0) -> None:
+    def __init__(self, max_events: int) -> None:
         self.size = max_events
         """The current limit on events per batch."""
-        self.next_start = 0
-        """The earliest start of the next batch."""
-        self._interval = interval
         self._max_events = max_events
         self._average: float | None = None
-
-    def start_batch(self, now: int) -> None:
-        """Record the start of a batch."""
-        if self._interval:
-            self.next_start = (now // self._interval + 1) * self._interval
 
     def record_duration(self, seconds: float, steps: int) -> None:
         """Adjust the batch size after processing `steps` events and deadlines in `seconds`.

@@ -49,7 +49,11 @@ def should_publish(output: Output, *, all_changes: bool) -> bool:
 
 def output_message(output: Output) -> Message:
     """Return the message that publishes an output."""
-    return Message(DECISIONS, output.routing_key, output.encode(), id=output.id())
+    # Subscribing to state changes is optional, and a return doubles the cost of a publish.
+    mandatory = not isinstance(output, SeatChanged)
+    return Message(
+        DECISIONS, output.routing_key, output.encode(), id=output.id(), mandatory=mandatory
+    )
 
 
 def size_limit(body: bytes) -> int:

@@ -107,7 +107,7 @@ class ShardSupervisor:
         self._release = asyncio.Event()
         self._lost_last_lease = False
         self._journal_unreadable = False
-        self._mailbox = Mailbox(context.clock, context.stall_detector)
+        self._mailbox = Mailbox(context.clock, context.stall_detector, context.options)
         self._lease: Lease | None = None
 
     @property
@@ -169,10 +169,11 @@ class ShardSupervisor:
 
     async def _subscribe(self) -> float:
         """Subscribe and hold at most one lease. Return the seconds to wait before resubscribing."""
-        mailbox = self._mailbox = Mailbox(self._context.clock, self._context.stall_detector)
+        context, options = self._context, self._context.options
+        mailbox = self._mailbox = Mailbox(context.clock, context.stall_detector, options)
         wakeup = mailbox.wakeup
-        consumer = await self._context.connection.consume(
-            self._queue, mailbox.put, prefetch=self._context.options.prefetch
+        consumer = await context.connection.consume(
+            self._queue, mailbox.put, prefetch=options.prefetch
         )
         try:
             wait = FIRST_PROBE_SECONDS

@@ -4,6 +4,7 @@ import argparse
 import json
 import os
 import platform
+import re
 import sys
 from collections.abc import Callable
 from contextlib import ExitStack
@@ -91,6 +92,18 @@ class Benchmark:
     def storm(self) -> list[Result]:
         return self._real_time(self.size.storm)
 
+    def heartbeats(self) -> list[Result]:
+        without, including = (
+            latency.measure(self.node, EXECUTABLE, workload)
+            for workload in (self.size.steady, latency.WithHeartbeats(self.size.steady))
+        )
+        results = []
+        for old, new in zip(without, including, strict=True):
+            if old.name in {"worker CPU", "journal", "latency p99"}:
+                name = f"{old.name} with {latency.GATEWAYS} gateways"
+                results += [old, Result(name, new.value, new.unit).relative_to(old)]
+        return results
+
     def overload(self) -> list[Result]:
         capacity, *_ = throughput.measure(self.node, EXECUTABLE, self.size.backlog)
         load = Result("offered load", OVERLOAD_FACTOR * capacity.value, "events/s")
@@ -131,12 +144,22 @@ PARTS = {
     "throughput": Benchmark.throughput,
     "latency": Benchmark.latency,
     "storm": Benchmark.storm,
+    "heartbeats": Benchmark.heartbeats,
     "overload": Benchmark.overload,
     "cpu": Benchmark.cpu,
     "memory": Benchmark.memory,
     "archive": Benchmark.archive,
     "archiver": Benchmark.archiver,
 }
+KEY_RESULTS = {
+    "throughput": r"(single messages|client batches)(: journal)?",
+    "latency": r"latency p99",
+    "storm": r"latency max",
+    "heartbeats": r".* gateways",
+    "cpu": r"total",
+    "memory": r".* seats?",
+}
+"""Patterns for the results that the final summary repeats, by part."""
 
 
 def parse_arguments() -> argparse.Namespace:
@@ -161,7 +184,7 @@ def main() -> None:
     size = QUICK if arguments.quick else FULL
     console = Console(width=None if sys.stdout.isatty() else 150)
     console.print(f"Python {platform.python_version()}, {os.cpu_count()} CPUs")
-    report = {}
+    report, summary = {}, list[Result]()
     with ExitStack() as cleanup:
         benchmark = Benchmark(size, arguments.reference, cleanup)
         for part in arguments.parts or PARTS:
@@ -170,6 +193,13 @@ def main() -> None:
             console.print(summarize(part, results), "")
             report[part] = [result._asdict() for result in results]
             arguments.json.write_text(json.dumps(report, indent=2) + "\n")
+            summary += (
+                result._replace(name=f"{part}: {result.name}")
+                for result in results
+                if re.fullmatch(KEY_RESULTS.get(part, ""), result.name.removeprefix("reference "))
+            )
+    if summary:
+        console.print(summarize("summary", summary))
 
 
 if __name__ == "__main__":

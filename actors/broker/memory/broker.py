@@ -224,7 +224,7 @@ class MemoryBroker:
         if self._timestamps:
             timestamp = self._clock.now() // 1_000
             message = replace(message, headers={**message.headers, "timestamp_in_ms": timestamp})
-        outcome = PublishResult.RETURNED
+        outcome = PublishResult.RETURNED if message.mandatory else PublishResult.CONFIRMED
         for store in targets:
             if store.is_full:
                 outcome = PublishResult.NACKED

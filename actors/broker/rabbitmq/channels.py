@@ -85,7 +85,7 @@ class Publisher:
                 exchange=message.exchange,
                 routing_key=message.routing_key,
                 properties=_to_properties(message, self._session.user),
-                mandatory=True,
+                mandatory=message.mandatory,
                 wait=False,  # Wait for the confirm only, not for the socket to drain.
             )
         except PublishError:

@@ -35,6 +35,8 @@ async def test_unroutable_message_is_returned(harness: Harness) -> None:
     await connection.declare(EVENTS)
     assert await connection.publish(replace(EVENT, routing_key="5.t1")) is PublishResult.RETURNED
     assert await connection.publish(Message("", "missing", b"{}")) is PublishResult.RETURNED
+    optional = replace(EVENT, routing_key="5.t1", mandatory=False)
+    assert await connection.publish(optional) is PublishResult.CONFIRMED
     assert await connection.publish(EVENT) is PublishResult.CONFIRMED
 
 

@@ -6,6 +6,7 @@ A tick is a timer message that a worker sends through a shard's queue.
 from __future__ import annotations
 
 import asyncio
+from typing import Any
 from unittest import mock
 
 import pytest
@@ -66,20 +67,12 @@ def test_size_has_a_minimum(maximum: int, minimum: int) -> None:
     assert batcher.size == minimum
 
 
-def test_shards_share_interval_boundaries() -> None:
-    first, second = AdaptiveBatcher(256, 20_000), AdaptiveBatcher(256, 20_000)
-    assert first.next_start == 0
-    first.start_batch(100_001)
-    second.start_batch(119_999)
-    assert first.next_start == second.next_start == 120_000
-    first.start_batch(120_000)
-    assert first.next_start == 140_000
-
-
-def test_zero_interval_never_delays() -> None:
-    batcher = AdaptiveBatcher(256)
-    batcher.start_batch(100_001)
-    assert batcher.next_start == 0
+@pytest.mark.parametrize("limit", [{"commit_batch_size": 3}, {"prefetch": 4}])
+async def test_full_batch_skips_the_commit_interval(limit: dict[str, Any]) -> None:
+    async with running_worker(Options(commit_interval_seconds=0.5, **limit)) as harness:
+        for number in range(3):
+            await harness.start_turn(f"u{number}", f"t{number}/1")
+        assert counts(harness.worker.metrics.events)["turn.started", "applied"] == 3
 
 
 async def test_commit_interval_delays_events_but_not_deadlines() -> None:
