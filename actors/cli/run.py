@@ -81,8 +81,7 @@ def run(
     )
     log = create_logger(settings.log_format, settings.log_level)
     active = require_policies(settings)
-    gc.freeze()  # Scanning the imported modules would pause decisions at every full collection.
-    gc.set_threshold(_GC_THRESHOLD)
+    tune_garbage_collector()
     try:
         with asyncio.Runner(loop_factory=loop_factory(settings.loop)) as runner:
             runner.run(serve(settings, active, log))
@@ -267,6 +266,12 @@ def _warn_overridden(active: Policies, log: FilteringBoundLogger) -> None:
 
 def _digests(active: Policies) -> Mapping[str, str]:
     return {name: policy.digest for name, policy in active.by_name.items()}
+
+
+def tune_garbage_collector() -> None:
+    """Collect less often and skip the objects created so far, as a collection delays decisions."""
+    gc.freeze()
+    gc.set_threshold(_GC_THRESHOLD)
 
 
 def loop_factory(name: str) -> Callable[[], asyncio.AbstractEventLoop]:

@@ -9,6 +9,7 @@ from contextlib import contextmanager
 from itertools import count, islice
 from random import Random
 
+from actors.cli.run import tune_garbage_collector
 from actors.policy import load_bundled
 from actors.shard import audit_messages
 from actors.shard.shard import Shard
@@ -28,6 +29,7 @@ class Pipeline:
     """The worker's stages for each commit batch, with the CPU time of each."""
 
     def __init__(self) -> None:
+        tune_garbage_collector()
         self.seconds = defaultdict[str, float](float)
         self.audit_bytes = 0
         self._shard = Shard(
