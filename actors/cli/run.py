@@ -148,7 +148,9 @@ async def serve(settings: Settings, active: Policies, log: FilteringBoundLogger)
         log.warning("unknown_environment_variable", detail=warning)
     _warn_overridden(active, log)
     name = f"{socket.gethostname()}-{os.getpid()}"
-    transport = RabbitTransport(settings.amqp_url, name=f"seatwarden {name}")
+    transport = RabbitTransport(
+        settings.amqp_url, heartbeat=settings.heartbeat_seconds, name=f"seatwarden {name}"
+    )
     async with AsyncExitStack() as stack:
         exporter = None
         if settings.traces is not None:

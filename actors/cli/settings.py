@@ -79,6 +79,8 @@ class Settings(BaseSettings):
     """A turn is treated as having started at most this long before its event arrived."""
     outage_threshold_seconds: float = Field(3.0, ge=0.5, le=60, allow_inf_nan=False)
     """The gap in processing that counts as an outage, and the recovery time added after one."""
+    heartbeat_seconds: int = Field(2, ge=1, le=60)
+    """A worker's AMQP heartbeat timeout. RabbitMQ disconnects it after two to three times this."""
     lease_seconds: float = Field(5.0, ge=1, le=60, allow_inf_nan=False)
     """A worker releases a shard after this long without a successful journal commit."""
     shards: int = Field(8, ge=1, le=SLOTS)
