@@ -1,4 +1,4 @@
-"""A standby worker takes over an open turn when its owner is killed."""
+"""A standby worker takes over an open turn when its owner is killed, frozen or cut off."""
 
 import asyncio
 import json
@@ -6,11 +6,14 @@ from datetime import UTC, datetime
 from typing import Any
 
 import aio_pika
+import pytest
 from aio_pika.abc import AbstractExchange, AbstractQueueIterator
 
 from actors.broker.slots import routing_key
 from actors.broker.topology import DECISIONS, EVENTS
+from actors.cli.settings import Settings
 from tests.conftest import Broker
+from tests.support.rabbitmq.proxy import Proxy
 from tests.support.service import Service
 
 SETTINGS = {"SEATWARDEN_SHARDS": "1", "SEATWARDEN_ALL_CHANGES": "true"}
@@ -49,9 +52,20 @@ async def read_until(outputs: AbstractQueueIterator, **fields: str) -> list[dict
             return events
 
 
-async def test_standby_decides_a_turn_that_the_killed_owner_opened(broker: Broker) -> None:
-    async with Service(broker.url, SETTINGS) as owner:
+@pytest.mark.parametrize(
+    "fault", ["kill", *(pytest.param(name, marks=pytest.mark.slow) for name in ("freeze", "cut"))]
+)
+async def test_standby_decides_a_turn_that_the_owner_opened(broker: Broker, fault: str) -> None:
+    proxy = Proxy(broker.node.port)
+    url = broker.url.replace(f":{broker.node.port}", f":{proxy.port}")
+    default = {"SEATWARDEN_HEARTBEAT_SECONDS": str(Settings.model_construct().heartbeat_seconds)}
+    async with proxy, Service(url, SETTINGS if fault == "kill" else SETTINGS | default) as owner:
         await owner.wait_for("shard_acquired")
+        if fault != "kill":  # RabbitMQ waits for up to three of these timeouts.
+            listed = await asyncio.to_thread(
+                broker.node.ctl, "list_connections", "vhost", "timeout"
+            )
+            assert f"{url.rpartition('/')[2]}\t2" in listed.splitlines()
         async with (
             Service(broker.url, SETTINGS) as standby,
             await aio_pika.connect(broker.url) as connection,
@@ -69,7 +83,7 @@ async def test_standby_decides_a_turn_that_the_killed_owner_opened(broker: Broke
                 events = await read_until(outputs, turn_id="h1-1")
                 assert not standby.logged("shard_acquired")
 
-                owner.kill()
+                {"kill": owner.kill, "freeze": owner.freeze, "cut": proxy.blackhole}[fault]()
 
                 events += await read_until(outputs, action="fold")
                 acted = {"hand_id": "h1", "turn_id": "h1-1", "action": "fold", "by": "decision"}

@@ -40,6 +40,7 @@ class Service:
             "PYTHONPATH": str(ROOT),
             "SEATWARDEN_LOG_FORMAT": "json",
             "SEATWARDEN_LOOP": "asyncio",  # uvloop is installed for the tests, but is optional
+            "SEATWARDEN_HEARTBEAT_SECONDS": "5",  # a busy test machine can starve a process
             **(env or {}),
         }
         self._process: ProcessGroup | None = None
