@@ -5,7 +5,7 @@ Times are microseconds since the Unix epoch.
 """
 
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, fields
 from typing import Any, Generic, NamedTuple, TypeVar
 
 from pydantic import TypeAdapter
@@ -57,7 +57,7 @@ class ShardSnapshot:
         last_sweep: When the shard last looked for idle seats to evict.
         watermark: The latest arrival time processed.
         storms: Recent disconnect storms.
-        gateways: The gateways that send heartbeats. The journal omits unchanged ones.
+        gateways: The gateways that send heartbeats.
         corrections: The timestamps given to future-dated events that have no table.
         latest_times: The latest event timestamps (see `clocks.Latest`).
     """
@@ -73,6 +73,9 @@ class ShardSnapshot:
     gateways: tuple[Gateway, ...] = ()
     corrections: Corrections = ()
     latest_times: tuple[tuple[str, int], ...] = ()
+
+
+_METADATA = [item.name for item in fields(ShardSnapshot) if item.name not in {"seats", "tables"}]
 
 
 def dump_seat(entry: SnapshotEntry[Seat]) -> tuple[Any, ...]:
@@ -110,19 +113,37 @@ def load_table(data: Sequence[Any]) -> tuple[str, SnapshotEntry[Table]]:
     return table_id, SnapshotEntry(_TABLE.validate_python(values), last_arrival)
 
 
-def dump_metadata(snapshot: ShardSnapshot) -> dict[str, Any]:
-    """Convert everything except seats and tables to JSON-serializable values."""
-    return {
-        "resets": snapshot.resets,
-        "outages": snapshot.outages,
-        "seq_floor": snapshot.seq_floor,
-        "last_sweep": snapshot.last_sweep,
-        "watermark": snapshot.watermark,
-        "storms": snapshot.storms,
-        "gateways": snapshot.gateways,
-        "corrections": snapshot.corrections,
-        "latest_times": snapshot.latest_times,
-    }
+def dump_metadata(snapshot: ShardSnapshot, previous: ShardSnapshot | None) -> dict[str, Any]:
+    """Return the fields, other than seats and tables, that differ from those of `previous`.
+
+    An item that `previous` also has is replaced by the distance that it moved. This preserves
+    order and removals, and compresses to almost nothing.
+    """
+    changes = {}
+    for name in _METADATA:
+        value, old = getattr(snapshot, name), getattr(previous, name, None)
+        if value == old:
+            continue
+        if isinstance(old, tuple):
+            positions = {item: index for index, item in enumerate(old)}
+            value = [
+                item if (position := positions.get(item)) is None else position - index
+                for index, item in enumerate(value)
+            ]
+        changes[name] = value
+    return changes
+
+
+def merge_metadata(metadata: dict[str, Any], changes: Mapping[str, Any]) -> None:
+    """Update `metadata` with the output of `dump_metadata`, after a round trip through JSON."""
+    for name, value in changes.items():
+        if isinstance(value, list):
+            metadata[name] = [
+                metadata[name][index + item] if isinstance(item, int) else item
+                for index, item in enumerate(value)
+            ]
+        else:
+            metadata[name] = value
 
 
 def load_metadata(
@@ -130,7 +151,7 @@ def load_metadata(
     seats: Mapping[SeatKey, SnapshotEntry[Seat] | None],
     tables: Mapping[str, SnapshotEntry[Table] | None],
 ) -> ShardSnapshot:
-    """Build a snapshot from the output of `dump_metadata` and the given seats and tables."""
+    """Build a snapshot from complete metadata and the given seats and tables."""
     return ShardSnapshot(
         seats,
         tables,

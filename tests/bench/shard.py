@@ -60,7 +60,8 @@ class Pipeline:
             messages = audit_messages.encode(audit, self._shard.policies.by_digest)
         with self._stage("journal encoding"):
             outbox = tuple(map(records.OutboxEntry, count(), messages))
-            records.encode(records.Record(self._shard.drain_changes(), outbox), 0, all_keys=False)
+            changes = self._shard.drain_changes()
+            records.encode(records.Record(changes, outbox), 0, records.policies_in_use(changes))
         self.audit_bytes += sum(len(message.body) for message in messages)
 
     @contextmanager

@@ -40,7 +40,7 @@ FAULT_KINDS = (
     "broker-restart",
 )
 SIZES = {
-    "actors.worker.journal.records.MAX_PART_BYTES": 1500,
+    "actors.worker.journal.records.MAX_PART_BYTES": 500,
     "actors.worker.journal.reader.FIRST_WINDOW": 3,
     "actors.worker.journal.records.ALL_KEYS_INTERVAL": 4,
     "actors.worker.journal.records.MIN_REWRITTEN_ENTRIES": 1,

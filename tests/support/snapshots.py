@@ -9,7 +9,8 @@ from statecharts.policies.policy import Policy
 
 
 def dump(snapshot: ShardSnapshot) -> dict[str, Any]:
-    return records.parse(records.encode(records.Record(snapshot), None, all_keys=True))
+    policies = records.policies_in_use(snapshot)
+    return records.parse(records.encode(records.Record(snapshot), None, policies))
 
 
 def load(data: Mapping[str, Any], policies: Mapping[str, Policy]) -> ShardSnapshot:

@@ -20,7 +20,13 @@ from actors.console.projections.reader import StreamReader, read_stream, require
 from actors.shard import snapshots
 from actors.shard.snapshots import SeatKey, ShardSnapshot
 from actors.worker.journal import records
-from actors.worker.journal.reader import CommittedRecord, FencingFilter, JournalError
+from actors.worker.journal.reader import (
+    CommittedRecord,
+    FencingFilter,
+    JournalError,
+    RestoredState,
+    restore,
+)
 from actors.worker.journal.records import Owner
 from statecharts.base.states import State
 from statecharts.base.time import SECOND, to_datetime
@@ -63,6 +69,16 @@ class ShardState:
         """Return the table and shard data that a statechart step at this table may read."""
         return snapshots.build_context(self._metadata, self.tables.get(table_id, Table()))
 
+    def load(self, restored: RestoredState) -> None:
+        """Fill an empty state with the result of a restore."""
+        record, snapshot = restored.record, restored.record.changes
+        for key, entry in snapshot.seats.items():
+            if entry:
+                self.by_state[entry.value.state][key] = entry.value
+        self.tables = {key: table.value for key, table in snapshot.tables.items() if table}
+        self.owner, self.last_heartbeat = record.owner, record.last_heartbeat
+        self.policies, self._metadata = restored.policies, snapshot
+
     def apply(self, record: Mapping[str, Any]) -> None:
         """Apply the next parsed journal record.
 
@@ -81,7 +97,9 @@ class ShardState:
             self.tables[table_id] = table.value
         for table_id in record["removed_tables"]:
             self.tables.pop(table_id, None)
-        self._metadata = snapshots.load_metadata(record["metadata"], {}, {})
+        metadata = snapshots.dump_metadata(self._metadata, None)
+        snapshots.merge_metadata(metadata, record["metadata"])
+        self._metadata = snapshots.load_metadata(metadata, {}, {})
         self.owner = Owner(*record["owner"]) if record["owner"] else None
         self.last_heartbeat = record["last_heartbeat"]
 
@@ -177,7 +195,8 @@ class JournalFollower:
         """Apply records forever, and publish the state once it has caught up."""
         loop = asyncio.get_running_loop()
         deadline = loop.time() + MAX_LOAD_SECONDS
-        state = await self._load_before(connection, committed[0])
+        state = ShardState(self.shard, self._policies)
+        state.load(await restore(connection, self._stream, committed.pop(0), self._policies))
         is_idle = False  # The journal of a shard without an owner is idle.
         while True:
             for record in committed:
@@ -188,22 +207,3 @@ class JournalFollower:
             delivery = await reader.next(None if self.state is state else IDLE_SECONDS)
             is_idle = delivery is None
             committed = [] if delivery is None else fence.feed(delivery)
-
-    async def _load_before(self, connection: Connection, record: CommittedRecord) -> ShardState:
-        """Replay the earlier records that, together with `record`, make up a complete state."""
-        state = ShardState(self.shard, self._policies)
-        since = records.parse(record.body)["restore_offset"]
-        if since is None or since >= record.first:
-            return state
-        fence, oldest = FencingFilter(known_committed=True), None
-        async with read_stream(connection, self._stream, since, prefetch=PREFETCH) as reader:
-            while (delivery := await reader.next()) and (delivery.offset or 0) < record.first:
-                oldest = delivery.offset if oldest is None else oldest
-                for earlier in fence.feed(delivery):
-                    state.apply(records.parse(earlier.body))
-        if oldest != since:
-            raise JournalError(
-                f"the journal {self._stream} has lost records that are still needed (from offset"
-                f" {since}, its oldest is {oldest}): its retention is too small"
-            )
-        return state

@@ -18,7 +18,7 @@ from actors.shard import snapshots
 from actors.worker.journal import records
 from actors.worker.journal.records import MARKER, Checkpoint, OutboxEntry, Owner, PartHeader, Record
 from statecharts.model.seat import SnapshotError
-from statecharts.policies.policy import Policies
+from statecharts.policies.policy import Policies, Policy
 
 FIRST_WINDOW = 64
 YIELD_EVERY = 200
@@ -162,9 +162,8 @@ class RestoredState(NamedTuple):
 
     record: Record
     checkpoint: Checkpoint
-    number: int
-    """The sequence number of the last committed part."""
-    epoch: int
+    policies: dict[str, Policy]
+    """The policies that later records may use without including them, by digest."""
 
 
 async def restore(
@@ -210,7 +209,9 @@ async def _restore(
                 " with `seatwarden topology apply --recreate-journals`"
             )
     builder.merge(last.first, newest)
-    return RestoredState(await builder.build(loaded), builder.checkpoint, last.number, last.epoch)
+    policies = records.load_policies(builder.policies, loaded)
+    state = await builder.build(policies)
+    return RestoredState(state, builder.checkpoint, policies)
 
 
 class _StateBuilder:
@@ -220,8 +221,8 @@ class _StateBuilder:
         self.checkpoint = Checkpoint()
         self._seats: dict[tuple[str, int], list[Any]] = {}
         self._tables: dict[str, list[Any]] = {}
-        self._gateways: dict[str, list[Any]] = {}
-        self._policies: dict[str, Any] = {}
+        self._metadata: dict[str, Any] = {}
+        self.policies: dict[str, Any] = {}
         self._outbox: deque[OutboxEntry] = deque()
         self._dedup_keys: list[str] = []
         self._last: dict[str, Any] = {}
@@ -237,15 +238,17 @@ class _StateBuilder:
             self._seats.pop(seat, None)
         for table in data["removed_tables"]:
             self._tables.pop(table, None)
-        self._policies.update(data["policies"])
+        self.policies.update(data["policies"])
         outbox = [records.load_outbox_entry(entry) for entry in data["outbox"]]
         self._outbox.extend(outbox)
         while self._outbox and self._outbox[0].number <= data["sent_through"]:
             self._outbox.popleft()
         if data["all_keys"]:
-            self._dedup_keys, self._gateways = [], {}
-        self._gateways.update({gateway[0]: gateway for gateway in data["metadata"]["gateways"]})
-        self._dedup_keys = [*self._dedup_keys, *data["dedup_keys"]][-data["dedup_window"] :]
+            self._dedup_keys = []
+        if data["all_keys"] or self._metadata:  # Changes before the first full copy are obsolete.
+            snapshots.merge_metadata(self._metadata, data["metadata"])
+        self._dedup_keys += data["dedup_keys"]
+        del self._dedup_keys[: -data["dedup_window"]]
         self.checkpoint.register(
             offset,
             [*seats, *tables],
@@ -256,19 +259,17 @@ class _StateBuilder:
         )
         self._last = data
 
-    async def build(self, loaded: Policies) -> Record:
+    async def build(self, policies: dict[str, Policy]) -> Record:
         """Decode the merged state, periodically yielding to the event loop."""
         last = self._last
-        policies = records.load_policies(self._policies, loaded)
         seats = {}
         for count, (key, seat) in enumerate(self._seats.items(), 1):
             seats[key] = snapshots.load_seat(seat, policies)
             if count % YIELD_EVERY == 0:
                 await asyncio.sleep(0)
         tables = dict(snapshots.load_table(table) for table in self._tables.values())
-        metadata = {**last["metadata"], "gateways": [*self._gateways.values()]}
         return Record(
-            snapshots.load_metadata(metadata, seats, tables),
+            snapshots.load_metadata(self._metadata, seats, tables),
             tuple(self._outbox),
             last["sent_through"],
             tuple(self._dedup_keys),

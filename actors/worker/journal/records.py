@@ -1,8 +1,9 @@
 """Journal records: their contents, their encoding and the rolling checkpoint.
 
 A record holds the result of one commit batch: state changes, outgoing messages and deduplication
-keys. It is encoded as JSON and split into messages of at most `MAX_PART_BYTES`. The epoch and
-sequence number are headers, so a reader can apply the fencing rule without decoding the body.
+keys. It is encoded as a JSON array, compressed and split into messages of at most `MAX_PART_BYTES`.
+The epoch and sequence number are headers, so a reader can apply the fencing rule without decoding
+the body.
 """
 
 from base64 import b64decode, b64encode
@@ -12,7 +13,9 @@ from dataclasses import dataclass, field
 from itertools import islice
 from typing import Any, NamedTuple
 
+import msgspec
 import pydantic_core
+import zstandard
 from pydantic import ValidationError
 
 from actors.broker.topology import MAX_MESSAGE_BYTES
@@ -22,19 +25,31 @@ from actors.shard.snapshots import SeatKey, ShardSnapshot
 from statecharts.model.seat import SnapshotError
 from statecharts.policies.policy import Policies, Policy
 
-VERSION = 6
+VERSION = 7
 """The format of a record, including its seat snapshots. Other versions are rejected."""
 
 MAX_PART_BYTES = MAX_MESSAGE_BYTES
 RECORD = "seatwarden.record"
 MARKER = "seatwarden.marker"
 EPOCH, NUMBER, PART_INDEX, MORE = "epoch", "number", "part", "more"
-MIN_REWRITTEN_ENTRIES = 8
-"""A record rewrites as many unchanged entries as it has changed ones, but at least this many."""
-ALL_KEYS_INTERVAL = 64
-"""The number of records between full copies of the deduplication keys and the gateways."""
+MAX_EXPANDED_BYTES = 64 << 20
+"""The limit on decompression. A larger record is stored uncompressed."""
+MIN_REWRITTEN_ENTRIES = 32
+"""Unchanged entries are rewritten in groups, which compress better."""
+CHECKPOINT_RECORDS = 512
+"""All entries are rewritten over this many records, at a rate of 1 to 8 per record."""
+CHANGES_PER_REWRITE = 4
+"""Large records raise that rate, so that a restore reads at most five times the shard's state."""
+ALL_KEYS_INTERVAL = 256
+"""The number of records between full copies of the deduplication keys, metadata and policies."""
 Entry = SeatKey | str
 """The key of a seat or the id of a table."""
+
+_FIELDS = (
+    "version", "restore_offset", "owner", "last_heartbeat", "metadata", "seats", "removed_seats",
+    "tables", "removed_tables", "policies", "outbox", "sent_through", "dedup_keys", "all_keys",
+    "dedup_window", "attempts",
+)  # fmt: skip
 
 
 class OutboxEntry(NamedTuple):
@@ -86,7 +101,7 @@ class PartHeader(NamedTuple):
 class Checkpoint:
     """Tracks the oldest journal offset that a restore still needs.
 
-    There are no full snapshots. Instead, each record also rewrites some of the least recently
+    There are no full snapshots. Instead, records also rewrite some of the least recently
     written entries, so that offset keeps advancing.
     """
 
@@ -97,15 +112,20 @@ class Checkpoint:
         """The last outbox number and the offset of each record with unconfirmed messages."""
         self._all_keys_offset: int | None = None
         self._records_since_all_keys = 0
+        self._rewrites_due: float = MIN_REWRITTEN_ENTRIES  # Even a brief owner makes progress.
 
     @property
     def needs_all_keys(self) -> bool:
-        """Whether the next record must include all deduplication keys."""
+        """Whether the next record must include all deduplication keys, metadata and policies."""
         return self._all_keys_offset is None or self._records_since_all_keys >= ALL_KEYS_INTERVAL
 
     def entries_to_rewrite(self, changed: Collection[Entry]) -> list[Entry]:
         """Return the unchanged entries to rewrite along with `changed`."""
-        count = max(MIN_REWRITTEN_ENTRIES, len(changed))
+        rate = min(len(self._entries) / CHECKPOINT_RECORDS, 8)
+        self._rewrites_due += max(1, rate, len(changed) / CHANGES_PER_REWRITE)
+        if self._rewrites_due < MIN_REWRITTEN_ENTRIES:
+            return []
+        count, self._rewrites_due = int(self._rewrites_due), 0
         first = islice(self._entries, count + len(changed))
         return [entry for entry in first if entry not in changed][:count]
 
@@ -145,25 +165,35 @@ class Checkpoint:
             self._all_keys_offset, self._records_since_all_keys = offset, 0
 
 
-def encode(record: Record, restore_offset: int | None, *, all_keys: bool) -> bytes:
-    """Encode a record as JSON.
+def policies_in_use(snapshot: ShardSnapshot) -> dict[str, Policy]:
+    """Return the policies of a snapshot's turns, by digest."""
+    turns = (entry.value.turn for entry in snapshot.seats.values() if entry)
+    return {turn.policy.digest: turn.policy for turn in turns if turn}
+
+
+def encode(
+    record: Record,
+    restore_offset: int | None,
+    policies: Mapping[str, Policy],
+    previous: ShardSnapshot | None = None,
+) -> bytes:
+    """Encode and compress a record.
 
     Args:
         record: The record.
         restore_offset: The offset at which a restore must start, or None if this record suffices.
-        all_keys: Whether the record holds all deduplication keys and gateways, not just changes.
+        policies: The policies to include, by digest.
+        previous: The preceding record's changes, whose metadata is not repeated. If None, the
+            record must hold all deduplication keys, and `policies` all that the shard uses.
     """
     snapshot = record.changes
-    seats = [entry for entry in snapshot.seats.values() if entry is not None]
-    turns = (entry.value.turn for entry in seats if entry.value.turn)
-    in_use = {turn.policy.digest: turn.policy for turn in turns}
     data = {
         "version": VERSION,
         "restore_offset": restore_offset,
         "owner": record.owner,
         "last_heartbeat": record.last_heartbeat,
-        "metadata": snapshots.dump_metadata(snapshot),
-        "seats": [snapshots.dump_seat(entry) for entry in seats],
+        "metadata": snapshots.dump_metadata(snapshot, previous),
+        "seats": [snapshots.dump_seat(entry) for entry in snapshot.seats.values() if entry],
         "removed_seats": [key for key, entry in snapshot.seats.items() if entry is None],
         "tables": [
             snapshots.dump_table(table_id, entry)
@@ -175,17 +205,19 @@ def encode(record: Record, restore_offset: int | None, *, all_keys: bool) -> byt
         ],
         "policies": {
             digest: policy.model_dump(mode="json", exclude_defaults=True)
-            for digest, policy in in_use.items()
+            for digest, policy in policies.items()
         },
         "outbox": [_dump_outbox_entry(entry) for entry in record.outbox],
         "sent_through": record.sent_through,
         "dedup_keys": record.dedup_keys,
-        "all_keys": all_keys,
+        "all_keys": previous is None,
         "dedup_window": record.dedup_window,
         "attempts": record.attempts,
         "expects_redelivery": record.expects_redelivery,
     }
-    return pydantic_core.to_json(data)
+    # pydantic is several times slower at encoding named tuples and enums.
+    body = msgspec.json.encode([data[name] for name in _FIELDS])
+    return body if len(body) > MAX_EXPANDED_BYTES else zstandard.compress(body, level=1)
 
 
 def to_messages(stream: str, body: bytes, epoch: int, number: int) -> Iterator[Message]:
@@ -193,9 +225,8 @@ def to_messages(stream: str, body: bytes, epoch: int, number: int) -> Iterator[M
     for part, start in enumerate(range(0, len(body), MAX_PART_BYTES)):
         more = int(start + MAX_PART_BYTES < len(body))
         headers = {EPOCH: epoch, NUMBER: number + part, PART_INDEX: part, MORE: more}
-        yield Message(
-            "", stream, body[start : start + MAX_PART_BYTES], "application/json", RECORD, headers
-        )  # fmt: skip
+        chunk = body[start : start + MAX_PART_BYTES]
+        yield Message("", stream, chunk, "application/octet-stream", RECORD, headers)
 
 
 def read_header(delivery: Delivery) -> PartHeader | None:
@@ -210,22 +241,28 @@ def read_header(delivery: Delivery) -> PartHeader | None:
 
 
 def parse(body: bytes) -> dict[str, Any]:
-    """Parse a record's JSON and check its version.
+    """Decompress a record, check its version and return its fields by name.
 
     Raises:
         SnapshotError: If the body is malformed or has a different version.
     """
     try:
-        record = pydantic_core.from_json(body)
-    except ValueError as error:
-        raise SnapshotError(f"a record is not valid JSON: {error}") from None
-    if not isinstance(record, dict):
-        raise SnapshotError("a record is not a JSON object")
-    if (version := record.get("version")) != VERSION:
+        if body.startswith(zstandard.FRAME_HEADER):
+            if not 0 <= zstandard.frame_content_size(body) <= MAX_EXPANDED_BYTES:
+                raise SnapshotError(f"a record may expand to more than {MAX_EXPANDED_BYTES} bytes")
+            body = zstandard.decompress(body)
+        values = pydantic_core.from_json(body)
+    except (ValueError, zstandard.ZstdError) as error:
+        raise SnapshotError(f"a record is corrupt: {error}") from None
+    if not isinstance(values, list) or not values:
+        raise SnapshotError("a record is not a JSON array that starts with a version")
+    if (version := values[0]) != VERSION:
         raise SnapshotError(
             f"a record of version {version!r} is not supported (expected {VERSION})"
         )
-    return record
+    if len(values) != len(_FIELDS):
+        raise SnapshotError(f"a record has {len(values)} fields instead of {len(_FIELDS)}")
+    return dict(zip(_FIELDS, values, strict=True))
 
 
 def load_outbox_entry(entry: list[Any]) -> OutboxEntry:

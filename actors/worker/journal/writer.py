@@ -26,13 +26,12 @@ from actors.broker.transport import (
     PublishResult,
     close_consumer,
 )
-from actors.shard.gateways import Gateway
 from actors.shard.snapshots import ShardSnapshot
 from actors.worker.journal import reader, records
 from actors.worker.journal.reader import JournalError
 from actors.worker.journal.records import MARKER, Checkpoint, Entry, Record
 from statecharts.model.seat import SnapshotError
-from statecharts.policies.policy import Policies
+from statecharts.policies.policy import Policies, Policy
 
 TIMEOUT_SECONDS = 5.0
 READ_AHEAD = 1000
@@ -115,8 +114,9 @@ class Journal:
         self._pending: _PendingCommit | None = None
         self._checkpoint = Checkpoint()
         self._dedup_keys: deque[str] = deque()
-        self._gateways: dict[str, Gateway] = {}
-        """The gateways as last written, by source."""
+        self._previous: ShardSnapshot | None = None
+        self._policies: dict[str, tuple[Policy, int]] = {}
+        """The policies that a restore would find, with the offset of their last use, by digest."""
         self._tasks: set[asyncio.Task[None]] = set()
         """Broker requests in progress."""
 
@@ -146,7 +146,9 @@ class Journal:
             raise LeaseLostError(LeaseLossReason.BROKER_TIMEOUT, str(error)) from None
         self._checkpoint = restored.checkpoint
         self._dedup_keys.extend(restored.record.dedup_keys)
-        self._gateways = {gateway.source: gateway for gateway in restored.record.changes.gateways}
+        self._previous = restored.record.changes
+        for digest, policy in records.policies_in_use(self._previous).items():
+            self._policies[digest] = policy, until
         return restored.record
 
     async def start_epoch(self) -> int:
@@ -189,22 +191,19 @@ class Journal:
             ConnectionLostError: If the connection closes.
         """
         checkpoint = self._checkpoint
-        gateways, written = record.changes.gateways, self._gateways
-        self._gateways = {gateway.source: gateway for gateway in gateways}
-        # Only a full copy can remove a gateway.
-        all_keys = checkpoint.needs_all_keys or not written.keys() <= self._gateways.keys()
-        if gateways and not all_keys:
-            changed = tuple(item for item in gateways if item is not written.get(item.source))
-            record = replace(record, changes=replace(record.changes, gateways=changed))
+        all_keys = checkpoint.needs_all_keys
         self._dedup_keys.extend(record.dedup_keys)
         while len(self._dedup_keys) > record.dedup_window:
             self._dedup_keys.popleft()
         entries = _entries(record.changes)
-        body = records.encode(
-            replace(record, dedup_keys=tuple(self._dedup_keys)) if all_keys else record,
-            checkpoint.restore_offset(entries, record.sent_through, all_keys=all_keys),
-            all_keys=all_keys,
-        )
+        since = checkpoint.restore_offset(entries, record.sent_through, all_keys=all_keys)
+        in_use = records.policies_in_use(record.changes)
+        if all_keys:
+            record = replace(record, dedup_keys=tuple(self._dedup_keys))
+            body = records.encode(record, since, self._retain_policies(since) | in_use)
+        else:
+            new = {digest: in_use[digest] for digest in in_use if digest not in self._policies}
+            body = records.encode(record, since, new, self._previous)
         assert self.epoch is not None  # noqa: S101 - set by start_epoch
         parts = [*records.to_messages(self._stream, body, self.epoch, self._number + 1)]
         self._number += len(parts)
@@ -213,6 +212,9 @@ class Journal:
         for part in parts:
             self._send(part)
         await self._wait_for(read_back)
+        self._previous = record.changes
+        for digest, policy in in_use.items():
+            self._policies[digest] = policy, self._record_offset
         removed = [key for key, entry in entries.items() if entry is None]
         checkpoint.register(
             self._record_offset, entries, removed,
@@ -221,6 +223,15 @@ class Journal:
         )  # fmt: skip
         await self._acknowledge_reads()
         return len(body)
+
+    def _retain_policies(self, since: int | None) -> dict[str, Policy]:
+        """Forget the policies that no record from offset `since` uses, and return the others."""
+        self._policies = {
+            digest: (policy, offset)
+            for digest, (policy, offset) in self._policies.items()
+            if since is not None and offset >= since
+        }
+        return {digest: policy for digest, (policy, _) in self._policies.items()}
 
     def with_checkpoint(
         self, record: Record, look_up: Callable[[list[Entry]], ShardSnapshot]
@@ -315,7 +326,7 @@ class Journal:
 
 
 def _entries(snapshot: ShardSnapshot) -> dict[Entry, object]:
-    return dict([*snapshot.seats.items(), *snapshot.tables.items()])
+    return {**snapshot.seats, **snapshot.tables}  # type: ignore[dict-item] # keys are invariant
 
 
 async def initialize_journal(

@@ -11,6 +11,7 @@ from actors.broker import streams
 from actors.broker.rabbitmq import RabbitTransport
 from actors.broker.topology import Layout
 from actors.broker.transport import Connection, ConnectionLostError
+from actors.shard.snapshots import merge_metadata
 from actors.worker import layout
 from actors.worker.journal import reader, records
 from statecharts.model.context import Outage
@@ -53,8 +54,9 @@ class Journals(NamedTuple):
     def outages(self, shard: int) -> list["DetectedOutage"]:
         """Return a shard's outages as they were detected, before overlapping ones were merged."""
         found, known, last_heartbeat, watermark = [], set[tuple[int, int]](), 0, 0
+        metadata: dict[str, Any] = {}
         for index, entry in enumerate(self.shards[shard]):
-            metadata = entry.record["metadata"]
+            merge_metadata(metadata, entry.record["metadata"])
             current = {(start, end) for start, end in metadata["outages"]}
             found += [
                 DetectedOutage(

@@ -106,7 +106,7 @@ async def test_unreadable_journal_can_be_recreated(
     journal = Journal(connection, name, "worker")
     await journal.open(POLICIES)
     headers = {"epoch": journal.epoch or 0, "number": 1, "part": 0, "more": 0}
-    await connection.publish(Message("", name, b'{"version": 99}', kind=RECORD, headers=headers))
+    await connection.publish(Message("", name, b"[99]", kind=RECORD, headers=headers))
     [problem] = await topology.check(connection, SPEC, POLICIES)
     assert name in problem
     assert "version 99" in problem

@@ -15,6 +15,7 @@ from actors.broker.transport import Connection, Message
 from actors.console import views
 from actors.console.projections import monitor
 from actors.console.projections.reader import StreamReader
+from actors.worker.journal import records
 from actors.worker.journal.records import RECORD
 from statecharts.base.time import SECOND
 from tests.support.console.client import Client, in_state, is_loaded, running_console
@@ -86,13 +87,13 @@ async def test_fenced_records_are_ignored(harness: WorkerHarness, console: Clien
     await console.wait_for(in_state("acting"))
     connection = await MemoryTransport(harness.broker).connect()
     last = [item for item in harness.broker.messages(JOURNAL) if item.kind == RECORD][-1]
-    forged = json.loads(last.body)
+    forged = records.parse(last.body)
     forged["seats"] = [
         [row[0], None, [*row[2][:3], "buffer", *row[2][4:]]] for row in forged["seats"]
     ]
     number = int(last.headers["number"]) + 100
     headers = {**last.headers, "number": number}
-    body = json.dumps(forged).encode()
+    body = json.dumps([*forged.values()]).encode()
     await connection.publish(Message("", JOURNAL, body, kind=RECORD, headers=headers))
     harness.broker.force_failover(QUEUE)
     await harness.start_turn("u2", "t2/1")
@@ -143,7 +144,7 @@ async def test_unreadable_journal_affects_only_its_shard() -> None:
             "part": 0,
             "more": 0,
         }
-        body = b'{"version": 99}'
+        body = b"[99]"
         await connection.publish(Message("", stream, body, kind=RECORD, headers=headers))
         data = await console.wait_for(lambda view: view["shards"][0]["error"])
         assert "version 99" in data["shards"][0]["error"]

@@ -12,6 +12,7 @@ from collections.abc import Iterable
 from dataclasses import replace
 
 import pytest
+import zstandard
 from hypothesis import given
 from hypothesis import strategies as st
 
@@ -110,7 +111,7 @@ async def test_next_owner_restores_committed_state() -> None:
 async def test_only_changed_gateways_are_written() -> None:
     _, connection = await connect()
     await initialize_journal(connection, STREAM, EMPTY)
-    gateways = tuple(Gateway(f"/g{number}", "e", 1, 1, 2, 3) for number in range(100))
+    gateways = tuple(Gateway(f"/g{number}", f"{number**9}", 1, 1, 2, 3) for number in range(100))
     journal = Journal(connection, STREAM, "first")
     await journal.open(POLICIES)
     full_size = await journal.commit(Record(ShardSnapshot({}, {}, gateways=gateways)))
@@ -135,7 +136,7 @@ async def test_newer_marker_fences_previous_owner() -> None:
         await first.commit(Record(snapshot([("t", 1, 2)])))
     # The broker confirms a fenced owner's late write, but a restore must ignore it.
     assert first.epoch is not None
-    body = records.encode(Record(snapshot([("t", 1, 3)])), None, all_keys=True)
+    body = records.encode(Record(snapshot([("t", 1, 3)])), None, {})
     for message in records.to_messages(STREAM, body, first.epoch, 2):
         await connection.publish(message)
     assert len(broker.messages(STREAM)) > written
@@ -159,8 +160,9 @@ async def test_confirm_is_not_a_commit() -> None:
     await publishing
 
 
-@pytest.mark.parametrize("size", [10, 3 * records.MAX_PART_BYTES])
-async def test_record_of_any_size_is_restored(size: int) -> None:
+@pytest.mark.parametrize("size", [10, 2 * records.MAX_PART_BYTES, 3 * records.MAX_PART_BYTES])
+async def test_record_of_any_size_is_restored(size: int, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(records, "MAX_EXPANDED_BYTES", 3 * records.MAX_PART_BYTES)
     _, connection = await connect()
     await initialize_journal(connection, STREAM, EMPTY)
     journal = Journal(connection, STREAM, "one")
@@ -186,12 +188,14 @@ async def test_missing_or_uninitialized_journal_is_an_error() -> None:
 @pytest.mark.parametrize(
     ("body", "message"),
     [
-        (b'{"version": 99}', "version 99"),
-        (b'{"version": 3}', "version 3"),
-        (b"{}", "version"),
-        (b"\xff", "cannot be read"),
+        (b"[99]", "version 99"),
+        (b'{"version": 6}', "version"),
+        (b"\xff", "corrupt"),
         (b"[]", "cannot be read"),
-        (b'{"version": %d}' % records.VERSION, "cannot be read"),
+        (b"[%d]" % records.VERSION, "1 fields"),
+        (records.encode(EMPTY, None, {})[:-1], "corrupt"),
+        (zstandard.FRAME_HEADER + b"\xa0\xff\xff\xff\x7f", "may expand"),
+        (zstandard.ZstdCompressor(write_content_size=False).compress(b"[]"), "may expand"),
     ],
 )
 async def test_unreadable_record_is_an_error(body: bytes, message: str) -> None:
@@ -209,14 +213,14 @@ async def test_unreadable_record_is_an_error(body: bytes, message: str) -> None:
 async def test_truncated_journal_is_an_error() -> None:
     broker = MemoryBroker()
     connection = await MemoryTransport(broker).connect()
-    small = Queue(STREAM, "stream", max_bytes=40_000)
+    small = Queue(STREAM, "stream", max_bytes=2000)
     await connection.declare(Topology(queues=(small,)))
     await initialize_journal(connection, STREAM, EMPTY)
     journal = Journal(connection, STREAM, "one")
     await journal.open(POLICIES)
     await journal.commit(Record(snapshot([(f"t{n}", 1, 1) for n in range(50)])))
     for number in range(30):  # Without `with_checkpoint`, old entries are never rewritten.
-        await journal.commit(Record(snapshot([(f"u{number}", 1, 1)]), dedup_keys=("x" * 1000,)))
+        await journal.commit(Record(snapshot([(f"u{number}", 1, 1)])))
     with pytest.raises(JournalError, match="retention is too small"):
         await Journal(connection, STREAM, "two").open(POLICIES)
 
@@ -271,7 +275,7 @@ async def check_restore(batches: list[list[tuple[str, int, bool]]], rng: random.
         assert last is not None
         since = records.parse(last.body)["restore_offset"]
         entries = len(shard.seats) + len(shard.tables)
-        assert since is None or last.first - since <= 64 + entries + 2 * len(batches) or sent == 0
+        assert since is None or last.first - since <= 256 + entries + 2 * len(batches) or sent == 0
 
 
 # -- The fencing rule

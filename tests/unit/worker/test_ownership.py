@@ -133,7 +133,7 @@ async def _write_as_a_newer_version(harness: WorkerHarness, connection: MemoryCo
         "part": 0,
         "more": 0,
     }
-    await connection.publish(Message("", JOURNAL, b'{"version": 99}', kind=RECORD, headers=headers))
+    await connection.publish(Message("", JOURNAL, b"[99]", kind=RECORD, headers=headers))
 
 
 class HangingConnection(MemoryConnection):
