@@ -5,7 +5,7 @@ exact for any number of decimal places.
 """
 
 import re
-from collections.abc import Iterable, Mapping
+from collections.abc import Mapping, Sequence
 from fractions import Fraction
 from functools import lru_cache
 from typing import Any
@@ -81,16 +81,8 @@ def is_zero(amount: int | str) -> bool:
     return (amount if isinstance(amount, int) else _parse(amount)[0]) == 0
 
 
-def validate_same_unit(amounts: Iterable[int | str]) -> None:
-    """Raise ValueError if integers and decimal strings are mixed. The integer 0 fits either."""
-    kinds = {type(amount) for amount in amounts if amount != 0}
-    if len(kinds) > 1:
-        msg = "integers (minor units) and decimal strings must not be mixed in one message"
-        raise ValueError(msg)
-
-
 def add_same_unit_constraint(schema: dict[str, Any]) -> None:
-    """Add the rule enforced by `validate_same_unit` to an object's JSON Schema, in place.
+    """Add the rule enforced by `to_integers` to an object's JSON Schema, in place.
 
     >>> schema = {"properties": {"pot": dict(SCHEMA), "seat": {"type": "integer"}}}
     >>> add_same_unit_constraint(schema)
@@ -121,19 +113,24 @@ def _has_amount(schema: Mapping[str, Any]) -> bool:
     return schema.get("type") == SCHEMA["type"] or any(map(_has_amount, filter(None, inner)))
 
 
-def common_scale(amounts: Iterable[int | str]) -> int:
-    """Return the largest number of decimal places among the amounts."""
-    return max((_parse(amount)[1] for amount in amounts if isinstance(amount, str)), default=0)
+def to_integers(amounts: Sequence[int | str]) -> Sequence[int]:
+    """Return amounts as integers, scaled to the one with the most decimal places.
 
+    Raises:
+        ValueError: If integers and decimal strings are mixed. The integer 0 fits either.
 
-def to_integer(amount: int | str, scale: int) -> int:
-    """Return the amount multiplied by `10 ** scale`, where `scale` comes from `common_scale`.
-
-    >>> to_integer("0.5", 2), to_integer(0, 2), to_integer(150, 0)
-    (50, 0, 150)
+    >>> to_integers(["0.5", "1.25", 0])
+    [50, 125, 0]
     """
-    value, places = (amount, 0) if isinstance(amount, int) else _parse(amount)
-    return int(value * 10 ** (scale - places))
+    integers = [amount for amount in amounts if isinstance(amount, int)]
+    if len(integers) == len(amounts):
+        return integers
+    if any(integers):
+        msg = "integers (minor units) and decimal strings must not be mixed in one message"
+        raise ValueError(msg)
+    parsed = [_parse(str(amount)) for amount in amounts]
+    scale = max(places for _, places in parsed)
+    return [value * 10 ** (scale - places) for value, places in parsed]
 
 
 def in_big_blinds(pot: int, big_blind: int) -> Fraction:

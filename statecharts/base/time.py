@@ -2,6 +2,7 @@
 
 import re
 from datetime import UTC, datetime, timedelta
+from functools import lru_cache
 
 SECOND = 1_000_000
 MILLISECOND = 1_000
@@ -41,7 +42,12 @@ def from_rfc3339(text: str) -> int:
 
 def to_rfc3339(instant: int) -> str:
     """Format an instant in UTC, always with six fractional digits."""
-    return to_datetime(instant).isoformat(timespec="microseconds").replace("+00:00", "Z")
+    return f"{_format_second(instant // SECOND)}.{instant % SECOND:06}Z"
+
+
+@lru_cache(maxsize=256)  # Nearly all instants are within a minute or two of the present.
+def _format_second(second: int) -> str:
+    return to_datetime(second * SECOND).isoformat().removesuffix("+00:00")
 
 
 def to_datetime(instant: int) -> datetime:

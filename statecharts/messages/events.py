@@ -2,12 +2,13 @@
 
 import re
 from base64 import b64decode
-from collections.abc import Mapping
+from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass
+from functools import cache
 from typing import Any
 
 import pydantic_core
-from pydantic import ValidationError
+from pydantic import TypeAdapter, ValidationError
 from pydantic.alias_generators import to_snake
 
 from statecharts.base.states import Trigger
@@ -67,7 +68,7 @@ _SUBJECT_TABLE = re.compile(rf"({TABLE_ID_PATTERN})")
 _BY_FULL_TYPE = {full_type(name): event_type for name, event_type in EVENT_TYPES.items()}
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(slots=True)  # Never modified, but a frozen dataclass is five times slower to create.
 class Event:
     """A decoded event. Times are in microseconds since the Unix epoch.
 
@@ -224,16 +225,10 @@ def _parse_event(raw: dict[str, Any], trace: TraceContext | None) -> Event:
         detail = f"type {raw['type']!r}: must be one of {', '.join(_BY_FULL_TYPE)}"
         raise EventRejectedError(RejectionCode.UNKNOWN_TYPE, detail)
     table_id, seat = _parse_subject(raw, event_type)
+    timestamp, data = _parse_time(raw, "time"), _parse_payload(raw, event_type.model)
+    arrival = None if raw.get("arrival") in BLANK else _parse_time(raw, "arrival")
     return Event(
-        id=raw["id"],
-        source=raw["source"],
-        name=event_type.name,
-        timestamp=_parse_time(raw, "time"),
-        table_id=table_id,
-        seat=seat,
-        data=_parse_payload(raw, event_type.model),
-        arrival=None if raw.get("arrival") in BLANK else _parse_time(raw, "arrival"),
-        trace=trace,
+        raw["id"], raw["source"], event_type.name, timestamp, table_id, seat, data, arrival, trace
     )
 
 
@@ -278,9 +273,15 @@ def _parse_payload(raw: dict[str, Any], model: type[Payload]) -> Payload:
             raise EventRejectedError(RejectionCode.INVALID, detail)
         model = TURN_MODELS[kind]
     try:
-        return model.model_validate(data)
+        return _validator(model)(data)
     except ValidationError:  # Looking for blanks only now keeps ordinary events fast.
         return _validate_without_blanks(data, model)
+
+
+@cache
+def _validator(model: type[Payload]) -> Callable[[object], Payload]:
+    """Return the equivalent of `model_validate`, without the cost of its options."""
+    return TypeAdapter(model).validator.validate_python
 
 
 def _validate_without_blanks(data: dict[str, Any], model: type[Payload]) -> Payload:
@@ -325,14 +326,18 @@ def _check_limits(value: dict[str, Any] | list[Any], depth: int) -> None:
     """Reject JSON that is nested too deeply or contains an overlong key or string."""
     if depth > MAX_DEPTH:
         raise _depth_error()
-    for item in (*value, *value.values()) if isinstance(value, dict) else value:
-        if isinstance(item, str):
+    items: Iterable[object] = value
+    if isinstance(value, dict):
+        has_short_keys = len("".join(value)) <= MAX_STRING_LENGTH
+        items = value.values() if has_short_keys else (*value, *value.values())
+    for item in items:
+        if type(item) is str:
             if len(item) > MAX_STRING_LENGTH:
                 detail = f"a string has {len(item)} characters; the limit is {MAX_STRING_LENGTH}"
                 if isinstance(value, dict) and item not in value:
                     detail = f"{next(key for key in value if value[key] is item)!r}: {detail}"
                 raise EventRejectedError(RejectionCode.TOO_LARGE, detail)
-        elif isinstance(item, dict | list):
+        elif type(item) is dict or type(item) is list:
             _check_limits(item, depth + 1)
 
 

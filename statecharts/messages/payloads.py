@@ -257,34 +257,24 @@ class BettingTurn(TimeBankTurn):
 
     @model_validator(mode="after")
     def _validate_amounts(self) -> Self:
-        optional = (self.stack, self.contributed_voluntarily)
-        amounts = [self.to_call, self.contributed, *self.pots, self.big_blind]
-        amounts += [amount for amount in optional if amount is not None]
-        money.validate_same_unit(amounts)
-        scale = money.common_scale(amounts)
-        if money.to_integer(self.big_blind, scale) == 0:
+        optional = (self.stack or 0, self.contributed_voluntarily or 0)
+        big_blind, contributed, _, _, _, *pots = money.to_integers(
+            (self.big_blind, self.contributed, self.to_call, *optional, *self.pots)
+        )
+        if big_blind == 0:
             raise ValueError("big_blind must be above 0")
-        total = sum(money.to_integer(pot, scale) for pot in self.pots)
-        if money.to_integer(self.contributed, scale) > total:
+        if contributed > sum(pots):
             raise ValueError("contributed is above the sum of pots; include every bet in pots")
         return self
 
     def scaled_amounts(self) -> Amounts:
         """Return the amounts as integers, scaled to the amount with the most decimal places."""
-        voluntary = self.contributed_voluntarily
-        amounts = [self.to_call, self.contributed, *self.pots, self.big_blind]
-        scale = money.common_scale(amounts if voluntary is None else [*amounts, voluntary])
-        pots = [money.to_integer(pot, scale) for pot in self.pots]
-        return Amounts(
-            to_call=money.to_integer(self.to_call, scale),
-            contributed=money.to_integer(self.contributed, scale),
-            pot=sum(pots),
-            main_pot=pots[0],
-            big_blind=money.to_integer(self.big_blind, scale),
-            contributed_voluntarily=(
-                None if voluntary is None else money.to_integer(voluntary, scale)
-            ),
+        reported = self.contributed_voluntarily
+        to_call, contributed, big_blind, scaled, *pots = money.to_integers(
+            (self.to_call, self.contributed, self.big_blind, reported or 0, *self.pots)
         )
+        voluntary = None if reported is None else scaled
+        return Amounts(to_call, contributed, sum(pots), pots[0], big_blind, voluntary)
 
 
 def _require_kind(schema: dict[str, Any]) -> None:
