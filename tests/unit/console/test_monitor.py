@@ -86,7 +86,8 @@ async def test_fenced_records_are_ignored(harness: WorkerHarness, console: Clien
     await harness.advance(2)
     await console.wait_for(in_state("acting"))
     connection = await MemoryTransport(harness.broker).connect()
-    last = [item for item in harness.broker.messages(JOURNAL) if item.kind == RECORD][-1]
+    written = [item for item in harness.broker.messages(JOURNAL) if item.kind == RECORD]
+    last = [item for item in written if records.parse(item.body)["seats"]][-1]
     forged = records.parse(last.body)
     forged["seats"] = [
         [row[0], None, [*row[2][:3], "buffer", *row[2][4:]]] for row in forged["seats"]
