@@ -48,7 +48,7 @@ Entry = SeatKey | str
 _FIELDS = (
     "version", "restore_offset", "owner", "last_heartbeat", "metadata", "seats", "removed_seats",
     "tables", "removed_tables", "policies", "outbox", "sent_through", "dedup_keys", "all_keys",
-    "dedup_window", "attempts",
+    "dedup_window", "attempts", "expects_redelivery",
 )  # fmt: skip
 
 
