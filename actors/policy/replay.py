@@ -12,6 +12,8 @@ from enum import StrEnum
 from itertools import chain
 from typing import Literal, NamedTuple
 
+from msgspec import structs
+
 from actors.policy.simulate import END_OF_TIME
 from actors.shard.shard import Shard, Verdict
 from actors.shard.snapshots import SeatKey, ShardSnapshot
@@ -154,7 +156,7 @@ def read_recording(
             raise RecordingError(f"{file}:{number}: {error}") from None
         now = max(now, event.timestamp if event.arrival is None else event.arrival)
         if event.name is Trigger.TURN_STARTED:
-            event = replace(event, data=event.data.model_copy(update=overrides))
+            event = structs.replace(event, data=event.data.model_copy(update=overrides))
         recording.append(RecordedEvent(event, now, number))
     if not any(item.event.name is Trigger.TURN_STARTED for item in recording):
         raise RecordingError(f"{file}: no turn.started events to compare")
@@ -278,7 +280,7 @@ class _DetachedTurn:
             at, self._acts_at = self._acts_at, None
             start = self.turn.event
             data = TurnActed(hand_id=self.turn.data.hand_id, turn_id=self.turn.data.turn_id)
-            acted = replace(
+            acted = structs.replace(
                 start, id=f"{start.id}/acted", name=Trigger.TURN_ACTED, timestamp=at, data=data
             )
             yield from self._shard.fire(at)

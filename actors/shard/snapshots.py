@@ -6,8 +6,9 @@ Times are microseconds since the Unix epoch.
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, fields
-from typing import Any, Generic, NamedTuple, TypeVar
+from typing import Any, Generic, TypeVar
 
+from msgspec import Struct
 from pydantic import TypeAdapter
 
 from actors.shard import history
@@ -33,7 +34,7 @@ _GATEWAYS = TypeAdapter(tuple[Gateway, ...])
 _TIMEOUT = TypeAdapter(Timeout)
 
 
-class SnapshotEntry(NamedTuple, Generic[Value]):
+class SnapshotEntry(Struct, Generic[Value], frozen=True):
     """A seat or table, with the arrival time of its last event."""
 
     value: Value

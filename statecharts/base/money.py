@@ -61,6 +61,8 @@ def _parse(amount: str) -> tuple[int, int]:
     whole, _, fraction = amount.partition(".")
     if len(plain := whole + fraction) <= MAX_DIGITS and plain.isascii() and plain.isdigit():
         return int(plain), len(fraction)  # A shortcut for the usual form.
+    if len(amount) > MAX_LENGTH:
+        raise ValueError(_OUT_OF_RANGE)
     if not _DECIMAL.fullmatch(amount):
         msg = 'must be a decimal such as "0.50" or "1E+2", with an exponent of at most 4 digits'
         raise ValueError(_NEGATIVE if amount.startswith("-") else msg)

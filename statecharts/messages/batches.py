@@ -6,9 +6,8 @@ be split into elements.
 """
 
 import re
-from typing import Any
 
-import pydantic_core
+import msgspec
 
 from statecharts.messages import events
 from statecharts.messages.errors import EventRejectedError, RejectionCode
@@ -21,6 +20,7 @@ MAX_EVENTS = 256
 MAX_SCANNED_TOKENS = 50_000
 """Bounds the time spent on splitting a batch that is not valid JSON."""
 
+_RAW_ELEMENTS = msgspec.json.Decoder(list[msgspec.Raw])
 _ARRAY = re.compile(rb"[ \t\n\r]*\[")
 _STRING = rb'"(?>[^"\\]++|\\.)*+"'
 
@@ -56,38 +56,24 @@ class Batch:
     """A batch whose elements are decoded on demand, by zero-based index."""
 
     def __init__(self, body: bytes) -> None:
-        """Parse a batch.
+        """Split a batch.
 
         Raises:
             EventRejectedError: If it is empty, too large or cannot be split into elements.
         """
-        _check_size(body)
-        self._body = body
-        self._elements: list[bytes] | None = None
-        self._values: list[Any] = []
-        """The parsed elements. Empty if any element is not valid JSON."""
-        try:
-            self._values = pydantic_core.from_json(body, allow_inf_nan=False)
-        except ValueError:
-            self._elements = _split(body, MAX_SCANNED_TOKENS)  # Each is then parsed separately.
-        self._length = len(self._values) or len(self._elements or ())
-        _check_length(self._length)
+        self._elements = split(body, MAX_SCANNED_TOKENS)
 
     def __len__(self) -> int:
-        return self._length
+        return len(self._elements)
 
     def event(self, index: int) -> Event:
-        """Decode one element. Call this once per index: a second call loses the trace context.
+        """Decode one element.
 
         Raises:
             EventRejectedError: If the element is not a valid event.
         """
         try:
-            if not self._values:
-                return events.decode(self.element(index))
-            if len(self._body) > events.MAX_BYTES:  # Otherwise no element can be too large.
-                events.check_size(self.element(index))
-            return events.from_json_value(self._values[index])
+            return events.decode(self._elements[index])
         except EventRejectedError as rejection:
             if rejection.identity.id is None:
                 rejection.detail = f"batch element at index {index}: {rejection.detail}"
@@ -95,13 +81,13 @@ class Batch:
 
     def element(self, index: int) -> bytes:
         """Return the original bytes of one element."""
-        if self._elements is None:
-            self._elements = _split(self._body)
         return self._elements[index]
 
 
-def split(body: bytes) -> list[bytes]:
+def split(body: bytes, max_tokens: int = MAX_BYTES) -> list[bytes]:
     """Return the original bytes of each element, without decoding them.
+
+    If the batch is not valid JSON, at most `max_tokens` of its tokens are scanned.
 
     Raises:
         EventRejectedError: If the batch is empty, too large or cannot be split into elements.
@@ -110,7 +96,10 @@ def split(body: bytes) -> list[bytes]:
     [b'{"id": "1"}', b'{"id": "[2"}']
     """
     _check_size(body)
-    elements = _split(body)
+    try:
+        elements = [*map(bytes, _RAW_ELEMENTS.decode(body)[: MAX_EVENTS + 1])]
+    except (msgspec.DecodeError, RecursionError):
+        elements = _split(body, max_tokens)
     _check_length(len(elements))
     return elements
 
@@ -132,7 +121,7 @@ def _check_length(length: int) -> None:
         )
 
 
-def _split(body: bytes, max_tokens: int = MAX_BYTES) -> list[bytes]:
+def _split(body: bytes, max_tokens: int) -> list[bytes]:
     """Split an array at its top-level commas, even if the elements are not valid JSON."""
     opening = _ARRAY.match(body)
     if opening is None:

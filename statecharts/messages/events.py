@@ -2,14 +2,15 @@
 
 import re
 from base64 import b64decode
-from collections.abc import Callable, Iterable, Mapping
-from dataclasses import dataclass
+from collections.abc import Iterable, Mapping
 from functools import cache
 from typing import Any
 
 import pydantic_core
+from msgspec import Struct
 from pydantic import TypeAdapter, ValidationError
 from pydantic.alias_generators import to_snake
+from pydantic_core import SchemaValidator, core_schema
 
 from statecharts.base.states import Trigger
 from statecharts.base.time import from_rfc3339
@@ -24,6 +25,7 @@ from statecharts.messages.payloads import (
     EVENT_TYPES,
     MAX_STRING_LENGTH,
     TURN_MODELS,
+    BettingTurn,
     EventType,
     GatewayReset,
     Payload,
@@ -68,8 +70,7 @@ _SUBJECT_TABLE = re.compile(rf"({TABLE_ID_PATTERN})")
 _BY_FULL_TYPE = {full_type(name): event_type for name, event_type in EVENT_TYPES.items()}
 
 
-@dataclass(slots=True)  # Never modified, but a frozen dataclass is five times slower to create.
-class Event:
+class Event(Struct, frozen=True):
     """A decoded event. Times are in microseconds since the Unix epoch.
 
     Attributes:
@@ -147,11 +148,7 @@ def decode(body: bytes) -> Event:
             an attribute or field is missing or has a wrong value.
     """
     check_size(body)
-    try:
-        raw = pydantic_core.from_json(body, allow_inf_nan=False)
-    except ValueError as error:
-        raise _json_error(body, str(error)) from None
-    return from_json_value(raw)
+    return _decode_ordinary(body) or _decode_any(body)
 
 
 def check_size(body: bytes) -> None:
@@ -162,12 +159,46 @@ def check_size(body: bytes) -> None:
         )
 
 
-def from_json_value(raw: object) -> Event:
-    """Decode an event from parsed JSON. This modifies `raw`.
+@cache
+def _ordinary_validator() -> SchemaValidator:
+    """Return a validator for events whose attributes and fields are all known and bounded."""
+    field = core_schema.typed_dict_field
+    text = core_schema.str_schema(min_length=1, max_length=MAX_STRING_LENGTH, strict=True)
+    optional = ("subject", "datacontenttype", "dataschema", "traceparent", "tracestate")
+    attributes = {
+        "specversion": field(core_schema.literal_schema(["1.0"])),
+        **dict.fromkeys(("id", "source", "type", "time"), field(text)),
+        **dict.fromkeys(optional, field(text, required=False)),
+    }
+    choices: dict[Any, core_schema.CoreSchema] = {}
+    for name, event_type in _BY_FULL_TYPE.items():
+        model = BettingTurn if event_type.model is TurnStarted else event_type.model
+        data = field(TypeAdapter(model).core_schema)
+        choices[name] = core_schema.typed_dict_schema({**attributes, "data": data})
+    return SchemaValidator(core_schema.tagged_union_schema(choices, "type"))
 
-    Raises:
-        EventRejectedError: As for `decode`.
-    """
+
+def _decode_ordinary(body: bytes) -> Event | None:
+    """Decode a typical event in one pass, or return None if it needs `_decode_any`."""
+    if b"NaN" in body or b"Infinity" in body:  # The validator's parser accepts these as numbers.
+        return None
+    try:
+        raw = _ordinary_validator().validate_json(body, extra="forbid")
+        event_type = _BY_FULL_TYPE[raw["type"]]
+        table_id, seat = _parse_subject(raw, event_type)
+        timestamp = from_rfc3339(raw["time"])
+    except (ValueError, EventRejectedError):
+        return None
+    name, data, trace = event_type.name, raw["data"], _pop_trace(raw)
+    return Event(raw["id"], raw["source"], name, timestamp, table_id, seat, data, trace=trace)
+
+
+def _decode_any(body: bytes) -> Event:
+    """Decode an event step by step, which covers every valid form and explains a rejection."""
+    try:
+        raw = pydantic_core.from_json(body, allow_inf_nan=False)
+    except ValueError as error:
+        raise _json_error(body, str(error)) from None
     if not isinstance(raw, dict):
         raise EventRejectedError(
             RejectionCode.MALFORMED, "not a JSON object; send a CloudEvent in structured mode"
@@ -272,19 +303,6 @@ def _parse_payload(raw: dict[str, Any], model: type[Payload]) -> Payload:
             detail = f"data.kind: must be one of {', '.join(TURN_MODELS)}"
             raise EventRejectedError(RejectionCode.INVALID, detail)
         model = TURN_MODELS[kind]
-    try:
-        return _validator(model)(data)
-    except ValidationError:  # Looking for blanks only now keeps ordinary events fast.
-        return _validate_without_blanks(data, model)
-
-
-@cache
-def _validator(model: type[Payload]) -> Callable[[object], Payload]:
-    """Return the equivalent of `model_validate`, without the cost of its options."""
-    return TypeAdapter(model).validator.validate_python
-
-
-def _validate_without_blanks(data: dict[str, Any], model: type[Payload]) -> Payload:
     required = {name for name, field in model.model_fields.items() if field.is_required()}
     data = {name: value for name, value in data.items() if name in required or value not in BLANK}
     try:

@@ -11,8 +11,9 @@ descriptions in the JSON Schemas, so write them for backend developers and state
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass
 from enum import Enum, auto
-from typing import Annotated, Any, Literal, NamedTuple, Self, TypeVar
+from typing import Annotated, Any, Literal, Self, TypeVar
 
+from msgspec import Struct
 from pydantic import (
     AfterValidator,
     BaseModel,
@@ -211,7 +212,7 @@ class TimeBankTurn(TurnStarted):
     """The player's remaining time bank, in seconds."""
 
 
-class Amounts(NamedTuple):
+class Amounts(Struct, frozen=True):
     """The amounts of a betting turn, as integers on a common scale."""
 
     to_call: int

@@ -8,8 +8,9 @@ Times are microseconds since the Unix epoch.
 
 from collections import Counter
 from collections.abc import Iterable
-from dataclasses import replace
 from typing import NamedTuple
+
+from msgspec import structs
 
 from statecharts.base.digests import digest64
 from statecharts.base.time import SECOND
@@ -91,7 +92,7 @@ def correct_timestamp(
             timestamp = max(arrival, max(own, default=0) + SPACING) if is_ahead else reported
         if is_ahead or is_overtaken:
             known = (*(_evict(known) if is_full else known), Correction(*key, timestamp))
-    return replace(event, timestamp=timestamp, clock_error=reported - timestamp), known
+    return structs.replace(event, timestamp=timestamp, clock_error=reported - timestamp), known
 
 
 def _place_late_event(reported: int, corrections: list[Correction], window: int) -> int | None:

@@ -12,7 +12,15 @@ from hypothesis import strategies as st
 from actors.policy import simulate
 from actors.shard.shard import Shard, Verdict, build_rejection_notice
 from statecharts.messages.errors import EventRejectedError, RejectionCode
-from statecharts.messages.events import MAX_BYTES, MAX_DEPTH, MAX_DIGITS, Event, decode
+from statecharts.messages.events import (
+    MAX_BYTES,
+    MAX_DEPTH,
+    MAX_DIGITS,
+    Event,
+    _decode_any,
+    _decode_ordinary,
+    decode,
+)
 from statecharts.messages.outputs import EventRefused, Output
 from tests.property.harness import (
     END_OF_TIME,
@@ -175,6 +183,16 @@ def test_number_length_limit(digits: int, field: str) -> None:
         assert code in ("invalid", "too-large", None)
         assert (code == "too-large") == (digits > MAX_DIGITS and number.lstrip("-").isdigit())
         assert code or number == "9" * 38 or "." in number
+
+
+@given(BODIES)
+@example(encode_event(START_OF_TURN).replace(b"{", b'{"id": NaN, ', 1))
+@example(encode_event(START_OF_TURN).replace(b"}", b', "to_call": 7}', 1))
+@example(encode_event(START_OF_TURN)[:-1] + b', "type": "seatwarden.turn.acted.v1"}')
+def test_one_pass_decoding_agrees_with_the_full_checks(body: bytes) -> None:
+    assert _decode_ordinary(encode_event(START_OF_TURN))
+    if event := _decode_ordinary(body):
+        assert event == _decode_any(body)
 
 
 # -- Time

@@ -2,9 +2,10 @@
 
 from collections import OrderedDict
 from copy import deepcopy
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from typing import NamedTuple, TypeVar
 
+from msgspec import structs
 from pydantic import AwareDatetime, BaseModel, ValidationError
 
 from actors.broker.topology import EVENTS, is_probe
@@ -322,7 +323,9 @@ class Checker:
         for event, origin, due in self._heartbeats.values():
             if due is not None and due < now:
                 self._heartbeats[event.source] = _Heartbeat(event, origin, None)
-                self._check_presence(replace(event, name=Trigger.GATEWAY_EXPIRED), origin, due)
+                self._check_presence(
+                    structs.replace(event, name=Trigger.GATEWAY_EXPIRED), origin, due
+                )
 
     def _observe_change(self, change: _Change, at: int) -> None:
         player = self._player(change.table_id, change.seat, change.player_id)

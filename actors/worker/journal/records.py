@@ -187,7 +187,7 @@ def encode(
             record must hold all deduplication keys, and `policies` all that the shard uses.
     """
     snapshot = record.changes
-    data = {
+    data = {  # In the order of `_FIELDS`.
         "version": VERSION,
         "restore_offset": restore_offset,
         "owner": record.owner,
@@ -216,7 +216,7 @@ def encode(
         "expects_redelivery": record.expects_redelivery,
     }
     # pydantic is several times slower at encoding named tuples and enums.
-    body = msgspec.json.encode([data[name] for name in _FIELDS])
+    body = msgspec.json.encode([*data.values()])
     return body if len(body) > MAX_EXPANDED_BYTES else zstandard.compress(body, level=1)
 
 

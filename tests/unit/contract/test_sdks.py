@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import json
 from collections.abc import Iterable
-from dataclasses import replace
 from datetime import datetime
 from typing import Any
 
@@ -16,6 +15,7 @@ from cloudevents.core.bindings.rabbitmq import (
 )
 from cloudevents.core.formats.json import JSONFormat
 from cloudevents.core.v1.event import CloudEvent
+from msgspec import structs
 
 from actors import policy as policies
 from actors.broker import content_modes
@@ -50,7 +50,7 @@ def decode_dict(event: dict[str, Any]) -> Event:
 
 def assert_equal_to_examples(events: Iterable[Event]) -> None:
     for decoded, original in zip(events, EVENTS, strict=True):
-        assert decoded == replace(decode_dict(original), trace=decoded.trace)
+        assert decoded == structs.replace(decode_dict(original), trace=decoded.trace)
         assert decoded.trace == decode_dict(original).trace
 
 

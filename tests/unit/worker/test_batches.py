@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 import asyncio
+import json
 from collections.abc import Iterable
 from itertools import count, islice
-from typing import Any
 
 import pytest
 import structlog
@@ -28,7 +28,6 @@ from actors.worker.telemetry.metrics import Metrics
 from statecharts.messages import events
 from statecharts.messages.batches import CONTENT_TYPE, MAX_EVENTS
 from statecharts.messages.errors import RejectionCode
-from statecharts.messages.events import Event
 from tests.support.telemetry import counts, observed
 from tests.support.workers import (
     JOURNAL,
@@ -206,14 +205,14 @@ class FatalError(BaseException):
 
 def crash_on_event(monkeypatch: pytest.MonkeyPatch, id_: str) -> None:
     """Make workers crash when they decode the event with this id."""
-    read = events.from_json_value
+    check = events.check_size
 
-    def poison(raw: Any) -> Event:
-        if isinstance(raw, dict) and raw.get("id") == id_:
+    def poison(body: bytes) -> None:
+        if json.loads(body)["id"] == id_:
             raise FatalError
-        return read(raw)
+        check(body)
 
-    monkeypatch.setattr(events, "from_json_value", poison)
+    monkeypatch.setattr(events, "check_size", poison)
 
 
 async def restart_until_stable(harness: WorkerHarness) -> int:
@@ -305,14 +304,14 @@ async def test_rejected_element_is_redriven_individually() -> None:
 async def test_internal_error_affects_only_one_event(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    read = events.from_json_value
+    check = events.check_size
 
-    def faulty(raw: Any) -> Event:
-        if raw["id"] == "u1":
+    def faulty(body: bytes) -> None:
+        if json.loads(body)["id"] == "u1":
             raise ZeroDivisionError
-        return read(raw)
+        check(body)
 
-    monkeypatch.setattr(events, "from_json_value", faulty)
+    monkeypatch.setattr(events, "check_size", faulty)
     async with running_worker() as harness:
         await harness.publish_raw(batch([turn_started("u1"), turn_started("u2", "t1/2")]), KEY)
         assert dead_letters(harness) == [(turn_started("u1"), "failed")]

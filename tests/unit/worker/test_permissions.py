@@ -8,6 +8,7 @@ from typing import Any
 
 import pytest
 import structlog
+from msgspec import structs
 
 from actors import policy as policies
 from actors.admin import resharding
@@ -331,7 +332,7 @@ SESSION_EVENTS = {"player.connected", "player.disconnected", "gateway.reset", "g
 
 @pytest.mark.parametrize("name", EVENT_TYPES)
 def test_permitted_users_by_event_type(name: Trigger) -> None:
-    event = replace(decode(turn_started()), name=name)
+    event = structs.replace(decode(turn_started()), name=name)
     publishers = parse_publishers(SETTING, SERVICE_USER)
     permitted = set()
     for user in ("engine", "gateway", "operator", SERVICE_USER):

@@ -94,7 +94,12 @@ async def test_successor_uses_journaled_policy(after: Policies, seconds: float) 
         assert decided(harness) == {"u1": BY_SHORT}
 
 
-async def test_policy_survives_reload_and_repeated_failovers() -> None:
+@pytest.mark.parametrize(("interval", "rewritten"), [(1, 1), (2, 1), (3, 2), (256, 32)])
+async def test_policy_survives_reload_and_repeated_failovers(
+    interval: int, rewritten: int, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("actors.worker.journal.records.ALL_KEYS_INTERVAL", interval)
+    monkeypatch.setattr("actors.worker.journal.records.MIN_REWRITTEN_ENTRIES", rewritten)
     async with running_worker(policy_set=BEFORE) as harness:
         await start_disconnected_turn(harness, "u1", "t1/1")
         await harness.advance(1)
