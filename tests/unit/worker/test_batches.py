@@ -205,14 +205,14 @@ class FatalError(BaseException):
 
 def crash_on_event(monkeypatch: pytest.MonkeyPatch, id_: str) -> None:
     """Make workers crash when they decode the event with this id."""
-    check = events.check_size
+    read = events._decode_ordinary  # noqa: SLF001
 
-    def poison(body: bytes) -> None:
+    def poison(body: bytes) -> object:
         if json.loads(body)["id"] == id_:
             raise FatalError
-        check(body)
+        return read(body)
 
-    monkeypatch.setattr(events, "check_size", poison)
+    monkeypatch.setattr(events, "_decode_ordinary", poison)
 
 
 async def restart_until_stable(harness: WorkerHarness) -> int:
@@ -304,14 +304,14 @@ async def test_rejected_element_is_redriven_individually() -> None:
 async def test_internal_error_affects_only_one_event(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    check = events.check_size
+    read = events._decode_ordinary  # noqa: SLF001
 
-    def faulty(body: bytes) -> None:
+    def faulty(body: bytes) -> object:
         if json.loads(body)["id"] == "u1":
             raise ZeroDivisionError
-        check(body)
+        return read(body)
 
-    monkeypatch.setattr(events, "check_size", faulty)
+    monkeypatch.setattr(events, "_decode_ordinary", faulty)
     async with running_worker() as harness:
         await harness.publish_raw(batch([turn_started("u1"), turn_started("u2", "t1/2")]), KEY)
         assert dead_letters(harness) == [(turn_started("u1"), "failed")]
