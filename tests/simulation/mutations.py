@@ -149,7 +149,7 @@ def _reject_rest_of_batch() -> Iterator[None]:
 
     def read_from_start(batch: Batch, index: int) -> Event:
         for earlier in range(index + 1):
-            event = read(Batch(batch._body), earlier)
+            event = read(batch, earlier)
         return event
 
     with mock.patch.object(Batch, "event", read_from_start):
