@@ -6,7 +6,7 @@ from dataclasses import replace
 
 import pydantic_core
 
-from actors.broker.slots import BROADCAST_KEY, GROUPS, routing_key, slot_of
+from actors.broker.slots import BROADCAST_KEY, GROUPS, SLOTS, routing_key, slot_of
 from actors.broker.topology import DEAD_LETTER_EXCHANGE, DECISIONS, EVENTS
 from actors.broker.transport import ORIGINAL_PUBLISHER_HEADER, Delivery, Headers, Message
 from statecharts.base.states import State, Trigger
@@ -32,6 +32,7 @@ MAX_TIMESTAMP_LENGTH = 64
 PUBLISHER = "publisher"
 """Dead-letter header with the authenticated broker user that published the event."""
 
+_BOUND_PREFIXES = {*GROUPS, *map(str, range(SLOTS))}
 _SOURCE = re.compile(rb'"source"\s*:\s*("(?:[^"\\]|\\.){1,2048}+")')
 _ROUTINE_CHANGES = ({State.IDLE, State.ACTING}, {State.IDLE, State.DISCARDING})
 
@@ -138,8 +139,10 @@ def unbatch(delivery: Delivery, element: bytes, principal: str | None = None) ->
     """Return a message that republishes one element of a batch to its slot or slot group."""
     headers = {**relay_headers(principal), **_redrive_headers(delivery)}
     # Keep only the slot: replacing invalid UTF-8 may have made the rest of the key too long.
-    slot, dot, _ = delivery.routing_key.partition(".")
-    return Message(EVENTS, f"{slot}{dot}{'split' if dot else ''}", element, headers=headers)
+    # A batch routed by a CC header can have an unbound key, which would be retried forever.
+    slot = delivery.routing_key.partition(".")[0]
+    key = f"{slot if slot in _BOUND_PREFIXES else 0}.split"
+    return Message(EVENTS, slot if slot == BROADCAST_KEY else key, element, headers=headers)
 
 
 def reroute(delivery: Delivery, table_id: str, principal: str | None = None) -> Message:

@@ -187,7 +187,9 @@ class DeliveryProcessor:
         if (owned := messages.select_owned(delivery, self._slots)) is None:
             self._skip(delivery, now)
             return []
-        delivery = owned
+        return self._process_body(owned, now)
+
+    def _process_body(self, delivery: Delivery, now: int) -> list[Message]:
         if isinstance(size := delivery.headers.get(messages.TRUNCATED), int):
             self.events += 1
             self._skip(delivery, now)
