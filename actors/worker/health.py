@@ -1,6 +1,7 @@
 """An embedded HTTP server, and the worker's `/live`, `/ready` and `/metrics` endpoints.
 
-The server runs in the caller's event loop, so a response proves that the loop is running.
+The server runs in the caller's event loop, so a response proves that the loop is running. It has
+no timeout for incomplete requests; see SECURITY.md.
 """
 
 import asyncio
@@ -9,7 +10,7 @@ from collections import Counter
 from collections.abc import AsyncIterator, Callable, Coroutine, Iterator
 from contextlib import AbstractAsyncContextManager, asynccontextmanager, contextmanager
 from importlib.metadata import version
-from typing import Any, ClassVar
+from typing import Any
 
 import uvicorn
 from prometheus_client import (
@@ -24,11 +25,9 @@ from starlette.responses import JSONResponse, PlainTextResponse, Response
 from starlette.routing import Route
 from starlette.types import ASGIApp
 from structlog.typing import FilteringBoundLogger
-from uvicorn.protocols.http.h11_impl import H11Protocol
 
 from actors.broker.transport import TransportError
 from actors.worker.supervisor import OwnershipState
-from actors.worker.telemetry.endpoint import BACKLOG
 from actors.worker.worker import Worker
 from statecharts.base.states import State
 from statecharts.base.time import to_rfc3339
@@ -37,14 +36,12 @@ SHUTDOWN_SECONDS = 1
 """Seconds that requests in progress may take to finish at shutdown."""
 KEEP_ALIVE_SECONDS = 5
 MAX_CONNECTIONS = 1000
-MAX_PROBE_CONNECTIONS = 100
-PROBE_TIMEOUT_SECONDS = 30.0
 MAX_ENGINE_LABELS = 100
 BACKLOG_POLL_SECONDS = 10.0
 BACKLOG_RETRY_SECONDS = 1.0
 BACKLOG_EXPIRY_SECONDS = 60.0
 LOOP_LAG_POLL_SECONDS = 0.25
-_PROBE_HEADERS = {"cache-control": "no-store", "connection": "close"}
+_NO_CACHE = {"cache-control": "no-store"}
 
 
 class _EmbeddedServer(uvicorn.Server):
@@ -55,30 +52,6 @@ class _EmbeddedServer(uvicorn.Server):
         yield
 
 
-class _ProbeProtocol(H11Protocol):
-    """Limits the age and number of connections, since uvicorn waits forever for a request.
-
-    The oldest connection gives way to a new one. With uvicorn's own limit, idle connections would
-    make /live fail and have a healthy process restarted.
-    """
-
-    _timeouts: ClassVar[dict[asyncio.Transport, asyncio.TimerHandle]] = {}
-
-    def connection_made(self, transport: asyncio.Transport) -> None:  # type: ignore[override]
-        super().connection_made(transport)
-        loop = asyncio.get_running_loop()
-        self._timeouts[transport] = loop.call_later(PROBE_TIMEOUT_SECONDS, transport.abort)
-        if len(self._timeouts) > MAX_PROBE_CONNECTIONS:
-            oldest = next(iter(self._timeouts))
-            self._timeouts.pop(oldest).cancel()
-            oldest.abort()
-
-    def connection_lost(self, exc: Exception | None) -> None:
-        if timeout := self._timeouts.pop(self.transport, None):
-            timeout.cancel()
-        super().connection_lost(exc)
-
-
 @asynccontextmanager
 async def serve_app(
     listener: socket.socket,
@@ -87,8 +60,7 @@ async def serve_app(
     name: str,
     background: tuple[Coroutine[Any, Any, None], ...] = (),
     *,
-    max_connections: int = MAX_CONNECTIONS,
-    protocol: type[asyncio.Protocol] = H11Protocol,
+    max_connections: int | None = MAX_CONNECTIONS,
 ) -> AsyncIterator[None]:
     """Serve an ASGI application for the duration of the context.
 
@@ -99,14 +71,12 @@ async def serve_app(
         name: Identifies the server in the log.
         background: Coroutines to run alongside the server. They are cancelled on exit.
         max_connections: Respond with 503 while this many connections are open.
-        protocol: The HTTP implementation.
     """
     server = _EmbeddedServer(
         uvicorn.Config(
             app,
             lifespan="off",
-            http=protocol,
-            backlog=BACKLOG,  # Also the number of connections that asyncio accepts at a time.
+            http="h11",
             ws="none",
             log_config=None,
             log_level="error",  # Any client could fill the log with warnings about bad requests.
@@ -152,21 +122,23 @@ def serve_probes(
     """
 
     async def live(_: Request) -> Response:
-        return PlainTextResponse("live\n", headers=_PROBE_HEADERS)
+        return PlainTextResponse("live\n", headers=_NO_CACHE)
 
     async def ready(_: Request) -> Response:
         body = readiness()
-        return JSONResponse(body, 200 if body["ready"] else 503, headers=_PROBE_HEADERS)
+        return JSONResponse(body, 200 if body["ready"] else 503, headers=_NO_CACHE)
 
     async def metrics(_: Request) -> Response:
         body = generate_latest(registry())
-        return Response(body, media_type=CONTENT_TYPE_PLAIN_0_0_4, headers=_PROBE_HEADERS)
+        return Response(body, media_type=CONTENT_TYPE_PLAIN_0_0_4, headers=_NO_CACHE)
 
     host, port = listener.getsockname()[:2]
     log.info("health_listening", host=host, port=port)
     routes = [Route("/live", live), Route("/ready", ready), Route("/metrics", metrics)]
+    # Idle connections count towards uvicorn's limit. With a limit, a client could make /live fail
+    # and have a healthy process restarted.
     app = Starlette(routes=routes)
-    return serve_app(listener, app, log, "health", background, protocol=_ProbeProtocol)
+    return serve_app(listener, app, log, "health", background, max_connections=None)
 
 
 def serve_health(

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import signal
-from contextlib import ExitStack, closing, suppress
+from contextlib import ExitStack, closing
 from unittest.mock import AsyncMock
 
 import pytest
@@ -124,23 +124,10 @@ async def test_backlog_is_omitted_when_unknown(
 async def test_idle_connections_do_not_fail_the_liveness_probe() -> None:
     async with running_worker() as harness, health_server(harness.worker) as port:
         with ExitStack() as connections:
-            readers = []
-            for _ in range(health.MAX_PROBE_CONNECTIONS + 10):
-                reader, writer = await asyncio.open_connection(LOCALHOST, port)
+            for _ in range(150):
+                _, writer = await asyncio.open_connection(LOCALHOST, port)
                 connections.enter_context(closing(writer))
-                readers.append(reader)
             assert (await http_request(port, "/live")).status == 200
-            assert readers[0].at_eof()
-            assert not readers[-1].at_eof()
-
-
-async def test_incomplete_request_times_out(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(health, "PROBE_TIMEOUT_SECONDS", 0.05)
-    async with running_worker() as harness, health_server(harness.worker) as port:
-        reader, writer = await asyncio.open_connection(LOCALHOST, port)
-        with closing(writer), suppress(ConnectionResetError):
-            writer.write(b"GET /live HTTP/1.1\r\n")
-            assert await asyncio.wait_for(reader.read(), 30) == b""
 
 
 async def test_bad_and_excess_requests_are_rejected_without_logging(
