@@ -6,7 +6,7 @@ from dataclasses import dataclass
 from actors.broker.topology import DEFAULT_RETENTION, Retention
 from actors.worker.permissions import Publishers
 
-COMMIT_INTERVAL_SECONDS = 0.02
+COMMIT_INTERVAL_SECONDS = 0.1
 """The default of `seatwarden run`. A bare `Options()` commits without delay."""
 STALL_THRESHOLD_SECONDS = 0.2
 """The value used by `seatwarden run`. A bare `Options()` disables stall detection."""

@@ -7,10 +7,10 @@ owner republishes unconfirmed messages with the same id and body, so consumers c
 from __future__ import annotations
 
 import asyncio
-import json
 from collections.abc import Callable, Iterable, Iterator
-from itertools import islice, takewhile
+from itertools import takewhile
 
+import pydantic_core
 from structlog.typing import FilteringBoundLogger
 
 from actors.broker.clock import Clock
@@ -29,7 +29,8 @@ MAX_UNCONFIRMED = 10_000
 """The shard pauses at this many unconfirmed messages, not counting those awaiting a retry."""
 MAX_RETRYING = 10_000
 """While this many messages await a retry, further failures are dropped or pause the shard."""
-PUBLISH_BATCH_SIZE = 500
+PUBLISH_BATCH_SIZE = 64
+"""Publishes in flight per shard. Ticks and journal records wait behind them on the connection."""
 _BOUNDED_EXCHANGES = (DECISIONS, DEAD_LETTER_EXCHANGE)
 _DECISION_KEY_PREFIX = f"{DecisionMade.name}."
 
@@ -92,7 +93,7 @@ class Outbox:
             await self._progress.wait_for(lambda: not any(self._sendable()))
 
     async def run(self, connection: Connection, check_lease: Callable[[], None]) -> None:
-        """Publish committed messages in order and retry failures, until cancelled.
+        """Publish committed messages and retry failures, until cancelled.
 
         Args:
             connection: The broker connection.
@@ -109,7 +110,7 @@ class Outbox:
         while True:
             await self._to_send.wait()
             self._to_send.clear()
-            while numbers := [*islice(self._sendable(), PUBLISH_BATCH_SIZE)]:
+            while numbers := self._next_batch():
                 check_lease()
                 await self._publish(connection, numbers)
 
@@ -150,13 +151,18 @@ class Outbox:
         result = await connection.publish(message)
         if result is PublishResult.CONFIRMED:
             self._metrics.confirms.observe(loop.time() - started)
-            if message.exchange == DECISIONS and message.routing_key.startswith(
-                _DECISION_KEY_PREFIX
-            ):
+            if _is_decision(message):
                 # Read the deadline from the body, since a previous owner may have decided it.
-                due = from_rfc3339(json.loads(message.body)["time"])
+                due = from_rfc3339(pydantic_core.from_json(message.body)["time"])
                 self._metrics.lateness_until_confirmed.observe((self._clock.now() - due) / SECOND)
         return result
+
+    def _next_batch(self) -> list[int]:
+        """Return the messages to publish next, in order. Decisions overtake a backlog."""
+        waiting = sorted(
+            self._sendable(), key=lambda number: not _is_decision(self._unconfirmed[number])
+        )
+        return sorted(waiting[:PUBLISH_BATCH_SIZE])
 
     def _sendable(self) -> Iterator[int]:
         committed = takewhile(lambda number: number <= self._committed, self._unconfirmed)
@@ -169,7 +175,7 @@ class Outbox:
         queues. Any other message waits until the worker has restored its destination.
         """
         if result is PublishResult.RETURNED and message.exchange == DECISIONS:
-            if message.routing_key.startswith(_DECISION_KEY_PREFIX):
+            if _is_decision(message):
                 self._metrics.unrouted.inc()
                 self._log.error(
                     "decision_unroutable",
@@ -197,3 +203,7 @@ class Outbox:
     def _remove(self, number: int) -> None:
         del self._unconfirmed[number]
         self._failures.pop(number, None)
+
+
+def _is_decision(message: Message) -> bool:
+    return message.exchange == DECISIONS and message.routing_key.startswith(_DECISION_KEY_PREFIX)
