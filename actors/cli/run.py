@@ -35,7 +35,7 @@ from actors.worker.worker import Worker, WorkerAbortedError
 from statecharts.policies.policy import Policies
 
 _POLICIES_KEPT = "the previous policies remain active"
-_GC_THRESHOLD = 50_000
+_GC_THRESHOLD = 10_000
 """Net allocations between collections. The default of 700 rescans every prefetched message."""
 
 

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable, Iterable, Iterator
-from itertools import takewhile
+from itertools import islice, takewhile
 
 import pydantic_core
 from structlog.typing import FilteringBoundLogger
@@ -29,8 +29,10 @@ MAX_UNCONFIRMED = 10_000
 """The shard pauses at this many unconfirmed messages, not counting those awaiting a retry."""
 MAX_RETRYING = 10_000
 """While this many messages await a retry, further failures are dropped or pause the shard."""
-PUBLISH_BATCH_SIZE = 64
+PUBLISH_BATCH_SIZE = 16
 """Publishes in flight per shard. Ticks and journal records wait behind them on the connection."""
+MAX_OVERTAKING = 128
+"""The most decisions from further back in the outbox that join a batch."""
 _BOUNDED_EXCHANGES = (DECISIONS, DEAD_LETTER_EXCHANGE)
 _DECISION_KEY_PREFIX = f"{DecisionMade.name}."
 
@@ -159,10 +161,10 @@ class Outbox:
 
     def _next_batch(self) -> list[int]:
         """Return the messages to publish next, in order. Decisions overtake a backlog."""
-        waiting = sorted(
-            self._sendable(), key=lambda number: not _is_decision(self._unconfirmed[number])
-        )
-        return sorted(waiting[:PUBLISH_BATCH_SIZE])
+        waiting = [*self._sendable()]
+        rest = waiting[PUBLISH_BATCH_SIZE:]
+        decisions = (number for number in rest if _is_decision(self._unconfirmed[number]))
+        return [*waiting[:PUBLISH_BATCH_SIZE], *islice(decisions, MAX_OVERTAKING)]
 
     def _sendable(self) -> Iterator[int]:
         committed = takewhile(lambda number: number <= self._committed, self._unconfirmed)

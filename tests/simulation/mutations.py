@@ -24,6 +24,7 @@ from statecharts.messages.errors import EventRejectedError
 from statecharts.messages.events import Event
 from statecharts.model import seat
 from statecharts.model.seat import Turn
+from tests.simulation.recorder import RecordingShard
 
 
 @contextmanager
@@ -224,6 +225,12 @@ MUTATIONS = {
     "wall-clock-deadlines": Mutation(_wall_clock_deadlines, "was not read", ("crash", "freeze")),
     "no-outage-detection": Mutation(
         _no_outage_detection, "undetected outage", ("crash", "broker-restart")
+    ),
+    "unfinished-tick": Mutation(
+        lambda: mock.patch.object(RecordingShard, "has_overdue", return_value=False),
+        "interrupted DeadlinesFired",
+        ("crash-at-step", "freeze"),
+        {"commit_batch_size": 1},
     ),
     "reject-rest-of-batch": Mutation(_reject_rest_of_batch, LOST_EVENT, ("drop-connection",)),
     "partial-batch-commit": Mutation(

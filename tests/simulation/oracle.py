@@ -16,6 +16,7 @@ import re
 from collections import Counter, defaultdict
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, field, replace
+from itertools import pairwise
 from typing import Any
 
 from actors.broker.memory.queues import Stream
@@ -260,6 +261,10 @@ class Oracle:
                     _, event = waiting.pop()
                     if event not in applied:
                         self._report(f"{queue}: {operation}, but {event} was not read")
+        for first, second in pairwise(history.operations):
+            is_unfinished = isinstance(first, DeadlinesFired) and first.has_more
+            if is_unfinished and not isinstance(second, DeadlinesFired):
+                self._report(f"{queue}: {second} interrupted {first}")
 
     def _check_outages(self, queue: str, history: JournalHistory) -> None:
         """Check that every long gap between ticks is an outage, during which nothing is decided."""

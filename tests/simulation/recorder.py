@@ -35,6 +35,7 @@ class DeadlinesFired:
 
     before: int
     limit: float
+    has_more: bool
 
 
 @dataclass(frozen=True, slots=True)
@@ -79,8 +80,9 @@ class RecordingShard(Shard):
     def fire(
         self, before: int, processed_at: int | None = None, limit: float = math.inf
     ) -> list[Output]:
-        self.operations.append(DeadlinesFired(before, limit))
-        return super().fire(before, processed_at, limit)
+        outputs = super().fire(before, processed_at, limit)
+        self.operations.append(DeadlinesFired(before, limit, super().has_overdue(before)))
+        return outputs
 
     def apply_outage(self, outage: Outage, at: int) -> list[Output]:
         self.operations.append(OutageApplied(outage, at))

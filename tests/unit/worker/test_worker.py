@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+from itertools import takewhile
 
 import pytest
 
@@ -10,6 +11,7 @@ from actors.broker.memory import MemoryTransport
 from actors.broker.slots import routing_key
 from actors.broker.topology import AUDIT, DEAD_LETTERS, DECISIONS, shared_topology
 from actors.broker.transport import Binding, Queue, Topology
+from actors.worker import outbox
 from actors.worker.options import Options
 from actors.worker.ticks import probe_message
 from tests.support.workers import QUEUE, running_worker, settle, turn_started
@@ -29,6 +31,33 @@ async def test_disconnected_player_folds_after_grace_period() -> None:
             ("buffer", "disconnection_grace"),
             ("disconnection_grace", "auto_action"),
         ]
+
+
+async def test_next_owner_finishes_an_interrupted_tick() -> None:
+    async with running_worker(Options(commit_batch_size=1)) as harness:
+        for number in range(10):
+            await harness.start_turn(f"u{number}", f"t{number}/1", to_call=0)
+        await harness.advance(19.9)
+        harness.clock.advance(200_000)
+        for _ in takewhile(lambda _: not harness.decisions(), range(1000)):
+            await asyncio.sleep(0)
+        await harness.kill()
+        assert 0 < len(harness.decisions()) < 5
+        await harness.advance(10)  # The outage must not postpone the rest of the tick.
+        harness.start()
+        await harness.advance(1)
+        decided = {(turn, deadline) for turn, _, _, deadline in harness.decisions()}
+        assert decided == {(f"u{number}", 20.0) for number in range(10)}
+
+
+async def test_decisions_overtake_an_outbox_backlog(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(outbox, "PUBLISH_BATCH_SIZE", 2)
+    async with running_worker() as harness:
+        for number in range(3):
+            await harness.start_turn(f"u{number}", f"t{number}/1", to_call=0)
+        await harness.advance(21)
+        kinds = [output["type"].split(".")[1] for output in harness.outputs]
+        assert kinds[2:] == ["decision", "decision", "seat", "seat"]
 
 
 async def test_processed_deliveries_are_acknowledged() -> None:
