@@ -98,6 +98,7 @@ class Oracle:
             self._check_order(queue, history, arrivals)
             if self._has_broker_timestamps:
                 self._check_times(queue, history, arrivals)
+                self._check_ticks(queue, history)
                 self._check_outages(queue, history)
                 self._check_outcome(queue, history, arrivals)
         self._check_outbox(outbox)
@@ -261,6 +262,9 @@ class Oracle:
                     _, event = waiting.pop()
                     if event not in applied:
                         self._report(f"{queue}: {operation}, but {event} was not read")
+
+    def _check_ticks(self, queue: str, history: JournalHistory) -> None:
+        """Check that nothing comes between the batches of one tick, even across a crash."""
         for first, second in pairwise(history.operations):
             is_unfinished = isinstance(first, DeadlinesFired) and first.has_more
             if is_unfinished and not isinstance(second, DeadlinesFired):
