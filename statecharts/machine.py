@@ -6,9 +6,10 @@ times are arguments, in microseconds since the Unix epoch.
 """
 
 from collections.abc import Iterable
-from dataclasses import dataclass
 from functools import partial
 
+from msgspec import Struct
+from msgspec.structs import replace
 from transitions import Machine
 
 from statecharts.base.digests import digest64
@@ -71,13 +72,13 @@ ABANDONED = Transition(
 
 # The library is much faster with plain strings than with enum members.
 _STATES = {state.value: state for state in State}
+_NAMES = {state: state.value for state in State}
 _ORDINARY_CHANGES = {
     (State.IDLE, Trigger.TURN_STARTED, State.ACTING),
     (State.ACTING, Trigger.TURN_ACTED, State.IDLE),
 }
 
 
-@dataclass(slots=True)
 class _Draft(Step):
     """A step in progress, with the table entry that matched."""
 
@@ -87,8 +88,7 @@ class _Draft(Step):
     entry: TableEntry | None = None
 
 
-@dataclass(slots=True)
-class Outcome:
+class Outcome(Struct, frozen=True):
     """The result of a step: the new seat, the table entries taken and the outputs."""
 
     seat: Seat
@@ -133,8 +133,8 @@ def step(
     Raises:
         EventRejectedError: If the transition table rejects the event.
     """
-    draft = _Draft(seat.copy(), event, at, effective_time, policy, context, context.table)
-    draft.state_name, draft.omit_ordinary = str(seat.state), omit_ordinary
+    draft = _Draft(replace(seat), event, at, effective_time, policy, context, context.table)
+    draft.state_name, draft.omit_ordinary = _NAMES[seat.state], omit_ordinary
     if event.name in PRESENCE_TRIGGERS:
         _record_presence(draft)
         _reset_disconnected_turns(draft)
@@ -180,7 +180,7 @@ def forecast_decision(seat: Seat, context: ShardContext) -> DecisionMade | None:
             if isinstance(output, DecisionMade):
                 return output
         if outcome.table is not None:
-            context = context._replace(table=outcome.table)
+            context = replace(context, table=outcome.table)
         if outcome.seat.deadline == due and outcome.seat.timer_trigger is seat.timer_trigger:
             return None  # the deadline did not advance
         seat = outcome.seat
@@ -199,7 +199,7 @@ def abandon(seat: Seat, at: int) -> Outcome | None:
     turn = seat.turn
     if turn is None or seat.state not in OPEN_STATES:
         return None
-    idle = seat.copy()
+    idle = replace(seat)
     idle.turn, idle.state = None, State.IDLE
     idle.remember_closed(turn.turn_id, turn.fingerprint)
     notice = TurnUncovered(
@@ -315,7 +315,7 @@ def _propagate_trace(
         and turn is not None
         and (previous_turn is None or previous_turn.turn_id != turn.turn_id)
     ):
-        draft.seat.turn = turn._replace(trace=step_trace)
+        draft.seat.turn = replace(turn, trace=step_trace)
     previous_turn_id = None if previous_turn is None else previous_turn.turn_id
     return trace, tuple(
         output.model_copy(update={"trace": step_trace})
@@ -351,10 +351,10 @@ def _record_presence(draft: Step) -> None:
         had_session = any(session.player == player for session in previous)
         if had_session or turn.engine_connected is not None:
             deadline = cap_at_pause(turn, draft.at) + turn.policy.min_after_reconnect
-            seat.turn = turn._replace(reconnect_deadline=deadline)
+            seat.turn = replace(turn, reconnect_deadline=deadline)
     snapshots = tuple(_correct_snapshot(draft, snapshot, player) for snapshot in turn.end_snapshots)
     if snapshots != turn.end_snapshots:
-        seat.turn = draft.turn._replace(end_snapshots=snapshots)
+        seat.turn = replace(draft.turn, end_snapshots=snapshots)
         draft.presence_changed = True
 
 

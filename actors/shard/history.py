@@ -11,6 +11,9 @@ from collections.abc import Mapping
 from itertools import starmap
 from typing import Any, Literal, NamedTuple, get_args
 
+from msgspec import Struct
+from msgspec.structs import astuple, replace
+
 from statecharts.model.seat import Turn
 
 MAX_ENTRIES = 64
@@ -146,7 +149,7 @@ class TurnHistory(NamedTuple):
         return self._replace(entries=tuple(kept), omitted=self.omitted + dropped)
 
 
-class TurnStart(NamedTuple):
+class TurnStart(Struct, frozen=True, gc=False):
     """Stands in for the history of a turn in which nothing has happened since an ordinary start.
 
     It holds the parts of the start's `EventEntry` that the seat does not.
@@ -187,7 +190,7 @@ _PAYLOAD_INDEX = EventEntry._fields.index("payload")
 def dump(history: TurnHistory | TurnStart) -> list[Any]:
     """Convert a history to JSON-serializable values."""
     if isinstance(history, TurnStart):
-        return [*history]
+        return [*astuple(history)]
     *header, sessions, entries, omitted, end_sessions, timed_out_at = history
     tagged = [[_TAGS[type(entry)], *entry] for entry in entries]
     return [*header, sessions, tagged, omitted, end_sessions, timed_out_at]
@@ -199,8 +202,8 @@ def load(data: list[Any]) -> TurnHistory | TurnStart | None:
     An unreadable history must not prevent the turn from being restored and decided.
     """
     try:
-        if len(data) == len(TurnStart._fields):
-            return TurnStart._make((*data[:-1], tuple(map(_freeze, data[-1]))))
+        if len(data) == len(TurnStart.__struct_fields__):
+            return replace(TurnStart(*data), values=tuple(map(_freeze, data[-1])))
         history = TurnHistory._make(data)
         name, digest = history.policy
         return history._replace(

@@ -7,7 +7,9 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from contextlib import contextmanager
-from typing import Any, NamedTuple
+from typing import Any
+
+from msgspec import Struct
 
 from actors.shard.history import (
     AdviceEntry,
@@ -53,7 +55,7 @@ _OTHER_TURN_FIELDS = ("hand_id", "turn_id")
 """The fields recorded for a `turn.started` other than the one that opened the turn."""
 
 
-class ReceivedEvent(NamedTuple):
+class ReceivedEvent(Struct, frozen=True):
     """An event with its arrival, processing and effective times (see `EventEntry`)."""
 
     event: Event
@@ -176,7 +178,7 @@ class HistoryRecorder:
         self, actor: SeatActor, received: ReceivedEvent, policy: Policy, context: ShardContext
     ) -> None:
         """Apply a presence event to the timeouts that it predates, and drop expired ones."""
-        event, arrival, _, effective_time = received
+        event, arrival, effective_time = received.event, received.arrival, received.effective_time
         key, remaining = (actor.seat.table_id, actor.seat.number), []
         for timeout in actor.timeouts:
             if arrival > timeout.ended_at + RETENTION:
@@ -248,7 +250,7 @@ def is_ordinary(actor: SeatActor, event: Event, outages: tuple[Outage, ...]) -> 
 
 
 def _turn_start(received: ReceivedEvent, table_entry: TableEntry) -> TurnStart:
-    event, arrival, processed_at, _ = received
+    event, arrival, processed_at = received.event, received.arrival, received.processed_at
     values = tuple(map(vars(event.data).get, _START_FIELDS))
     return TurnStart(
         event.id, event.source, event.reported_time, arrival, processed_at, table_entry.id, values
@@ -263,11 +265,10 @@ def _expand(start: TurnHistory | TurnStart, seat: Seat) -> TurnHistory:
     assert turn is not None  # noqa: S101 - the start opened it
     fields = zip(_START_FIELDS, start.values, strict=True)
     payload = {field: value for field, value in fields if value is not None}
+    header = name, start.id, start.source, start.timestamp, start.arrival, start.processed_at
     change = State.IDLE.value, seat.state.value, name, seat.deadline, transition
     entries = (
-        EventEntry(
-            name, *start[:5], turn.started, "applied", transition, None, None, None, payload
-        ),
+        EventEntry(*header, turn.started, "applied", transition, None, None, None, payload),
         TransitionEntry(start.arrival, *change, connected=True, processed_at=None),
     )
     sessions = _summarize_sessions(seat.sessions, turn.player_id)
@@ -379,8 +380,11 @@ def _unapplied_entry(
 
 def _header(received: ReceivedEvent) -> tuple[str, str, str, int, int, int | None, int]:
     """Return the leading fields of an `EventEntry`: the event's identity and times."""
-    event = received.event
-    return event.name.value, event.id, event.source, event.reported_time, *received[1:]
+    event, times = (
+        received.event,
+        (received.arrival, received.processed_at, received.effective_time),
+    )
+    return event.name.value, event.id, event.source, event.reported_time, *times
 
 
 def _undecoded_entry(rejection: EventRejectedError, processed_at: int) -> EventEntry:

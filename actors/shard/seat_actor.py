@@ -1,6 +1,6 @@
 """The actor that owns one seat. The shard's queue is its mailbox."""
 
-from dataclasses import dataclass
+from msgspec import Struct
 
 from actors.shard.history import TurnHistory, TurnStart
 from actors.shard.late_reports import Timeout
@@ -8,8 +8,7 @@ from actors.shard.storms import Player
 from statecharts.model.seat import Seat
 
 
-@dataclass(slots=True)
-class SeatActor:
+class SeatActor(Struct, gc=False):
     """Holds a seat, which the shard replaces after each successful step, and its records."""
 
     seat: Seat

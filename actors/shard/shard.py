@@ -7,8 +7,10 @@ whether they come from the broker or from a file. Times are in microseconds.
 import math
 from collections import Counter
 from collections.abc import Collection, Iterable, Iterator
-from dataclasses import dataclass
 from enum import StrEnum
+
+from msgspec import Struct
+from msgspec.structs import replace
 
 from actors.shard.gateways import MAX_GATEWAYS, GatewayMonitor
 from actors.shard.history import empty_history
@@ -25,7 +27,6 @@ from statecharts import machine
 from statecharts.base.digests import digest64
 from statecharts.base.states import State, Trigger
 from statecharts.base.time import MILLISECOND, SECOND
-from statecharts.machine import Outcome
 from statecharts.messages.errors import EventRejectedError, RejectionCode
 from statecharts.messages.events import Event
 from statecharts.messages.outputs import EventRefused, Output, TableState
@@ -36,7 +37,7 @@ from statecharts.model.presence import SessionReset
 from statecharts.model.seat import Seat
 from statecharts.model.step import OutageDetected, TimerFired
 from statecharts.model.table import apply_table_event
-from statecharts.model.transitions import Ignored
+from statecharts.model.transitions import Ignored, TableEntry, Transition
 from statecharts.policies.policy import Policies, Policy
 
 MAX_RESETS = 4
@@ -45,6 +46,7 @@ MAX_OUTAGES = 16
 ENGINE_TIMEOUT = 30 * SECOND
 """How long an engine may take to close a decided turn before it is reported."""
 DUPLICATE_REASON = "duplicate or outdated table event"
+FAILURE_REASON = "the event could not be processed because of an internal error"
 
 
 class Verdict(StrEnum):
@@ -55,8 +57,7 @@ class Verdict(StrEnum):
     REJECTED = "refused"
 
 
-@dataclass(slots=True)
-class EventResult:
+class EventResult(Struct, frozen=True):
     """The result of applying one event.
 
     Attributes:
@@ -150,7 +151,7 @@ class Shard:
         Returns:
             The verdict and the outputs. A rejection is returned, not raised.
         """
-        if event.name is Trigger.TABLE_QUERY:
+        if event.seat is None and event.name is Trigger.TABLE_QUERY:
             return EventResult(Verdict.APPLIED, [self.query(event, arrival)])
         outputs: list[Output] = []
         while expiry := self.gateways.next_expiry(arrival):
@@ -160,26 +161,14 @@ class Shard:
         event = self._correct_clock(event, arrival)
         received = ReceivedEvent(event, arrival, processed_at, self._effective_time(event, arrival))
         try:
-            if event.name is Trigger.GATEWAY_HEARTBEAT:
-                was_down = self.gateways.is_down(event.source)
-                if not self.gateways.record_heartbeat(event, arrival, self.outages):
-                    return EventResult(Verdict.IGNORED, outputs, "duplicate or outdated heartbeat")
-                if not was_down:
-                    return EventResult(Verdict.APPLIED, outputs)
-            elif event.name is Trigger.GATEWAY_RESET:
-                ended_at = self.gateways.record_reset(event, received.effective_time)
-                received = received._replace(effective_time=ended_at)
-            policy = self._resolve_policy(event)
-            actors = self._store.register_arrival(event, arrival)
-            self._fire_overdue(actors, arrival, processed_at, outputs)
-            self._watermark = max(self._watermark, arrival)
-            result = self._dispatch(received, policy, actors, outputs)
+            if event.seat is None:
+                ignored = self._apply_shared_event(received, outputs)
+            else:
+                ignored = self._apply_seat_event(received, event.seat, outputs)
         except EventRejectedError as rejection:
             outputs.append(self._reject(received, rejection))
             return EventResult(Verdict.REJECTED, outputs, rejection.detail, rejection)
-        if event.name is Trigger.PLAYER_CONNECTED and result.verdict is Verdict.APPLIED:
-            self.gateways.record_connect(event.source, arrival, self.outages)
-        return result
+        return EventResult(Verdict.IGNORED if ignored else Verdict.APPLIED, outputs, ignored)
 
     def query(self, event: Event, at: int, *, with_decisions: bool = True) -> TableState:
         """Return the reply to `table.query`. Nothing changes, and no overdue deadline fires."""
@@ -273,7 +262,7 @@ class Shard:
     def _effective_time(self, event: Event, arrival: int) -> int:
         """Return the event time, capped at the arrival time and bounded by `max_clock_lag`."""
         effective_time = min(event.reported_time, arrival)
-        if event.name is Trigger.TURN_STARTED and self.max_clock_lag is not None:
+        if self.max_clock_lag is not None and event.name is Trigger.TURN_STARTED:
             return max(effective_time, arrival - self.max_clock_lag)
         return effective_time
 
@@ -283,7 +272,9 @@ class Shard:
         table = store.ensure_table(event.table_id, arrival).state if event.table_id else None
         known = self._corrections if table is None else table.corrections
         latest = self._latest_times
-        is_behind = any(item.timestamp >= event.timestamp for item in self._corrections)
+        is_behind = self._corrections and any(
+            item.timestamp >= event.timestamp for item in self._corrections
+        )
         if known or is_behind or table is None or event.timestamp > arrival + TOLERANCE:
             if table is None:
                 # Heartbeats are too frequent for a scan, and are not compared with table events.
@@ -297,47 +288,66 @@ class Shard:
         record_timestamp(latest, event)
         return event
 
-    def _dispatch(
-        self,
-        received: ReceivedEvent,
-        policy: Policy,
-        actors: list[SeatActor],
-        outputs: list[Output],
-    ) -> EventResult:
-        """Apply an event to the shared state and then to each affected seat."""
-        event, arrival, _, effective_time = received
-        if event.name is Trigger.TURN_STARTED:
-            self._check_unique_turn_id(event)
-        if event.seat is None and not self._update_shared_state(event, effective_time, arrival):
+    def _apply_seat_event(
+        self, received: ReceivedEvent, number: int, outputs: list[Output]
+    ) -> str | None:
+        """Apply an event to one seat. Return the reason if it is ignored."""
+        event, arrival = received.event, received.arrival
+        start = event.data if isinstance(event.data, TurnStarted) else None
+        policy = self._resolve_policy(event, start.policy) if start else self.policies.default
+        actor = self._store.register_seat_arrival(event.table_id, number, arrival)
+        self._advance((actor,), received, outputs)
+        if start:
+            self._check_unique_turn_id(event, start.turn_id)
+        entry = self._step(actor, received, arrival, policy, outputs)
+        if entry is None:
+            raise EventRejectedError(RejectionCode.FAILED, FAILURE_REASON, event.identity)
+        if isinstance(entry, Ignored):
+            return entry.description
+        if event.name in DISCONNECT_TRIGGERS:
+            outputs.extend(self._detect_storms(received))
+        elif event.name is Trigger.PLAYER_CONNECTED:
+            self.gateways.record_connect(event.source, arrival, self.outages)
+        return None
+
+    def _apply_shared_event(self, received: ReceivedEvent, outputs: list[Output]) -> str | None:
+        """Apply a table or gateway event. Return the reason if it is ignored."""
+        event, arrival, policy = received.event, received.arrival, self.policies.default
+        if event.name is Trigger.GATEWAY_HEARTBEAT:
+            was_down = self.gateways.is_down(event.source)
+            is_new = self.gateways.record_heartbeat(event, arrival, self.outages)
+            if not (is_new and was_down):
+                return None if is_new else "duplicate or outdated heartbeat"
+        elif event.name is Trigger.GATEWAY_RESET:
+            ended_at = self.gateways.record_reset(event, received.effective_time)
+            received = replace(received, effective_time=ended_at)
+        actors = self._store.register_arrival(event, arrival)
+        self._advance(actors, received, outputs)
+        if not self._update_shared_state(event, received.effective_time, arrival):
             self._record_unapplied(actors, received, DUPLICATE_REASON)
             if self.spans is not None:
                 self.spans.record_event(received, Verdict.IGNORED)
-            return EventResult(Verdict.IGNORED, outputs, DUPLICATE_REASON)
+            return DUPLICATE_REASON
         if self.spans is not None and not actors:
             self.spans.record_event(received, Verdict.APPLIED)
-        reasons: list[str | None] = []
-        errors_before = len(self.internal_errors)
-        for actor in actors:
-            outcome = self._step(actor, received, arrival, policy, outputs)
-            if outcome is not None:
-                reasons.append(
-                    outcome.entry.description if isinstance(outcome.entry, Ignored) else None
-                )
-        if event.name in DISCONNECT_TRIGGERS and None in reasons:  # At least one seat applied it.
+        entries = [self._step(actor, received, arrival, policy, outputs) for actor in actors]
+        if event.name in DISCONNECT_TRIGGERS and any(isinstance(e, Transition) for e in entries):
             outputs.extend(self._detect_storms(received))
-        if len(self.internal_errors) > errors_before:
-            raise EventRejectedError(
-                RejectionCode.FAILED,
-                "the event could not be processed because of an internal error",
-                event.identity,
-            )
-        if event.seat is not None and reasons[0] is not None:
-            return EventResult(Verdict.IGNORED, outputs, reasons[0])
-        return EventResult(Verdict.APPLIED, outputs)
+        if not all(entries):
+            raise EventRejectedError(RejectionCode.FAILED, FAILURE_REASON, event.identity)
+        return None
+
+    def _advance(
+        self, actors: Iterable[SeatActor], received: ReceivedEvent, outputs: list[Output]
+    ) -> None:
+        """Bring these seats, and the watermark, up to an event's arrival."""
+        if self.deadlines.next(received.arrival):
+            self._fire_overdue(actors, received.arrival, received.processed_at, outputs)
+        self._watermark = max(self._watermark, received.arrival)
 
     def _reject(self, received: ReceivedEvent, rejection: EventRejectedError) -> EventRefused:
         """Record a rejection in the turn history and the trace, and return its notice."""
-        event, arrival, processed_at, _ = received
+        event, arrival, processed_at = received.event, received.arrival, received.processed_at
         self._record_unapplied(self._addressed_actors(event), received, rejection.detail, rejection)
         notice = build_rejection_notice(rejection, arrival)
         if self.spans is not None:
@@ -353,8 +363,7 @@ class Shard:
         self.expired_gateways.append(source)
         received = ReceivedEvent(event, due, processed_at, event.timestamp)
         actors = self._store.register_arrival(event, due)
-        self._fire_overdue(actors, due, processed_at, outputs)
-        self._watermark = max(self._watermark, due)
+        self._advance(actors, received, outputs)
         for actor in actors:
             self._step(actor, received, due, self.policies.default, outputs)
         if actors:
@@ -378,9 +387,8 @@ class Shard:
                     self.spans.record_output(received, notice)
                 yield notice
 
-    def _check_unique_turn_id(self, event: Event) -> None:
+    def _check_unique_turn_id(self, event: Event, turn_id: str) -> None:
         """Reject a `turn.started` whose turn id is in use at another seat of the table."""
-        turn_id = event.payload(TurnStarted).turn_id
         for number, actor in self._store.tables[event.table_id].seats.items():
             turn = actor.seat.turn
             if turn and turn.turn_id == turn_id and not self._is_duplicate_start(event):
@@ -404,8 +412,7 @@ class Shard:
                 self._resets.pop(next(iter(self._resets)))
         return True
 
-    def _resolve_policy(self, event: Event) -> Policy:
-        name = event.data.policy if isinstance(event.data, TurnStarted) else None
+    def _resolve_policy(self, event: Event, name: str | None) -> Policy:
         policy = self.policies.get(name)
         if policy is None and self._is_duplicate_start(event):
             # The policy was removed after the turn began. A duplicate is ignored under any policy.
@@ -431,7 +438,7 @@ class Shard:
         outputs: list[Output],
     ) -> None:
         """Fire these seats' deadlines that are strictly earlier than `before`, earliest first."""
-        while self.deadlines.next(before):
+        while True:
             due = [
                 (deadline, actor.seat.table_id, actor.seat.number, actor)
                 for actor in actors
@@ -463,8 +470,8 @@ class Shard:
         at: int,
         policy: Policy,
         outputs: list[Output],
-    ) -> Outcome | None:
-        """Step one actor. On an internal error, abandon its open turn and return None."""
+    ) -> TableEntry | None:
+        """Step one actor and return the entry taken. An internal error abandons its open turn."""
         outcome, seat = None, actor.seat
         context = self._context(seat.table_id)
         try:
@@ -498,11 +505,10 @@ class Shard:
             self.spans.record_step(seat, cause, result)
         updated = actor.seat
         key = (updated.table_id, updated.number)
-        self._store.count_transition(seat.state, updated.state)
+        self._store.record_step(key, seat.state, updated.state)
         self.deadlines.move(key, updated.deadline)
         actor.player = self.storms.update(key, actor.player, updated)
-        self._store.mark_changed(key)
-        return outcome
+        return outcome.entries[-1] if outcome else None
 
     def _context(self, table_id: str) -> ShardContext:
         table = self._store.tables[table_id].state

@@ -138,7 +138,7 @@ def _step_span(trace: TraceContext, seat: Seat, cause: Cause, outcome: Outcome) 
 
 
 def _event_span(trace: TraceContext, received: ReceivedEvent, verdict: str) -> Span:
-    event, arrival, processed_at, _ = received
+    event, arrival, processed_at = received.event, received.arrival, received.processed_at
     attributes = {
         "table": event.table_id or None,
         "seat": event.seat,

@@ -3,7 +3,8 @@
 import heapq
 import math
 from collections.abc import Iterable, Iterator
-from dataclasses import dataclass
+
+from msgspec import Struct
 
 from actors.shard.seat_actor import SeatActor
 from actors.shard.snapshots import SeatKey, ShardSnapshot, SnapshotEntry
@@ -26,8 +27,7 @@ Seats = dict[SeatKey, SnapshotEntry[Seat] | None]
 Tables = dict[str, SnapshotEntry[Table] | None]
 
 
-@dataclass(slots=True)
-class StoredTable:
+class StoredTable(Struct, gc=False):
     """A table's state, its seats and the arrival time of its last event."""
 
     state: Table
@@ -84,24 +84,24 @@ class SeatStore:
         return entry
 
     def register_arrival(self, event: Event, arrival: int) -> list[SeatActor]:
-        """Record an arrival and return the affected actors, creating a new seat or table."""
-        if not event.table_id:
-            actors = self.affected_actors(event)
-            for table_id in dict.fromkeys(actor.seat.table_id for actor in actors):
-                self.tables[table_id].last_arrival = arrival
-                self._changed_tables[table_id] = None
-            return actors
-        table_id = event.table_id
-        entry = self.ensure_table(table_id, arrival)
+        """Record the arrival of a table or gateway event, and return the affected actors."""
+        actors = self.affected_actors(event)
+        table_ids = [event.table_id] if event.table_id else [a.seat.table_id for a in actors]
+        for table_id in table_ids:
+            self.tables[table_id].last_arrival = arrival
+            self._changed_tables[table_id] = None
+        return actors
+
+    def register_seat_arrival(self, table_id: str, number: int, arrival: int) -> SeatActor:
+        """Record an arrival at an existing table, and return the seat's actor, which may be new."""
+        entry = self.tables[table_id]
         entry.last_arrival = arrival
         self._changed_tables[table_id] = None
-        if event.seat is None:
-            return self.affected_actors(event)
-        if event.seat not in entry.seats:
-            seat = Seat(table_id, event.seat, seq=self.seq_floor)
-            entry.seats[event.seat] = SeatActor(seat, arrival)
+        if (actor := entry.seats.get(number)) is None:
+            seat = Seat(table_id, number, seq=self.seq_floor)
+            actor = entry.seats[number] = SeatActor(seat, arrival)
             self.state_counts[seat.state] += 1
-        return [entry.seats[event.seat]]
+        return actor
 
     @property
     def changed_seat_count(self) -> int:
@@ -112,8 +112,9 @@ class SeatStore:
         """Mark a seat as changed."""
         self._changed_seats[key] = None
 
-    def count_transition(self, before: State, after: State) -> None:
-        """Update the state counts after a transition."""
+    def record_step(self, key: SeatKey, before: State, after: State) -> None:
+        """Mark a seat as changed, and update the state counts."""
+        self._changed_seats[key] = None
         if before is not after:
             self.state_counts[before] -= 1
             self.state_counts[after] += 1

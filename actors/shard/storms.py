@@ -10,6 +10,8 @@ from collections.abc import Iterator
 from dataclasses import dataclass, field
 from heapq import heappop, heappush
 
+from msgspec import Struct
+
 from actors.shard.snapshots import SeatKey
 from statecharts.base.digests import digest64
 from statecharts.base.states import Trigger
@@ -26,8 +28,7 @@ DISCONNECT_TRIGGERS = (Trigger.PLAYER_DISCONNECTED, Trigger.GATEWAY_RESET, Trigg
 """The events that can start a storm."""
 
 
-@dataclass(slots=True)
-class Player:
+class Player(Struct, frozen=True, gc=False):
     """A player whose turn it is: their policy's digest, latest gateway and disconnect time.
 
     The player counts until the turn closes. Stopping at the decision instead would make the counts

@@ -3,6 +3,8 @@
 They also charge the grace time and protection used to the player's account.
 """
 
+from msgspec.structs import replace
+
 from statecharts.base.digests import digest64
 from statecharts.base.states import State, Trigger
 from statecharts.base.time import MILLISECOND
@@ -28,16 +30,17 @@ def start_time_bank(step: Step, _transition: Transition) -> None:
     bank_end = step.at + step.turn.bank
     deadline = schedule(step, bank_end)
     # `bank_credit` is time added by outages and pauses, which is not charged to the time bank.
-    turn = step.turn._replace(
-        bank_started=step.at, bank_credit=deadline - bank_end, deadline=deadline
+    turn = replace(
+        step.turn, bank_started=step.at, bank_credit=deadline - bank_end, deadline=deadline
     )
     if turn.policy.time_bank_while_disconnected != "never":
         # The time bank also runs while disconnected, so presence at its start no longer matters.
         original_start = turn.end_snapshots[0].at if turn.end_snapshots else None
-        turn = turn._replace(
+        turn = replace(
+            turn,
             end_snapshots=tuple(
                 snapshot for snapshot in turn.end_snapshots if snapshot.at != original_start
-            )
+            ),
         )
     step.seat.turn = with_end_snapshots(step, turn, bank_end) if deadline != bank_end else turn
 
@@ -53,7 +56,8 @@ def enter_buffer(step: Step, transition: Transition) -> None:
         original_end = max(original_end, step.at + turn.policy.min_after_reconnect)
     buffer_end = schedule(step, step.at + turn.policy.buffer)
     grace_end = schedule(step, original_end)
-    step.seat.turn = turn._replace(
+    step.seat.turn = replace(
+        turn,
         bank_used=bank_used(step, transition, turn),
         end_snapshots=(*turn.end_snapshots, snapshot_presence(step, turn, step.at)),
         ended_at=step.at,
@@ -72,10 +76,10 @@ def wait_for_report(step: Step, transition: Transition) -> None:
         # A storm hold stands in for the grace period. Without one, only protection is at stake.
         hold_end = step.storm_hold_end()
         is_held = hold_end is not None
-        turn = turn._replace(
-            grace_end=hold_end, charged_from=None, is_held=is_held, grace_started=is_held
+        turn = replace(
+            turn, grace_end=hold_end, charged_from=None, is_held=is_held, grace_started=is_held
         )
-    step.seat.turn = turn._replace(deadline=schedule(step, step.at + turn.policy.report_wait))
+    step.seat.turn = replace(turn, deadline=schedule(step, step.at + turn.policy.report_wait))
 
 
 def enter_grace(step: Step, _transition: Transition) -> None:
@@ -83,7 +87,7 @@ def enter_grace(step: Step, _transition: Transition) -> None:
     turn = _begin_grace(step)
     assert turn.grace_end is not None  # noqa: S101 - set at the turn end
     until = schedule(step, max(turn.grace_end, cap_at_pause(turn, step.at)))
-    step.seat.turn = turn._replace(end_snapshots=(), grace_end=until, deadline=until, grace_uses=1)
+    step.seat.turn = replace(turn, end_snapshots=(), grace_end=until, deadline=until, grace_uses=1)
 
 
 def enter_grace_directly(step: Step, transition: Transition) -> None:
@@ -98,7 +102,7 @@ def hold_in_grace(step: Step, _transition: Transition) -> None:
     assert until is not None  # noqa: S101 - checked by the guard
     charge_grace(step)
     until = schedule(step, until)
-    step.seat.turn = turn._replace(is_held=True, charged_from=None, grace_end=until, deadline=until)
+    step.seat.turn = replace(turn, is_held=True, charged_from=None, grace_end=until, deadline=until)
     step.rescheduled_by = Trigger.DEADLINE
 
 
@@ -109,7 +113,8 @@ def hold_at_turn_end(step: Step, transition: Transition) -> None:
     turn, until = step.turn, step.storm_hold_end()
     assert until is not None  # noqa: S101 - checked by the guard
     until = schedule(step, until)
-    step.seat.turn = turn._replace(
+    step.seat.turn = replace(
+        turn,
         bank_used=bank_used(step, transition, turn),
         end_snapshots=(),
         ended_at=step.at,
@@ -145,8 +150,8 @@ def enter_returned(step: Step, transition: Transition) -> None:
         is_late_report = turn.ended_at is not None and step.effective_time <= turn.ended_at
         is_resumed = transition.trigger is Trigger.GATEWAY_HEARTBEAT  # a reset may be in transit
         if until > grace_end or not (is_late_report or is_resumed):
-            turn = turn._replace(has_returned=True, grace_end=until)
-    step.seat.turn = turn._replace(end_snapshots=(), deadline=until)
+            turn = replace(turn, has_returned=True, grace_end=until)
+    step.seat.turn = replace(turn, end_snapshots=(), deadline=until)
 
 
 def stay_returned(step: Step, transition: Transition) -> None:
@@ -162,21 +167,21 @@ def grant_minimum_time(step: Step, _transition: Transition) -> None:
     """Give the rest of the minimum time after a reconnect. It does not count as a grace period."""
     assert step.turn.reconnect_deadline is not None  # noqa: S101 - checked by the guard
     until = schedule(step, step.turn.reconnect_deadline)
-    step.seat.turn = step.turn._replace(
-        end_snapshots=(), has_returned=True, grace_end=until, deadline=until
+    step.seat.turn = replace(
+        step.turn, end_snapshots=(), has_returned=True, grace_end=until, deadline=until
     )
 
 
 def resume_grace(step: Step, _transition: Transition) -> None:
     """Resume the same grace period after another disconnect."""
     turn = step.turn
-    step.seat.turn = turn._replace(deadline=turn.grace_end, grace_uses=turn.grace_uses + 1)
+    step.seat.turn = replace(turn, deadline=turn.grace_end, grace_uses=turn.grace_uses + 1)
 
 
 def end_grace(step: Step, _transition: Transition) -> None:
     """End the grace period now, after more disconnects than the policy allows."""
     now = schedule(step, cap_at_pause(step.turn, step.at))
-    step.seat.turn = step.turn._replace(grace_end=now, deadline=now)
+    step.seat.turn = replace(step.turn, grace_end=now, deadline=now)
 
 
 def decide(step: Step, transition: Transition) -> None:
@@ -217,7 +222,8 @@ def decide(step: Step, transition: Transition) -> None:
         protection_left=grace.protection_left(step.account, turn),
     )
     step.outputs.append(decision)
-    seat.turn = turn._replace(
+    seat.turn = replace(
+        turn,
         deadline=None,
         end_snapshots=(),
         bank_used=time_bank_used,
@@ -269,7 +275,7 @@ def _use_protection(step: Step) -> None:
         protection_uses=(*account.protection_uses, step.at)[-MAX_PROTECTION_USES:]
     )
     if turn.protection_left is not None:
-        step.seat.turn = turn._replace(protection_left=turn.protection_left - 1)
+        step.seat.turn = replace(turn, protection_left=turn.protection_left - 1)
 
 
 def _advise(step: Step) -> None:
@@ -346,7 +352,7 @@ def _begin_grace(step: Step) -> Turn:
     assert turn.grace_end is not None  # noqa: S101 - set at the turn end
     if turn.grace_started or turn.has_returned:
         return turn
-    turn, account = turn._replace(grace_started=True), step.account
+    turn, account = replace(turn, grace_started=True), step.account
     is_free = turn.charged_from is None
     if turn.policy.grace_uses_per_hand is not None and not is_free:
         account = account.for_hand(digest64(turn.hand_id))
@@ -365,5 +371,5 @@ def _begin_grace(step: Step) -> Turn:
             + end
             - original_end
         )
-        turn = turn._replace(grace_end=end, charged_from=None if is_free else since)
+        turn = replace(turn, grace_end=end, charged_from=None if is_free else since)
     return turn

@@ -1,5 +1,7 @@
 """Effects that postpone deadlines (extensions, pauses, outages), and timer arithmetic."""
 
+from msgspec.structs import replace
+
 from statecharts.base.digests import digest64
 from statecharts.base.states import State, Trigger
 from statecharts.model.context import skip_outages
@@ -15,9 +17,9 @@ def extend_turn(step: Step, transition: Transition) -> None:
     assert turn.deadline is not None  # noqa: S101 - an open turn has a deadline
     original_end = (turn.end_snapshots[0].at if turn.end_snapshots else turn.deadline) + extension
     deadline = schedule(step, original_end)
-    turn = turn._replace(end_snapshots=(), deadline=deadline)
+    turn = replace(turn, end_snapshots=(), deadline=deadline)
     if transition.source is State.TIME_BANK:
-        turn = turn._replace(bank=turn.bank + extension)
+        turn = replace(turn, bank=turn.bank + extension)
     step.seat.turn = (
         with_end_snapshots(step, turn, original_end) if deadline != original_end else turn
     )
@@ -33,8 +35,9 @@ def reopen_turn(step: Step, transition: Transition) -> None:
     deadline = schedule(step, original_end)
     if turn.bank_started is not None:
         bank = turn.bank + extension
-        turn = turn._replace(bank=bank, bank_credit=deadline - turn.bank_started - bank)
-    turn = turn._replace(
+        turn = replace(turn, bank=bank, bank_credit=deadline - turn.bank_started - bank)
+    turn = replace(
+        turn,
         deadline=deadline,
         end_snapshots=(),
         ended_at=None,
@@ -55,7 +58,8 @@ def extend_grace(step: Step, transition: Transition) -> None:
     turn, extension = step.turn, step.as_extension().duration
     assert turn.deadline is not None  # noqa: S101 - an open turn has a deadline
     deadline = schedule(step, turn.deadline + extension)
-    step.seat.turn = turn._replace(
+    step.seat.turn = replace(
+        turn,
         deadline=deadline,
         grace_end=None if turn.grace_end is None else schedule(step, turn.grace_end + extension),
         charged_from=None if turn.charged_from is None else turn.charged_from + extension,
@@ -71,7 +75,7 @@ def store_extension(step: Step, _transition: Transition) -> None:
 def pause_timers(step: Step, _transition: Transition) -> None:
     """Pause the turn's timers."""
     since = max(step.effective_time, step.turn.started)
-    step.seat.turn = step.turn._replace(paused_at=since)
+    step.seat.turn = replace(step.turn, paused_at=since)
     step.rescheduled_by = Trigger.TABLE_PAUSED
 
 
@@ -89,7 +93,8 @@ def resume_timers(step: Step, transition: Transition) -> None:
 
     deadline = postpone(turn.deadline)
     credit = (deadline or 0) - (turn.deadline or 0) if transition.source is State.TIME_BANK else 0
-    step.seat.turn = turn._replace(
+    step.seat.turn = replace(
+        turn,
         paused_at=None,
         pauses=(*turn.pauses, (paused_at, paused_at + pause))[-MAX_PAUSES:],
         away_action_at=postpone(turn.away_action_at),
@@ -127,7 +132,8 @@ def postpone_deadlines(step: Step, transition: Transition) -> None:
     step.rescheduled_by = Trigger.OUTAGE
     delay = (deadline or 0) - (turn.deadline or 0)
     credit = delay if transition.source is State.TIME_BANK else 0
-    step.seat.turn = turn._replace(
+    step.seat.turn = replace(
+        turn,
         charged_from=None if turn.charged_from is None else turn.charged_from + delay,
         deadline=deadline,
         away_action_at=postpone(turn.away_action_at),
@@ -167,9 +173,9 @@ def with_end_snapshots(step: Step, turn: Turn, original_end: int) -> Turn:
         return turn
     snapshot = snapshot_presence(step, turn, original_end)
     if not turn.bank or turn.bank_started is not None:
-        return turn._replace(end_snapshots=(snapshot,))
+        return replace(turn, end_snapshots=(snapshot,))
     bank_end = snapshot_presence(step, turn, original_end + turn.bank)
-    return turn._replace(end_snapshots=(snapshot._replace(starts_bank=True), snapshot, bank_end))
+    return replace(turn, end_snapshots=(snapshot._replace(starts_bank=True), snapshot, bank_end))
 
 
 def snapshot_presence(step: Step, turn: Turn, instant: int) -> PresenceSnapshot:

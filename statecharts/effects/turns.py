@@ -1,5 +1,7 @@
 """Effects that open and close turns, and record card choices, away status and departures."""
 
+from msgspec.structs import replace
+
 from statecharts.base.digests import digest64
 from statecharts.base.states import Trigger
 from statecharts.base.time import from_seconds
@@ -77,15 +79,15 @@ def open_turn(step: Step, _transition: Transition) -> None:
         fingerprint=fingerprint,
     )
     if is_away:
-        turn = turn._replace(away_action_at=schedule(step, started))
+        turn = replace(turn, away_action_at=schedule(step, started))
     if paused_at is not None:
-        turn = turn._replace(paused_at=max(paused_at, started))
+        turn = replace(turn, paused_at=max(paused_at, started))
     if policy.consecutive_grace_seconds and step.is_connected():
         step.account = step.account.after_reconnect()  # only the engine may have reported it
     if step.table.pause_intervals and policy.grace_starts_at == "disconnect":
-        turn = turn._replace(pauses=_pauses_before(step, turn))
+        turn = replace(turn, pauses=_pauses_before(step, turn))
     if isinstance(start, DiscardTurn):
-        seat.turn = turn._replace(cards=start.cards, choice=_choice_at_start(step, start))
+        seat.turn = replace(turn, cards=start.cards, choice=_choice_at_start(step, start))
         return
     seat.turn = with_end_snapshots(step, turn, turn_end) if turn.deadline != turn_end else turn
 
@@ -118,7 +120,7 @@ def publish_uncovered(step: Step, _transition: Transition) -> None:
 def apply_claim(step: Step, _transition: Transition) -> None:
     """Address the turn's further messages to the engine that claimed the table after its start."""
     turn = step.turn
-    step.seat.turn = turn._replace(engine=step.table.recipient(turn.engine, turn.timestamp))
+    step.seat.turn = replace(turn, engine=step.table.recipient(turn.engine, turn.timestamp))
 
 
 def _money_in_pot(amounts: Amounts, policy: Policy) -> int:
@@ -171,7 +173,7 @@ def _choice_at_start(step: Step, start: DiscardTurn) -> Choice | None:
 def apply_choice(step: Step, transition: Transition) -> None:
     """Apply the choice to the open discard."""
     store_choice(step, transition)
-    step.seat.turn = step.turn._replace(choice=step.seat.choices[-1])
+    step.seat.turn = replace(step.turn, choice=step.seat.choices[-1])
 
 
 def store_choice(step: Step, _transition: Transition) -> None:
@@ -191,10 +193,10 @@ def apply_away_status(step: Step, transition: Transition) -> None:
     store_away_status(step, transition)
     turn, now = step.turn, step.at
     if turn.away_action_at is not None:
-        step.seat.turn = turn._replace(away_action_at=None)
+        step.seat.turn = replace(turn, away_action_at=None)
     else:
         at = schedule(step, now if turn.paused_at is None else turn.paused_at)
-        step.seat.turn = turn._replace(away_action_at=at)
+        step.seat.turn = replace(turn, away_action_at=at)
     step.rescheduled_by = transition.trigger
 
 
@@ -287,7 +289,8 @@ def record_departure(step: Step, _transition: Transition) -> None:
 
     seat.sessions = presence.expire_sessions(seat.sessions, should_expire)
     if seat.turn:  # snapshots of earlier instants stay unchanged
-        seat.turn = seat.turn._replace(
+        seat.turn = replace(
+            seat.turn,
             end_snapshots=tuple(
                 snapshot._replace(
                     sessions=presence.expire_sessions(snapshot.sessions, should_expire)
@@ -295,7 +298,7 @@ def record_departure(step: Step, _transition: Transition) -> None:
                 if step.at <= snapshot.at
                 else snapshot
                 for snapshot in seat.turn.end_snapshots
-            )
+            ),
         )
     if player is not None and not is_outdated:
         step.table = step.table._replace(accounts=accounts.end_session(step.table.accounts, player))

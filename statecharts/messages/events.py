@@ -100,7 +100,8 @@ class Event(Struct, frozen=True):
     @property
     def reported_time(self) -> int:
         """The `time` attribute as it was published."""
-        return self.timestamp + self.clock_error
+        # Adding 0 would allocate another integer, which the seat would keep.
+        return self.timestamp + self.clock_error if self.clock_error else self.timestamp
 
     def payload(self, model: type[PayloadT]) -> PayloadT:
         """Return the payload, typed as `model`.

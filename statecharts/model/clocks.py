@@ -46,7 +46,7 @@ Latest = dict[str, int]
 
 def record_timestamp(latest: Latest, event: Event) -> None:
     """Update `latest` with an event that has been corrected if necessary."""
-    key = f"{event.source} {'' if event.clock_error else event.name}"
+    key = event.source + " " + ("" if event.clock_error else event.name)
     latest[key] = max(event.timestamp, latest.pop(key, 0))
     if len(latest) > MAX_LATEST:
         del latest[next(iter(latest))]

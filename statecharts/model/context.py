@@ -6,6 +6,8 @@ from collections.abc import Iterable
 from types import MappingProxyType
 from typing import NamedTuple
 
+from msgspec import Struct
+
 from statecharts.base.time import from_seconds
 from statecharts.model.presence import SessionResets
 from statecharts.model.table import Table
@@ -47,7 +49,7 @@ class Outage(NamedTuple):
     end: int
 
 
-class ShardContext(NamedTuple):
+class ShardContext(Struct, frozen=True):
     """Everything that a step may read apart from the seat."""
 
     table: Table = Table()

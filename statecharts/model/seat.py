@@ -1,17 +1,17 @@
 """The state of a seat, and its versioned snapshot.
 
 Only a step modifies a seat, and it works on a copy. Times are microseconds since the Unix epoch.
-Ids that are never published are stored as digests.
+Ids that are never published are stored as digests. Seats contain no reference cycles, so they are
+exempt from garbage collection, whose cost would grow with their number.
 """
 
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass, fields
-from operator import attrgetter
 from typing import Any, NamedTuple
 
-from pydantic import SkipValidation, TypeAdapter
+from msgspec import Struct, ValidationError, convert
+from msgspec.structs import astuple
 
 from statecharts.base.digests import digest64
 from statecharts.base.states import State, Trigger
@@ -114,14 +114,14 @@ class PresenceSnapshot(NamedTuple):
     """Whether a new session was reported after `at`, which suggests that these had been lost."""
 
 
-class Turn(NamedTuple):
+class Turn(Struct, frozen=True, array_like=True, gc=False):
     """An open turn, or a decided one that the engine has not yet closed."""
 
     turn_id: str
     hand_id: str
     player_id: str
     kind: str
-    policy: SkipValidation[Policy]
+    policy: Policy
     engine: str
     """The source that receives the messages about this turn."""
     source: int
@@ -200,9 +200,8 @@ class Turn(NamedTuple):
         return self.deadline if self.away_action_at is None else self.away_action_at
 
 
-@dataclass(slots=True)
-class Seat:
-    """One seat of one table."""
+class Seat(Struct, array_like=True, gc=False):
+    """One seat of one table. All values are immutable, so a shallow copy is independent."""
 
     table_id: str
     number: int
@@ -230,10 +229,6 @@ class Seat:
     """Recent turn extensions in arrival order, whether applied or not."""
     statuses: AwayStatuses = ()
     """The latest away status for each player and source."""
-
-    def copy(self) -> Seat:
-        """Return an independent copy. A shallow one is enough, as all values are immutable."""
-        return Seat(*_seat_values(self))
 
     def remember_closed(self, turn_id: str, fingerprint: int) -> None:
         """Store a turn's id so that it cannot be reopened."""
@@ -286,12 +281,9 @@ class SnapshotError(Exception):
     """A seat snapshot cannot be loaded."""
 
 
-_SEAT_ADAPTER = TypeAdapter(Seat)
-_TURN_ADAPTER = TypeAdapter(Turn)
-_SEAT_FIELDS = tuple(field.name for field in fields(Seat))
-_seat_values = attrgetter(*_SEAT_FIELDS)
-_POLICY_INDEX = Turn._fields.index("policy")
-_DECISION_INDEX = Turn._fields.index("decision")
+_TURN_INDEX = Seat.__struct_fields__.index("turn")
+_POLICY_INDEX = Turn.__struct_fields__.index("policy")
+_DECISION_INDEX = Turn.__struct_fields__.index("decision")
 
 
 def dump(seat: Seat) -> tuple[Any, ...]:
@@ -299,13 +291,13 @@ def dump(seat: Seat) -> tuple[Any, ...]:
 
     A turn's policy is stored as its digest.
     """
-    values = {name: getattr(seat, name) for name in _SEAT_FIELDS}
+    values = [*astuple(seat)]
     if (turn := seat.turn) is not None:
-        values["turn"] = dumped = list[object](turn)
+        values[_TURN_INDEX] = dumped = [*astuple(turn)]
         dumped[_POLICY_INDEX] = turn.policy.digest
         if turn.decision is not None:
             dumped[_DECISION_INDEX] = turn.decision.model_dump(mode="json")
-    return SNAPSHOT_VERSION, *values.values()
+    return SNAPSHOT_VERSION, *values
 
 
 def load(snapshot: Sequence[Any], policies: Mapping[str, Policy]) -> Seat:
@@ -323,21 +315,18 @@ def load(snapshot: Sequence[Any], policies: Mapping[str, Policy]) -> Seat:
         raise SnapshotError(
             f"unsupported snapshot version {version!r}; expected {SNAPSHOT_VERSION}"
         )
+    if len(values) != len(Seat.__struct_fields__):
+        raise SnapshotError(f"invalid seat snapshot: it has {len(values)} fields")
+
+    def load_model(model: type, value: object) -> Policy | DecisionMade:
+        if model is DecisionMade:
+            return DecisionMade.model_validate(value)
+        if (policy := policies.get(str(value))) is None:
+            turn_id = values[_TURN_INDEX][0]
+            raise SnapshotError(f"turn {turn_id!r} began under policy {value}, which is not loaded")
+        return policy
+
     try:
-        by_name = dict(zip(_SEAT_FIELDS, values, strict=True))
-        turn = by_name.pop("turn")
-        seat = _SEAT_ADAPTER.validate_python(by_name)
-        seat.turn = None if turn is None else _load_turn(turn, policies)
-    except ValueError as error:
+        return convert(values, Seat, dec_hook=load_model)
+    except ValidationError as error:
         raise SnapshotError(f"invalid seat snapshot: {error}") from None
-    return seat
-
-
-def _load_turn(snapshot: Sequence[Any], policies: Mapping[str, Policy]) -> Turn:
-    turn = _TURN_ADAPTER.validate_python(snapshot)
-    digest = str(turn.policy)
-    if digest not in policies:
-        raise SnapshotError(
-            f"turn {turn.turn_id!r} began under policy {digest}, which is not loaded"
-        )
-    return turn._replace(policy=policies[digest])

@@ -1,11 +1,11 @@
 """The working state of one statechart step. Times are microseconds since the Unix epoch."""
 
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 from enum import Enum
 from typing import ClassVar
 from zlib import crc32
 
-from pydantic_core import to_json
+from msgspec import Struct, field, json
 
 from statecharts.base.digests import digest64
 from statecharts.base.states import Trigger
@@ -66,8 +66,7 @@ class OutageDetected:
     data: ClassVar[None] = None
 
 
-@dataclass(slots=True)
-class Step:
+class Step(Struct):
     """An input and a working copy of the seat. Guards read it and effects modify it."""
 
     seat: Seat
@@ -158,7 +157,7 @@ class Step:
         fields.pop("connected", None)
         if fields.get("time_bank_seconds") == 0:  # the default is 0, but an explicit value is 0.0
             del fields["time_bank_seconds"]
-        checksum = crc32(to_json(fields))
+        checksum = crc32(json.encode(fields))
         with_time = crc32(b"%d" % event.reported_time, checksum)
         return checksum, with_time % FINGERPRINT_MASK + 1  # 0 is `NEVER_STARTED`
 

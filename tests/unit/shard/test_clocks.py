@@ -5,6 +5,7 @@ from itertools import permutations
 from typing import Any
 
 import pytest
+from msgspec import structs
 
 from actors.broker.clock import ClockStep, SystemClock
 from actors.policy.scenarios import encode_event
@@ -65,7 +66,7 @@ def test_future_event_and_its_duplicates_equal_one_correct_event(name: str, ahea
         seat, table = snapshot.seats["t1", 1], snapshot.tables["t1"]
         assert seat
         assert table
-        state = seat.value.copy()
+        state = structs.replace(seat.value)
         state.closed_turns = ()  # These and extensions are identified by their reported time.
         state.extensions = tuple(item._replace(timestamp=0) for item in state.extensions)
         shared = table.value._replace(corrections=()), snapshot.resets

@@ -13,6 +13,8 @@ from functools import cache, partial
 from itertools import count
 from typing import Any, NamedTuple
 
+from msgspec import structs
+
 from actors import policy as policies
 from statecharts import machine
 from statecharts.base.digests import digest64
@@ -314,7 +316,9 @@ class _Walk:
                 self.step(TimerFired(self.now - 1, self.now, stale_trigger), self.now)
             elif roll < self.timer_probability + 0.05:
                 storm = Storm.begin(self.policy, ANY_GATEWAY, self.now)
-                self.context = self.context._replace(storms=(*self.context.storms, storm)[-4:])
+                self.context = structs.replace(
+                    self.context, storms=(*self.context.storms, storm)[-4:]
+                )
             elif roll < self.timer_probability + 0.1:
                 start = self.now - self.rng.choice([1, 30]) * SECOND
                 outage = Outage(start, self.now + self.rng.choice([0, 30]) * SECOND)
@@ -347,7 +351,7 @@ class _Walk:
         else:
             entries, result_or_error = result.entries, result
             if result.table is not None:
-                self.context = self.context._replace(table=result.table)
+                self.context = structs.replace(self.context, table=result.table)
             changed = result.seat.state is not before.state
             if changed or result.outputs or result.seat.sessions != before.sessions:
                 position = Position(
@@ -366,12 +370,12 @@ class _Walk:
         """Update the table state and gateway resets, as a shard would."""
         if event.seat is None:
             table = apply_table_event(self.context.table, event, effective_time, self.now)
-            self.context = self.context._replace(table=table)
+            self.context = structs.replace(self.context, table=table)
         if event.name is Trigger.GATEWAY_RESET:
             reset = SessionReset(
                 digest64(event.payload(GatewayReset).gateway), event.timestamp, effective_time
             )
-            self.context = self.context._replace(resets={reset.source: (reset,)})
+            self.context = structs.replace(self.context, resets={reset.source: (reset,)})
 
     def next_event(self) -> Event:
         trigger = self.rng.choices(list(self.weights), weights=list(self.weights.values()))[0]
