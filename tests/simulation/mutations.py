@@ -11,6 +11,8 @@ from typing import Any
 from unittest import mock
 from weakref import WeakKeyDictionary
 
+from msgspec import structs
+
 from actors.broker.memory import MemoryConsumer
 from actors.broker.memory.queues import Reader
 from actors.broker.transport import Delivery, Message
@@ -23,7 +25,6 @@ from statecharts.messages.batches import Batch
 from statecharts.messages.errors import EventRejectedError
 from statecharts.messages.events import Event
 from statecharts.model import seat
-from statecharts.model.seat import Turn
 from tests.simulation.recorder import RecordingShard
 
 
@@ -134,12 +135,14 @@ def _no_outage_detection() -> Iterator[None]:
 @contextmanager
 def _trace_not_restored() -> Iterator[None]:
     """Drop a turn's trace context when restoring it."""
-    load = seat._load_turn
+    load = seat.load
 
-    def load_without_trace(*arguments: Any) -> Turn:
-        return load(*arguments)._replace(trace=None)
+    def load_without_trace(*arguments: Any) -> seat.Seat:
+        restored = load(*arguments)
+        restored.turn = restored.turn and structs.replace(restored.turn, trace=None)
+        return restored
 
-    with mock.patch.object(seat, "_load_turn", load_without_trace):
+    with mock.patch.object(seat, "load", load_without_trace):
         yield
 
 
