@@ -7,6 +7,7 @@ reproduces it.
 import json
 from collections import Counter, defaultdict
 from collections.abc import Iterable, Mapping
+from copy import copy
 from dataclasses import replace
 from datetime import UTC, datetime, timedelta
 from typing import Any
@@ -239,7 +240,7 @@ def check_forecasts(shard: Shard) -> int:
         table = snapshot.tables[table_id]
         assert seat is not None
         assert table is not None
-        before = seat.value.copy()
+        before = copy(seat.value)
         if decision := forecast_decision(seat.value, build_context(snapshot, table.value)):
             forecasts.append(decision)
         assert seat.value == before

@@ -54,8 +54,8 @@ def record_entries() -> Iterator[Taken]:
     taken: Taken = []
     step = machine.step
 
-    def recording_step(seat: Seat, *arguments: Any) -> machine.Outcome:
-        outcome = step(seat, *arguments)
+    def recording_step(seat: Seat, *arguments: Any, **keywords: bool) -> machine.Outcome:
+        outcome = step(seat, *arguments, **keywords)
         taken.extend((entry, seat.turn) for entry in outcome.entries)
         return outcome
 

@@ -341,7 +341,7 @@ def test_abandoned_turn_is_recorded() -> None:
     driver = ShardDriver().send(*FOLDED[:3])
     step = machine.step
 
-    def failing_step(*arguments: Any) -> machine.Outcome:
+    def failing_step(*arguments: Any, **_keywords: bool) -> machine.Outcome:
         if arguments[1].name is Trigger.CARD_CHOSEN:
             raise RuntimeError("injected error")
         return step(*arguments)

@@ -273,7 +273,7 @@ async def test_internal_error_in_step_abandons_turn(
     async with running_worker() as harness:
         await harness.start_turn()
 
-        def broken(*_: object) -> None:
+        def broken(*_: object, **_keywords: bool) -> None:
             raise RuntimeError("a bug")
 
         monkeypatch.setattr("statecharts.machine.step", broken)
@@ -356,7 +356,7 @@ async def test_internal_error_in_decoding_rejects_only_that_event(
 ) -> None:
     async with running_worker() as harness:
 
-        def broken(_: bytes) -> None:
+        def broken(_: bytes, **_keywords: bool) -> None:
             raise RuntimeError("a bug")
 
         monkeypatch.setattr("actors.worker.processor.decode", broken)

@@ -267,7 +267,7 @@ async def test_internal_errors(monkeypatch: pytest.MonkeyPatch) -> None:
     async with running_worker() as harness:
         await harness.start_turn()
 
-        def broken(*_: object) -> None:
+        def broken(*_: object, **_keywords: bool) -> None:
             raise RuntimeError("a bug")
 
         monkeypatch.setattr("statecharts.machine.step", broken)
