@@ -356,7 +356,7 @@ async def test_internal_error_in_decoding_rejects_only_that_event(
 ) -> None:
     async with running_worker() as harness:
 
-        def broken(_: bytes, **_keywords: bool) -> None:
+        def broken(_: bytes) -> None:
             raise RuntimeError("a bug")
 
         monkeypatch.setattr("actors.worker.processor.decode", broken)
