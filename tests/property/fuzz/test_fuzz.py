@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from random import Random
 
-import pydantic_core
 import pytest
 
 from actors.shard.shard import Shard
@@ -44,7 +43,7 @@ async def test_worker_processes_every_event_once() -> None:
 
 
 def test_detects_unexpected_exception(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(events, "_check_limits", lambda *_: 1 / 0)
+    monkeypatch.setattr(events, "check_size", lambda *_: 1 / 0)
     with pytest.raises(ZeroDivisionError):
         check(EVENT)
 
@@ -53,26 +52,20 @@ def test_detects_rejection_without_detail(monkeypatch: pytest.MonkeyPatch) -> No
     def reject(*_: object) -> None:
         raise EventRejectedError(RejectionCode.INVALID, "")
 
-    monkeypatch.setattr(events, "_check_limits", reject)
+    monkeypatch.setattr(events, "check_size", reject)
     with pytest.raises(FuzzError, match="rejected with"):
         check(EVENT)
 
 
 def test_detects_corrupted_value(monkeypatch: pytest.MonkeyPatch) -> None:
-    read = pydantic_core.from_json
-
-    def corrupt(body: bytes, **options: bool) -> object:
-        document = read(body, **options)
-        return {**document, "data": {"player_id": "p2"}}
-
-    monkeypatch.setattr("pydantic_core.from_json", corrupt)
+    corrupted = events.decode(EVENT.replace(b'"p1"', b'"p2"'))
+    monkeypatch.setattr(events, "_decode_ordinary", lambda _: corrupted)
     with pytest.raises(FuzzError, match="player_id: 'p1' became 'p2'"):
         check(EVENT)
 
 
 def test_detects_event_lost_from_batch(monkeypatch: pytest.MonkeyPatch) -> None:
-    split = batches._split  # noqa: SLF001 - the bug is injected here
-    monkeypatch.setattr(batches, "_split", lambda *arguments: [split(*arguments)[0]] * 2)
+    monkeypatch.setattr(batches, "split", lambda *_: [EVENT] * 2)
     with pytest.raises(FuzzError, match="elements differ"):
         check(b"[" + EVENT + b", " + EVENT.replace(b"e1", b"e2") + b"]")
 
