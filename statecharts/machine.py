@@ -10,8 +10,7 @@ from functools import partial
 
 from msgspec import Struct
 from msgspec.structs import replace
-from transitions import EventData, Machine
-from transitions import State as MachineState
+from transitions import Machine
 
 from statecharts.base.digests import digest64
 from statecharts.base.states import OPEN_STATES, PRESENCE_TRIGGERS, TURN_TIME_STATES, State, Trigger
@@ -78,15 +77,6 @@ _ORDINARY_CHANGES = {
     (State.IDLE, Trigger.TURN_STARTED, State.ACTING),
     (State.ACTING, Trigger.TURN_ACTED, State.IDLE),
 }
-
-
-class _PlainState(MachineState):
-    """A state without callbacks, so that the library need not look for them and log the result."""
-
-    def enter(self, event_data: EventData) -> None:
-        """Do nothing: all effects belong to transitions."""
-
-    exit = enter
 
 
 class _Draft(Step):
@@ -231,7 +221,7 @@ def build_machine(table: Iterable[TableEntry]) -> Machine:
     """Register every table entry as a transition with one condition and one callback."""
     machine = Machine(
         model=None,
-        states=[_PlainState(name) for name in _STATES],
+        states=[*_STATES],
         initial=None,
         auto_transitions=False,
         model_attribute="state_name",
