@@ -182,15 +182,13 @@ class Shard:
 
     def last_arrival(self, event: Event) -> int:
         """Return the latest arrival time at the tables that an event affects, or 0."""
-        table_ids = {event.table_id}
-        if event.name is Trigger.GATEWAY_RESET or (
-            event.name is Trigger.GATEWAY_HEARTBEAT and self.gateways.is_down(event.source)
-        ):
-            table_ids = {actor.seat.table_id for actor in self._store.affected_actors(event)}
-        entries = (
-            self._store.tables[table_id] for table_id in table_ids if table_id in self._store.tables
-        )
-        return max((entry.last_arrival for entry in entries), default=0)
+        tables = self._store.tables
+        if event.table_id:
+            return table.last_arrival if (table := tables.get(event.table_id)) else 0
+        if event.name is Trigger.GATEWAY_HEARTBEAT and not self.gateways.is_down(event.source):
+            return 0
+        actors = self._store.affected_actors(event)
+        return max((tables[actor.seat.table_id].last_arrival for actor in actors), default=0)
 
     def fire(
         self, before: int, processed_at: int | None = None, limit: float = math.inf

@@ -335,6 +335,7 @@ class DeliveryProcessor:
         self.events += len(batch)
         self._count(self._metrics.batches)
         outgoing: list[Message] = []
+        batch.decode_ahead()
         for index in range(len(batch)):
             extract = partial(_element, delivery, batch, index)
             outgoing += self._process_event(partial(batch.event, index), delivery, extract, now)
