@@ -43,6 +43,8 @@ EMPTY_POLLS = 3
 """The queues count as drained after this many consecutive empty polls."""
 QUIET_SECONDS = 0.5
 """An old queue counts as empty after this long without a delivery."""
+DELETE_ATTEMPTS = 20
+DELETE_RETRY_SECONDS = 0.1
 
 
 class ReshardError(Exception):
@@ -149,7 +151,7 @@ class Resharder:
                 await journal.close()
         for shard, record in enumerate(restored):
             await self._forward_remaining(connection, old, shard, set(record.dedup_keys))
-            if not await connection.delete(old.queue(shard)):
+            if not await _delete_when_unused(connection, old.queue(shard)):
                 self.log.error(
                     "old_queue_not_deleted",
                     queue=old.queue(shard),
@@ -198,6 +200,15 @@ class Resharder:
                 await consumer.acknowledge(delivery.tag, multiple=True)
         finally:
             await consumer.close()
+
+
+async def _delete_when_unused(connection: Connection, queue: str) -> bool:
+    """Try to delete a queue. RabbitMQ still counts a consumer briefly after its channel closes."""
+    for _ in range(DELETE_ATTEMPTS):
+        if await connection.delete(queue):
+            return True
+        await asyncio.sleep(DELETE_RETRY_SECONDS)
+    return False
 
 
 def repartition(restored: Iterable[Record], new: Layout) -> list[Record]:

@@ -77,14 +77,18 @@ async def test_repeated_resharding_decides_a_turn_once() -> None:
         assert [turn for turn, *_ in harness.decisions()] == ["u1"]
 
 
-async def test_undeleted_queue_is_reported(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(MemoryConnection, "delete", AsyncMock(return_value=False))
+@pytest.mark.parametrize(("refusals", "reported"), [(2, []), (100, [Layout(1, 1).queue(0)])])
+async def test_old_queue_is_reported_only_if_it_stays_in_use(
+    monkeypatch: pytest.MonkeyPatch, refusals: int, reported: list[str]
+) -> None:
+    delete = AsyncMock(side_effect=[False] * refusals + [True])
+    monkeypatch.setattr(MemoryConnection, "delete", delete)
     async with running_worker() as harness:
         await harness.stop()
         harness.log = structlog.wrap_logger(None, processors=[log := LogCapture()])
         assert await make_resharder(harness).run(2) == Layout(2, 2)
-    [entry] = [entry for entry in log.entries if entry["event"] == "old_queue_not_deleted"]
-    assert entry["queue"] == Layout(1, 1).queue(0)
+    errors = [entry for entry in log.entries if entry["event"] == "old_queue_not_deleted"]
+    assert [entry["queue"] for entry in errors] == reported
 
 
 async def test_running_worker_prevents_resharding() -> None:
