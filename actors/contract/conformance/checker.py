@@ -145,7 +145,7 @@ class Checker:
     def observe(self, delivery: Delivery, arrival: int) -> None:
         """Check a message from either exchange, given the time at which it arrived."""
         if is_probe(delivery):
-            return  # Sent by `seatwarden doctor` or `seatwarden topology`, not by the backend.
+            return  # Sent by a worker or an operator's command, not by the backend.
         self._expire_heartbeats(arrival)
         if delivery.exchange == EVENTS:
             for inspection in inspect(delivery):
