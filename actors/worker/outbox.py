@@ -31,6 +31,8 @@ MAX_RETRYING = 10_000
 """While this many messages await a retry, further failures are dropped or pause the shard."""
 PUBLISH_BATCH_SIZE = 16
 """Publishes in flight per shard. Ticks and journal records wait behind them on the connection."""
+MIN_PUBLISH_BATCH_SIZE = 2
+"""The size after decisions had to overtake, which leaves them the CPU. Each batch then adds one."""
 MAX_OVERTAKING = 128
 """The most decisions from further back in the outbox that join a batch."""
 _BOUNDED_EXCHANGES = (DECISIONS, DEAD_LETTER_EXCHANGE)
@@ -46,6 +48,7 @@ class Outbox:
         self._clock = clock
         self._last = 0
         self._committed = 0
+        self._batch_size = PUBLISH_BATCH_SIZE
         self._unconfirmed: dict[int, Message] = {}
         self._failures: dict[int, int] = {}
         """Failed attempts by message number."""
@@ -161,10 +164,12 @@ class Outbox:
 
     def _next_batch(self) -> list[int]:
         """Return the messages to publish next, in order. Decisions overtake a backlog."""
-        waiting = [*self._sendable()]
-        rest = waiting[PUBLISH_BATCH_SIZE:]
-        decisions = (number for number in rest if _is_decision(self._unconfirmed[number]))
-        return [*waiting[:PUBLISH_BATCH_SIZE], *islice(decisions, MAX_OVERTAKING)]
+        waiting = self._sendable()
+        oldest = [*islice(waiting, self._batch_size)]
+        decisions = [number for number in waiting if _is_decision(self._unconfirmed[number])]
+        size = MIN_PUBLISH_BATCH_SIZE if decisions else self._batch_size + 1
+        self._batch_size = min(size, PUBLISH_BATCH_SIZE)
+        return oldest + decisions[:MAX_OVERTAKING]
 
     def _sendable(self) -> Iterator[int]:
         committed = takewhile(lambda number: number <= self._committed, self._unconfirmed)
