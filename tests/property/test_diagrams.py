@@ -54,7 +54,7 @@ def record_entries() -> Iterator[Taken]:
     taken: Taken = []
     step = machine.step
 
-    def recording_step(seat: Seat, *arguments: Any, **keywords: bool) -> machine.Outcome:
+    def recording_step(seat: Seat, *arguments: Any, **keywords: Any) -> machine.Outcome:
         outcome = step(seat, *arguments, **keywords)
         taken.extend((entry, seat.turn) for entry in outcome.entries)
         return outcome
