@@ -22,7 +22,7 @@ REPLAY_SEEDS = range(40, 46 if IS_LONG else 42)
 MAX_MUTATION_SEED = 300
 
 
-@pytest.mark.parametrize("seed", [*SEEDS, *REGRESSION_SEEDS])
+@pytest.mark.parametrize("seed", sorted({*SEEDS, *REGRESSION_SEEDS}))
 def test_invariants_hold(seed: int) -> None:
     failures = run_seed(seed).failures
     assert not failures, f"reproduce with: python -m tests.simulation --verbose --seed {seed}"

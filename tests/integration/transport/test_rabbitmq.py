@@ -234,7 +234,20 @@ async def test_stream_is_not_reported_missing_during_start_up(own_node: Node) ->
     await eventually(is_available)
     assert await connection.differences(journal) == []
     read: list[Delivery] = []
-    await connection.read("journal", read.append, since="first", prefetch=1)
+
+    async def is_readable() -> bool:
+        """Subscribe. Until the stream has started, RabbitMQ may close the connection instead."""
+        nonlocal connection
+        try:
+            await connection.read("journal", read.append, since="first", prefetch=1)
+        except ConnectionLostError as error:
+            assert "INTERNAL_ERROR" in str(error)  # noqa: PT017 - the error is optional
+            await connection.close()
+            connection = await RabbitTransport(own_node.url).connect()
+            return False
+        return True
+
+    await eventually(is_readable)
 
     async def read_back() -> bool:
         return [delivery.body for delivery in read] == [b"record"]

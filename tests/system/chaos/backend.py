@@ -17,7 +17,7 @@ from typing import Any, NamedTuple, Self
 
 from actors.broker.rabbitmq import RabbitTransport
 from actors.broker.slots import routing_key
-from actors.broker.topology import DECISIONS, EVENTS, shared_topology
+from actors.broker.topology import DECISIONS, EVENTS, is_probe, shared_topology
 from actors.broker.transport import (
     Binding,
     Connection,
@@ -246,6 +246,8 @@ class Backend:
             self._spawn(self.send(turn, body))
 
     def _on_event(self, delivery: Delivery) -> None:
+        if is_probe(delivery):
+            return
         timestamp = delivery.headers.get("timestamp_in_ms")
         timestamp = timestamp if isinstance(timestamp, int) else None
         if delivery.redelivered and (delivery.body, timestamp) in self._seen:
