@@ -459,9 +459,13 @@ def _is_owed_minimum_time(step: Step) -> bool:
 
 
 def _forfeits_grace(step: Step) -> bool:
-    """Return whether disconnecting before the turn forfeits the grace period (assumption 8)."""
+    """Return whether disconnecting before the turn forfeits the grace period (assumption 8).
+
+    It does not if an outage postponed the turn end. The report may have arrived after the original
+    end, when it could no longer have taken the grace period away.
+    """
     turn = step.turn
-    if turn.policy.disconnected_before_turn == "same":
+    if turn.policy.disconnected_before_turn == "same" or turn.end_snapshots:
         return False
     player, sessions = digest64(turn.player_id), step.seat.sessions
     last_session = last_disconnected_session(sessions, player)
