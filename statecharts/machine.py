@@ -151,7 +151,8 @@ def step(
             return Outcome(seat, entries, trace=event.trace)
         if not entry.redispatch:
             table = None if draft.table is context.table else draft.table
-            trace, outputs = _propagate_trace(draft, seat.turn)
+            trace = event.trace or (seat.turn.trace if seat.turn else None)
+            outputs = _propagate_trace(draft, trace, seat.turn) if trace else tuple(draft.outputs)
             return Outcome(draft.seat, entries, outputs, table, trace)
 
 
@@ -297,18 +298,17 @@ def _seat_changed(
 
 
 def _propagate_trace(
-    draft: Step, previous_turn: Turn | None
-) -> tuple[TraceContext | None, tuple[Output, ...]]:
-    """Return the step's trace context, and its outputs with that context attached.
+    draft: Step, trace: TraceContext, previous_turn: Turn | None
+) -> tuple[Output, ...]:
+    """Return the step's outputs with its trace context attached.
 
     An event's trace applies to all its outputs. Without one, a turn's trace applies to the
     outputs about that turn. The span id derives from the first output, so a replay publishes the
     same bytes.
     """
     event_trace, outputs, turn = draft.event.trace, draft.outputs, draft.seat.turn
-    trace = event_trace or (previous_turn.trace if previous_turn is not None else None)
-    if trace is None or not outputs:
-        return trace, tuple(outputs)
+    if not outputs:
+        return ()
     step_trace = trace.with_span(outputs[0].span_id)
     if (
         event_trace is not None
@@ -317,7 +317,7 @@ def _propagate_trace(
     ):
         draft.seat.turn = replace(turn, trace=step_trace)
     previous_turn_id = None if previous_turn is None else previous_turn.turn_id
-    return trace, tuple(
+    return tuple(
         output.model_copy(update={"trace": step_trace})
         if event_trace is not None
         or (isinstance(output, TurnOutput) and output.turn_id == previous_turn_id)

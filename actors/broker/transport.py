@@ -12,6 +12,8 @@ from datetime import datetime
 from enum import Enum
 from typing import Literal, Protocol
 
+from msgspec import Struct
+
 Headers = Mapping[str, str | int]
 ORIGINAL_PUBLISHER_HEADER = "seatwarden-publisher"
 """The header that names the original publisher of a republished message.
@@ -142,8 +144,7 @@ class PublishResult(Enum):
     """At least one queue rejected the message, usually because it is full."""
 
 
-@dataclass(frozen=True, slots=True)
-class Delivery:
+class Delivery(Struct, frozen=True, gc=False):
     """A received message. Each consumer's `tag` counts up from 1."""
 
     tag: int
@@ -152,7 +153,7 @@ class Delivery:
     body: bytes
     redelivered: bool = False
     kind: str | None = None
-    headers: Headers = field(default_factory=dict)
+    headers: Headers = {}
     offset: int | None = None
     """The stream offset, or None for a queue. Offsets increase from 0 but can have gaps."""
     persistent: bool | None = None

@@ -35,8 +35,8 @@ from actors.worker.worker import Worker, WorkerAbortedError
 from statecharts.policies.policy import Policies
 
 _POLICIES_KEPT = "the previous policies remain active"
-_GC_THRESHOLD = 10_000
-"""Net allocations between collections. The default of 700 rescans every prefetched message."""
+_GC_THRESHOLDS = (2000, 0, 1000)
+"""Keeps both young generations small, so that pauses are short, and makes full collections rare."""
 
 
 def run(
@@ -271,9 +271,9 @@ def _digests(active: Policies) -> Mapping[str, str]:
 
 
 def tune_garbage_collector() -> None:
-    """Collect less often and skip the objects created so far, as a collection delays decisions."""
+    """Keep collections short and skip the objects created so far, as a collection delays decisions."""
     gc.freeze()
-    gc.set_threshold(_GC_THRESHOLD)
+    gc.set_threshold(*_GC_THRESHOLDS)
 
 
 def loop_factory(name: str) -> Callable[[], asyncio.AbstractEventLoop]:

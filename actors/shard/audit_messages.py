@@ -11,6 +11,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from functools import lru_cache
 from typing import Any
 
+import msgspec
 import pydantic_core
 import yaml
 
@@ -27,6 +28,8 @@ POLICY_TYPE = "seatwarden.policy.v1"
 MAX_BYTES = 4 << 20
 """The limit on a message's uncompressed size."""
 _GZIP = 16 + zlib.MAX_WBITS
+_GZIP_LEVEL = 3
+"""About three times as fast as the default, for a tenth more bytes."""
 
 
 def collect(outgoing: Iterable[Message], turns: Iterable[Timeline | LateReport]) -> list[Any]:
@@ -34,7 +37,7 @@ def collect(outgoing: Iterable[Message], turns: Iterable[Timeline | LateReport])
     # Binding the stream to the exchange instead of copying the outputs would make every decision
     # routable, and so hide a missing engine queue.
     outputs = (message.body for message in outgoing if message.exchange == DECISIONS)
-    return [*map(pydantic_core.from_json, outputs), *(turn.as_json() for turn in turns)]
+    return [*map(msgspec.json.decode, outputs), *(turn.as_json() for turn in turns)]
 
 
 def encode(records: Sequence[Mapping[str, Any]], policies: Mapping[str, Policy]) -> list[Message]:
@@ -48,8 +51,8 @@ def encode(records: Sequence[Mapping[str, Any]], policies: Mapping[str, Policy])
         return []
     named = {ref["digest"] for record in records if (ref := record["data"].get("policy"))}
     texts = [_policy_record(policies[digest]) for digest in sorted(named & policies.keys())]
-    body = pydantic_core.to_json([*texts, *records])
-    compressed = zlib.compress(body, wbits=_GZIP)
+    body = msgspec.json.encode([*texts, *records])
+    compressed = zlib.compress(body, _GZIP_LEVEL, wbits=_GZIP)
     is_too_large = len(body) > MAX_BYTES or len(compressed) > MAX_MESSAGE_BYTES
     if is_too_large and (half := len(records) // 2):
         return encode(records[:half], policies) + encode(records[half:], policies)

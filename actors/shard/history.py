@@ -1,18 +1,17 @@
 """The history of a turn: its events, transitions and decision, in processing order.
 
 A seat actor holds the history of its current turn. Snapshots include it, so it survives a failover.
-Entries are compact tuples, which `timeline` converts to an audit record when the turn is decided or
+Entries are compact structs, which `timeline` converts to an audit record when the turn is decided or
 closed. Times are microseconds since the Unix epoch.
 """
 
 from __future__ import annotations
 
 from collections.abc import Mapping
-from itertools import starmap
-from typing import Any, Literal, NamedTuple, get_args
+from typing import Any, Literal
 
-from msgspec import Struct
-from msgspec.structs import astuple, replace
+from msgspec import Struct, ValidationError, convert
+from msgspec.structs import replace
 
 from statecharts.model.seat import Turn
 
@@ -25,7 +24,11 @@ Payload = Mapping[str, Any]
 """The recorded fields of an event's `data`. Lists are stored as tuples."""
 
 
-class EventEntry(NamedTuple):
+class _Stored(Struct, frozen=True, array_like=True, tag=True, gc=False):
+    """A value that snapshots encode as an array, starting with the name of its class."""
+
+
+class EventEntry(_Stored, frozen=True):
     """An incoming event and how the seat handled it.
 
     `name` and `timestamp` are None for a message that was rejected before it reached the shard.
@@ -53,7 +56,7 @@ class EventEntry(NamedTuple):
     payload: Payload
 
 
-class TransitionEntry(NamedTuple):
+class TransitionEntry(_Stored, frozen=True):
     """A change of state or deadline. `processed_at` is set only if a timer caused it."""
 
     at: int
@@ -67,7 +70,7 @@ class TransitionEntry(NamedTuple):
     budget_left_ms: int | None = None
 
 
-class OutageEntry(NamedTuple):
+class OutageEntry(_Stored, frozen=True):
     """An outage from `start` to `end` that postponed the deadline to `until`."""
 
     at: int
@@ -76,7 +79,7 @@ class OutageEntry(NamedTuple):
     until: int | None
 
 
-class DecisionEntry(NamedTuple):
+class DecisionEntry(_Stored, frozen=True):
     """The action decided for the player. `at` is the deadline."""
 
     at: int
@@ -91,7 +94,7 @@ class DecisionEntry(NamedTuple):
     protection_left: int | None = None
 
 
-class AdviceEntry(NamedTuple):
+class AdviceEntry(_Stored, frozen=True):
     """Advice to sit a player out or vacate their seat after repeated automatic decisions."""
 
     at: int
@@ -101,7 +104,7 @@ class AdviceEntry(NamedTuple):
     hands: int
 
 
-class UncoveredEntry(NamedTuple):
+class UncoveredEntry(_Stored, frozen=True):
     """A notice that the service will not decide this turn."""
 
     at: int
@@ -111,7 +114,7 @@ class UncoveredEntry(NamedTuple):
 Entry = EventEntry | TransitionEntry | OutageEntry | DecisionEntry | AdviceEntry | UncoveredEntry
 
 
-class SessionSummary(NamedTuple):
+class SessionSummary(_Stored, frozen=True):
     """One of the player's sessions at one instant. `id` is a digest of the session id."""
 
     id: int
@@ -121,7 +124,7 @@ class SessionSummary(NamedTuple):
     """A `SessionStatus` value."""
 
 
-class TurnHistory(NamedTuple):
+class TurnHistory(_Stored, frozen=True):
     """An immutable, bounded history of one turn."""
 
     turn_id: str
@@ -141,15 +144,15 @@ class TurnHistory(NamedTuple):
 
     def add(self, *entries: Entry) -> TurnHistory:
         """Return a copy with entries appended, dropping the least important beyond the limit."""
-        kept = [*self.entries, *entries]
-        dropped = max(0, len(kept) - MAX_ENTRIES)
+        kept, omitted = [*self.entries, *entries], self.omitted
         while len(kept) > MAX_ENTRIES:
             middle = range(PROTECTED_ENTRIES, len(kept) - 1)
             del kept[min(middle, key=lambda index: _importance(kept[index]))]
-        return self._replace(entries=tuple(kept), omitted=self.omitted + dropped)
+            omitted += 1
+        return replace(self, entries=tuple(kept), omitted=omitted)
 
 
-class TurnStart(Struct, frozen=True, gc=False):
+class TurnStart(_Stored, frozen=True):
     """Stands in for the history of a turn in which nothing has happened since an ordinary start.
 
     It holds the parts of the start's `EventEntry` that the seat does not.
@@ -178,49 +181,24 @@ def _importance(entry: Entry) -> int:
     return int(entry.verdict == "applied")
 
 
-# -- Serialization
-
-_KINDS: Mapping[str, type[Entry]] = {
-    kind.__name__.removesuffix("Entry"): kind for kind in get_args(Entry)
-}
-_TAGS = {kind: tag for tag, kind in _KINDS.items()}
-_PAYLOAD_INDEX = EventEntry._fields.index("payload")
-
-
-def dump(history: TurnHistory | TurnStart) -> list[Any]:
-    """Convert a history to JSON-serializable values."""
-    if isinstance(history, TurnStart):
-        return [*astuple(history)]
-    *header, sessions, entries, omitted, end_sessions, timed_out_at = history
-    tagged = [[_TAGS[type(entry)], *entry] for entry in entries]
-    return [*header, sessions, tagged, omitted, end_sessions, timed_out_at]
-
-
-def load(data: list[Any]) -> TurnHistory | TurnStart | None:
-    """Rebuild a history from the output of `dump`, or return None if it is unreadable.
+def load(data: object) -> TurnHistory | TurnStart | None:
+    """Rebuild a history from its decoded JSON, or return None if it is unreadable.
 
     An unreadable history must not prevent the turn from being restored and decided.
     """
     try:
-        if len(data) == len(TurnStart.__struct_fields__):
-            return replace(TurnStart(*data), values=tuple(map(_freeze, data[-1])))
-        history = TurnHistory._make(data)
-        name, digest = history.policy
-        return history._replace(
-            policy=(name, digest),
-            sessions=tuple(map(SessionSummary._make, history.sessions)),
-            entries=tuple(starmap(_load_entry, history.entries)),
-            end_sessions=tuple(map(SessionSummary._make, history.end_sessions)),
-        )
-    except (AttributeError, IndexError, KeyError, TypeError, ValueError):
+        history: TurnHistory | TurnStart = convert(data, TurnHistory | TurnStart)
+    except ValidationError:
         return None
+    if isinstance(history, TurnHistory):
+        return replace(history, entries=tuple(map(_freeze_payload, history.entries)))
+    return replace(history, values=tuple(map(_freeze, history.values)))
 
 
-def _load_entry(kind: str, *values: Any) -> Entry:  # noqa: ANN401 - the fields of any entry
-    if _KINDS[kind] is EventEntry:
-        payload = {name: _freeze(value) for name, value in values[_PAYLOAD_INDEX].items()}
-        values = (*values[:_PAYLOAD_INDEX], payload)
-    return _KINDS[kind](*values)
+def _freeze_payload(entry: Entry) -> Entry:
+    if not isinstance(entry, EventEntry):
+        return entry
+    return replace(entry, payload={name: _freeze(value) for name, value in entry.payload.items()})
 
 
 def _freeze(value: object) -> object:

@@ -10,6 +10,7 @@ from contextlib import contextmanager
 from typing import Any
 
 from msgspec import Struct
+from msgspec.structs import replace
 
 from actors.shard.history import (
     AdviceEntry,
@@ -55,7 +56,7 @@ _OTHER_TURN_FIELDS = ("hand_id", "turn_id")
 """The fields recorded for a `turn.started` other than the one that opened the turn."""
 
 
-class ReceivedEvent(Struct, frozen=True):
+class ReceivedEvent(Struct, frozen=True, gc=False):
     """An event with its arrival, processing and effective times (see `EventEntry`)."""
 
     event: Event
@@ -266,13 +267,13 @@ def _expand(start: TurnHistory | TurnStart, seat: Seat) -> TurnHistory:
     fields = zip(_START_FIELDS, start.values, strict=True)
     payload = {field: value for field, value in fields if value is not None}
     header = name, start.id, start.source, start.timestamp, start.arrival, start.processed_at
-    change = State.IDLE.value, seat.state.value, name, seat.deadline, transition
+    change = State.IDLE, seat.state, name, seat.deadline, transition
     entries = (
         EventEntry(*header, turn.started, "applied", transition, None, None, None, payload),
         TransitionEntry(start.arrival, *change, connected=True, processed_at=None),
     )
     sessions = _summarize_sessions(seat.sessions, turn.player_id)
-    return empty_history(turn)._replace(sessions=sessions, entries=entries)
+    return replace(empty_history(turn), sessions=sessions, entries=entries)
 
 
 def _is_undisturbed_action(
@@ -282,7 +283,8 @@ def _is_undisturbed_action(
     data = event.data
     return (
         isinstance(data, TurnActed)
-        and (data.by, data.turn_id) == ("player", turn_id)
+        and data.by == "player"
+        and data.turn_id == turn_id
         and not (outages and any(outage.end > started_at for outage in outages))
     )
 
@@ -326,7 +328,8 @@ def _remember_timeout(
     if timeout := build_timeout(before, before.turn, timer.due, context.table.accounts):
         actor.timeouts = (*actor.timeouts, timeout)[-MAX_TIMEOUTS:]
         if actor.history is not None:
-            actor.history = _expand(actor.history, before)._replace(
+            actor.history = replace(
+                _expand(actor.history, before),
                 end_sessions=_summarize_sessions(timeout.sessions, timeout.player_id),
                 timed_out_at=timeout.ended_at,
             )
@@ -452,9 +455,9 @@ def _output_entries(
                     output.turn_id,
                     TransitionEntry(
                         output.at,
-                        output.from_.value,
-                        output.to.value,
-                        output.trigger.value,
+                        output.from_,
+                        output.to,
+                        output.trigger,
                         output.until,
                         transition.id,
                         output.connected,

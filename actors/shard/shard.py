@@ -20,7 +20,7 @@ from actors.shard.recorder import HistoryRecorder, ReceivedEvent, is_ordinary
 from actors.shard.seat_actor import SeatActor
 from actors.shard.snapshots import SeatKey, ShardSnapshot
 from actors.shard.spans import SpanCollector
-from actors.shard.store import DeadlineQueue, Seats, SeatStore, Tables
+from actors.shard.store import SWEEP_INTERVAL, DeadlineQueue, Seats, SeatStore, Tables
 from actors.shard.storms import DISCONNECT_TRIGGERS, StormDetector
 from actors.shard.timeline import Timeline
 from statecharts import machine
@@ -156,8 +156,10 @@ class Shard:
         outputs: list[Output] = []
         while expiry := self.gateways.next_expiry(arrival):
             self._expire_gateway(*expiry, processed_at, outputs)
-        for evicted in self._store.sweep(arrival):
-            self.storms.update((evicted.seat.table_id, evicted.seat.number), evicted.player, None)
+        if arrival >= self._store.last_sweep + SWEEP_INTERVAL:
+            for evicted in self._store.sweep(arrival):
+                key = evicted.seat.table_id, evicted.seat.number
+                self.storms.update(key, evicted.player, None)
         event = self._correct_clock(event, arrival)
         received = ReceivedEvent(event, arrival, processed_at, self._effective_time(event, arrival))
         try:
@@ -292,7 +294,8 @@ class Shard:
         """Apply an event to one seat. Return the reason if it is ignored."""
         event, arrival = received.event, received.arrival
         start = event.data if isinstance(event.data, TurnStarted) else None
-        policy = self._resolve_policy(event, start.policy) if start else self.policies.default
+        name = start.policy if start else None
+        policy = self.policies.default if name is None else self._resolve_policy(event, name)
         actor = self._store.register_seat_arrival(event.table_id, number, arrival)
         self._advance((actor,), received, outputs)
         if start:
@@ -410,7 +413,7 @@ class Shard:
                 self._resets.pop(next(iter(self._resets)))
         return True
 
-    def _resolve_policy(self, event: Event, name: str | None) -> Policy:
+    def _resolve_policy(self, event: Event, name: str) -> Policy:
         policy = self.policies.get(name)
         if policy is None and self._is_duplicate_start(event):
             # The policy was removed after the turn began. A duplicate is ignored under any policy.

@@ -8,7 +8,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, fields
 from typing import Any, Generic, TypeVar
 
-from msgspec import Struct
+from msgspec import Struct, convert
 from pydantic import TypeAdapter
 
 from actors.shard import history
@@ -31,10 +31,9 @@ Value = TypeVar("Value")
 
 _TABLE = TypeAdapter(Table)
 _GATEWAYS = TypeAdapter(tuple[Gateway, ...])
-_TIMEOUT = TypeAdapter(Timeout)
 
 
-class SnapshotEntry(Struct, Generic[Value], frozen=True):
+class SnapshotEntry(Struct, Generic[Value], frozen=True, array_like=True, gc=False):
     """A seat or table, with the arrival time of its last event."""
 
     value: Value
@@ -79,39 +78,28 @@ class ShardSnapshot:
 _METADATA = [item.name for item in fields(ShardSnapshot) if item.name not in {"seats", "tables"}]
 
 
-def dump_seat(entry: SnapshotEntry[Seat]) -> tuple[Any, ...]:
-    """Convert a seat and its turn history to JSON-serializable values."""
-    history_data = None if entry.history is None else history.dump(entry.history)
-    return entry.last_arrival, history_data, seats.dump(entry.value), *entry.timeouts
-
-
 def load_seat(data: Sequence[Any], policies: Mapping[str, Policy]) -> SnapshotEntry[Seat]:
-    """Rebuild a seat from the output of `dump_seat`, given the policies by digest.
+    """Rebuild a seat from its entry's decoded JSON, given the policies by digest.
 
     Raises:
         SnapshotError: If the seat cannot be restored.
     """
-    last_arrival, history_data, seat_data, *timeout_data = data
+    seat_data, last_arrival, history_data, timeout_data = data
     turn_history = None if history_data is None else history.load(history_data)
-    timeouts = tuple(map(_TIMEOUT.validate_python, timeout_data))
+    timeouts = convert(timeout_data, tuple[Timeout, ...]) if timeout_data else ()
     return SnapshotEntry(seats.load(seat_data, policies), last_arrival, turn_history, timeouts)
 
 
 def dumped_seat_key(data: Sequence[Any]) -> SeatKey:
-    """Read the seat's key from the output of `dump_seat`, without loading the seat."""
-    _, table_id, number, *_ = data[2]
+    """Read the seat's key from its entry's decoded JSON, without loading the seat."""
+    table_id, number, *_ = data[0]
     return table_id, number
 
 
-def dump_table(table_id: str, entry: SnapshotEntry[Table]) -> tuple[Any, ...]:
-    """Convert a table to JSON-serializable values."""
-    return table_id, entry.last_arrival, *entry.value
-
-
-def load_table(data: Sequence[Any]) -> tuple[str, SnapshotEntry[Table]]:
-    """Rebuild a table's id and entry from the output of `dump_table`."""
-    table_id, last_arrival, *values = data
-    return table_id, SnapshotEntry(_TABLE.validate_python(values), last_arrival)
+def load_table(data: Sequence[Any]) -> SnapshotEntry[Table]:
+    """Rebuild a table from its entry's decoded JSON."""
+    values, last_arrival, *_ = data
+    return SnapshotEntry(_TABLE.validate_python(values), last_arrival)
 
 
 def dump_metadata(snapshot: ShardSnapshot, previous: ShardSnapshot | None) -> dict[str, Any]:

@@ -22,6 +22,7 @@ EVICT_AFTER = 3600 * SECOND
 
 _SLACK = 64
 """Extra stale entries allowed, so that a small heap is not rebuilt constantly."""
+_NEW_TABLE = Table()
 
 Seats = dict[SeatKey, SnapshotEntry[Seat] | None]
 Tables = dict[str, SnapshotEntry[Table] | None]
@@ -79,7 +80,7 @@ class SeatStore:
         """Return a table, creating it if necessary."""
         entry = self.tables.get(table_id)
         if entry is None:
-            entry = self.tables[table_id] = StoredTable(Table(), {}, arrival)
+            entry = self.tables[table_id] = StoredTable(_NEW_TABLE, {}, arrival)
             self._changed_tables[table_id] = None
         return entry
 
@@ -133,8 +134,6 @@ class SeatStore:
     def sweep(self, arrival: int) -> list[SeatActor]:
         """Evict idle seats and tables, using arrival time as the clock, and return the seats."""
         evicted: list[SeatActor] = []
-        if arrival < self.last_sweep + SWEEP_INTERVAL:
-            return evicted
         self.last_sweep = arrival
         before = arrival - EVICT_AFTER
         for table_id, entry in list(self.tables.items()):

@@ -9,6 +9,8 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping
 from typing import Any, NamedTuple
 
+from msgspec.structs import asdict
+
 from actors.shard.history import (
     AdviceEntry,
     DecisionEntry,
@@ -184,7 +186,7 @@ def _encode_decision(entry: DecisionEntry) -> dict[str, Any]:
 
 
 def _encode_advice(entry: AdviceEntry) -> dict[str, Any]:
-    return {"kind": "advice", **entry._asdict(), "at": to_rfc3339(entry.at)}
+    return {"kind": "advice", **asdict(entry), "at": to_rfc3339(entry.at)}
 
 
 def _encode_uncovered(entry: UncoveredEntry) -> dict[str, Any]:

@@ -7,6 +7,7 @@ active layout applies.
 
 import json
 from dataclasses import replace
+from functools import lru_cache
 
 from actors.broker import streams
 from actors.broker.slots import SLOTS
@@ -20,7 +21,7 @@ from actors.broker.topology import (
     Retention,
     shared_topology,
 )
-from actors.broker.transport import Connection, Message, PublishResult, Topology
+from actors.broker.transport import Binding, Connection, Message, PublishResult, Topology
 from actors.shard.snapshots import ShardSnapshot
 from actors.worker.journal import Record, initialize_journal
 
@@ -133,7 +134,7 @@ async def restore_routing(connection: Connection, layout: Layout, check: int) ->
     if not problems and await connection.publish(probe) is PublishResult.RETURNED:
         problems = [f"bindings of '{EVENTS}': missing"]
     if problems:
-        await connection.declare(replace(exchanges, bindings=layout.bindings().bindings))
+        await connection.declare(replace(exchanges, bindings=_shard_bindings(layout)))
     return problems
 
 
@@ -146,13 +147,18 @@ async def restore_queues(
     journals need no check, because deleting one cancels its consumers.
     """
     shared = shared_topology(audit)
-    bindings = layout.bindings().bindings[check % REBIND_ROUNDS :: REBIND_ROUNDS]
+    bindings = _shard_bindings(layout)[check % REBIND_ROUNDS :: REBIND_ROUNDS]
     created = await declare_missing(connection, shared.only(LAYOUT))
     if created:
         await publish(connection, layout, ACTIVE)
     queues = tuple(queue for queue in shared.queues if queue.name in {AUDIT, DEAD_LETTERS})
     created += await declare_missing(connection, Topology((), queues, shared.bindings + bindings))
     return [f"queue '{name}': missing" for name in created]
+
+
+@lru_cache(maxsize=1)
+def _shard_bindings(layout: Layout) -> tuple[Binding, ...]:
+    return layout.bindings().bindings
 
 
 async def prepare(connection: Connection, proposal: Layout) -> Layout:

@@ -47,7 +47,6 @@ MAX_BATCH_BYTES = batches.MAX_BYTES
 """A commit batch is closed once it reaches this size."""
 POISON_RETRY_SECONDS = 0.25
 """How long after a takeover a suspected poison message is retried. Doubles with each attempt."""
-TICK_RETRY_SECONDS = 0.05
 DRAIN_SECONDS = 2.0
 """How long a graceful handover waits for publisher confirms."""
 
@@ -127,6 +126,7 @@ class Lease:
         self._consumer = consumer
         self._mailbox = mailbox
         self._ticks: set[asyncio.Task[PublishResult]] = set()
+        self._reschedule_tick = asyncio.Event()
         self._is_restored = False
         self._is_queue_checked = False
         self._retained: list[Delivery] = []
@@ -169,7 +169,7 @@ class Lease:
                     tasks.create_task(self._fail_when_lost()),
                     tasks.create_task(self._wake_on(release)),
                 ]
-                await self._loop(tasks, release, on_live)
+                await self._loop(release, on_live)
                 await self._drain()
                 for task in (*background, *self._ticks):
                     task.cancel()
@@ -228,38 +228,23 @@ class Lease:
         self._owner = Owner(context.name, clock.now())
         self._is_restored = True
 
-    async def _loop(
-        self, tasks: asyncio.TaskGroup, release: asyncio.Event, on_live: Callable[[], None]
-    ) -> None:
-        clock, ticker, deadlines = (
-            self._context.clock,
-            self._ticker,
-            self._processor.shard.deadlines,
-        )
-        mailbox, next_batch = self._mailbox, 0
+    async def _loop(self, release: asyncio.Event, on_live: Callable[[], None]) -> None:
+        clock, mailbox, next_batch = self._context.clock, self._mailbox, 0
         interval = from_seconds(self._context.options.commit_interval_seconds)
         await self._commit([])  # Proves that this epoch is the newest.
-        # Extra ticks under load keep the watermark and the deadlines moving.
-        events_per_tick = max(1, self._context.options.prefetch // 4)
         while not release.is_set():
             now = clock.now()
-            earliest = deadlines.next()
-            due = ticker.due(earliest[0] if earliest else None)
-            if self._events_since_tick >= events_per_tick and not ticker.has_in_flight:
-                due = now
-            if now >= due and self._send_tick(tasks, now):
-                continue
             if mailbox and (now >= next_batch or mailbox.urgent.is_set()):
                 mailbox.urgent.clear()
                 await self._process_next_batch()
                 next_batch = now + interval
-                if ticker.has_returned:
+                if self._ticker.has_returned:
                     on_live()
             elif mailbox:
-                await clock.wait(mailbox.urgent, min(next_batch, due) if now < due else next_batch)
+                await clock.wait(mailbox.urgent, next_batch)
             else:
                 mailbox.wakeup.clear()
-                await clock.wait(mailbox.wakeup, due if now < due else None)
+                await clock.wait(mailbox.wakeup, None)
 
     async def _process_next_batch(self) -> None:
         """Process the next batch, first journaling any attempt at a suspected poison message."""
@@ -318,10 +303,10 @@ class Lease:
         self._batcher.record_duration(
             loop.time() - started, max(events, processor.shard.changed_seat_count)
         )
+        self._events_since_tick += events
         if messages or not all(map(is_probe, deliveries)):
             await self._commit(messages)
             self._context.metrics.commit_batch_size.observe(events + ticks)
-        self._events_since_tick += events
         await self._acknowledge(deliveries)
         while processor.unfinished_tick:
             await self._outbox.wait_for_capacity()
@@ -365,6 +350,7 @@ class Lease:
     async def _commit(self, messages: list[Message]) -> None:
         """Commit one record, then release its messages for publishing."""
         processor = self._processor
+        self._reschedule_tick.set()
         late_reports = processor.shard.drain_late_reports()
         audit = audit_messages.collect(
             messages, [*processor.shard.drain_timelines(), *late_reports]
@@ -409,32 +395,39 @@ class Lease:
                 await self._outbox.flush()
         await self._commit([])
 
-    def _send_tick(self, tasks: asyncio.TaskGroup, now: int) -> bool:
-        """Send a tick unless one is both unconfirmed and in flight. Return whether it was sent.
+    async def _keep_ticking(self, tasks: asyncio.TaskGroup) -> None:
+        """Send ticks independently of the commit loop, so that a slow commit delays none."""
+        clock = self._context.clock
+        while True:
+            now = clock.now()
+            due = self._next_tick(now)
+            if due is not None and due <= now:
+                self._send_tick(tasks, now)
+            else:
+                self._reschedule_tick.clear()
+                await clock.wait(self._reschedule_tick, due)
 
-        Ticks buffered while the broker is unavailable would hide the outage when it recovers.
-        """
-        if self._ticks and self._ticker.has_in_flight:
-            return False
+    def _next_tick(self, now: int) -> int | None:
+        """Return when the next tick is due, or None if it must wait for the previous one."""
+        if self._ticker.has_in_flight:
+            # Ticks buffered while the broker is unavailable would hide the outage when it recovers.
+            return None if self._ticks else self._ticker.next_periodic
+        if self._events_since_tick >= max(1, self._context.options.prefetch // 4):
+            return now  # Extra ticks under load keep the watermark and the deadlines moving.
+        earliest = self._processor.shard.deadlines.next()
+        return self._ticker.due(earliest[0] if earliest else None)
+
+    def _send_tick(self, tasks: asyncio.TaskGroup, now: int) -> None:
         self._events_since_tick = 0
         tick = self._ticker.next(now)
         self._processor.arrivals.tick_sent(now)
         task = tasks.create_task(self._context.connection.publish(tick.message(self._queue)))
         self._ticks.add(task)
         task.add_done_callback(self._on_tick_published)
-        return True
 
     def _on_tick_published(self, task: asyncio.Task[PublishResult]) -> None:
         self._ticks.discard(task)
-        self._mailbox.wakeup.set()
-
-    async def _keep_ticking(self, tasks: asyncio.TaskGroup) -> None:
-        """Send periodic ticks while the commit loop is busy, so load is not taken for an outage."""
-        clock, never = self._context.clock, asyncio.Event()
-        while True:
-            await clock.wait(never, self._ticker.next_periodic)
-            if not self._send_tick(tasks, clock.now()):
-                await asyncio.sleep(TICK_RETRY_SECONDS)
+        self._reschedule_tick.set()
 
     async def _fail_when_lost(self) -> None:
         raise LeaseLostError(*await asyncio.shield(self._journal.lost))

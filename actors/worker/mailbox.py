@@ -4,7 +4,8 @@ import asyncio
 import math
 from collections import deque
 from collections.abc import Iterable
-from typing import NamedTuple
+
+from msgspec import Struct
 
 from actors.broker.clock import Clock
 from actors.broker.transport import Delivery
@@ -51,7 +52,7 @@ class StallDetector:
             await asyncio.sleep(self._threshold / 2)
 
 
-class Received(NamedTuple):
+class Received(Struct, frozen=True, gc=False):
     """A delivery and when the worker received it, in microseconds since the epoch.
 
     The time is recorded on receipt, so that waiting in the mailbox cannot make an event late.

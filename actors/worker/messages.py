@@ -2,9 +2,9 @@
 
 import re
 from contextlib import suppress
-from dataclasses import replace
 
 import pydantic_core
+from msgspec.structs import replace
 
 from actors.broker.slots import BROADCAST_KEY, GROUPS, SLOTS, routing_key, slot_of
 from actors.broker.topology import DEAD_LETTER_EXCHANGE, DECISIONS, EVENTS

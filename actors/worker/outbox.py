@@ -7,8 +7,8 @@ owner republishes unconfirmed messages with the same id and body, so consumers c
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Iterable, Iterator
-from itertools import islice, takewhile
+from collections import deque
+from collections.abc import Callable, Iterable
 
 import pydantic_core
 from structlog.typing import FilteringBoundLogger
@@ -29,12 +29,12 @@ MAX_UNCONFIRMED = 10_000
 """The shard pauses at this many unconfirmed messages, not counting those awaiting a retry."""
 MAX_RETRYING = 10_000
 """While this many messages await a retry, further failures are dropped or pause the shard."""
-PUBLISH_BATCH_SIZE = 16
-"""Publishes in flight per shard. Ticks and journal records wait behind them on the connection."""
-MIN_PUBLISH_BATCH_SIZE = 2
-"""The size after decisions had to overtake, which leaves them the CPU. Each batch then adds one."""
-MAX_OVERTAKING = 128
-"""The most decisions from further back in the outbox that join a batch."""
+DECISION_WINDOW = 128
+"""Decisions are published while the shard has fewer publishes than this in flight."""
+MAX_WINDOW = 16
+"""The limit for other messages. Ticks and journal records wait behind them on the connection."""
+MIN_WINDOW = 1
+"""The limit after decisions had to overtake, which leaves them the CPU. Each batch adds one."""
 _BOUNDED_EXCHANGES = (DECISIONS, DEAD_LETTER_EXCHANGE)
 _DECISION_KEY_PREFIX = f"{DecisionMade.name}."
 
@@ -47,14 +47,18 @@ class Outbox:
         self._metrics = metrics
         self._clock = clock
         self._last = 0
-        self._committed = 0
-        self._batch_size = PUBLISH_BATCH_SIZE
+        self._uncommitted: list[OutboxEntry] = []
+        self._decisions: deque[int] = deque()
+        self._others: deque[int] = deque()
+        """With `_decisions`, the numbers of the committed messages that await a first attempt."""
+        self._in_flight = 0
+        self._window = MAX_WINDOW
         self._unconfirmed: dict[int, Message] = {}
         self._failures: dict[int, int] = {}
         """Failed attempts by message number."""
         self._has_failures = asyncio.Event()
         self._to_send = asyncio.Event()
-        self._progress = asyncio.Condition()
+        self._progress = asyncio.Event()
 
     def __len__(self) -> int:
         """Return the number of unconfirmed messages."""
@@ -62,7 +66,8 @@ class Outbox:
 
     def restore(self, entries: Iterable[OutboxEntry], sent_through: int) -> None:
         """Load the previous owner's unconfirmed messages and schedule them for publishing."""
-        self._unconfirmed = dict(entries)
+        self._uncommitted = [*entries]
+        self._unconfirmed = dict(self._uncommitted)
         self._last = max((sent_through, *self._unconfirmed))
         self.mark_committed()
 
@@ -77,25 +82,28 @@ class Outbox:
             OutboxEntry(number, message) for number, message in enumerate(messages, self._last + 1)
         )
         self._unconfirmed.update(entries)
+        self._uncommitted += entries
         self._last += len(entries)
         return entries
 
     def mark_committed(self) -> None:
         """Release all added messages for publishing."""
-        self._committed = self._last
-        self._to_send.set()
+        for number, message in self._uncommitted:
+            (self._decisions if _is_decision(message) else self._others).append(number)
+            self._to_send.set()
+        self._uncommitted.clear()
 
     async def wait_for_capacity(self) -> None:
         """Wait until the outbox is below `MAX_UNCONFIRMED`."""
-        async with self._progress:
-            await self._progress.wait_for(
-                lambda: len(self) - min(len(self._failures), MAX_RETRYING) < MAX_UNCONFIRMED
-            )
+        while len(self) - min(len(self._failures), MAX_RETRYING) >= MAX_UNCONFIRMED:
+            self._progress.clear()
+            await self._progress.wait()
 
     async def flush(self) -> None:
         """Wait until every committed message is confirmed or has failed at least once."""
-        async with self._progress:
-            await self._progress.wait_for(lambda: not any(self._sendable()))
+        while self._decisions or self._others or self._in_flight:
+            self._progress.clear()
+            await self._progress.wait()
 
     async def run(self, connection: Connection, check_lease: Callable[[], None]) -> None:
         """Publish committed messages and retry failures, until cancelled.
@@ -108,16 +116,21 @@ class Outbox:
             ExceptionGroup: Containing ConnectionLostError or the error from `check_lease`.
         """
         async with asyncio.TaskGroup() as tasks:
-            tasks.create_task(self._send(connection, check_lease))
             tasks.create_task(self._resend(connection, check_lease))
+            while True:
+                await self._to_send.wait()
+                self._to_send.clear()
+                if numbers := self._next_batch():
+                    self._in_flight += len(numbers)
+                    tasks.create_task(self._send(connection, check_lease, numbers))
 
-    async def _send(self, connection: Connection, check_lease: Callable[[], None]) -> None:
-        while True:
-            await self._to_send.wait()
-            self._to_send.clear()
-            while numbers := self._next_batch():
-                check_lease()
-                await self._publish(connection, numbers)
+    async def _send(
+        self, connection: Connection, check_lease: Callable[[], None], numbers: list[int]
+    ) -> None:
+        check_lease()
+        await self._publish(connection, numbers)
+        self._in_flight -= len(numbers)
+        self._to_send.set()
 
     async def _resend(self, connection: Connection, check_lease: Callable[[], None]) -> None:
         """Retry failed messages with exponential backoff."""
@@ -126,9 +139,9 @@ class Outbox:
             await self._has_failures.wait()
             await asyncio.sleep(delay)
             failed = list(self._failures)
-            for start in range(0, len(failed), PUBLISH_BATCH_SIZE):
+            for start in range(0, len(failed), MAX_WINDOW):
                 check_lease()
-                await self._publish(connection, failed[start : start + PUBLISH_BATCH_SIZE])
+                await self._publish(connection, failed[start : start + MAX_WINDOW])
             delay = min(2 * delay, MAX_RETRY_SECONDS) if self._failures else MIN_RETRY_SECONDS
 
     async def _publish(self, connection: Connection, numbers: list[int]) -> None:
@@ -146,8 +159,7 @@ class Outbox:
                 self._record_failure(number, result)
         if not self._failures:
             self._has_failures.clear()
-        async with self._progress:
-            self._progress.notify_all()
+        self._progress.set()
 
     async def _publish_one(self, connection: Connection, message: Message) -> PublishResult:
         """Publish one message and record its latency."""
@@ -164,16 +176,13 @@ class Outbox:
 
     def _next_batch(self) -> list[int]:
         """Return the messages to publish next, in order. Decisions overtake a backlog."""
-        waiting = self._sendable()
-        oldest = [*islice(waiting, self._batch_size)]
-        decisions = [number for number in waiting if _is_decision(self._unconfirmed[number])]
-        size = MIN_PUBLISH_BATCH_SIZE if decisions else self._batch_size + 1
-        self._batch_size = min(size, PUBLISH_BATCH_SIZE)
-        return oldest + decisions[:MAX_OVERTAKING]
-
-    def _sendable(self) -> Iterator[int]:
-        committed = takewhile(lambda number: number <= self._committed, self._unconfirmed)
-        return (number for number in committed if number not in self._failures)
+        decisions = _take(self._decisions, DECISION_WINDOW - self._in_flight)
+        others = _take(self._others, self._window - self._in_flight - len(decisions))
+        if decisions and self._others:
+            self._window = MIN_WINDOW
+        elif others:
+            self._window = min(self._window + 1, MAX_WINDOW)
+        return sorted(decisions + others)
 
     def _is_final(self, message: Message, result: PublishResult) -> bool:
         """Return whether a message needs no retry.
@@ -210,6 +219,10 @@ class Outbox:
     def _remove(self, number: int) -> None:
         del self._unconfirmed[number]
         self._failures.pop(number, None)
+
+
+def _take(numbers: deque[int], limit: int) -> list[int]:
+    return [numbers.popleft() for _ in range(min(limit, len(numbers)))]
 
 
 def _is_decision(message: Message) -> bool:

@@ -10,6 +10,7 @@ from dataclasses import replace
 from functools import partial
 from hashlib import blake2b
 
+from msgspec import structs
 from prometheus_client import Counter
 from structlog.typing import FilteringBoundLogger
 
@@ -96,7 +97,7 @@ class DeliveryProcessor:
         self._skewed_sources: set[str] = set()
         """Event sources whose clock skew has been logged."""
         self._received_at, self._stall_ended = now, 0
-        """The times from the `Received` tuple that is being processed."""
+        """The times from the `Received` value that is being processed."""
         self._uncommitted_keys: list[str] = []
         self.events = 0
         """Events processed since the last record, counting each element of a batch."""
@@ -169,7 +170,8 @@ class DeliveryProcessor:
 
     def process(self, received: Received, now: int, ticker: ticks.Ticker) -> list[Message]:
         """Process one delivery and return the messages to publish after the commit."""
-        self._received_at, self._stall_ended, delivery = received
+        self._received_at, self._stall_ended = received.at, received.stall_ended
+        delivery = received.delivery
         if is_probe(delivery):
             return []
         if ticks.is_tick(delivery):
@@ -530,7 +532,7 @@ def dedup_key(delivery: Delivery, principal: str | None = None) -> str:
 
 def _element(delivery: Delivery, batch: Batch, index: int) -> Delivery:
     """Return a delivery containing only one element of a batch."""
-    return replace(delivery, body=batch.element(index))
+    return structs.replace(delivery, body=batch.element(index))
 
 
 def _log_fields(decision: DecisionMade) -> dict[str, object]:

@@ -16,5 +16,5 @@ def digest128(*parts: object) -> str:
     >>> digest128("a", 1) == digest128("a", 1) != digest128("a1")
     True
     """
-    text = "".join(f"{len(str(part))}:{part}" for part in parts)
+    text = "".join([f"{len(part)}:{part}" for part in map(str, parts)])
     return blake2b(text.encode(), digest_size=16).hexdigest()

@@ -44,14 +44,15 @@ def validate_amount(amount: object) -> int | str:
     Raises:
         ValueError: If it has the wrong type or format, is negative, or has too many digits.
     """
-    if isinstance(amount, str):
+    if type(amount) is int:
+        if not 0 <= amount < _LIMIT:
+            raise ValueError(_NEGATIVE if amount < 0 else _OUT_OF_RANGE)
+    elif isinstance(amount, str):
         _parse(amount)
-    elif type(amount) is not int:
+    else:
         cause = ", not a JSON float" if isinstance(amount, float) else ""
         msg = f'must be an integer in minor units or a decimal string such as "0.50"{cause}'
         raise ValueError(msg)
-    elif not 0 <= amount < _LIMIT:
-        raise ValueError(_NEGATIVE if amount < 0 else _OUT_OF_RANGE)
     return amount
 
 
@@ -124,7 +125,7 @@ def to_integers(amounts: Sequence[int | str]) -> Sequence[int]:
     >>> to_integers(["0.5", "1.25", 0])
     [50, 125, 0]
     """
-    integers = [amount for amount in amounts if isinstance(amount, int)]
+    integers = [amount for amount in amounts if type(amount) is int]
     if len(integers) == len(amounts):
         return integers
     if any(integers):

@@ -70,7 +70,7 @@ _SUBJECT_TABLE = re.compile(rf"({TABLE_ID_PATTERN})")
 _BY_FULL_TYPE = {full_type(name): event_type for name, event_type in EVENT_TYPES.items()}
 
 
-class Event(Struct, frozen=True):
+class Event(Struct, frozen=True, gc=False):
     """A decoded event. Times are in microseconds since the Unix epoch.
 
     Attributes:
@@ -181,7 +181,7 @@ def _ordinary_validator() -> SchemaValidator:
 
 def _decode_ordinary(body: bytes) -> Event | None:
     """Decode a typical event in one pass, or return None if it needs `_decode_any`."""
-    if b"NaN" in body or b"Infinity" in body:  # The validator's parser accepts these as numbers.
+    if body.find(b"NaN") > 0 or body.find(b"Infinity") > 0:  # The validator's parser accepts these.
         return None
     try:
         raw = _ordinary_validator().validate_json(body, extra="forbid")
@@ -190,8 +190,12 @@ def _decode_ordinary(body: bytes) -> Event | None:
         timestamp = from_rfc3339(raw["time"])
     except (ValueError, EventRejectedError):
         return None
-    name, data, trace = event_type.name, raw["data"], _pop_trace(raw)
-    return Event(raw["id"], raw["source"], name, timestamp, table_id, seat, data, trace=trace)
+    name, data, trace = (
+        event_type.name,
+        raw["data"],
+        _pop_trace(raw) if "traceparent" in raw else None,
+    )
+    return Event(raw["id"], raw["source"], name, timestamp, table_id, seat, data, None, trace)
 
 
 def _decode_any(body: bytes) -> Event:
@@ -265,18 +269,18 @@ def _parse_event(raw: dict[str, Any], trace: TraceContext | None) -> Event:
 
 
 def _parse_subject(raw: dict[str, Any], event_type: EventType) -> tuple[str, int | None]:
-    if event_type.scope is Scope.GLOBAL:
-        return "", None
-    subject = raw.get("subject")
+    subject, scope = raw.get("subject"), event_type.scope
     text = subject if isinstance(subject, str) else ""
-    if event_type.scope is Scope.TABLE:
+    if scope is Scope.SEAT:
+        if match := _SUBJECT_SEAT.fullmatch(text):
+            return match[1], int(match[2])
+        expected = "<table_id>/<seat> with a seat from 0 to 10"
+    elif scope is Scope.TABLE:
         if match := _SUBJECT_TABLE.fullmatch(text):
             return match[1], None
         expected = "<table_id>"
     else:
-        if match := _SUBJECT_SEAT.fullmatch(text):
-            return match[1], int(match[2])
-        expected = "<table_id>/<seat> with a seat from 0 to 10"
+        return "", None
     detail = (
         f"subject: {event_type.name} requires {expected}; a table_id has 1 to 64 characters,"
         " with no slash or control character"

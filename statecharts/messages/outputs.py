@@ -4,6 +4,7 @@ Each is a CloudEvent whose id and bytes depend only on its content, so consumers
 duplicates. Class and field docstrings become the descriptions in the JSON Schemas.
 """
 
+from functools import lru_cache
 from hashlib import sha256
 from typing import Annotated, Any, ClassVar, Literal, Self
 
@@ -29,6 +30,7 @@ Timestamp = Annotated[str, WithJsonSchema({"type": "string", "format": "date-tim
 SeatNumber = Annotated[int, WithJsonSchema({"type": "integer", "minimum": 0, "maximum": 10})]
 
 
+@lru_cache(maxsize=256)
 def routing_token(value: str | int | None) -> str:
     """Encode a value as one word of a routing key. Different strings give different words.
 
@@ -79,9 +81,8 @@ class Output(BaseModel):
     @property
     def subject(self) -> str | None:
         """The CloudEvents subject: `<table_id>/<seat>`, without any part that is unknown."""
-        return (
-            "/".join(str(part) for part in (self.table_id, self.seat) if part is not None) or None
-        )
+        parts = [str(part) for part in (self.table_id, self.seat) if part is not None]
+        return "/".join(parts) or None
 
     @property
     def routing_key(self) -> str:
@@ -117,8 +118,8 @@ class Output(BaseModel):
             "type": full_type(self.name),
             "time": to_rfc3339(self.at),
         }
-        if self.subject:
-            envelope["subject"] = self.subject
+        if subject := self.subject:
+            envelope["subject"] = subject
         if self.trace is not None:
             envelope |= self.trace.attributes()
         return {**envelope, "datacontenttype": "application/json", "data": self.data()}

@@ -15,6 +15,9 @@ from collections.abc import Callable, Iterable, Mapping
 from enum import IntEnum
 from typing import NamedTuple
 
+from msgspec import Struct
+from msgspec.structs import replace
+
 MAX_SESSIONS = 16
 MAX_DISCONNECTS = 8
 _NEVER = -(2**63)
@@ -30,7 +33,7 @@ class SessionStatus(IntEnum):
     GONE = 5  # the player left the seat; kept only to detect duplicates
 
 
-class PresenceEvent(NamedTuple):
+class PresenceEvent(Struct, frozen=True, array_like=True, gc=False):
     """A `player.connected` or `player.disconnected` event."""
 
     session: int
@@ -53,7 +56,7 @@ class SessionReset(NamedTuple):
     effective_time: int
 
 
-class Session(NamedTuple):
+class Session(Struct, frozen=True, array_like=True, gc=False):
     """One connection between a player and the gateway identified by `source`."""
 
     id: int
@@ -132,9 +135,9 @@ def apply_suspension(sessions: Sessions, source: int, since: int | None) -> Sess
         if session.source != source or session.connected_at is None:
             return session
         if since is None and session.status is SessionStatus.SUSPENDED:
-            return session._replace(status=SessionStatus.LIVE, since=session.connected_at)
+            return replace(session, status=SessionStatus.LIVE, since=session.connected_at)
         if since is not None and session.status is SessionStatus.LIVE:
-            return _end(session, since)._replace(status=SessionStatus.SUSPENDED)
+            return replace(_end(session, since), status=SessionStatus.SUSPENDED)
         return session
 
     updated = tuple(map(update, sessions))
@@ -144,7 +147,7 @@ def apply_suspension(sessions: Sessions, source: int, since: int | None) -> Sess
 def expire_sessions(sessions: Sessions, should_expire: Callable[[Session], bool]) -> Sessions:
     """Mark a departing player's sessions as gone. Only a new event can restore one."""
     return tuple(
-        session._replace(status=SessionStatus.GONE) if should_expire(session) else session
+        replace(session, status=SessionStatus.GONE) if should_expire(session) else session
         for session in sessions
     )
 
@@ -215,9 +218,10 @@ def _disconnect(session: Session, event: PresenceEvent) -> Session:
     if any(seen.timestamp == event.timestamp for seen in session.disconnects):
         return session
     if session.status is SessionStatus.GONE:  # the player may have taken the seat again
-        session = session._replace(status=SessionStatus.LIVE, connected_at=None)
+        session = replace(session, status=SessionStatus.LIVE, connected_at=None)
     disconnects = sorted((*session.disconnects, event), key=lambda seen: seen.timestamp)
-    return _end(session, event.effective_time, event.reason, event.trace)._replace(
+    return replace(
+        _end(session, event.effective_time, event.reason, event.trace),
         timestamp=max(session.timestamp, event.timestamp),
         disconnects=tuple(disconnects[-MAX_DISCONNECTS:]),
     )
@@ -237,7 +241,7 @@ def _supersede(session: Session, sole: PresenceEvent) -> Session:
     if session.source == sole.source and session.opened > sole.timestamp:
         return session
     ended = _end(session, sole.effective_time)
-    return session if ended == session else ended._replace(status=SessionStatus.KILLED)
+    return session if ended == session else replace(ended, status=SessionStatus.KILLED)
 
 
 def _end(session: Session, at: int, reason: str | None = None, trace: str | None = None) -> Session:
@@ -246,5 +250,5 @@ def _end(session: Session, at: int, reason: str | None = None, trace: str | None
         return session
     start = at if session.connected_at is None else session.connected_at
     if session.status is SessionStatus.LIVE or start <= at < session.since:
-        session = session._replace(since=max(start, at), reason=reason, trace=trace)
-    return session._replace(status=SessionStatus.DEAD)
+        session = replace(session, since=max(start, at), reason=reason, trace=trace)
+    return replace(session, status=SessionStatus.DEAD)

@@ -1,4 +1,4 @@
-"""The state of a seat, and its versioned snapshot.
+"""The state of a seat, and its snapshot.
 
 Only a step modifies a seat, and it works on a copy. Times are microseconds since the Unix epoch.
 Ids that are never published are stored as digests. Seats contain no reference cycles, so they are
@@ -10,8 +10,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import Any, NamedTuple
 
-from msgspec import Struct, ValidationError, convert
-from msgspec.structs import astuple
+from msgspec import Struct, ValidationError, convert, to_builtins
 
 from statecharts.base.digests import digest64
 from statecharts.base.states import State, Trigger
@@ -19,8 +18,6 @@ from statecharts.messages.outputs import DecisionMade
 from statecharts.messages.traces import TraceContext
 from statecharts.model.presence import Sessions
 from statecharts.policies.policy import Policy
-
-SNAPSHOT_VERSION = 5
 
 MAX_TURNS = 32
 MAX_SOURCES = 8
@@ -282,39 +279,28 @@ class SnapshotError(Exception):
 
 
 _TURN_INDEX = Seat.__struct_fields__.index("turn")
-_POLICY_INDEX = Turn.__struct_fields__.index("policy")
-_DECISION_INDEX = Turn.__struct_fields__.index("decision")
 
 
-def dump(seat: Seat) -> tuple[Any, ...]:
-    """Return a JSON-serializable snapshot: the version, then the seat's fields in order.
-
-    A turn's policy is stored as its digest.
-    """
-    values = [*astuple(seat)]
-    if (turn := seat.turn) is not None:
-        values[_TURN_INDEX] = dumped = [*astuple(turn)]
-        dumped[_POLICY_INDEX] = turn.policy.digest
-        if turn.decision is not None:
-            dumped[_DECISION_INDEX] = turn.decision.model_dump(mode="json")
-    return SNAPSHOT_VERSION, *values
+def dump(seat: Seat) -> list[Any]:
+    """Return a JSON-serializable snapshot: the seat's fields, with a policy as its digest."""
+    return [*to_builtins(seat, enc_hook=dump_model)]
 
 
-def load(snapshot: Sequence[Any], policies: Mapping[str, Policy]) -> Seat:
-    """Restore a seat from the result of `dump`.
+def dump_model(model: Policy | DecisionMade) -> object:
+    """Convert a turn's policy or decision. With this `enc_hook`, msgspec can encode a seat."""
+    return model.digest if isinstance(model, Policy) else model.model_dump(mode="json")
+
+
+def load(values: Sequence[Any], policies: Mapping[str, Policy]) -> Seat:
+    """Restore a seat from its snapshot.
 
     Args:
-        snapshot: The snapshot, possibly after a round trip through JSON.
+        values: The result of `dump`, possibly after a round trip through JSON.
         policies: Policies by digest, including that of the seat's turn.
 
     Raises:
-        SnapshotError: If the snapshot is malformed, or its version or policy is unknown.
+        SnapshotError: If the snapshot is malformed or its policy is unknown.
     """
-    version, *values = snapshot
-    if version != SNAPSHOT_VERSION:
-        raise SnapshotError(
-            f"unsupported snapshot version {version!r}; expected {SNAPSHOT_VERSION}"
-        )
     if len(values) != len(Seat.__struct_fields__):
         raise SnapshotError(f"invalid seat snapshot: it has {len(values)} fields")
 

@@ -187,6 +187,8 @@ class Step(Struct):
 
     def storm_hold_end(self) -> int | None:
         """Return the end of the storm hold that applies if the acting player is disconnected."""
+        if not self.turn.policy.storm.hold_seconds:
+            return None
         session = last_disconnected_session(self.sessions(), digest64(self.turn.player_id))
         gateways = [live.source for live in self.live_sessions()] or [
             ANY_GATEWAY if session is None else session.source
@@ -226,6 +228,6 @@ class Step(Struct):
 
         Such sessions can exist when a `turn.started` event arrives after the turn's deadline.
         """
-        if isinstance(self.event, TimerFired):
+        if type(self.event) is TimerFired:
             return tuple(session for session in self.seat.sessions if session.since <= self.at)
         return self.seat.sessions

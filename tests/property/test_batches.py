@@ -14,6 +14,7 @@ from dataclasses import dataclass, field, replace
 import structlog
 from hypothesis import example, given
 from hypothesis import strategies as st
+from msgspec import structs
 
 from actors.broker.slots import BROADCAST_KEY, routing_key
 from actors.broker.topology import EVENTS
@@ -207,7 +208,9 @@ def test_batch_is_equivalent_to_single_events(groups: list[Group], trust_timesta
             if group.fails_over:
                 owner.fail_over()
                 before = len(owner.published)
-                owner.process(replace(delivery, redelivered=True) for delivery in deliveries)
+                owner.process(
+                    structs.replace(delivery, redelivered=True) for delivery in deliveries
+                )
                 assert len(owner.published) == before, "redeliveries must be deduplicated"
             owner.tick()
         assert batched.output() == unbatched.output()

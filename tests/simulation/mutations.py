@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Callable, Iterator
 from contextlib import AbstractContextManager, contextmanager
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, field
 from functools import partial
 from typing import Any
 from unittest import mock
@@ -100,8 +100,8 @@ def _no_deduplication() -> Iterator[None]:
     def mutated_process(
         processor: DeliveryProcessor, received: Received, *arguments: Any
     ) -> list[Message]:
-        new = replace(received.delivery, redelivered=False)
-        return process(processor, received._replace(delivery=new), *arguments)
+        new = structs.replace(received.delivery, redelivered=False)
+        return process(processor, structs.replace(received, delivery=new), *arguments)
 
     with mock.patch.object(DeliveryProcessor, "process", mutated_process):
         yield

@@ -16,4 +16,5 @@ def dump(snapshot: ShardSnapshot) -> dict[str, Any]:
 def load(data: Mapping[str, Any], policies: Mapping[str, Policy]) -> ShardSnapshot:
     entries = [load_seat(seat, policies) for seat in data["seats"]]
     seats = {(entry.value.table_id, entry.value.number): entry for entry in entries}
-    return load_metadata(data["metadata"], seats, dict(map(load_table, data["tables"])))
+    tables = {key: load_table(table) for key, table in data["tables"].items()}
+    return load_metadata(data["metadata"], seats, tables)

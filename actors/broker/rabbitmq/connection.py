@@ -101,6 +101,7 @@ class RabbitConnection:
         self.broker_version = session.broker_version
         self._session = session
         self._publisher = publisher
+        self._idle_channel: AbstractChannel | None = None
 
     @property
     def is_blocked(self) -> bool:
@@ -179,16 +180,22 @@ class RabbitConnection:
         await asyncio.shield(self._session.end("closed by this client"))
 
     async def _request(self, request: Callable[[AbstractChannel], Awaitable[T]]) -> T:
-        """Run a request on a temporary channel, because a rejected request closes its channel."""
+        """Run a request on a channel of its own, because a rejected request closes its channel."""
 
         async def operation() -> T:
-            channel = await self._session.open_channel()
+            channel, self._idle_channel = self._idle_channel, None
+            if channel is None or channel.is_closed:
+                channel = await self._session.open_channel()
             try:
-                return await request(channel)
+                result = await request(channel)
+                # Workers make several requests a second, and a new channel costs two more.
+                self._idle_channel = self._idle_channel or channel
             except AMQPChannelError as error:
                 raise errors.translate_channel_error(error) from None
             finally:
-                await channel.close()
+                if channel is not self._idle_channel:
+                    await channel.close()
+            return result
 
         return await self._session.run(operation)
 
@@ -236,6 +243,7 @@ class RabbitConnection:
         async def subscribe(channel: AbstractChannel) -> None:
             await channel.basic_qos(prefetch_count=1)
             await channel.basic_consume(queue, ignore, arguments={STREAM_OFFSET: "next"})
+            await channel.close()
 
         try:
             await self._request(subscribe)

@@ -113,7 +113,7 @@ class Session:
     async def open_channel(self, *, confirms: bool = False) -> Channel:
         """Open an aiormq channel. Call this only from within an operation."""
         # aio-pika 10.2's own channel wrapper leaves a callback on the connection for every channel
-        # ever opened, and workers open one each time they inspect a queue.
+        # ever opened, and workers open new ones for every lease.
         channel = await self._underlay.channel(
             publisher_confirms=confirms,
             on_return_raises=confirms,

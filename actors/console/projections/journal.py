@@ -93,8 +93,8 @@ class ShardState:
             self.by_state[seat.state][seat.table_id, seat.number] = seat
         for table_id, number in record["removed_seats"]:
             self._remove_seat(table_id, number)
-        for table_id, table in map(snapshots.load_table, record["tables"]):
-            self.tables[table_id] = table.value
+        for table_id, table in dict(record["tables"]).items():
+            self.tables[table_id] = snapshots.load_table(table).value
         for table_id in record["removed_tables"]:
             self.tables.pop(table_id, None)
         metadata = snapshots.dump_metadata(self._metadata, None)

@@ -230,7 +230,7 @@ class _StateBuilder:
     def merge(self, offset: int, data: dict[str, Any]) -> None:
         """Merge the record at `offset`."""
         seats = {snapshots.dumped_seat_key(seat): seat for seat in data["seats"]}
-        tables = {table[0]: table for table in data["tables"]}
+        tables = dict(data["tables"])
         removed = [(table_id, number) for table_id, number in data["removed_seats"]]
         self._seats.update(seats)
         self._tables.update(tables)
@@ -267,7 +267,7 @@ class _StateBuilder:
             seats[key] = snapshots.load_seat(seat, policies)
             if count % YIELD_EVERY == 0:
                 await asyncio.sleep(0)
-        tables = dict(snapshots.load_table(table) for table in self._tables.values())
+        tables = {key: snapshots.load_table(table) for key, table in self._tables.items()}
         return Record(
             snapshots.load_metadata(self._metadata, seats, tables),
             tuple(self._outbox),

@@ -22,10 +22,10 @@ from actors.broker.topology import MAX_MESSAGE_BYTES
 from actors.broker.transport import Delivery, Message
 from actors.shard import snapshots
 from actors.shard.snapshots import SeatKey, ShardSnapshot
-from statecharts.model.seat import SnapshotError
+from statecharts.model.seat import SnapshotError, dump_model
 from statecharts.policies.policy import Policies, Policy
 
-VERSION = 7
+VERSION = 8
 """The format of a record, including its seat snapshots. Other versions are rejected."""
 
 MAX_PART_BYTES = MAX_MESSAGE_BYTES
@@ -193,13 +193,9 @@ def encode(
         "owner": record.owner,
         "last_heartbeat": record.last_heartbeat,
         "metadata": snapshots.dump_metadata(snapshot, previous),
-        "seats": [snapshots.dump_seat(entry) for entry in snapshot.seats.values() if entry],
+        "seats": [entry for entry in snapshot.seats.values() if entry],
         "removed_seats": [key for key, entry in snapshot.seats.items() if entry is None],
-        "tables": [
-            snapshots.dump_table(table_id, entry)
-            for table_id, entry in snapshot.tables.items()
-            if entry is not None
-        ],
+        "tables": {table_id: entry for table_id, entry in snapshot.tables.items() if entry},
         "removed_tables": [
             table_id for table_id, entry in snapshot.tables.items() if entry is None
         ],
@@ -215,8 +211,7 @@ def encode(
         "attempts": record.attempts,
         "expects_redelivery": record.expects_redelivery,
     }
-    # pydantic is several times slower at encoding named tuples and enums.
-    body = msgspec.json.encode([*data.values()])
+    body = msgspec.json.encode([*data.values()], enc_hook=dump_model)
     return body if len(body) > MAX_EXPANDED_BYTES else zstandard.compress(body, level=1)
 
 

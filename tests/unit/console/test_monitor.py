@@ -89,9 +89,7 @@ async def test_fenced_records_are_ignored(harness: WorkerHarness, console: Clien
     written = [item for item in harness.broker.messages(JOURNAL) if item.kind == RECORD]
     last = [item for item in written if records.parse(item.body)["seats"]][-1]
     forged = records.parse(last.body)
-    forged["seats"] = [
-        [row[0], None, [*row[2][:3], "buffer", *row[2][4:]]] for row in forged["seats"]
-    ]
+    forged["seats"] = [[[*seat[:2], "buffer", *seat[3:]], *rest] for seat, *rest in forged["seats"]]
     number = int(last.headers["number"]) + 100
     headers = {**last.headers, "number": number}
     body = json.dumps([*forged.values()]).encode()

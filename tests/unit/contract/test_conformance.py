@@ -13,6 +13,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+from msgspec import structs
 
 from actors import policy as policies
 from actors.broker.memory import MemoryBroker, MemoryTransport
@@ -102,7 +103,7 @@ VIOLATIONS: list[tuple[Rule, list[Timed]]] = [
     (Rule.MALFORMED, [(0, delivery(b"\xff"))]),
     (Rule.MALFORMED, [(0, delivery(b"[{"))]),
     (Rule.MALFORMED, [(0, delivery(b""))]),
-    (Rule.MALFORMED, [(0, replace(delivery({}), kind=PROBE_TYPE))]),
+    (Rule.MALFORMED, [(0, structs.replace(delivery({}), kind=PROBE_TYPE))]),
     (Rule.TOO_LARGE, [start(street="x" * 257)]),
     (Rule.TOO_LARGE, [(0, delivery([{}] * 257))]),
     (Rule.MISSING_ID, [start(id=7)]),
@@ -119,7 +120,7 @@ VIOLATIONS: list[tuple[Rule, list[Timed]]] = [
     (Rule.INVALID_DATA, [start(data=[1])]),
     (Rule.WRONG_SLOT, [start(subject="t2/4")]),
     (Rule.WRONG_SLOT, [event(0, "gateway.reset")]),
-    (Rule.NOT_PERSISTENT, [(0, replace(start()[1], persistent=False))]),
+    (Rule.NOT_PERSISTENT, [(0, structs.replace(start()[1], persistent=False))]),
     (Rule.NO_DECISION_TO_MAKE, [start(id="x", stack=0), rejection("no-decision-to-make")]),
     (Rule.REFUSED, [start(id="x", policy="unknown"), rejection("invalid")]),
     (Rule.SKEWED_CLOCK, [start(), event(1, "table.paused", lag=-2.1)]),
@@ -201,7 +202,7 @@ def test_demo_gives_no_findings_wherever_observation_starts(skipped: int) -> Non
 
 
 def test_probes_are_not_counted_as_events() -> None:
-    report = check([(0, replace(delivery(b""), kind=PROBE_TYPE))])
+    report = check([(0, structs.replace(delivery(b""), kind=PROBE_TYPE))])
     assert (report.events, report.others, report.findings) == (0, 0, [])
 
 

@@ -208,7 +208,7 @@ def test_undecodable_message_is_recorded_for_its_seat() -> None:
 def test_unreadable_history_does_not_prevent_decision() -> None:
     driver = ShardDriver().send(*FOLDED[:3])
     data = json.loads(json.dumps(dump(driver.shard.snapshot())))
-    data["seats"][0][1] = [1, 2]
+    data["seats"][0][2] = [1, 2]
     driver.shard = Shard(POLICIES, record_histories=True)
     driver.shard.restore(load(data, POLICIES.by_digest))
     assert states(driver.finish().entries) == ["buffer", "disconnection_grace", "auto_action"]

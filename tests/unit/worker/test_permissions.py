@@ -278,7 +278,9 @@ def test_split_batch_keeps_publisher() -> None:
     assert [message.headers for message in create_processor().split_poison_batch(batch, START)] == [
         {ORIGINAL_PUBLISHER_HEADER: "gateway"}
     ] * 2
-    relayed = replace(batch, user=SERVICE_USER, headers={ORIGINAL_PUBLISHER_HEADER: "engine"})
+    relayed = structs.replace(
+        batch, user=SERVICE_USER, headers={ORIGINAL_PUBLISHER_HEADER: "engine"}
+    )
     assert [
         message.headers for message in create_processor().split_poison_batch(relayed, START)
     ] == [{ORIGINAL_PUBLISHER_HEADER: "engine"}] * 2
@@ -314,7 +316,7 @@ def test_dedup_key_includes_publisher() -> None:
     """A permitted event must not be skipped as a duplicate of a forbidden copy."""
     options = OPTIONS
     forbidden = Delivery(1, EVENTS, KEY, turn_started(), user="gateway")
-    allowed = replace(forbidden, tag=2, user="engine", redelivered=True)
+    allowed = structs.replace(forbidden, tag=2, user="engine", redelivered=True)
     publishers = options.publishers
     assert publishers is not None
     assert dedup_key(forbidden, publishers.principal(forbidden)) != dedup_key(
