@@ -10,11 +10,11 @@ from collections.abc import Callable, Mapping
 from contextlib import AsyncExitStack
 from dataclasses import dataclass, field
 from functools import partial
-from importlib.util import find_spec
 from pathlib import Path
 from typing import Annotated
 
 import typer
+import uvloop
 from structlog.typing import FilteringBoundLogger
 
 from actors import policy as policies
@@ -83,8 +83,7 @@ def run(
     active = require_policies(settings)
     tune_garbage_collector()
     try:
-        with asyncio.Runner(loop_factory=loop_factory(settings.loop)) as runner:
-            runner.run(serve(settings, active, log))
+        uvloop.run(serve(settings, active, log))
     except TracingError as error:
         exit_with_error(str(error))
     except (WorkerAbortedError, ListenError, LayoutError, TransportError) as error:
@@ -107,10 +106,6 @@ def require_service_settings(amqp_url: str | None = None, **flags: object) -> Se
     settings = require_settings(amqp_url, **flags)
     if settings.health and not can_serve_http():
         exit_with_error("SEATWARDEN_HEALTH needs an extra: pip install 'path/to/seatwarden[http]'")
-    if settings.loop == "uvloop" and find_spec("uvloop") is None:
-        exit_with_error(
-            "SEATWARDEN_LOOP=uvloop needs an extra: pip install 'path/to/seatwarden[uvloop]'"
-        )
     if settings.traces and not can_trace():
         exit_with_error(
             "SEATWARDEN_TRACES needs an extra: pip install 'path/to/seatwarden[traces]'"
@@ -141,7 +136,6 @@ async def serve(settings: Settings, active: Policies, log: FilteringBoundLogger)
         broker=redact_url(settings.amqp_url),
         policy=active.default.name,
         digest=active.default.digest,
-        loop=type(loop).__module__.partition(".")[0],
         custom_policies=_policy_changes(policies.load_bundled(), active)["added"],
     )
     for warning in describe_unknown_variables(os.environ):
@@ -274,12 +268,3 @@ def tune_garbage_collector() -> None:
     """Keep collections short and skip the objects created so far, as a collection delays decisions."""
     gc.freeze()
     gc.set_threshold(*_GC_THRESHOLDS)
-
-
-def loop_factory(name: str) -> Callable[[], asyncio.AbstractEventLoop]:
-    """Return the factory for the `loop` setting; `auto` selects uvloop if it is installed."""
-    if name == "asyncio" or (name == "auto" and find_spec("uvloop") is None):
-        return asyncio.new_event_loop
-    from uvloop import new_event_loop  # noqa: PLC0415 - optional dependency
-
-    return new_event_loop

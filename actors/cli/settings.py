@@ -105,8 +105,6 @@ class Settings(BaseSettings):
     """The host:port that serves /live, /ready and /metrics. Requires the `http` extra."""
     traces: Literal["otlp"] | None = None
     """Export traces as configured by `OTEL_EXPORTER_OTLP_*`. Requires the `traces` extra."""
-    loop: Literal["auto", "asyncio", "uvloop"] = "auto"
-    """Event loop implementation. `auto` selects uvloop if it is installed."""
     log_format: Literal["auto", "console", "json"] = "auto"
     """`auto` selects `console` on a terminal and `json` otherwise."""
     log_level: Literal["debug", "info", "warning", "error"] = "info"

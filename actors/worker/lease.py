@@ -131,6 +131,8 @@ class Lease:
         self._is_queue_checked = False
         self._retained: list[Delivery] = []
         """The processed delivery that is still unacknowledged, if any."""
+        self._uncommitted: list[Delivery] = []
+        """The processed deliveries that await a commit."""
         self._events_since_tick = 0
         """Events processed since the last tick was sent."""
         self._batcher = AdaptiveBatcher(context.options.commit_batch_size)
@@ -251,14 +253,14 @@ class Lease:
         await self._outbox.wait_for_capacity()
         batch, suspects = self._next_batch()
         if not suspects:
-            await self._process_batch(batch)
+            await self._process_batch(batch, may_defer=True)
             return
         await self._delay_retry(suspects)
         # One shard at a time, so that a crash is not blamed on another shard's message.
         async with self._context.poison_lock:
             self._processor.record_attempts(suspects)
             await self._commit([])
-            await self._process_batch(batch)
+            await self._process_batch(batch, may_defer=False)
 
     async def _delay_retry(self, suspects: list[Delivery]) -> None:
         """Delay a retry, so that an unrelated crash at start-up is not blamed on the message."""
@@ -267,8 +269,8 @@ class Lease:
             age = min(POISON_RETRY_SECONDS * 2**attempts, options.lease_seconds / 2)
             await clock.wait(asyncio.Event(), self._owner.since + from_seconds(age))
 
-    async def _process_batch(self, batch: list[Received]) -> None:
-        """Apply and commit a batch, then acknowledge it.
+    async def _process_batch(self, batch: list[Received], *, may_defer: bool) -> None:
+        """Apply a batch and, unless it can wait for a later one, commit and acknowledge it.
 
         A tick with many deadlines ends the batch and takes several commits. As the last delivery,
         it is redelivered after a crash, so the next owner fires the rest before any later event.
@@ -276,7 +278,7 @@ class Lease:
         loop, processor = asyncio.get_running_loop(), self._processor
         processor.shard.policies = self._context.active.policies
         self._known_policies |= processor.shard.policies.by_digest
-        started = loop.time()
+        started, deferred = loop.time(), processor.events
         now, messages = self._context.clock.now(), list[Message]()
         for index, received in enumerate(batch):
             delivery = received.delivery
@@ -297,13 +299,16 @@ class Lease:
                 messages.extend(processor.dead_letter_poison(delivery, now))
         if self._mailbox:  # The batch was full, and a tick may be among the rest.
             self._mailbox.urgent.set()
-        deliveries = [received.delivery for received in batch]
-        events, ticks = processor.events, sum(map(is_tick, deliveries))
+        self._uncommitted += [received.delivery for received in batch]
+        events, ticks = processor.events, sum(map(is_tick, self._uncommitted))
+        self._events_since_tick += events - deferred
         # One tick can fire the deadlines of many seats.
-        self._batcher.record_duration(
-            loop.time() - started, max(events, processor.shard.changed_seat_count)
-        )
-        self._events_since_tick += events
+        steps = max(events, processor.shard.changed_seat_count) - deferred
+        self._batcher.record_duration(loop.time() - started, steps)
+        if may_defer and not (messages or ticks or processor.replies) and self._can_defer():
+            self._reschedule_tick.set()
+            return
+        deliveries, self._uncommitted = self._uncommitted, []
         if messages or not all(map(is_probe, deliveries)):
             await self._commit(messages)
             self._context.metrics.commit_batch_size.observe(events + ticks)
@@ -311,6 +316,15 @@ class Lease:
         while processor.unfinished_tick:
             await self._outbox.wait_for_capacity()
             await self._commit(processor.fire(processor.unfinished_tick, self._context.clock.now()))
+
+    def _can_defer(self) -> bool:
+        """Return whether deliveries without outputs may wait for the commit of the next tick."""
+        options = self._context.options
+        return (
+            options.commit_interval_seconds > 0
+            and self._processor.events < self._batcher.size
+            and len(self._uncommitted) < options.prefetch // 4  # The tick must be deliverable.
+        )
 
     async def _acknowledge(self, deliveries: list[Delivery]) -> None:
         """Acknowledge everything except the latest event or tick. A probe would expire.

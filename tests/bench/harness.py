@@ -141,7 +141,7 @@ def running_worker(url: str, executable: Path, **settings: str) -> Iterator[Work
 def _environment() -> dict[str, str]:
     excluded = ("SEATWARDEN_", "PYTHONPATH")
     inherited = {name: value for name, value in os.environ.items() if not name.startswith(excluded)}
-    return {**inherited, "SEATWARDEN_LOOP": "asyncio", "SEATWARDEN_SHARDS": str(LAYOUT.shards)}
+    return {**inherited, "SEATWARDEN_SHARDS": str(LAYOUT.shards)}
 
 
 def fresh_process() -> ProcessPoolExecutor:

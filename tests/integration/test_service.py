@@ -70,13 +70,11 @@ async def engine(broker: Broker) -> AsyncIterator[Engine]:
     await connection.close()
 
 
-@pytest.mark.parametrize("loop", ["asyncio", "uvloop"])
-async def test_reconnects_and_handles_signals(broker: Broker, loop: str) -> None:
+async def test_reconnects_and_handles_signals(broker: Broker) -> None:
     port = urlsplit(broker.url).port or 0
     async with Proxy(port) as proxy:
         url = broker.url.replace(f":{port}", f":{proxy.port}")
-        async with Service(url, {**ONE_SHARD, "SEATWARDEN_LOOP": loop}) as service:
-            assert (await service.wait_for("starting"))["loop"] == loop
+        async with Service(url, ONE_SHARD) as service:
             assert (await service.wait_for("connected"))["broker"] == broker.node.version
             await service.wait_for("ready")
 

@@ -39,7 +39,6 @@ class Service:
             **{k: v for k, v in os.environ.items() if not k.startswith("SEATWARDEN_")},
             "PYTHONPATH": str(ROOT),
             "SEATWARDEN_LOG_FORMAT": "json",
-            "SEATWARDEN_LOOP": "asyncio",  # uvloop is installed for the tests, but is optional
             "SEATWARDEN_HEARTBEAT_SECONDS": "5",  # a busy test machine can starve a process
             **(env or {}),
         }

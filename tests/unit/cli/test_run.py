@@ -202,38 +202,6 @@ async def test_early_sighup_is_deferred_and_handled_once() -> None:
 
 
 @pytest.mark.parametrize(
-    ("name", "installed", "expected"),
-    [
-        ("auto", True, "uvloop"),
-        ("uvloop", True, "uvloop"),
-        ("asyncio", True, "asyncio"),
-        ("auto", False, "asyncio"),
-    ],
-)
-def test_event_loop_selection(
-    monkeypatch: pytest.MonkeyPatch, name: str, installed: bool, expected: str
-) -> None:
-    if not installed:
-        monkeypatch.setattr(run, "find_spec", lambda _: None)
-    assert run.loop_factory(name).__module__.startswith(expected)
-
-
-def test_uvloop_setting_requires_the_package(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(run, "find_spec", lambda _: None)
-    result = CliRunner().invoke(app, ["run"], env={"SEATWARDEN_LOOP": "uvloop"})
-    assert result.exit_code == 2
-    assert "pip install 'path/to/seatwarden[uvloop]'" in result.output
-
-
-def test_unknown_event_loop_is_rejected(tmp_path: Path) -> None:
-    file = str(tmp_path / "ready")
-    env = {"SEATWARDEN_LOOP": "trio", "SEATWARDEN_READY_FILE": file}
-    result = CliRunner().invoke(app, ["run"], env=env)
-    assert result.exit_code == 2
-    assert "SEATWARDEN_LOOP" in result.output
-
-
-@pytest.mark.parametrize(
     ("flags", "variable", "expected"),
     [([], "false", False), ([], "true", True), (["--trust-broker-timestamps"], "false", True)],
 )

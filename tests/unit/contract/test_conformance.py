@@ -7,7 +7,6 @@ from __future__ import annotations
 
 import asyncio
 import json
-from dataclasses import replace
 from itertools import count
 from pathlib import Path
 from typing import Any
@@ -77,7 +76,9 @@ def fold(at: float, *, connected: bool = True) -> Timed:
 
 
 def broadcast(at: float, name: str, **changes: Any) -> Timed:
-    return at, replace(event(at, name, source="/gw", **changes)[1], routing_key=BROADCAST_KEY)
+    return at, structs.replace(
+        event(at, name, source="/gw", **changes)[1], routing_key=BROADCAST_KEY
+    )
 
 
 def rejection(code: str) -> Timed:
