@@ -73,6 +73,7 @@ ABANDONED = Transition(
 # The library is much faster with plain strings than with enum members.
 _STATES = {state.value: state for state in State}
 _NAMES = {state: state.value for state in State}
+_PRESENCE_TRIGGERS = frozenset(PRESENCE_TRIGGERS)
 _ORDINARY_CHANGES = {
     (State.IDLE, Trigger.TURN_STARTED, State.ACTING),
     (State.ACTING, Trigger.TURN_ACTED, State.IDLE),
@@ -135,7 +136,7 @@ def step(
     """
     draft = _Draft(replace(seat), event, at, effective_time, policy, context, context.table)
     draft.state_name, draft.omit_ordinary = _NAMES[seat.state], omit_ordinary
-    if event.name in PRESENCE_TRIGGERS:
+    if event.name in _PRESENCE_TRIGGERS:
         _record_presence(draft)
         _reset_disconnected_turns(draft)
     entries: tuple[TableEntry, ...] = ()

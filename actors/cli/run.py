@@ -35,7 +35,7 @@ from actors.worker.worker import Worker, WorkerAbortedError
 from statecharts.policies.policy import Policies
 
 _POLICIES_KEPT = "the previous policies remain active"
-_GC_THRESHOLDS = (2000, 0, 1000)
+_GC_THRESHOLDS = (4000, 0, 1000)
 """Keeps both young generations small, so that pauses are short, and makes full collections rare."""
 
 
@@ -265,6 +265,6 @@ def _digests(active: Policies) -> Mapping[str, str]:
 
 
 def tune_garbage_collector() -> None:
-    """Keep collections short and skip the objects created so far, as a collection delays decisions."""
+    """Keep collections short, as they delay decisions, and skip the objects created so far."""
     gc.freeze()
     gc.set_threshold(*_GC_THRESHOLDS)

@@ -72,7 +72,7 @@ class Settings(BaseSettings):
     commit_interval_seconds: float = Field(
         COMMIT_INTERVAL_SECONDS, ge=0, le=0.5, allow_inf_nan=False
     )
-    """Time between commit batches under load. Deadlines and queries do not wait for it."""
+    """Time between batches under load. Deadlines and queries do not wait for it."""
     trust_broker_timestamps: bool = False
     """Use `timestamp_in_ms` as the arrival time. Safe only if the broker overwrites that header."""
     max_clock_lag: float = Field(2.0, ge=0, le=600, allow_inf_nan=False)

@@ -29,7 +29,7 @@ MAX_BYTES = 4 << 20
 """The limit on a message's uncompressed size."""
 _GZIP = 16 + zlib.MAX_WBITS
 _GZIP_LEVEL = 3
-"""About three times as fast as the default, for a tenth more bytes."""
+"""Much faster than the default, which matters in a storm, for up to a fifth more bytes."""
 
 
 def collect(outgoing: Iterable[Message], turns: Iterable[Timeline | LateReport]) -> list[Any]:

@@ -1,8 +1,8 @@
 """The history of a turn: its events, transitions and decision, in processing order.
 
 A seat actor holds the history of its current turn. Snapshots include it, so it survives a failover.
-Entries are compact structs, which `timeline` converts to an audit record when the turn is decided or
-closed. Times are microseconds since the Unix epoch.
+Entries are compact structs, which `timeline` converts to an audit record when the turn is decided
+or closed. Times are microseconds since the Unix epoch.
 """
 
 from __future__ import annotations

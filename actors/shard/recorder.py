@@ -86,7 +86,7 @@ class HistoryRecorder:
         context: ShardContext,
     ) -> None:
         """Record a step from the seat `before`. `policy` is that of the turn it opened, if any."""
-        if isinstance(cause, TimerFired) and not _grants_protection(outcome):
+        if type(cause) is TimerFired and not _grants_protection(outcome):
             with self._isolate_errors(actor):
                 _remember_timeout(actor, before, cause, context)
         elif actor.timeouts and isinstance(cause, ReceivedEvent):

@@ -30,7 +30,12 @@ from statecharts.base.time import MILLISECOND, SECOND
 from statecharts.messages.errors import EventRejectedError, RejectionCode
 from statecharts.messages.events import Event
 from statecharts.messages.outputs import EventRefused, Output, TableState
-from statecharts.messages.payloads import GatewayReset, TurnStarted
+from statecharts.messages.payloads import (
+    GatewayReset,
+    PlayerConnected,
+    PlayerDisconnected,
+    TurnStarted,
+)
 from statecharts.model.clocks import TOLERANCE, Corrections, correct_timestamp, record_timestamp
 from statecharts.model.context import Outage, ShardContext
 from statecharts.model.presence import SessionReset
@@ -303,11 +308,11 @@ class Shard:
         entry = self._step(actor, received, arrival, policy, outputs)
         if entry is None:
             raise EventRejectedError(RejectionCode.FAILED, FAILURE_REASON, event.identity)
-        if isinstance(entry, Ignored):
+        if type(entry) is Ignored:
             return entry.description
-        if event.name in DISCONNECT_TRIGGERS:
+        if type(event.data) is PlayerDisconnected:
             outputs.extend(self._detect_storms(received))
-        elif event.name is Trigger.PLAYER_CONNECTED:
+        elif type(event.data) is PlayerConnected:
             self.gateways.record_connect(event.source, arrival, self.outages)
         return None
 
@@ -496,7 +501,7 @@ class Shard:
                     self._recorder.record_abandoned(actor, seat, cause, result)
         else:
             actor.seat = outcome.seat
-            outputs.extend(outcome.outputs)
+            outputs += outcome.outputs
             if outcome.table is not None:
                 self._store.update_table(actor.seat.table_id, outcome.table)
             if self._recorder:

@@ -153,9 +153,17 @@ class SeatStore:
 
     def select(self, seats: Iterable[SeatKey], tables: Iterable[str]) -> tuple[Seats, Tables]:
         """Return the given seats and tables, with None for those that do not exist."""
-        return {key: self._seat(key) for key in seats}, {
-            table_id: self._table(table_id) for table_id in tables
-        }
+        seat_entries: Seats = dict.fromkeys(seats)
+        for key in seat_entries:
+            if (table := self.tables.get(key[0])) and (actor := table.seats.get(key[1])):
+                seat_entries[key] = SnapshotEntry(
+                    actor.seat, actor.last_arrival, actor.history, actor.timeouts
+                )
+        table_entries: Tables = dict.fromkeys(tables)
+        for table_id in table_entries:
+            if table := self.tables.get(table_id):
+                table_entries[table_id] = SnapshotEntry(table.state, table.last_arrival)
+        return seat_entries, table_entries
 
     def restore(
         self, snapshot: ShardSnapshot, *, keep_histories: bool
@@ -176,16 +184,6 @@ class SeatStore:
                     actor.history, actor.timeouts = seat.history, seat.timeouts
                 self.tables[table_id].seats[number] = actor
                 yield (table_id, number), actor
-
-    def _seat(self, key: SeatKey) -> SnapshotEntry[Seat] | None:
-        actor = self.actor(key)
-        if actor is None:
-            return None
-        return SnapshotEntry(actor.seat, actor.last_arrival, actor.history, actor.timeouts)
-
-    def _table(self, table_id: str) -> SnapshotEntry[Table] | None:
-        entry = self.tables.get(table_id)
-        return SnapshotEntry(entry.state, entry.last_arrival) if entry else None
 
 
 class DeadlineQueue:
@@ -208,8 +206,8 @@ class DeadlineQueue:
         elif self._live.get(seat) != (entry := (deadline, seat)):
             self._live[seat] = entry
             heapq.heappush(self._heap, entry)
-        if len(self._heap) > 2 * len(self._live) + _SLACK:
-            self._heap = sorted(self._live.values())
+            if len(self._heap) > 2 * len(self._live) + _SLACK:
+                self._heap = sorted(self._live.values())
 
     def next(self, before: float = math.inf) -> tuple[int, SeatKey] | None:
         """Return the earliest deadline strictly before a time, with its seat, or None."""

@@ -93,12 +93,12 @@ class StormDetector:
 
     def is_storm_possible(self, at: int) -> bool:
         """Expire old disconnects, and return whether any policy still has enough for a storm."""
+        is_possible = False
         for counts in self._counts.values():
-            self._expire(counts, at - from_seconds(counts.policy.storm.within_seconds))
-        return any(
-            counts.disconnected[ANY_GATEWAY] >= counts.policy.storm.at_least_players
-            for counts in self._counts.values()
-        )
+            rule = counts.policy.storm
+            self._expire(counts, at - from_seconds(rule.within_seconds))
+            is_possible |= counts.disconnected[ANY_GATEWAY] >= rule.at_least_players
+        return is_possible
 
     def detect(self, event: Event, at: int) -> Iterator[ConnectionStorm]:
         """Record and yield the storms that an event starts. `at` is its arrival time.
@@ -138,7 +138,8 @@ class StormDetector:
         elif player.disconnected_at is not None:
             heappush(counts.expiry_heap, (player.disconnected_at, key))
             counts.counted[key] = player
-            counts.disconnected.update({ANY_GATEWAY, player.gateway})
+            for gateway in {ANY_GATEWAY, player.gateway}:
+                counts.disconnected[gateway] += 1
         if not counts.open_turns[ANY_GATEWAY]:
             del self._counts[player.policy]
 
@@ -154,7 +155,8 @@ class StormDetector:
     def _remove_disconnect(counts: _PolicyCounts, key: SeatKey, player: Player) -> None:
         if key in counts.counted:
             del counts.counted[key]
-            counts.disconnected.subtract({ANY_GATEWAY, player.gateway})
+            for gateway in {ANY_GATEWAY, player.gateway}:
+                counts.disconnected[gateway] -= 1
 
 
 def _player(seat: Seat, turn: Turn) -> Player:

@@ -408,6 +408,8 @@ class Lease:
             async with asyncio.timeout(DRAIN_SECONDS):
                 await self._outbox.flush()
         await self._commit([])
+        if self._uncommitted:
+            await self._acknowledge(self._uncommitted)
 
     async def _keep_ticking(self, tasks: asyncio.TaskGroup) -> None:
         """Send ticks independently of the commit loop, so that a slow commit delays none."""

@@ -3,11 +3,15 @@
 from functools import lru_cache
 from hashlib import blake2b
 
+_BLAKE2B_64 = blake2b(digest_size=8)
+
 
 @lru_cache(maxsize=4096)  # sources and players recur in every message
 def digest64(text: str) -> int:
     """Return a 64-bit hash of an id, enough to distinguish the few ids that a seat stores."""
-    return int.from_bytes(blake2b(text.encode(), digest_size=8).digest())
+    digest = _BLAKE2B_64.copy()
+    digest.update(text.encode())
+    return int.from_bytes(digest.digest())
 
 
 def digest128(*parts: object) -> str:

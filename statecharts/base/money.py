@@ -8,7 +8,7 @@ import re
 from collections.abc import Mapping, Sequence
 from fractions import Fraction
 from functools import lru_cache
-from typing import Any
+from typing import Any, cast
 
 MAX_DIGITS = 38
 MAX_LENGTH = 256
@@ -125,10 +125,9 @@ def to_integers(amounts: Sequence[int | str]) -> Sequence[int]:
     >>> to_integers(["0.5", "1.25", 0])
     [50, 125, 0]
     """
-    integers = [amount for amount in amounts if type(amount) is int]
-    if len(integers) == len(amounts):
-        return integers
-    if any(integers):
+    if str not in map(type, amounts):
+        return cast("Sequence[int]", amounts)
+    if any(amount for amount in amounts if isinstance(amount, int)):
         msg = "integers (minor units) and decimal strings must not be mixed in one message"
         raise ValueError(msg)
     parsed = [_parse(str(amount)) for amount in amounts]

@@ -86,7 +86,7 @@ def open_turn(step: Step, _transition: Transition) -> None:
         step.account = step.account.after_reconnect()  # only the engine may have reported it
     if step.table.pause_intervals and policy.grace_starts_at == "disconnect":
         turn = replace(turn, pauses=_pauses_before(step, turn))
-    if isinstance(start, DiscardTurn):
+    if type(start) is DiscardTurn:
         seat.turn = replace(turn, cards=start.cards, choice=_choice_at_start(step, start))
         return
     seat.turn = with_end_snapshots(step, turn, turn_end) if turn.deadline != turn_end else turn

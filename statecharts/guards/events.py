@@ -51,7 +51,7 @@ class Start(Condition):
             return cls.STALE
         if kind == "betting" and stack is not None and money.is_zero(stack):
             return cls.NO_CHIPS
-        if isinstance(start, DiscardTurn) and start.chosen not in (None, *start.cards):
+        if type(start) is DiscardTurn and start.chosen not in (None, *start.cards):
             return cls.UNKNOWN_CARD
         if seat.has_seen(start.turn_id):
             return cls.DUPLICATE if _is_same_turn(step) else cls.TURN_ID_REUSED

@@ -168,14 +168,15 @@ def _ordinary_validator() -> SchemaValidator:
     optional = ("subject", "datacontenttype", "dataschema", "traceparent", "tracestate")
     attributes = {
         "specversion": field(core_schema.literal_schema(["1.0"])),
-        **dict.fromkeys(("id", "source", "type", "time"), field(text)),
+        **dict.fromkeys(("id", "source", "time"), field(text)),
         **dict.fromkeys(optional, field(text, required=False)),
     }
     choices: dict[Any, core_schema.CoreSchema] = {}
     for name, event_type in _BY_FULL_TYPE.items():
         model = BettingTurn if event_type.model is TurnStarted else event_type.model
         data = field(TypeAdapter(model).core_schema)
-        choices[name] = core_schema.typed_dict_schema({**attributes, "data": data})
+        tag = field(core_schema.literal_schema([name]))
+        choices[name] = core_schema.typed_dict_schema({**attributes, "type": tag, "data": data})
     return SchemaValidator(core_schema.tagged_union_schema(choices, "type"))
 
 

@@ -1,7 +1,10 @@
 """The working state of one statechart step. Times are microseconds since the Unix epoch."""
 
+from collections.abc import Callable
 from dataclasses import dataclass
 from enum import Enum
+from functools import cache
+from operator import itemgetter
 from typing import ClassVar
 from zlib import crc32
 
@@ -15,6 +18,7 @@ from statecharts.messages.outputs import Output
 from statecharts.messages.payloads import (
     CardChosen,
     DiscardTurn,
+    Payload,
     PayloadT,
     SeatVacated,
     TurnExtended,
@@ -153,11 +157,9 @@ class Step(Struct):
         reset repeats old ones. So is `connected`, which may change before a retry.
         """
         event = self.message
-        fields = {name: value for name, value in vars(event.data).items() if value is not None}
-        fields.pop("connected", None)
-        if fields.get("time_bank_seconds") == 0:  # the default is 0, but an explicit value is 0.0
-            del fields["time_bank_seconds"]
-        checksum = crc32(json.encode(fields))
+        fields = vars(event.data)
+        bank = fields.get("time_bank_seconds") or 0  # an explicit 0 is decoded as 0.0
+        checksum = crc32(json.encode((_hashed_fields(type(event.data))(fields), bank)))
         with_time = crc32(b"%d" % event.reported_time, checksum)
         return checksum, with_time % FINGERPRINT_MASK + 1  # 0 is `NEVER_STARTED`
 
@@ -231,3 +233,9 @@ class Step(Struct):
         if type(self.event) is TimerFired:
             return tuple(session for session in self.seat.sessions if session.since <= self.at)
         return self.seat.sessions
+
+
+@cache
+def _hashed_fields(model: type[Payload]) -> Callable[[dict[str, object]], object]:
+    """Return a getter for a start's hashed values. Changing them needs a new journal version."""
+    return itemgetter(*sorted(model.model_fields.keys() - {"connected", "time_bank_seconds"}))

@@ -82,9 +82,9 @@ class TableEntry:
         """Return whether the guard holds, evaluating each condition at most once per step."""
         results = step.condition_results
         for condition, accepted in self.guard.items():
-            if condition not in results:
-                results[condition] = condition.evaluate(step)
-            if results[condition] not in accepted:
+            if (result := results.get(condition)) is None:
+                result = results[condition] = condition.evaluate(step)
+            if result not in accepted:
                 return False
         return True
 

@@ -44,12 +44,11 @@ def confirm_latency(node: Node) -> Result:
     return Result("publisher confirm", seconds * 1000, "ms")
 
 
-def trigger_cost() -> Result:
-    """Measure one `transitions` trigger with a condition."""
+def trigger_cost(count: int) -> Result:
+    """Measure one `transitions` trigger with a condition, as the mean of `count`."""
     machine = Machine(states=["on", "off"], initial="on", auto_transitions=False)
     machine.add_transition("toggle", "on", "off", conditions=lambda: True)
     machine.add_transition("toggle", "off", "on", conditions=lambda: True)
-    count = 20_000
     seconds = timeit(machine.toggle, number=count, timer=time.process_time)
     return Result("transitions trigger", seconds / count * 1e6, "µs")
 

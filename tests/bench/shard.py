@@ -8,6 +8,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from contextlib import contextmanager
 from itertools import count, islice
 from random import Random
+from statistics import mean
 
 from actors.cli.run import tune_garbage_collector
 from actors.policy import load_bundled
@@ -23,6 +24,8 @@ from tests.support.workload import MONEY_IN_POT, SEATS_PER_TABLE, MixedWorkload,
 
 START = 1_767_225_600 * SECOND
 COMMIT_BATCH_SIZE = 256
+SAMPLE_SIZE = 4 * COMMIT_BATCH_SIZE
+"""Events between samples of the baseline. A shared machine's speed changes within seconds."""
 
 
 class Pipeline:
@@ -73,8 +76,11 @@ class Pipeline:
 
 def cpu(mix: MixedWorkload) -> list[Result]:
     """Measure the CPU time of each stage, relative to a bare `transitions` trigger."""
-    trigger, pipeline, events = baselines.trigger_cost(), Pipeline(), mix.events(START)
-    pipeline.process(events)
+    pipeline, events, samples = Pipeline(), mix.events(START), []
+    for start in range(0, len(events), SAMPLE_SIZE):
+        pipeline.process(events[start : start + SAMPLE_SIZE])
+        samples.append(baselines.trigger_cost(2 * SAMPLE_SIZE))
+    trigger = samples[0]._replace(value=mean(sample.value for sample in samples))
     light_load = Pipeline()
     light_load.process(events, batch_size=1)
     stages = {**pipeline.seconds, "total": sum(pipeline.seconds.values())}

@@ -21,7 +21,7 @@ from actors.worker.options import Options
 from statecharts.base.time import SECOND, from_seconds
 from tests.support.clock import VirtualClock
 from tests.support.telemetry import counts
-from tests.support.workers import running_worker
+from tests.support.workers import QUEUE, running_worker
 
 
 def test_fast_processing_keeps_maximum_size() -> None:
@@ -76,7 +76,7 @@ async def test_full_batch_skips_the_commit_interval(limit: dict[str, Any]) -> No
 
 
 async def test_commit_interval_delays_events_but_not_deadlines() -> None:
-    async with running_worker(Options(commit_interval_seconds=0.5)) as harness:
+    async with running_worker(Options(commit_interval_seconds=0.5, all_changes=True)) as harness:
         await harness.advance(1.7)
         events = harness.worker.metrics.events
         await harness.start_turn("u0")
@@ -91,6 +91,25 @@ async def test_commit_interval_delays_events_but_not_deadlines() -> None:
         }
         assert late.keys() == {"u0", "u1", "u2", "u3"}
         assert max(late.values()) <= 100  # Ticks do not wait for the commit interval.
+
+
+@pytest.mark.parametrize("cause", ["tick", "output", "handover"])
+async def test_events_without_outputs_share_the_next_commit(cause: str) -> None:
+    async with running_worker(Options(commit_interval_seconds=0.1)) as harness:
+        await harness.advance(1.2)
+        events = harness.worker.metrics.events
+        for number in range(3):
+            await harness.start_turn(f"u{number}", f"t{number}/1")
+            await harness.advance(0.15)
+        assert counts(events)["turn.started", "applied"] == 0
+        if cause == "tick":
+            await harness.advance(0.5)
+        elif cause == "output":
+            await harness.publish_raw(b"{", "55.t1")
+        else:
+            await harness.stop()
+            assert harness.broker.depth(QUEUE) == 1
+        assert counts(events)["turn.started", "applied"] == 3
 
 
 async def test_commit_interval_does_not_make_an_action_late() -> None:
