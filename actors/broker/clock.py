@@ -1,6 +1,7 @@
 """The clock interface and the system clock. Times are in microseconds since the Unix epoch."""
 
 import asyncio
+import math
 import time
 from collections.abc import Sequence
 from contextlib import suppress
@@ -55,7 +56,8 @@ class SystemClock(Clock):
         return self._now_ns // 1_000
 
     async def wait(self, wakeup: asyncio.Event, until: int | None) -> None:
-        seconds = None if until is None else max(0.0, (until - self.now()) / 1_000_000)
+        # Round up: uvloop rounds to the nearest millisecond, so a short wait would end at once.
+        seconds = None if until is None else max(0, math.ceil((until - self.now()) / 1000)) / 1000
         with suppress(TimeoutError):
             async with asyncio.timeout(seconds):
                 await wakeup.wait()

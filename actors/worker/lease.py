@@ -1,6 +1,6 @@
 """A lease: one worker's ownership of one shard, and its commit loop.
 
-The loop processes a batch of deliveries in order and writes the result as one journal record. Only
+The loop processes batches of deliveries in order and writes the results to a journal record. Only
 after reading that record back does it acknowledge the deliveries and publish their outputs. No
 state outlives the lease: the next owner restores the shard from the journal.
 """
@@ -44,7 +44,7 @@ from statecharts.policies.policy import Policies
 MAX_ATTEMPTS = 5
 """Attempts at a suspected poison message before it is dead-lettered or, if a batch, split."""
 MAX_BATCH_BYTES = batches.MAX_BYTES
-"""A commit batch is closed once it reaches this size."""
+"""A batch of deliveries is closed once it reaches this size."""
 POISON_RETRY_SECONDS = 0.25
 """How long after a takeover a suspected poison message is retried. Doubles with each attempt."""
 DRAIN_SECONDS = 2.0
@@ -279,6 +279,7 @@ class Lease:
         processor.shard.policies = self._context.active.policies
         self._known_policies |= processor.shard.policies.by_digest
         started, deferred = loop.time(), processor.events
+        changed_before = processor.shard.changed_seat_count
         now, messages = self._context.clock.now(), list[Message]()
         for index, received in enumerate(batch):
             delivery = received.delivery
@@ -303,7 +304,7 @@ class Lease:
         events, ticks = processor.events, sum(map(is_tick, self._uncommitted))
         self._events_since_tick += events - deferred
         # One tick can fire the deadlines of many seats.
-        steps = max(events, processor.shard.changed_seat_count) - deferred
+        steps = max(events - deferred, processor.shard.changed_seat_count - changed_before)
         self._batcher.record_duration(loop.time() - started, steps)
         if may_defer and not (messages or ticks or processor.replies) and self._can_defer():
             self._reschedule_tick.set()
@@ -319,11 +320,9 @@ class Lease:
 
     def _can_defer(self) -> bool:
         """Return whether deliveries without outputs may wait for the commit of the next tick."""
-        options = self._context.options
         return (
-            options.commit_interval_seconds > 0
-            and self._processor.events < self._batcher.size
-            and len(self._uncommitted) < options.prefetch // 4  # The tick must be deliverable.
+            self._processor.events < self._batcher.size
+            and len(self._uncommitted) < self._context.options.max_retained
         )
 
     async def _acknowledge(self, deliveries: list[Delivery]) -> None:

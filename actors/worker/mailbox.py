@@ -72,7 +72,7 @@ class Mailbox:
         """Set on every delivery and cleared by the consumer."""
         self.urgent = asyncio.Event()
         """Set by a tick, a query or a full batch, none of which waits for the commit interval."""
-        self._full_batch = min(options.commit_batch_size, options.prefetch - 1)
+        self._full_batch = min(options.commit_batch_size, options.prefetch - options.max_retained)
         self._clock = clock
         self._stall_detector = stall_detector
         self._received: deque[Received] = deque()

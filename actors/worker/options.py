@@ -31,3 +31,8 @@ class Options:
     publishers: Publishers | None = None
     stall_threshold_seconds: float = math.inf
     """A longer pause of the process is a stall, after which deliveries are treated as a backlog."""
+
+    @property
+    def max_retained(self) -> int:
+        """The most processed deliveries that stay unacknowledged between batches."""
+        return max(1, self.prefetch // 4) if self.commit_interval_seconds else 1

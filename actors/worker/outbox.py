@@ -7,14 +7,15 @@ owner republishes unconfirmed messages with the same id and body, so consumers c
 from __future__ import annotations
 
 import asyncio
+import math
 from collections import deque
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Iterator
 
 import pydantic_core
 from structlog.typing import FilteringBoundLogger
 
 from actors.broker.clock import Clock
-from actors.broker.topology import DEAD_LETTER_EXCHANGE, DECISIONS
+from actors.broker.topology import DEAD_LETTER_EXCHANGE, DECISIONS, EVENTS
 from actors.broker.transport import Connection, Message, PublishResult
 from actors.worker.journal import OutboxEntry
 from actors.worker.telemetry.metrics import Metrics
@@ -29,14 +30,34 @@ MAX_UNCONFIRMED = 10_000
 """The shard pauses at this many unconfirmed messages, not counting those awaiting a retry."""
 MAX_RETRYING = 10_000
 """While this many messages await a retry, further failures are dropped or pause the shard."""
-DECISION_WINDOW = 128
-"""Decisions are published while the shard has fewer publishes than this in flight."""
+URGENT_WINDOW = 128
+"""The most decisions and republished events in flight per shard."""
 MAX_WINDOW = 16
 """The limit for other messages. Ticks and journal records wait behind them on the connection."""
-MIN_WINDOW = 1
-"""The limit after decisions had to overtake, which leaves them the CPU. Each batch adds one."""
+THROTTLED_WINDOW = 1
+"""That limit for a second after a late decision, which leaves the CPU to the next decisions."""
+LATE_DECISION = SECOND // 5
+MAX_THROTTLED = 2000
+"""A larger backlog is not throttled, so that throttling never pauses the shard."""
 _BOUNDED_EXCHANGES = (DECISIONS, DEAD_LETTER_EXCHANGE)
 _DECISION_KEY_PREFIX = f"{DecisionMade.name}."
+
+
+class _SendQueue:
+    """The numbers of committed messages whose first attempt has not finished."""
+
+    def __init__(self) -> None:
+        self.waiting: deque[int] = deque()
+        self.in_flight: set[int] = set()
+
+    def __len__(self) -> int:
+        return len(self.waiting) + len(self.in_flight)
+
+    def take(self, window: int, before: float = math.inf) -> Iterator[int]:
+        """Yield waiting numbers below `before` until `window` are in flight."""
+        while self.waiting and self.waiting[0] < before and len(self.in_flight) < window:
+            self.in_flight.add(number := self.waiting.popleft())
+            yield number
 
 
 class Outbox:
@@ -48,11 +69,8 @@ class Outbox:
         self._clock = clock
         self._last = 0
         self._uncommitted: list[OutboxEntry] = []
-        self._decisions: deque[int] = deque()
-        self._others: deque[int] = deque()
-        """With `_decisions`, the numbers of the committed messages that await a first attempt."""
-        self._in_flight = 0
-        self._window = MAX_WINDOW
+        self._urgent, self._others = _SendQueue(), _SendQueue()
+        self._throttled_until = 0
         self._unconfirmed: dict[int, Message] = {}
         self._failures: dict[int, int] = {}
         """Failed attempts by message number."""
@@ -89,7 +107,9 @@ class Outbox:
     def mark_committed(self) -> None:
         """Release all added messages for publishing."""
         for number, message in self._uncommitted:
-            (self._decisions if _is_decision(message) else self._others).append(number)
+            # A rerouted action must reach its shard before the turn's deadline.
+            is_urgent = _is_decision(message) or message.exchange == EVENTS
+            (self._urgent if is_urgent else self._others).waiting.append(number)
             self._to_send.set()
         self._uncommitted.clear()
 
@@ -101,7 +121,7 @@ class Outbox:
 
     async def flush(self) -> None:
         """Wait until every committed message is confirmed or has failed at least once."""
-        while self._decisions or self._others or self._in_flight:
+        while self._urgent or self._others:
             self._progress.clear()
             await self._progress.wait()
 
@@ -121,7 +141,6 @@ class Outbox:
                 await self._to_send.wait()
                 self._to_send.clear()
                 if numbers := self._next_batch():
-                    self._in_flight += len(numbers)
                     tasks.create_task(self._send(connection, check_lease, numbers))
 
     async def _send(
@@ -129,7 +148,8 @@ class Outbox:
     ) -> None:
         check_lease()
         await self._publish(connection, numbers)
-        self._in_flight -= len(numbers)
+        for queue in (self._urgent, self._others):
+            queue.in_flight.difference_update(numbers)
         self._to_send.set()
 
     async def _resend(self, connection: Connection, check_lease: Callable[[], None]) -> None:
@@ -171,18 +191,19 @@ class Outbox:
             if _is_decision(message):
                 # Read the deadline from the body, since a previous owner may have decided it.
                 due = from_rfc3339(pydantic_core.from_json(message.body)["time"])
-                self._metrics.lateness_until_confirmed.observe((self._clock.now() - due) / SECOND)
+                now = self._clock.now()
+                self._metrics.lateness_until_confirmed.observe((now - due) / SECOND)
+                if now - due > LATE_DECISION:
+                    self._throttled_until = now + SECOND
         return result
 
     def _next_batch(self) -> list[int]:
-        """Return the messages to publish next, in order. Decisions overtake a backlog."""
-        decisions = _take(self._decisions, DECISION_WINDOW - self._in_flight)
-        others = _take(self._others, self._window - self._in_flight - len(decisions))
-        if decisions and self._others:
-            self._window = MIN_WINDOW
-        elif others:
-            self._window = min(self._window + 1, MAX_WINDOW)
-        return sorted(decisions + others)
+        """Return the messages to publish next, in order. Only urgent ones can overtake."""
+        urgent = [*self._urgent.take(URGENT_WINDOW)]
+        is_throttled = self._clock.now() < self._throttled_until and len(self) < MAX_THROTTLED
+        window = THROTTLED_WINDOW if is_throttled else MAX_WINDOW
+        before = self._urgent.waiting[0] if self._urgent.waiting else math.inf
+        return sorted([*urgent, *self._others.take(window, before)])
 
     def _is_final(self, message: Message, result: PublishResult) -> bool:
         """Return whether a message needs no retry.
@@ -219,10 +240,6 @@ class Outbox:
     def _remove(self, number: int) -> None:
         del self._unconfirmed[number]
         self._failures.pop(number, None)
-
-
-def _take(numbers: deque[int], limit: int) -> list[int]:
-    return [numbers.popleft() for _ in range(min(limit, len(numbers)))]
 
 
 def _is_decision(message: Message) -> bool:

@@ -49,7 +49,7 @@ SIZES = {
     "actors.broker.streams.PREFETCH": 4,
     "actors.worker.outbox.MAX_UNCONFIRMED": 3,
     "actors.worker.outbox.MAX_WINDOW": 2,
-    "actors.worker.outbox.DECISION_WINDOW": 3,
+    "actors.worker.outbox.URGENT_WINDOW": 3,
 }
 REQUIRES_FIFO = {"actors.worker.journal.records.MAX_PART_BYTES"}
 """Overrides that require FIFO scheduling, because a separate task publishes each record part."""

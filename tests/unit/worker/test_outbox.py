@@ -1,0 +1,86 @@
+"""The order and pace of publishing while confirms are slow."""
+
+import asyncio
+import json
+from collections.abc import AsyncIterator
+from unittest.mock import Mock
+
+import pytest
+
+from actors.broker.topology import AUDIT, DECISIONS, EVENTS
+from actors.broker.transport import Message, PublishResult
+from actors.worker.outbox import MAX_THROTTLED, MAX_WINDOW, THROTTLED_WINDOW, URGENT_WINDOW, Outbox
+from actors.worker.telemetry.metrics import Metrics
+from statecharts.base.time import SECOND, to_rfc3339
+
+DECISION = Message(DECISIONS, "decision.made.t1", json.dumps({"time": to_rfc3339(0)}).encode())
+REROUTED = Message(EVENTS, "55.t1", b"{}")
+RECORD = Message("", AUDIT, b"")
+
+
+class SlowBroker:
+    """An outbox whose publishes are confirmed only while `confirming` is set."""
+
+    def __init__(self) -> None:
+        self.now = 0
+        self.outbox = Outbox(Mock(), Metrics(), Mock(now=lambda: self.now))
+        self.confirming = asyncio.Event()
+        self._published: list[Message] = []
+
+    async def publish(self, message: Message) -> PublishResult:
+        self._published.append(message)
+        await self.confirming.wait()
+        return PublishResult.CONFIRMED
+
+    async def commit(self, messages: list[Message]) -> list[Message]:
+        """Commit messages, and return what is published as a result."""
+        self._published = []
+        self.outbox.add(messages)
+        self.outbox.mark_committed()
+        for _ in range(20):
+            await asyncio.sleep(0)
+        return self._published
+
+
+@pytest.fixture
+async def slow() -> AsyncIterator[SlowBroker]:
+    slow = SlowBroker()
+    task = asyncio.create_task(slow.outbox.run(Mock(publish=slow.publish), lambda: None))
+    yield slow
+    task.cancel()
+    await asyncio.wait([task])
+
+
+async def test_urgent_messages_do_not_wait_for_earlier_confirms(slow: SlowBroker) -> None:
+    assert len(await slow.commit(100 * [RECORD])) == MAX_WINDOW
+    assert await slow.commit([DECISION, RECORD, REROUTED]) == [DECISION, REROUTED]
+
+
+async def test_decisions_in_flight_do_not_starve_other_messages(slow: SlowBroker) -> None:
+    await slow.commit(URGENT_WINDOW * [DECISION])
+    assert await slow.commit([RECORD]) == [RECORD]
+
+
+async def test_nothing_overtakes_a_decision(slow: SlowBroker) -> None:
+    await slow.commit(URGENT_WINDOW * [DECISION])
+    assert await slow.commit([DECISION, RECORD]) == []
+
+
+@pytest.mark.parametrize(
+    ("lateness", "elapsed", "backlog", "window"),
+    [
+        (0, 0, 100, MAX_WINDOW),
+        (SECOND, 0, 100, THROTTLED_WINDOW),
+        (SECOND, SECOND, 100, MAX_WINDOW),
+        (SECOND, 0, MAX_THROTTLED, MAX_WINDOW),
+    ],
+)
+async def test_late_decision_briefly_throttles_other_messages(
+    slow: SlowBroker, lateness: int, elapsed: int, backlog: int, window: int
+) -> None:
+    slow.now = lateness
+    slow.confirming.set()
+    await slow.commit([DECISION])
+    slow.confirming.clear()
+    slow.now += elapsed
+    assert len(await slow.commit(backlog * [RECORD])) == window
