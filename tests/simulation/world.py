@@ -171,14 +171,17 @@ class World:
         alive = {
             process.name: process for process in self.processes.values() if not process.is_dead
         }
+        # A released lease stops reading its journal, so it never learns that it was replaced.
+        newest = max((lease._journal.epoch or 0 for lease, _ in leases), default=0)
         candidates = [
-            (lease._journal.epoch or 0, lease)
+            lease
             for lease, process in leases
-            if process in alive and not lease._journal.lost.done()
+            if lease._journal.epoch == newest
+            and process in alive and not lease._journal.lost.done()
             and lease._context.connection is alive[process].connection
             and not lease._context.connection.lost.done()
         ]  # fmt: skip
-        return max(candidates, key=lambda candidate: candidate[0])[1] if candidates else None
+        return candidates[0] if candidates else None
 
     async def stop_workers(self) -> None:
         for process in self.processes.values():
