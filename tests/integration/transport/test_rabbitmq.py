@@ -236,12 +236,13 @@ async def test_stream_is_not_reported_missing_during_start_up(own_node: Node) ->
     read: list[Delivery] = []
 
     async def is_readable() -> bool:
-        """Subscribe. Until the stream has started, RabbitMQ may close the connection instead."""
+        """Subscribe. Until the stream has started, RabbitMQ may refuse in either of two ways."""
         nonlocal connection
         try:
             await connection.read("journal", read.append, since="first", prefetch=1)
         except ConnectionLostError as error:
-            assert "INTERNAL_ERROR" in str(error)  # noqa: PT017 - the error is optional
+            reason = str(error)
+            assert "INTERNAL_ERROR" in reason or "running replica" in reason
             await connection.close()
             connection = await RabbitTransport(own_node.url).connect()
             return False
