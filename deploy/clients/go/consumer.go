@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log"
 	"strings"
+	"time"
 
 	amqp "github.com/rabbitmq/amqp091-go"
 )
@@ -43,7 +44,9 @@ func openConsumer(connection *amqp.Connection, queue string) (<-chan amqp.Delive
 	if err := channel.Qos(100, 0, false); err != nil {
 		return nil, err
 	}
-	return channel.Consume(queue, "", false, false, false, false, nil)
+	// A lost node keeps its consumers until it times out, so the newest one must outrank them.
+	arguments := amqp.Table{"x-priority": time.Now().UnixMilli()}
+	return channel.Consume(queue, "", false, false, false, false, arguments)
 }
 
 func (c client) declare(connection *amqp.Connection, queue string) error {

@@ -131,7 +131,7 @@ export class Connection {
   async #consume(queue, onDelivery) {
     const channel = await this.#openChannel();
     await channel.prefetch(PREFETCH);
-    await channel.consume(queue, (message) => {
+    const receive = (message) => {
       if (!message) return this.destroy(new Error(`The broker cancelled the consumer of ${queue}`));
       return onDelivery(message, () => {
         try {
@@ -140,7 +140,9 @@ export class Connection {
           this.destroy(error); // The redelivery will be recognised as a duplicate.
         }
       });
-    });
+    };
+    // A lost node keeps its consumers until it times out, so the newest one must outrank them.
+    await channel.consume(queue, receive, { priority: Date.now() });
     this.#consumer = channel.on('error', this.destroy);
   }
 

@@ -3,6 +3,7 @@
 import asyncio
 import re
 import shlex
+import time
 from collections import OrderedDict, deque
 from collections.abc import Awaitable, Callable
 from functools import partial
@@ -168,7 +169,9 @@ class Consumer:
         )
         await channel.set_qos(prefetch_count=PREFETCH)
         queue = await channel.get_queue(self._queue, ensure=False)
-        await queue.consume(partial(self._receive, link))
+        # A lost node keeps its consumers until it times out, so the newest one must outrank them.
+        priority = time.time_ns() // 1_000_000
+        await queue.consume(partial(self._receive, link), arguments={"x-priority": priority})
         channel.close_callbacks.add(lambda _, error: link.fail(error))
         self._channel = channel  # aio-pika's close callbacks last only as long as this object.
 
