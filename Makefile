@@ -31,7 +31,7 @@ test: .venv/ready ## Run the fast tests, installing RabbitMQ and PostgreSQL if n
 # Chaos tests run separately: on an overloaded machine a slow worker looks like a failed one.
 test-all: export SEATWARDEN_TEST_LONG = 1
 test-all: .venv/ready ## Run every test, on RabbitMQ 4.2 and 3.10
-	@tests/setup.sh rabbitmq-4.2 rabbitmq-3.10 postgresql browser clients tools
+	@tests/setup.sh rabbitmq-4.2 rabbitmq-3.10 postgresql browser clients namespaces tools
 	SEATWARDEN_TEST_RABBITMQ=4.2 $(PYTEST) --ignore tests/system/chaos
 	SEATWARDEN_TEST_RABBITMQ=4.2 $(PYTEST) tests/system/chaos
 	SEATWARDEN_TEST_RABBITMQ=3.10 $(PYTEST) -m broker tests/integration tests/system/deployment
@@ -46,7 +46,7 @@ browser: .venv/ready ## Test the web console in Chromium
 	$(PYTEST) tests/system/browser $(ARGS)
 
 chaos: .venv/ready ## Kill, freeze and disconnect real workers and brokers
-	@tests/setup.sh rabbitmq postgresql
+	@tests/setup.sh rabbitmq postgresql namespaces
 	$(PYTEST) tests/system/chaos $(ARGS)
 
 sim: .venv/ready ## Run the crash simulation with many seeds (SEEDS=n, FROM=n)

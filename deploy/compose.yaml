@@ -50,6 +50,7 @@ services:
     volumes:
       - broker:/var/lib/rabbitmq
       - ./rabbitmq/rabbitmq.conf:/etc/rabbitmq/rabbitmq.conf:ro
+      - ./rabbitmq/advanced.config:/etc/rabbitmq/advanced.config:ro
       - ./rabbitmq/enabled_plugins:/etc/rabbitmq/enabled_plugins:ro
     secrets:
       - source: definitions

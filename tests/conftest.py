@@ -4,7 +4,7 @@ A run tests one RabbitMQ: the one in `SEATWARDEN_TEST_RABBITMQ`, or else the new
 """
 
 import logging
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -36,10 +36,24 @@ def pytest_itemcollected(item: pytest.Item) -> None:
         item.add_marker("slow")
 
 
+def pytest_terminal_summary(terminalreporter: pytest.TerminalReporter) -> None:
+    """Print what tests passed to the `report` fixture."""
+    for result in terminalreporter.getreports("passed") + terminalreporter.getreports("failed"):
+        for name, value in getattr(result, "user_properties", ()):
+            if name == "measurement":
+                terminalreporter.write_line(f"{result.head_line}: {value}")
+
+
+@pytest.fixture
+def report(record_property: Callable[[str, object], None]) -> Callable[[str], None]:
+    """Provide a function that prints a measurement at the end of the run."""
+    return lambda measurement: record_property("measurement", measurement)
+
+
 @pytest.fixture(autouse=True)
 def _restore_log_handlers() -> Iterator[None]:
     """Remove the handlers that in-process commands install, since their stream gets closed."""
-    loggers = [logging.getLogger(name) for name in ("asyncio", "uvicorn")]
+    loggers = [logging.getLogger(name) for name in ("asyncio", "hypercorn")]
     original = {logger: list(logger.handlers) for logger in loggers}
     yield
     for logger, handlers in original.items():

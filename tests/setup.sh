@@ -9,6 +9,7 @@
 #   postgresql      Debian's package for root, otherwise from conda-forge
 #   browser         Chromium, Graphviz and a font with Arial's metrics
 #   clients         Node.js, Go and Go's AMQP library
+#   namespaces      iproute2 and nftables, for the tests that root can run in network namespaces
 #   tools           Graphviz, Node.js, promtool and systemd-analyze
 #
 # Debian packages are installed only for root. A component that cannot be installed is reported and
@@ -148,6 +149,11 @@ for component; do
         library=golang-github-rabbitmq-amqp091-go-dev
         [ -d /usr/share/gocode/src/github.com/rabbitmq ] || apt_install $library ||
             missing "Go's AMQP library" "install the package $library"
+        ;;
+    namespaces)
+        [ "$(id -u)" = 0 ] || continue
+        require ip iproute2
+        require nft nftables
         ;;
     tools)
         require dot graphviz

@@ -4,7 +4,9 @@ import asyncio
 import re
 import shlex
 from collections.abc import AsyncIterator, Awaitable, Callable, Mapping
+from contextlib import suppress
 from enum import StrEnum
+from itertools import chain, starmap
 from typing import NamedTuple
 from uuid import uuid4
 
@@ -13,8 +15,9 @@ from actors.admin.connection import BROKER_ERRORS, BrokerBlockedError, with_conn
 from actors.admin.formatting import pluralize
 from actors.admin.owners import Ownership, ShardStatus
 from actors.broker.clock import Clock
+from actors.broker.failover import check_confirms
 from actors.broker.streams import StreamMissingError
-from actors.broker.topology import AUDIT, DEAD_LETTERS, EVENTS, LAYOUT, PROBE_TYPE
+from actors.broker.topology import AUDIT, DEAD_LETTERS, EVENTS, LAYOUT, PROBE_TYPE, Layout
 from actors.broker.transport import (
     AuthenticationError,
     ConnectError,
@@ -22,6 +25,7 @@ from actors.broker.transport import (
     ConnectionLostError,
     Delivery,
     Message,
+    PublishResult,
     Queue,
     Topology,
     Transport,
@@ -42,7 +46,11 @@ from statecharts.policies.policy import Policies
 MIN_VERSION = (3, 10)
 TIMESTAMP_VERSION = (3, 12)
 """The first RabbitMQ version that can set `timestamp_in_ms`."""
-CHECK_TIMEOUT_SECONDS = 10.0
+TIMEOUT_SECONDS = 10.0
+NODE_SHARE, SHARD_SHARE = 0.3, 0.6
+"""The parts of the timeout in which nodes, and after them shards, must respond."""
+FAILOVER_PROPERTY = "seatwarden_failover"
+"""The server property that deploy/rabbitmq/advanced.config sets along with its timeouts."""
 SKEW_WARNING = SECOND // 2
 STALLED_SECONDS = 10
 """A shard counts as stalled after this long without processing a clock tick."""
@@ -62,6 +70,9 @@ _TRUST_SETTING = "SEATWARDEN_TRUST_BROKER_TIMESTAMPS"
 _TIMESTAMP_RISK = "a slow or restarting worker can affect whether an action counts as on time"
 _SYNC_CLOCKS = "Synchronize the clocks of the workers, the broker and this machine with NTP."
 _SEE_LOG = "Check the broker's log."
+_FIND_LOST_NODE = (
+    "Run `rabbitmq-diagnostics cluster_status` to see which nodes are down or cut off."
+)
 _LOOKBACK = f"in the last {LOOKBACK_MINUTES} minutes"
 _UNAPPLIED = f"unapplied after {ENGINE_TIMEOUT // SECOND} s"
 _BROKER, _USER, _VHOST = "broker", "credentials", "virtual host"
@@ -92,6 +103,8 @@ class CheckContext(NamedTuple):
     options: Options
     policies: Policies
     clock: Clock
+    timeout: float = TIMEOUT_SECONDS
+    """The seconds allowed for all checks together."""
 
 
 Check = Callable[[Connection, CheckContext], Awaitable[list[Finding]]]
@@ -114,47 +127,103 @@ _NOT_CREATED = Finding(
 )
 
 
-async def run_checks(transport: Transport, context: CheckContext) -> AsyncIterator[Finding]:
+async def run_checks(
+    nodes: Mapping[str, Transport], context: CheckContext
+) -> AsyncIterator[Finding]:
     """Run every check, yielding findings in the order in which they should be fixed.
 
-    Each check has its own connection, so one failure does not affect the next. Only an unreachable
-    or blocked broker ends the run early.
+    Every node is tested, and the other checks use the first one that works. They run concurrently,
+    each on its own connection. Only an unusable or blocked broker ends the run early.
+
+    Args:
+        nodes: A transport for each broker node, by its redacted URL.
+        context: The configuration to check against.
     """
-    try:
-        connection = await transport.connect()
-    except ConnectError as error:
-        for finding in _diagnose_connect_error(error):
-            yield finding
-        return
-    await connection.close()
-    for finding in _CONNECTED:
-        yield finding
-    try:
-        for name, check in CHECKS.items():
-            for finding in await _run_check(transport, name, check, context):
+    deadline = asyncio.get_running_loop().time() + context.timeout
+    async with asyncio.TaskGroup() as closing:
+        tests = (_test_node(*node, context, closing) for node in nodes.items())
+        results = dict(zip(nodes, await asyncio.gather(*tests), strict=True))
+        usable = {node: ok for node, ok in results.items() if not isinstance(ok, list)}
+        for result in results.values():
+            for finding in result if isinstance(result, list) else ():
+                if not usable or finding.level is not Level.OK:
+                    yield finding
+        if usable:
+            for finding in (*_CONNECTED, _assess_failover(usable, len(nodes))):
                 yield finding
-    except BrokerBlockedError as error:
-        remedy = "Free memory or disk space on the broker, then rerun doctor for the other checks."
-        yield Finding("resources", Level.ERROR, str(error), remedy)
+            for finding in await _run_all(nodes[next(iter(usable))], context, deadline):
+                yield finding
 
 
-async def _run_check(
-    transport: Transport, name: str, check: Check, context: CheckContext
-) -> list[Finding]:
-    async def with_timeout(connection: Connection) -> list[Finding]:
-        return await asyncio.wait_for(check(connection, context), CHECK_TIMEOUT_SECONDS)
-
+async def _test_node(
+    node: str, transport: Transport, context: CheckContext, closing: asyncio.TaskGroup
+) -> Connection | list[Finding]:
+    """Return the connection to a working node, or else findings. `closing` closes it."""
+    connection, seconds = None, NODE_SHARE * context.timeout
     try:
-        return await with_connection(transport, with_timeout)
+        async with asyncio.timeout(seconds):
+            connection = await transport.connect()
+            with suppress(ConnectionLostError):  # reported by check_permissions
+                await check_confirms(connection)
+    except ConnectError as error:
+        return _diagnose_connect_error(error)
     except TimeoutError:
-        return [
-            Finding(name, Level.ERROR, f"timed out after {CHECK_TIMEOUT_SECONDS:g} s", _SEE_LOG)
-        ]
-    except BrokerBlockedError:
-        raise
-    except BROKER_ERRORS as error:
-        remedy = _GRANT_PERMISSIONS if _ACCESS_REFUSED in str(error) else _SEE_LOG
-        return [Finding(name, Level.ERROR, str(error), remedy)]
+        problem = "is unreachable" if connection is None else "confirms no messages"
+        message = f"{node} {problem} (waited {seconds:g} s)"
+        remedy = f"{_FIND_LOST_NODE}\nRestore its network or restart it."
+        return [Finding(_BROKER, Level.ERROR, message, remedy)]
+    finally:
+        if connection is not None:
+            closing.create_task(connection.close())
+    return connection
+
+
+def _assess_failover(usable: Mapping[str, Connection], node_count: int) -> Finding:
+    """Check the nodes' timeouts. A single URL does not reveal whether there is a cluster."""
+    slow = [
+        node for node, each in usable.items() if FAILOVER_PROPERTY not in each.server_properties
+    ]
+    if node_count == 1:
+        message = "one broker URL; for a cluster, list every node in SEATWARDEN_AMQP_URL"
+        return Finding("failover", Level.OK, message)
+    if not slow:
+        return Finding("failover", Level.OK, "the nodes use the recommended timeouts")
+    message = f"a silent node may stop decisions for over a minute: check {', '.join(slow)}"
+    remedy = "Install deploy/rabbitmq/advanced.config on every node, and restart them."
+    return Finding("failover", Level.WARNING, message, remedy)
+
+
+async def _run_all(transport: Transport, context: CheckContext, deadline: float) -> list[Finding]:
+    late: set[str] = set()
+    blocked: list[Finding] = []
+
+    async def run(name: str, check: Check) -> list[Finding]:
+        try:
+            async with asyncio.timeout_at(deadline):
+                return await with_connection(transport, lambda each: check(each, context))
+        except TimeoutError:
+            late.add(name)
+            return []
+        except BrokerBlockedError as error:
+            remedy = "Free memory or disk space on the broker, then run doctor again."
+            blocked.append(Finding("resources", Level.ERROR, str(error), remedy))
+            return []
+        except BROKER_ERRORS as error:
+            remedy = _GRANT_PERMISSIONS if _ACCESS_REFUSED in str(error) else _SEE_LOG
+            return [Finding(name, Level.ERROR, str(error), remedy)]
+
+    findings = [*chain(*await asyncio.gather(*starmap(run, CHECKS.items())))]
+    if blocked:
+        return blocked[:1]  # An alarm distorts the other results.
+    if late:
+        names = ", ".join(name for name in CHECKS if name in late)
+        message = f"not checked within {context.timeout:g} s: {names}"
+        remedy = (
+            f"Streams are slow to read while a node is down. {_FIND_LOST_NODE}\n"
+            "To wait longer, use --timeout."
+        )
+        findings.append(Finding("timeout", Level.ERROR, message, remedy))
+    return findings
 
 
 def _diagnose_connect_error(error: ConnectError) -> list[Finding]:
@@ -278,6 +347,38 @@ def _clock_skew(timestamp: int, before: int, after: int) -> Finding:
     message = f"this machine's clock is {skew / SECOND:.1f} s {direction} the broker's"
     level = Level.ERROR if skew > MAX_CLOCK_SKEW else Level.WARNING
     return Finding("clock", level, message, _SYNC_CLOCKS)
+
+
+async def check_shards(connection: Connection, context: CheckContext) -> list[Finding]:
+    """Check that each shard's queue and journal confirm a probe.
+
+    The shards are found by their queues, since the layout is in a stream that may not respond.
+    """
+    existing = await layout.find_existing_queues(connection)
+    newest = Layout(int(existing[-1].split(".")[2]) if existing else 1, 1)
+    count = 0
+    while await connection.queue_stats(newest.queue(count)):
+        count += 1
+
+    async def responds(shard: int) -> bool:
+        probes = (
+            Message("", newest.queue(shard), b"", kind=PROBE_TYPE, expires=1),
+            Message("", newest.journal(shard), b"", kind=PROBE_TYPE),
+        )
+        with suppress(TimeoutError):
+            async with asyncio.timeout(SHARD_SHARE * context.timeout):
+                results = await asyncio.gather(*map(connection.publish, probes))
+                return PublishResult.NACKED not in results
+        return False
+
+    responses = await asyncio.gather(*map(responds, range(count)))
+    if stalled := [
+        str(shard) for shard, has_responded in enumerate(responses) if not has_responded
+    ]:
+        message = f"stalled, because the queue or journal confirms nothing: {', '.join(stalled)}"
+        remedy = f"{_FIND_LOST_NODE}\nWorkers resume once a majority has elected new leaders."
+        return [Finding("shards", Level.ERROR, message, remedy)]
+    return [Finding("shards", Level.OK, "queues and journals respond")] if count else []
 
 
 async def check_topology(connection: Connection, context: CheckContext) -> list[Finding]:
@@ -497,6 +598,7 @@ CHECKS: Mapping[str, Check] = {
     "permissions": check_permissions,
     "resources": check_resources,
     "timestamps": check_timestamps,
+    "shards": check_shards,
     "topology": check_topology,
     "journals": check_journals,
     "workers": check_workers,

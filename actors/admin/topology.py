@@ -1,5 +1,6 @@
 """Describe, create and verify the broker topology, and recreate lost journals."""
 
+import asyncio
 import re
 from collections.abc import AsyncIterator, Iterator
 from hashlib import sha256
@@ -247,15 +248,15 @@ async def read_journal(connection: Connection, journal: str, policies: Policies)
 
 async def _find_missing_bindings(connection: Connection, active: Layout) -> AsyncIterator[str]:
     """Yield a line for each shard whose queue lacks bindings."""
+    bindings = active.bindings().bindings
     for shard in range(active.shards):
-        missing = []
-        for binding in active.bindings().bindings:
-            key = binding.key.replace("#", "probe")
-            probe = Message(EVENTS, key, b"", kind=PROBE_TYPE, expires=1)
-            if binding.queue == active.queue(shard) and (
-                await connection.publish(probe) is PublishResult.RETURNED
-            ):
-                missing.append(binding.key)
+        keys = [binding.key for binding in bindings if binding.queue == active.queue(shard)]
+        probes = (
+            Message(EVENTS, key.replace("#", "probe"), b"", kind=PROBE_TYPE, expires=1)
+            for key in keys
+        )
+        results = zip(keys, await asyncio.gather(*map(connection.publish, probes)), strict=True)
+        missing = [key for key, result in results if result is PublishResult.RETURNED]
         if missing:
             others = f" (and {len(missing) - 1} more)" if missing[1:] else ""
             yield f"missing binding for routing key {missing[0]}{others}"

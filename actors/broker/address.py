@@ -1,5 +1,6 @@
 """Validate and edit broker URLs, and redact their passwords."""
 
+import re
 from collections.abc import Mapping
 from urllib.parse import parse_qsl, quote, unquote, urlencode, urlsplit
 
@@ -14,8 +15,17 @@ TLS_FILES = ("cafile", "certfile", "keyfile", "keypasswordfile")
 _INVALID_URL = "(invalid URL)"
 
 
+def split_urls(text: str) -> list[str]:
+    """Split a comma-separated list of URLs. A password may contain commas too.
+
+    >>> split_urls("amqp://worker:a,b@one/poker, amqp://worker:a,b@two/poker")
+    ['amqp://worker:a,b@one/poker', 'amqp://worker:a,b@two/poker']
+    """
+    return re.split(r",\s*(?=amqps?://)", text)
+
+
 def redact_url(url: str) -> str:
-    """Return a URL with its password masked and its options removed, for errors and logs.
+    """Return a URL or a list of them with passwords masked and options removed.
 
     >>> redact_url("amqp://worker:secret@broker:5672/poker?heartbeat=5")
     'amqp://worker:***@broker:5672/poker'
@@ -25,8 +35,11 @@ def redact_url(url: str) -> str:
     >>> redact_url("amqp://worker:12/3@broker/")
     '(invalid URL)'
     """
-    if find_url_error(url):
-        return _INVALID_URL
+    urls = split_urls(url)
+    return _INVALID_URL if any(map(find_url_error, urls)) else ",".join(map(_redact, urls))
+
+
+def _redact(url: str) -> str:
     parts = urlsplit(url)
     host = parts.netloc.rpartition("@")[2]
     user = f"{parts.username or ''}:***@" if "@" in parts.netloc else ""
@@ -52,8 +65,8 @@ def find_url_error(url: str) -> str | None:
         return "its host or port is invalid"
     if parts.scheme not in _SCHEMES:
         return "it does not begin with amqp:// or amqps://"
-    if not parts.hostname:
-        return "it has no host"
+    if not parts.hostname or "," in parts.hostname:
+        return "each node needs a complete URL" if parts.hostname else "it has no host"
     if "@" in parts.path + parts.query + parts.fragment:
         return "characters such as / ? # @ in its password must be written as %2F %3F %23 %40"
     return _find_option_error(parts.scheme, options)

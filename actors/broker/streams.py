@@ -13,13 +13,14 @@ from actors.broker.transport import (
     Message,
     PublishResult,
     StreamPosition,
-    TransportError,
+    UnavailableError,
     close_consumer,
 )
 
 PREFETCH = 500
 BATCH_BYTES = 256 << 10
 LINGER_SECONDS = 0.1
+LOOKUP_SECONDS = 1.0
 END_MARKER_TYPE = "seatwarden.end-marker"
 """The type of the marker message that a reader publishes to find the end of a stream."""
 READ_TIMEOUT_SECONDS = 10.0
@@ -30,8 +31,20 @@ class StreamMissingError(Exception):
     """A stream does not exist or does not accept messages."""
 
 
-class StreamTimeoutError(TransportError):
+class StreamTimeoutError(UnavailableError):
     """A stream stopped delivering before its end."""
+
+
+async def exists(connection: Connection, stream: str) -> bool:
+    """Return whether a stream exists, without waiting long for a leader that may be unreachable.
+
+    Raises:
+        TransportError: As for `Connection.queue_stats`.
+    """
+    try:
+        return await asyncio.wait_for(connection.queue_stats(stream), LOOKUP_SECONDS) is not None
+    except TimeoutError:
+        return True  # The node reports a missing stream without asking another.
 
 
 async def find_end_offset(connection: Connection, stream: str) -> int:
@@ -41,7 +54,7 @@ async def find_end_offset(connection: Connection, stream: str) -> int:
         StreamMissingError: If the marker cannot be published.
         TransportError: If reading times out or the connection is lost.
     """
-    if await connection.queue_stats(stream) is None:
+    if not await exists(connection, stream):
         raise StreamMissingError(f"the stream {stream} is missing")
     nonce = uuid4().hex
     deliveries: asyncio.Queue[Delivery] = asyncio.Queue()

@@ -14,7 +14,9 @@ AUDIT = "seatwarden.audit"
 LAYOUT = "seatwarden.layout"
 """The stream that records the active `Layout`."""
 WORKERS = "seatwarden.workers"
-"""An empty queue to which every worker subscribes. Its consumer count is the number of workers."""
+"""A queue that only receives probes. Every worker consumes from it, so that they can be counted."""
+HEARTBEATS = "seatwarden.heartbeats"
+"""The stream in which workers report their live shards to each other."""
 PROBE_TYPE = "seatwarden.probe"
 """AMQP type of the empty messages that test routing, permissions and shard ownership."""
 
@@ -27,6 +29,11 @@ SEGMENT_BYTES = 32 << 20
 def is_probe(delivery: Delivery) -> bool:
     """Return whether a delivery is a probe. Probes have no effect, so any sender is accepted."""
     return delivery.kind == PROBE_TYPE and not delivery.body
+
+
+def is_stream(queue: str) -> bool:
+    """Return whether a name is that of one of the service's streams."""
+    return queue in {AUDIT, HEARTBEATS, LAYOUT} or queue.startswith("seatwarden.journal.")
 
 
 class Retention(NamedTuple):
@@ -116,6 +123,7 @@ def shared_topology(audit: Retention = DEFAULT_RETENTION) -> Topology:
         queues=(
             Queue(DEAD_LETTERS, max_bytes=GIB),
             Queue(WORKERS),
+            Queue(HEARTBEATS, "stream", max_bytes=SEGMENT_BYTES, segment_bytes=SEGMENT_BYTES // 8),
             Queue(LAYOUT, "stream", max_bytes=GIB, segment_bytes=SEGMENT_BYTES),
             Queue(
                 AUDIT,

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable, Iterable, Mapping
+from contextlib import suppress
 from dataclasses import dataclass, field
 from datetime import datetime
 from enum import Enum
@@ -23,6 +24,7 @@ A connection always sends such a message with its own user in `user_id`.
 StreamPosition = int | Literal["first", "next"] | datetime
 """The position at which to start reading a stream."""
 
+CLOSED_BY_CLIENT = "closed by this client"
 _CLOSE_TIMEOUT_SECONDS = 2.0
 
 
@@ -44,6 +46,10 @@ class VhostAccessError(ConnectError):
 
 class ConnectionLostError(TransportError):
     """The connection or channel has closed and cannot be used again."""
+
+
+class UnavailableError(TransportError):
+    """The broker cannot serve a request for now, as during an election. It may be repeated."""
 
 
 class AccessRefusedError(TransportError):
@@ -208,6 +214,10 @@ class Connection(Protocol):
         """The version that the broker announced, such as `3.10.8`."""
 
     @property
+    def server_properties(self) -> Mapping[str, object]:
+        """Everything that the broker announced about itself."""
+
+    @property
     def is_blocked(self) -> bool:
         """Whether the broker has blocked this connection because of a memory or disk alarm.
 
@@ -220,6 +230,7 @@ class Connection(Protocol):
 
         Raises:
             TopologyConflictError: If a queue or exchange exists with other properties.
+            UnavailableError: If the cluster cannot store a binding for now.
             TransportError: If the broker rejects a declaration for another reason.
         """
 
@@ -281,15 +292,15 @@ class Connection(Protocol):
     async def publish(self, message: Message) -> PublishResult:
         """Publish a message and wait for its confirm, also while the connection is blocked.
 
-        Calls may overlap, and messages are sent in call order. Cancelling a call does not withdraw
-        its message.
+        Calls may overlap. Messages are sent in call order, except that each stream of the service
+        is independent of other destinations. Cancelling a call does not withdraw its message.
 
         Raises:
             ValueError: If the routing key or a property is too long for AMQP.
         """
 
-    async def close(self) -> None:
-        """Close the connection if it is open."""
+    async def close(self, reason: str = CLOSED_BY_CLIENT) -> None:
+        """Close the connection if it is open. Pending calls fail with `reason`."""
 
 
 class Transport(Protocol):
@@ -304,17 +315,10 @@ class Transport(Protocol):
 
 
 async def close_consumer(consumer: Consumer) -> None:
-    """Close a consumer with a timeout, because a blocked broker never replies.
+    """Close a consumer, but wait only briefly for a broker that is blocked or electing a leader.
 
-    Raises:
-        ConnectionLostError: On timeout, unless the calling task is already being cancelled.
+    The consumer receives nothing more, and its channel closes once the broker responds.
     """
-    try:
+    with suppress(TimeoutError):
         async with asyncio.timeout(_CLOSE_TIMEOUT_SECONDS):
             await consumer.close()
-    except TimeoutError:
-        task = asyncio.current_task()
-        if task is None or not task.cancelling():
-            raise ConnectionLostError(
-                "timed out waiting for the broker to close a channel"
-            ) from None

@@ -13,7 +13,7 @@ from rich.table import Table
 
 from actors import policy as policies
 from actors.admin import owners, topology
-from actors.admin.doctor import CheckContext, Finding, Level, run_checks
+from actors.admin.doctor import TIMEOUT_SECONDS, CheckContext, Finding, Level, run_checks
 from actors.admin.formatting import pluralize
 from actors.admin.resharding import Resharder, ReshardError
 from actors.admin.topology import TopologySpec
@@ -24,6 +24,7 @@ from actors.cli.common import EXIT_FAILURE, EXIT_USAGE, YesOption, confirm_or_ex
 from actors.cli.connection import (
     AmqpOption,
     JsonOption,
+    create_node_transports,
     create_transport,
     require_policies,
     require_settings,
@@ -219,7 +220,14 @@ async def _read_ownership(connection: Connection) -> owners.Ownership:
     return await owners.read_ownership(connection, await layout.require(connection))
 
 
-def doctor(amqp_url: AmqpOption = None, *, as_json: JsonOption = False) -> None:
+def doctor(
+    amqp_url: AmqpOption = None,
+    timeout: Annotated[
+        float, typer.Option(min=1, max=3600, help="Seconds allowed for the broker checks.")
+    ] = TIMEOUT_SECONDS,
+    *,
+    as_json: JsonOption = False,
+) -> None:
     """Check the settings, broker and workers, and suggest fixes.
 
     Run it with the workers' settings. It is safe in production: it publishes only probes.
@@ -233,7 +241,7 @@ def doctor(amqp_url: AmqpOption = None, *, as_json: JsonOption = False) -> None:
         if not as_json:
             typer.echo(_format_finding(finding))
 
-    status = _run_checks(amqp_url, report)
+    status = _run_checks(amqp_url, timeout, report)
     levels = Counter(finding.level for finding in findings)
     errors, warnings = levels[Level.ERROR], levels[Level.WARNING]
     if as_json:
@@ -255,7 +263,7 @@ def _format_finding(finding: Finding) -> str:
     return prefix + separator.join(map(escape_unprintable, lines))
 
 
-def _run_checks(amqp_url: str | None, report: Callable[[Finding], None]) -> int:
+def _run_checks(amqp_url: str | None, timeout: float, report: Callable[[Finding], None]) -> int:
     """Report every finding. Return `EXIT_USAGE` for invalid settings or policies, otherwise 0."""
     try:
         settings = load_settings(amqp_url=amqp_url)
@@ -278,10 +286,10 @@ def _run_checks(amqp_url: str | None, report: Callable[[Finding], None]) -> int:
         report(Finding("policies", Level.ERROR, str(error), remedy))
         # The broker checks can still run, because journals embed the policies they use.
         loaded_policies, status = policies.load_bundled(), EXIT_USAGE
-    context = CheckContext(settings.options, loaded_policies, SystemClock())
+    context = CheckContext(settings.options, loaded_policies, SystemClock(), timeout)
 
     async def check_broker() -> None:
-        async for finding in run_checks(create_transport(settings), context):
+        async for finding in run_checks(create_node_transports(settings), context):
             report(finding)
 
     asyncio.run(check_broker())

@@ -31,6 +31,7 @@ from actors.audit.queries import TurnFilter, coverage
 from actors.audit.report import Report, build_report
 from actors.audit.schema import Kind, records
 from actors.broker.clock import SystemClock
+from actors.broker.failover import check_subscribes
 from actors.broker.streams import StreamMissingError
 from actors.broker.transport import Connection, TransportError
 from actors.cli.common import EXIT_FAILURE, YesOption, confirm_or_exit, exit_with_error, parse_time
@@ -109,7 +110,7 @@ def read_archive(url: str | None, amqp_url: str | None) -> Iterator[sa.Connectio
 
 def _update_local_archive(settings: Settings) -> str:
     """Copy new audit records to this user's archive for the virtual host, and return its path."""
-    broker = URL(settings.amqp_url)
+    broker = URL(min(settings.amqp_urls))
     name = digest128(str(broker.origin()), broker.path[1:] or "/")
     state = os.environ.get("XDG_STATE_HOME") or os.path.expanduser("~/.local/state")  # noqa: PTH111 - Path.home can raise
     path, console = Path(state, "seatwarden", f"{name}.db"), Console(stderr=True)
@@ -221,11 +222,11 @@ def run(
 
 async def _serve(archive: Archive, settings: Settings, *, once: bool, new_broker: bool) -> None:
     log = create_logger(settings.log_format, settings.log_level)
-    address = urlsplit(settings.amqp_url)
+    address = urlsplit(min(settings.amqp_urls))  # whatever their order
     broker = address.netloc.rpartition("@")[2] + (address.path or "/")
     ready = ReadyFile(None if once else settings.ready_file)
     archiver = Archiver(archive, log, broker=broker, new_broker=new_broker, ready=ready)
-    transport = create_transport(settings, "archiver")
+    transport = create_transport(settings, "archiver", check_subscribes)
     log.info("starting", broker=broker, archive=archive.name)
     if once:
         await with_connection(transport, archiver.catch_up)

@@ -1,13 +1,14 @@
 """Settings, policies and broker access for commands, with errors turned into exit statuses."""
 
 import asyncio
-from collections.abc import Awaitable, Callable, Coroutine
+from collections.abc import Awaitable, Callable, Coroutine, Mapping
 from typing import Annotated, Any, TypeVar
 
 import typer
 
 from actors import policy as policies
 from actors.admin.connection import BROKER_ERRORS, with_connection
+from actors.broker.failover import NodeCheck, check_confirms, with_failover
 from actors.broker.transport import Connection, Transport
 from actors.cli.common import EXIT_FAILURE, exit_with_error
 from actors.cli.settings import Settings, SettingsError, load_settings
@@ -18,7 +19,9 @@ T = TypeVar("T")
 
 AmqpOption = Annotated[
     str | None,
-    typer.Option("--amqp", metavar="URL", help="Broker URL. Overrides SEATWARDEN_AMQP_URL."),
+    typer.Option(
+        "--amqp", metavar="URL", help="Comma-separated broker URLs. Overrides SEATWARDEN_AMQP_URL."
+    ),
 ]
 JsonOption = Annotated[bool, typer.Option("--json", help="Print JSON.")]
 
@@ -39,11 +42,18 @@ def require_policies(settings: Settings) -> Policies:
         exit_with_error(f"cannot load policies: {error}")
 
 
-def create_transport(settings: Settings, name: str = "operator") -> Transport:
-    """Return a RabbitMQ transport whose connections are labelled with `name`."""
-    from actors.broker.rabbitmq import RabbitTransport  # noqa: PLC0415 - slow import
+def create_node_transports(settings: Settings, name: str = "operator") -> Mapping[str, Transport]:
+    """Return a transport for each broker node, whose connections are labelled with `name`."""
+    from actors.broker.rabbitmq import node_transports  # noqa: PLC0415 - slow import
 
-    return RabbitTransport(settings.amqp_url, name=f"seatwarden {name}")
+    return node_transports(settings.amqp_url, f"seatwarden {name}")
+
+
+def create_transport(
+    settings: Settings, name: str = "operator", check: NodeCheck = check_confirms
+) -> Transport:
+    """Return a transport that uses whichever broker node passes `check`."""
+    return with_failover(create_node_transports(settings, name), check)
 
 
 def run_on_broker(

@@ -32,7 +32,7 @@ from actors.worker.telemetry.logs import StructlogHandler, create_logger
 DEFAULT_HOST = "127.0.0.1"
 DEFAULT_PORT = 8642
 DEFAULT_ADDRESS = f"{DEFAULT_HOST}:{DEFAULT_PORT}"
-REQUIRED_PACKAGES = ("itsdangerous", "starlette", "uvicorn")
+REQUIRED_PACKAGES = ("itsdangerous", "starlette", "hypercorn")
 MIN_TOKEN_LENGTH = 16
 TOKEN_VARIABLES = f"{PREFIX}CONSOLE_TOKEN or {PREFIX}CONSOLE_TOKEN_FILE"
 
@@ -157,7 +157,7 @@ async def _serve(settings: Settings, options: ConsoleSettings, archive: Archive 
     from actors.console.app import serve_console  # noqa: PLC0415 - needs the http extra
 
     log = create_logger(settings.log_format, settings.log_level)
-    for library in ("asyncio", "uvicorn"):
+    for library in ("asyncio", "hypercorn"):
         logging.getLogger(library).addHandler(StructlogHandler(log))
     stopping = asyncio.Event()
     for number in (signal.SIGTERM, signal.SIGINT):

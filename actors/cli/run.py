@@ -20,7 +20,8 @@ from structlog.typing import FilteringBoundLogger
 from actors import policy as policies
 from actors.broker.address import redact_url
 from actors.broker.clock import SystemClock
-from actors.broker.rabbitmq import RabbitTransport
+from actors.broker.failover import with_failover
+from actors.broker.rabbitmq import node_transports
 from actors.broker.transport import TransportError
 from actors.cli import sighup
 from actors.cli.common import EXIT_FAILURE, PolicyDirectoryOption, PolicyOption, exit_with_error
@@ -127,7 +128,7 @@ async def serve(settings: Settings, active: Policies, log: FilteringBoundLogger)
     loop = asyncio.get_running_loop()
     for number in (signal.SIGTERM, signal.SIGINT):
         loop.add_signal_handler(number, stopping.set)
-    for library in ("asyncio", "uvicorn"):
+    for library in ("asyncio", "hypercorn"):
         logging.getLogger(library).addHandler(StructlogHandler(log))
     listener = None if settings.health is None else listen(*parse_address(settings.health))
     ready = ReadyFile(settings.ready_file)
@@ -142,8 +143,8 @@ async def serve(settings: Settings, active: Policies, log: FilteringBoundLogger)
         log.warning("unknown_environment_variable", detail=warning)
     _warn_overridden(active, log)
     name = f"{socket.gethostname()}-{os.getpid()}"
-    transport = RabbitTransport(
-        settings.amqp_url, heartbeat=settings.heartbeat_seconds, name=f"seatwarden {name}"
+    transport = with_failover(
+        node_transports(settings.amqp_url, f"seatwarden {name}", settings.heartbeat_seconds)
     )
     async with AsyncExitStack() as stack:
         exporter = None

@@ -7,7 +7,7 @@ from dataclasses import fields
 from difflib import get_close_matches
 from pathlib import Path
 from typing import Any, Literal, Self
-from urllib.parse import urlsplit
+from urllib.parse import unquote, urlsplit
 
 from pydantic import Field, ValidationError, ValidationInfo, field_validator, model_validator
 from pydantic_settings import BaseSettings, SettingsConfigDict
@@ -15,6 +15,7 @@ from pydantic_settings import BaseSettings, SettingsConfigDict
 from actors.broker.address import (
     find_url_error,
     redact_url,
+    split_urls,
     tls_files,
     url_user,
     with_options,
@@ -58,7 +59,7 @@ class Settings(BaseSettings):
     amqp_key_password_file: Path | None = None
     """File containing the private key's password."""
     amqp_url: str = Field("amqp://guest:guest@127.0.0.1:5672/", validate_default=True, repr=False)
-    """Broker URL. After validation it also contains the password and TLS paths set above."""
+    """Comma-separated broker URLs. Validation adds the password and TLS paths set above."""
     publishers: str | None = None
     """What each broker user may publish, for example `engine:turns,gateway:sessions`."""
     policy: str = DEFAULT
@@ -132,7 +133,14 @@ class Settings(BaseSettings):
 
     @field_validator("amqp_url")
     @classmethod
-    def _complete_url(cls, url: str, info: ValidationInfo) -> str:
+    def _complete_urls(cls, text: str, info: ValidationInfo) -> str:
+        urls = [cls._complete_url(url, info) for url in split_urls(text)]
+        if len({(url_user(url), unquote(urlsplit(url).path[1:]) or "/") for url in urls}) > 1:
+            raise ValueError("all URLs must have the same user and virtual host")
+        return ",".join(urls)
+
+    @staticmethod
+    def _complete_url(url: str, info: ValidationInfo) -> str:
         if problem := find_url_error(url):
             raise ValueError(f"{problem}; expected amqp://user:password@host:5672/virtual-host")
         file = info.data.get("amqp_password_file")
@@ -161,7 +169,7 @@ class Settings(BaseSettings):
     def _normalize_publishers(cls, text: str | None, info: ValidationInfo) -> str | None:
         if text is None or "amqp_url" not in info.data:
             return text
-        return str(parse_publishers(text, url_user(info.data["amqp_url"])))
+        return str(parse_publishers(text, url_user(split_urls(info.data["amqp_url"])[0])))
 
     @field_validator("policies")
     @classmethod
@@ -191,9 +199,15 @@ class Settings(BaseSettings):
 
     @model_validator(mode="after")
     def _check_tls_files(self) -> Self:
-        if urlsplit(self.amqp_url).scheme == "amqps":
-            create_context(self.amqp_url)
+        for url in self.amqp_urls:
+            if urlsplit(url).scheme == "amqps":
+                create_context(url)
         return self
+
+    @property
+    def amqp_urls(self) -> list[str]:
+        """The URL of each broker node."""
+        return split_urls(self.amqp_url)
 
     @property
     def audit(self) -> Retention:
@@ -205,7 +219,7 @@ class Settings(BaseSettings):
         """The settings that a `Worker` uses."""
         values = self.model_dump(include={option.name for option in fields(Options)})
         if self.publishers is not None:
-            values["publishers"] = parse_publishers(self.publishers, url_user(self.amqp_url))
+            values["publishers"] = parse_publishers(self.publishers, url_user(self.amqp_urls[0]))
         return Options(**values, audit=self.audit, stall_threshold_seconds=STALL_THRESHOLD_SECONDS)
 
     def without_secrets(self) -> dict[str, Any]:

@@ -23,7 +23,7 @@ from actors.audit.database import Archive
 from actors.broker.clock import Clock
 from actors.broker.transport import Transport
 from actors.console.access import Access
-from actors.console.api import Api
+from actors.console.api import STREAM_SECONDS, Api
 from actors.console.errors import ApiError
 from actors.console.projections.monitor import Monitor
 from actors.console.security import HOME, PAGES, SIGN_IN, Authenticator, SecurityMiddleware
@@ -59,8 +59,10 @@ async def serve_console(
     app = create_app(api.routes(), Authenticator(access, log))
     host, port = listener.getsockname()[:2]
     log.info("console_listening", host=host, port=port)
-    logging.getLogger("uvicorn.error").addFilter(_is_not_cancellation)
-    async with serve_app(listener, app, log, "console", (monitor.run(),)):
+    logging.getLogger("hypercorn").addFilter(_is_not_cancellation)
+    async with serve_app(
+        listener, app, log, "console", (monitor.run(),), response_seconds=STREAM_SECONDS
+    ):
         try:
             yield
         finally:
@@ -87,7 +89,7 @@ def create_app(api_routes: Sequence[Route], authenticator: Authenticator) -> ASG
 
 
 def _is_not_cancellation(record: logging.LogRecord) -> bool:
-    """Drop the traceback of a request that is cancelled at shutdown. uvicorn logs their number."""
+    """Drop the traceback of a request that is cancelled at shutdown."""
     return not (record.exc_info and isinstance(record.exc_info[1], asyncio.CancelledError))
 
 

@@ -2,11 +2,14 @@
 
 from __future__ import annotations
 
+import asyncio
 from collections.abc import Mapping
 from typing import Any
 
 from starlette.requests import ClientDisconnect, Request
 from starlette.responses import JSONResponse, Response
+
+BODY_SECONDS = 30.0
 
 
 class ApiError(Exception):
@@ -47,17 +50,20 @@ async def read_body(request: Request, max_bytes: int) -> bytes:
     """Return the request body.
 
     Raises:
-        ApiError: If the body exceeds `max_bytes` or the client disconnects.
+        ApiError: If the body exceeds `max_bytes` or the client does not finish sending it.
     """
     body = bytearray()
     try:
-        async for chunk in request.stream():
-            body += chunk
-            if len(body) > max_bytes:
-                raise ApiError(
-                    413, "too-large", f"the body exceeds {max_bytes} bytes", "Send less at a time."
-                )
-    except ClientDisconnect:  # Otherwise the server would log it as an internal error.
+        async with asyncio.timeout(BODY_SECONDS):
+            async for chunk in request.stream():
+                body += chunk
+                if len(body) > max_bytes:
+                    detail = f"the body exceeds {max_bytes} bytes"
+                    raise ApiError(413, "too-large", detail, "Send less at a time.")
+    except (
+        ClientDisconnect,
+        TimeoutError,
+    ):  # Otherwise the server would log it as an internal error.
         raise ApiError(
             400, "incomplete-request", "the request is incomplete", "Send it again."
         ) from None

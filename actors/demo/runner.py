@@ -13,7 +13,8 @@ from rich.console import Console
 from rich.live import Live as Screen
 
 from actors.broker.clock import Clock, SystemClock
-from actors.broker.rabbitmq import RabbitTransport
+from actors.broker.failover import with_failover
+from actors.broker.rabbitmq import node_transports
 from actors.broker.transport import Connection
 from actors.demo import game, hand_history, script
 from actors.demo.engine import Engine, run_in_virtual_time
@@ -161,7 +162,7 @@ async def _connect(
         async with run_embedded_worker(policies, clock, observer) as connection:
             yield connection
         return
-    connection = await RabbitTransport(amqp, name="seatwarden demo").connect()
+    connection = await with_failover(node_transports(amqp, "seatwarden demo")).connect()
     try:
         yield connection
     finally:

@@ -1,18 +1,22 @@
 """An embedded HTTP server, and the worker's `/live`, `/ready` and `/metrics` endpoints.
 
-The server runs in the caller's event loop, so a response proves that the loop is running. It has
-no timeout for incomplete requests; see SECURITY.md.
+The server runs in the caller's event loop, so a response proves that the loop is running.
 """
 
 import asyncio
+import logging
+import math
+import os
 import socket
 from collections import Counter
-from collections.abc import AsyncIterator, Callable, Coroutine, Iterator
-from contextlib import AbstractAsyncContextManager, asynccontextmanager, contextmanager
+from collections.abc import AsyncIterator, Callable, Coroutine
+from contextlib import AbstractAsyncContextManager, asynccontextmanager
 from importlib.metadata import version
-from typing import Any
+from typing import Any, cast
 
-import uvicorn
+from hypercorn.asyncio import serve
+from hypercorn.config import Config
+from hypercorn.typing import Framework
 from prometheus_client import (
     CONTENT_TYPE_PLAIN_0_0_4,
     CollectorRegistry,
@@ -34,22 +38,14 @@ from statecharts.base.time import to_rfc3339
 
 SHUTDOWN_SECONDS = 1
 """Seconds that requests in progress may take to finish at shutdown."""
-KEEP_ALIVE_SECONDS = 5
-MAX_CONNECTIONS = 1000
+REQUEST_SECONDS = 5.0
+"""A connection is closed unless the headers of its next request are complete within this time."""
 MAX_ENGINE_LABELS = 100
 BACKLOG_POLL_SECONDS = 10.0
 BACKLOG_RETRY_SECONDS = 1.0
 BACKLOG_EXPIRY_SECONDS = 60.0
 LOOP_LAG_POLL_SECONDS = 0.25
 _NO_CACHE = {"cache-control": "no-store"}
-
-
-class _EmbeddedServer(uvicorn.Server):
-    """A server that leaves signal handling to the host program."""
-
-    @contextmanager
-    def capture_signals(self) -> Iterator[None]:
-        yield
 
 
 @asynccontextmanager
@@ -60,7 +56,7 @@ async def serve_app(
     name: str,
     background: tuple[Coroutine[Any, Any, None], ...] = (),
     *,
-    max_connections: int | None = MAX_CONNECTIONS,
+    response_seconds: float = 0,
 ) -> AsyncIterator[None]:
     """Serve an ASGI application for the duration of the context.
 
@@ -70,30 +66,26 @@ async def serve_app(
         log: Receives failures of the server and the background tasks. They are not raised.
         name: Identifies the server in the log.
         background: Coroutines to run alongside the server. They are cancelled on exit.
-        max_connections: Respond with 503 while this many connections are open.
+        response_seconds: How much longer than `REQUEST_SECONDS` a client may be silent, as it is
+            while it receives a long response.
     """
-    server = _EmbeddedServer(
-        uvicorn.Config(
-            app,
-            lifespan="off",
-            http="h11",
-            ws="none",
-            log_config=None,
-            log_level="error",  # Any client could fill the log with warnings about bad requests.
-            access_log=False,
-            server_header=False,
-            proxy_headers=False,  # Clients can forge X-Forwarded-For.
-            limit_concurrency=max_connections,
-            timeout_keep_alive=KEEP_ALIVE_SECONDS,
-            timeout_graceful_shutdown=SHUTDOWN_SECONDS,
-        )
-    )
+    config = Config()
+    config.bind = [f"fd://{os.dup(listener.fileno())}"]
+    config.errorlog = logging.getLogger("hypercorn")
+    config.errorlog.setLevel(logging.ERROR)  # Any client could fill the log with warnings.
+    config.include_server_header = False
+    config.keep_alive_timeout = REQUEST_SECONDS
+    config.read_timeout = math.ceil(REQUEST_SECONDS + response_seconds)
+    config.graceful_timeout = SHUTDOWN_SECONDS
+    stop = asyncio.Event()
 
     def log_failure(task: asyncio.Task[None]) -> None:
         if not task.cancelled() and (error := task.exception()) is not None:
             log.error("http_task_failed", server=name, exc_info=error)
 
-    server_task = asyncio.create_task(server.serve([listener]))
+    server_task = asyncio.create_task(
+        serve(cast("Framework", app), config, shutdown_trigger=stop.wait)
+    )
     tasks = [asyncio.create_task(coroutine) for coroutine in background]
     for task in (server_task, *tasks):
         task.add_done_callback(log_failure)
@@ -102,7 +94,7 @@ async def serve_app(
     finally:
         for task in tasks:
             task.cancel()
-        server.should_exit = True
+        stop.set()
         await asyncio.wait([server_task], timeout=2 * SHUTDOWN_SECONDS)
         server_task.cancel()
         await asyncio.wait([server_task, *tasks])
@@ -135,10 +127,7 @@ def serve_probes(
     host, port = listener.getsockname()[:2]
     log.info("health_listening", host=host, port=port)
     routes = [Route("/live", live), Route("/ready", ready), Route("/metrics", metrics)]
-    # Idle connections count towards uvicorn's limit. With a limit, a client could make /live fail
-    # and have a healthy process restarted.
-    app = Starlette(routes=routes)
-    return serve_app(listener, app, log, "health", background, max_connections=None)
+    return serve_app(listener, Starlette(routes=routes), log, "health", background)
 
 
 def serve_health(

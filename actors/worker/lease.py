@@ -27,6 +27,7 @@ from actors.shard.shard import Shard
 from actors.shard.spans import Commit, Exporter, SpanCollector
 from actors.worker.journal import Journal, LeaseLossReason, LeaseLostError, Owner, Record
 from actors.worker.journal.reader import garbage_collector
+from actors.worker.journal.writer import ELECTION_SECONDS
 from actors.worker.mailbox import AdaptiveBatcher, Mailbox, Received, StallDetector
 from actors.worker.options import Options
 from actors.worker.outbox import Outbox
@@ -79,32 +80,44 @@ class WorkerContext:
 class LeaseWatchdog:
     """Ends a lease after `seconds` without a commit, since another worker may have taken over.
 
-    The timer restarts while the broker blocks the connection.
+    Time spent waiting for a confirm does not count, up to `ELECTION_SECONDS`: a lease that outlasts
+    an election resumes at once. The timer restarts while the broker blocks the connection.
     """
 
-    def __init__(self, connection: Connection, seconds: float) -> None:
+    def __init__(
+        self, connection: Connection, seconds: float, is_waiting: Callable[[], bool]
+    ) -> None:
         self._connection = connection
         self._seconds = seconds
-        self._last = asyncio.get_running_loop().time()
+        self._is_waiting = is_waiting
+        self.reset()
 
     def reset(self) -> None:
         """Restart the timer."""
         self._last = asyncio.get_running_loop().time()
+        self._waited = 0.0
 
     def check(self) -> None:
         """Raise LeaseLostError if the timer has expired."""
-        now = asyncio.get_running_loop().time()
         if self._connection.is_blocked:
-            self._last = now
-        if now - self._last > self._seconds:
-            detail = f"nothing was committed for {now - self._last:.1f} s"
+            self.reset()
+        if self._elapsed() > self._seconds + min(self._waited, ELECTION_SECONDS):
+            detail = f"nothing was committed for {self._elapsed():.1f} s"
             raise LeaseLostError(LeaseLossReason.EXPIRED, detail)
 
-    async def run(self) -> None:
-        """Check periodically until cancelled."""
+    async def run(self, set_stalled: Callable[[bool], None]) -> None:
+        """Check periodically until cancelled, reporting whether a commit is overdue."""
+        loop = asyncio.get_running_loop()
         while True:
+            started = loop.time()
             await asyncio.sleep(self._seconds / 10)
+            if self._is_waiting():
+                self._waited += loop.time() - max(started, self._last)
             self.check()
+            set_stalled(self._elapsed() > self._seconds)
+
+    def _elapsed(self) -> float:
+        return asyncio.get_running_loop().time() - self._last
 
 
 class Lease:
@@ -138,13 +151,19 @@ class Lease:
         self._batcher = AdaptiveBatcher(context.options.commit_batch_size)
 
     async def hold(
-        self, release: asyncio.Event, on_live: Callable[[], None], *, check_writable: bool
+        self,
+        release: asyncio.Event,
+        on_live: Callable[[], None],
+        set_stalled: Callable[[bool], None],
+        *,
+        check_writable: bool,
     ) -> None:
         """Restore the shard, process deliveries until released, then drain the outbox.
 
         Args:
             release: Set to request a handover.
             on_live: Called after each batch once a tick has completed its round trip.
+            set_stalled: Called periodically with whether a commit is overdue.
             check_writable: Passed to `Journal.open`.
 
         Raises:
@@ -163,7 +182,7 @@ class Lease:
         try:
             async with asyncio.TaskGroup() as tasks:
                 background = [
-                    tasks.create_task(self._watchdog.run()),
+                    tasks.create_task(self._watchdog.run(set_stalled)),
                     tasks.create_task(self._keep_ticking(tasks)),
                     tasks.create_task(
                         self._outbox.run(self._context.connection, self._watchdog.check)
@@ -225,7 +244,11 @@ class Lease:
         )
         self._outbox = Outbox(context.log, context.metrics, clock)
         self._outbox.restore(restored.outbox, restored.sent_through)
-        self._watchdog = LeaseWatchdog(context.connection, options.lease_seconds)
+        self._watchdog = LeaseWatchdog(
+            context.connection,
+            options.lease_seconds,
+            lambda: self._journal.is_waiting or bool(self._ticks),
+        )
         self._ticker = Ticker(f"{context.name}-{self._journal.epoch}")
         self._owner = Owner(context.name, clock.now())
         self._is_restored = True

@@ -10,9 +10,10 @@ import random
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from enum import StrEnum
+from itertools import chain
 from uuid import uuid4
 
-from actors.broker.topology import WORKERS
+from actors.broker.topology import HEARTBEATS
 from actors.broker.transport import (
     Connection,
     ConnectionLostError,
@@ -30,6 +31,7 @@ from actors.worker.journal import (
 )
 from actors.worker.lease import Lease, WorkerContext
 from actors.worker.mailbox import Mailbox
+from actors.worker.roster import EXPIRY_HEARTBEATS, Roster
 from actors.worker.tasks import sleep_unless_stopped
 from actors.worker.ticks import probe_message
 from statecharts.base.states import State
@@ -41,9 +43,11 @@ FIRST_PROBE_SECONDS = 0.3
 LOSS_RETRY_SECONDS = 0.5
 ERROR_RETRY_SECONDS = 5.0
 """How long to leave a shard to other workers after an error."""
+HANDOVER_SECONDS = 2.5
+"""Rebalancing waits while subscribing takes longer, as it can for as long as a node is down."""
 REBALANCE_SECONDS = 1.0
-REBALANCE_CHECKS = 2
-"""Consecutive checks above the fair share before releasing, so a new worker can subscribe first."""
+REBALANCE_CHECKS = EXPIRY_HEARTBEATS + 2
+"""Consecutive checks before releasing. They outlast the last heartbeat of a worker that is gone."""
 
 
 class OwnershipState(StrEnum):
@@ -53,6 +57,7 @@ class OwnershipState(StrEnum):
     STANDBY = "standby"
     ACQUIRING = "acquiring"
     LIVE = "live"
+    STALLED = "stalled"
     FAILING = "failing"
 
 
@@ -80,6 +85,7 @@ class ShardSupervisor:
         queue: The name of the shard's queue.
         journal: The name of the shard's journal stream.
         slots: The shard's slots.
+        roster: The other workers.
         on_change: Called after `state` is updated.
     """
 
@@ -90,6 +96,7 @@ class ShardSupervisor:
         queue: str,
         journal: str,
         slots: range,
+        roster: Roster,
         on_change: Callable[[], None],
     ) -> None:
         self.shard = shard
@@ -103,25 +110,35 @@ class ShardSupervisor:
         self._context = replace(context, log=self._log)
         self._queue = queue
         self._journal = journal
+        self._roster = roster
         self._on_change = on_change
         self._release = asyncio.Event()
         self._lost_last_lease = False
         self._journal_unreadable = False
         self._mailbox = Mailbox(context.clock, context.stall_detector, context.options)
         self._lease: Lease | None = None
+        self._epoch: Journal | None = None
 
     @property
     def is_owner(self) -> bool:
         """Whether this worker owns the shard or is taking it over."""
-        return self.state in {OwnershipState.ACQUIRING, OwnershipState.LIVE}
+        return self.state in {OwnershipState.ACQUIRING, OwnershipState.LIVE, OwnershipState.STALLED}
 
     @property
     def problem(self) -> UnreadyShard | None:
         """Why this shard prevents readiness, if it does."""
+        was_lost = self.state is OwnershipState.STANDBY and self._lost_last_lease
+        if was_lost and not self._roster.is_live_elsewhere(self.shard):
+            return UnreadyShard(self.shard, self.state, self.since, "no worker has taken over")
         if self.state in READY_STATES:
             return None
         error = self.error if self.state is OwnershipState.FAILING else ""
         return UnreadyShard(self.shard, self.state, self.since, error)
+
+    @property
+    def restore_offset(self) -> int:
+        """The journal offset at which the next owner's restore will start."""
+        return (self._epoch and self._epoch.restore_offset) or 0
 
     @property
     def seats(self) -> Mapping[State, int]:
@@ -202,14 +219,18 @@ class ShardSupervisor:
     async def _hold_lease(self, consumer: Consumer, mailbox: Mailbox) -> float:
         self._set_state(OwnershipState.ACQUIRING)
         context = self._context
-        journal = Journal(
-            context.connection, self._journal, uuid4().hex, context.options.lease_seconds
+        journal = self._epoch = Journal(
+            context.connection,
+            self._journal,
+            uuid4().hex,
+            context.options.lease_seconds,
+            self._roster.restore_offsets.get(self.shard),
         )
         leases_lost = context.metrics.leases_lost
         self._lease = Lease(context, self._queue, self._slots, journal, consumer, mailbox)
         try:
             await self._lease.hold(
-                self._release, self._on_live, check_writable=self._lost_last_lease
+                self._release, self._on_live, self._set_stalled, check_writable=self._lost_last_lease
             )
         except LeaseLostError as lost:
             self._lost_last_lease = True
@@ -234,16 +255,24 @@ class ShardSupervisor:
             leases_lost.labels(LeaseLossReason.INTERNAL_ERROR).inc()
             return self._fail("internal error; see the worker's log")
         finally:
-            self._lease = None
+            self._lease = self._epoch = None
             await journal.close()
         self._log.info("shard_released")
         return 0
 
     def _on_live(self) -> None:
-        if self.state is not OwnershipState.LIVE:
+        if self.state not in {OwnershipState.LIVE, OwnershipState.STALLED}:
             self._lost_last_lease = self._journal_unreadable = False
             self.error = ""
             self._log.info("shard_acquired")
+            self._set_state(OwnershipState.LIVE)
+
+    def _set_stalled(self, is_stalled: bool) -> None:
+        if is_stalled and self.state is OwnershipState.LIVE:
+            self._log.warning("shard_stalled", reason="the broker is not confirming messages")
+            self._set_state(OwnershipState.STALLED)
+        elif not is_stalled and self.state is OwnershipState.STALLED:
+            self._log.info("shard_resumed")
             self._set_state(OwnershipState.LIVE)
 
     def _fail(self, error: str) -> float:
@@ -264,28 +293,46 @@ class ShardSupervisor:
             self._on_change()
 
 
-async def rebalance(connection: Connection, supervisors: Sequence[ShardSupervisor]) -> None:
+def live_shards(supervisors: Sequence[ShardSupervisor]) -> dict[int, int]:
+    """Return the restore offset of each shard that is live on this worker."""
+    live = (each for each in supervisors if each.state is OwnershipState.LIVE)
+    return {each.shard: each.restore_offset for each in live}
+
+
+async def rebalance(
+    connection: Connection, roster: Roster, supervisors: Sequence[ShardSupervisor]
+) -> None:
     """Release the shards that exceed this worker's fair share, until cancelled.
 
-    No coordinator is needed: every worker consumes from one empty queue, whose consumer count is
-    therefore the number of workers.
+    Nothing is released unless every shard is live on exactly one worker. Otherwise a recovery is in
+    progress, and a released shard could go to a consumer that no longer has a worker.
 
     Raises:
         ConnectionLostError: If the connection closes.
     """
-    await connection.consume(WORKERS, lambda _: None, prefetch=1)
     exceeded = 0
     while True:
         await asyncio.sleep(REBALANCE_SECONDS)
-        stats = await connection.queue_stats(WORKERS)
-        workers = max(1, stats.consumers if stats else 1)
-        share = math.ceil(len(supervisors) / workers)
-        owned = [supervisor for supervisor in supervisors if supervisor.is_owner]
-        exceeded = exceeded + 1 if len(owned) > share else 0
+        owned, peers = [*live_shards(supervisors)], roster.peers
+        share = math.ceil(len(supervisors) / (len(peers) + 1))
+        is_settled = sorted(chain(owned, *peers)) == list(range(len(supervisors)))
+        exceeded = exceeded + 1 if is_settled and len(owned) > share else 0
         if exceeded >= REBALANCE_CHECKS:
             exceeded = 0
-            for supervisor in owned[share:]:
-                supervisor.release()
+            if await _can_subscribe_quickly(connection):
+                for shard in owned[share:]:
+                    supervisors[shard].release()
+
+
+async def _can_subscribe_quickly(connection: Connection) -> bool:
+    """Return whether a new owner could start reading a journal within `HANDOVER_SECONDS`."""
+    try:
+        async with asyncio.timeout(HANDOVER_SECONDS):
+            reader = await connection.read(HEARTBEATS, lambda _: None, since="next", prefetch=1)
+            await reader.close()
+    except TimeoutError:
+        return False
+    return True
 
 
 def _discard_result(publish: asyncio.Future[PublishResult]) -> None:

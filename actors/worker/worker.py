@@ -5,18 +5,22 @@ import itertools
 import random
 from collections import Counter
 from dataclasses import dataclass
+from functools import partial
+from uuid import uuid4
 
 from structlog.typing import FilteringBoundLogger
 
 from actors.broker.clock import Clock
 from actors.broker.streams import StreamMissingError
-from actors.broker.topology import Layout
+from actors.broker.topology import WORKERS, Layout, shared_topology
 from actors.broker.transport import (
     Connection,
     ConnectionLostError,
+    Delivery,
     TopologyConflictError,
     Transport,
     TransportError,
+    UnavailableError,
 )
 from actors.shard.spans import Exporter
 from actors.worker import layout
@@ -25,11 +29,11 @@ from actors.worker.lease import ActivePolicies, WorkerContext
 from actors.worker.mailbox import StallDetector
 from actors.worker.options import Options
 from actors.worker.replies import ReplyPublisher
+from actors.worker.roster import Roster
 from actors.worker.supervisor import (
-    READY_STATES,
-    OwnershipState,
     ShardSupervisor,
     UnreadyShard,
+    live_shards,
     rebalance,
 )
 from actors.worker.tasks import run_unless_stopped, sleep_unless_stopped, unwrap_group
@@ -88,7 +92,7 @@ class Worker:
         exporter: Exporter | None = None,
     ) -> None:
         self.ready = ready or asyncio.Event()
-        """Set while every shard is live or on standby and the connection is not blocked."""
+        """Set while every shard is live or on standby, and some worker has a live shard."""
         self.metrics = Metrics()
         self.supervisors: list[ShardSupervisor] = []
         self._transport = transport
@@ -98,6 +102,9 @@ class Worker:
         self._options = options
         self._log = log
         self._name = name
+        self._roster = Roster(uuid4().hex, self._update_readiness)
+        self._layout: Layout | None = None
+        """The layout, unless the broker has been unreachable since it was read."""
         self._exporter = exporter
         self._since = clock.now()
         """When readiness last changed."""
@@ -148,6 +155,8 @@ class Worker:
                 raise
             except (TransportError, StreamMissingError) as error:
                 self._unready_reason = str(error)
+                if connection is None:
+                    self._layout = None
                 if stop.is_set() and connection is not None:
                     raise WorkerAbortedError(f"graceful shutdown failed: {error}") from None
                 pause = self._delay * random.uniform(0.5, 1.0)  # noqa: S311 - jitter
@@ -164,12 +173,28 @@ class Worker:
             if not stop.is_set():
                 await sleep_unless_stopped(pause, stop)
 
+    async def _set_up(self, connection: Connection) -> Layout:
+        shards, audit = self._options.shards, self._options.audit
+        self._layout = await layout.find_or_create(connection, shards, audit, self._clock.now())
+        return self._layout
+
+    async def _resume(self, connection: Connection) -> tuple[Layout, bool]:
+        """Return the layout, and whether it still has to be checked against the broker's.
+
+        Reading it is slow just after a node has failed, which is when a worker reconnects.
+        """
+        if self._layout is not None:
+            queues = (*shared_topology().queues, *self._layout.queues().queues)
+            if all(await asyncio.gather(*(connection.queue_stats(each.name) for each in queues))):
+                return self._layout, True
+        return await self._set_up(connection), False
+
     async def _supervise_shards(self, connection: Connection, stop: asyncio.Event) -> None:
-        options = self._options
-        setup = layout.find_or_create(connection, options.shards, options.audit, self._clock.now())
-        active_layout = await run_unless_stopped(setup, stop)
-        if active_layout is None:
+        options, roster = self._options, self._roster
+        resumed = await run_unless_stopped(self._resume(connection), stop)
+        if resumed is None:
             return  # No shard is owned yet, and the next worker completes the layout.
+        active_layout, is_assumed = resumed
         if active_layout.shards != options.shards:
             self._log.warning(
                 "shards_setting_ignored",
@@ -197,17 +222,23 @@ class Worker:
                 active_layout.queue(shard),
                 active_layout.journal(shard),
                 active_layout.slots(shard),
+                roster,
                 self._update_readiness,
             )
             for shard in range(active_layout.shards)
         ]
+        live = partial(live_shards, self.supervisors)
         try:
             async with asyncio.TaskGroup() as tasks:
                 background = [
                     tasks.create_task(self._fail_when_lost(connection)),
-                    tasks.create_task(rebalance(connection, self.supervisors)),
+                    tasks.create_task(_consume_probes(connection)),
+                    tasks.create_task(roster.run(connection, live)),
+                    tasks.create_task(rebalance(connection, roster, self.supervisors)),
                     tasks.create_task(stall_detector.run()),
-                    tasks.create_task(self._maintain_topology(connection, active_layout)),
+                    tasks.create_task(
+                        self._maintain_topology(connection, active_layout, is_assumed)
+                    ),
                 ]
                 await asyncio.gather(
                     *(tasks.create_task(supervisor.run(stop)) for supervisor in self.supervisors)
@@ -215,10 +246,20 @@ class Worker:
                 for task in background:
                     task.cancel()
         except BaseExceptionGroup as errors:
-            raise unwrap_group(errors, (TransportError,)) from None
+            raise unwrap_group(errors, (TransportError, StreamMissingError, LayoutError)) from None
 
-    async def _maintain_topology(self, connection: Connection, active: Layout) -> None:
+    async def _maintain_topology(
+        self, connection: Connection, active: Layout, is_assumed: bool
+    ) -> None:
         """Restore whatever is deleted from the broker, and fail readiness if that is impossible."""
+        while is_assumed:
+            try:
+                if await self._set_up(connection) != active:
+                    raise ConnectionLostError("the shard layout has changed")
+                break
+            except UnavailableError as error:
+                self._log.warning("topology_check_failed", reason=str(error))
+                await asyncio.sleep(TOPOLOGY_CHECK_SECONDS)
         for check in itertools.count():
             await asyncio.sleep(TOPOLOGY_CHECK_SECONDS)
             # An error here ends the leases: turns must not time out while events cannot arrive.
@@ -228,6 +269,8 @@ class Worker:
                 self._is_topology_intact = True
             except ConnectionLostError:
                 raise
+            except UnavailableError as error:
+                self._log.warning("topology_check_failed", reason=str(error))
             except (TransportError, LayoutError) as error:
                 if self._is_topology_intact:
                     self._log.error("topology_restore_failed", reason=str(error))
@@ -243,10 +286,7 @@ class Worker:
 
     def owns(self, shards: int) -> bool:
         """Return whether exactly this many shards are live on this worker."""
-        return (
-            sum(supervisor.state is OwnershipState.LIVE for supervisor in self.supervisors)
-            == shards
-        )
+        return len(live_shards(self.supervisors)) == shards
 
     @property
     def counts(self) -> Counter[str]:
@@ -281,9 +321,11 @@ class Worker:
         }
 
     def _update_readiness(self) -> None:
-        states = {supervisor.state for supervisor in self.supervisors}
-        is_healthy = states <= READY_STATES and not self.is_blocked and self._is_topology_intact
-        if states and is_healthy:
+        is_settled = bool(self.supervisors) and not any(each.problem for each in self.supervisors)
+        is_healthy = is_settled and not self.is_blocked and self._is_topology_intact
+        if is_healthy and not (live_shards(self.supervisors) or any(self._roster.peers)):
+            is_healthy, self._unready_reason = False, "no worker has a live shard"
+        if is_healthy:
             if not self.ready.is_set():
                 self._log.info("ready")
                 self._since = self._clock.now()
@@ -300,6 +342,7 @@ class Worker:
         while True:
             await asyncio.sleep(1)
             self._update_blocked()
+            self._update_readiness()  # Heartbeats expire.
             since = loop.time() if self._unready_since is None else self._unready_since
             if loop.time() - since > timeout:
                 errors = [supervisor.error for supervisor in self.supervisors if supervisor.error]
@@ -315,7 +358,6 @@ class Worker:
             self._log.warning("connection_blocked", reason=self._unready_reason)
         else:
             self._log.info("connection_unblocked")
-        self._update_readiness()
 
     async def _enforce_stop_timeout(self, stop: asyncio.Event) -> None:
         """Abort a shutdown that takes too long. The next owner recovers from the journals."""
@@ -326,6 +368,14 @@ class Worker:
 
     async def _fail_when_lost(self, connection: Connection) -> None:
         raise ConnectionLostError(await asyncio.shield(connection.lost))
+
+
+async def _consume_probes(connection: Connection) -> None:
+    """Be counted as a worker, and discard the probes that test broker nodes."""
+    probes: asyncio.Queue[Delivery] = asyncio.Queue()
+    consumer = await connection.consume(WORKERS, probes.put_nowait, prefetch=1)
+    while True:
+        await consumer.acknowledge((await probes.get()).tag)
 
 
 def _describe(problems: tuple[UnreadyShard, ...]) -> str:

@@ -70,7 +70,7 @@ def test_busy_port_is_reported(broker: Broker, monkeypatch: pytest.MonkeyPatch) 
 
 
 def test_existing_broker_without_the_http_extra(broker: Broker) -> None:
-    argv = command("--amqp", broker.url, "--json", patch="sys.modules['uvicorn'] = None")
+    argv = command("--amqp", broker.url, "--json", patch="sys.modules['hypercorn'] = None")
     with subprocess.Popen(argv, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as process:
         assert process.stdout
         ready = json.loads(process.stdout.readline())

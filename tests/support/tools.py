@@ -18,14 +18,20 @@ def skip_or_fail(reason: str) -> NoReturn:
     pytest.skip(reason)
 
 
+def require_program(program: str, component: str) -> None:
+    """Call `skip_or_fail` unless a program of this component of `tests/setup.sh` is installed."""
+    if not shutil.which(program):
+        skip_or_fail(f"{program} is not installed; run `tests/setup.sh {component}`")
+
+
 def run_tool(program: str | Path, *arguments: str | Path, cwd: Path | None = None) -> str:
     """Run a program, assert that it succeeds, and return its standard output and error.
 
     The program inherits neither seatwarden settings nor this Python environment. If it is not
     installed, the test is skipped, or fails if `CI=true`.
     """
-    if isinstance(program, str) and not shutil.which(program):
-        skip_or_fail(f"{program} is not installed; run `tests/setup.sh tools`")
+    if isinstance(program, str):
+        require_program(program, "tools")
     environment = {
         name: value
         for name, value in os.environ.items()

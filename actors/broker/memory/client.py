@@ -12,6 +12,7 @@ from typing import Any, TypeVar
 
 from actors.broker.memory.broker import Consumer, MemoryBroker
 from actors.broker.transport import (
+    CLOSED_BY_CLIENT,
     ORIGINAL_PUBLISHER_HEADER,
     Binding,
     ConnectError,
@@ -26,7 +27,6 @@ from actors.broker.transport import (
 )
 
 T = TypeVar("T")
-_CLOSED = "closed by this client"
 
 
 class Pipe:
@@ -113,6 +113,7 @@ class MemoryConnection:
         self, broker: MemoryBroker, latency: Callable[[], float] | None = None, user: str = "guest"
     ) -> None:
         self.user = user
+        self.server_properties: dict[str, object] = {}
         self._loop = asyncio.get_running_loop()
         self.lost: asyncio.Future[str] = self._loop.create_future()
         # Kept apart from `lost`, which is cancelled along with a task that awaits it.
@@ -167,11 +168,11 @@ class MemoryConnection:
         )
         return await reply
 
-    async def close(self) -> None:
+    async def close(self, reason: str = CLOSED_BY_CLIENT) -> None:
         if self._sent.is_held and self._reason is None:
-            self._broker.cut(self, _CLOSED)
+            self._broker.cut(self, reason)
         with suppress(ConnectionLostError):  # Closing fails this request too.
-            await self.request(lambda: self._broker.cut(self, _CLOSED))
+            await self.request(lambda: self._broker.cut(self, reason))
 
     def sever(self, *, deliver_sent: bool) -> None:
         """End the client side, as a crash does. The broker is unaware until it cuts the connection.

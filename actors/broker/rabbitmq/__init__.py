@@ -3,6 +3,6 @@
 A process that consumes messages should call `actors.broker.pamqp_patch.patch_pamqp` at start-up.
 """
 
-from actors.broker.rabbitmq.connection import RabbitConnection, RabbitTransport
+from actors.broker.rabbitmq.connection import RabbitConnection, RabbitTransport, node_transports
 
-__all__ = ["RabbitConnection", "RabbitTransport"]
+__all__ = ["RabbitConnection", "RabbitTransport", "node_transports"]

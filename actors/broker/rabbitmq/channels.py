@@ -8,7 +8,12 @@ from itertools import count
 
 from aiormq import Channel
 from aiormq.abc import DeliveredMessage
-from aiormq.exceptions import ChannelInvalidStateError, DeliveryError, PublishError
+from aiormq.exceptions import (
+    ChannelInvalidStateError,
+    ChannelPreconditionFailed,
+    DeliveryError,
+    PublishError,
+)
 from pamqp.commands import Basic
 from pamqp.common import FieldTable
 
@@ -26,6 +31,8 @@ STREAM_OFFSET = "x-stream-offset"
 
 _PERSISTENT = 2
 _MAX_ID_BYTES = 255
+_SUBSCRIBE_ATTEMPTS = 20
+_SUBSCRIBE_RETRY_SECONDS = 0.5
 _PUBLISH_BURST = 4
 """Publishes started per event loop iteration.
 
@@ -37,13 +44,13 @@ reply to a channel error, and the broker later closes the whole connection.
 class Publisher:
     """Publishes in call order, with many confirms outstanding at a time."""
 
-    def __init__(self, session: Session, channel: Channel) -> None:
-        """Take over a channel that is in confirm mode."""
+    _channel: Channel
+
+    def __init__(self, session: Session) -> None:
+        """Open a channel in the background. Messages wait for it."""
         self._session = session
-        self._channel = channel
         self._queue: asyncio.Queue[tuple[Message, asyncio.Future[PublishResult]]] = asyncio.Queue()
         self._pending_ids: dict[str, asyncio.Future[PublishResult]] = {}
-        channel.closing.add_done_callback(session.on_closed)
         session.start(self._dispatch)
 
     async def publish(self, message: Message) -> PublishResult:
@@ -53,6 +60,8 @@ class Publisher:
         return await result
 
     async def _dispatch(self) -> None:
+        self._channel = await self._session.open_channel(confirms=True)
+        self._channel.closing.add_done_callback(self._session.on_closed)
         for started in count(1):
             message, result = await self._queue.get()
             if message.id:
@@ -138,12 +147,22 @@ class RabbitConsumer:
 
     async def _subscribe(self, queue: str, prefetch: int, arguments: FieldTable | None) -> None:
         async with self._lock:
-            self._channel = await self._session.open_channel()
+            for attempt in count(1):
+                self._channel = await self._session.open_channel()
+                self._channel.on_consumer_cancel_callbacks.add(self._on_cancelled)
+                await self._channel.basic_qos(prefetch_count=prefetch)
+                try:
+                    if not self._closed:
+                        await self._channel.basic_consume(
+                            queue, self._on_message, arguments=arguments
+                        )
+                    break
+                except ChannelPreconditionFailed as error:
+                    # A stream's replicas restart when it elects a leader.
+                    if "running replica" not in str(error) or attempt == _SUBSCRIBE_ATTEMPTS:
+                        raise
+                await asyncio.sleep(_SUBSCRIBE_RETRY_SECONDS)
             self._channel.closing.add_done_callback(self._on_closed)
-            self._channel.on_consumer_cancel_callbacks.add(self._on_cancelled)
-            await self._channel.basic_qos(prefetch_count=prefetch)
-            if not self._closed:
-                await self._channel.basic_consume(queue, self._on_message, arguments=arguments)
 
     async def _acknowledge(self, tag: int, *, multiple: bool) -> None:
         async with self._lock:

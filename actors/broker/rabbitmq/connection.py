@@ -2,7 +2,8 @@
 
 import asyncio
 import ssl
-from collections.abc import Awaitable, Callable, Iterable
+from collections import defaultdict
+from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
 from functools import partial
 from typing import TypeVar
 from urllib.parse import urlsplit
@@ -12,11 +13,13 @@ from aiormq.exceptions import AMQPChannelError
 from pamqp.common import FieldTable
 
 from actors.broker import tls
-from actors.broker.address import find_url_error, redact_url, with_options
+from actors.broker.address import find_url_error, redact_url, split_urls, with_options
 from actors.broker.rabbitmq import errors
 from actors.broker.rabbitmq.channels import STREAM_OFFSET, Publisher, RabbitConsumer
 from actors.broker.rabbitmq.session import Session
+from actors.broker.topology import WORKERS, is_stream
 from actors.broker.transport import (
+    CLOSED_BY_CLIENT,
     Binding,
     ConnectError,
     ConnectionLostError,
@@ -30,6 +33,7 @@ from actors.broker.transport import (
     Topology,
     TopologyConflictError,
     TransportError,
+    UnavailableError,
 )
 
 T = TypeVar("T")
@@ -77,12 +81,7 @@ class RabbitTransport:
     async def _connect(self) -> "RabbitConnection":
         url = with_options(self._url, heartbeat=self._heartbeat)
         session = await Session.open(url, self._name, await self._load_tls_context())
-        try:
-            channel = await session.run(partial(session.open_channel, confirms=True))
-        except BaseException:
-            await session.end("the publishing channel could not be opened")
-            raise
-        return RabbitConnection(session, Publisher(session, channel))
+        return RabbitConnection(session, self)
 
     async def _load_tls_context(self) -> ssl.SSLContext | None:
         if urlsplit(self._url).scheme != "amqps":
@@ -93,15 +92,31 @@ class RabbitTransport:
             raise ConnectError(f"cannot connect to {redact_url(self._url)}: {error}") from None
 
 
+def node_transports(urls: str, name: str, heartbeat: int = 5) -> dict[str, RabbitTransport]:
+    """Return a transport for each of the comma-separated URLs, by its redacted URL."""
+    return {
+        redact_url(url): RabbitTransport(url, heartbeat=heartbeat, name=name)
+        for url in split_urls(urls)
+    }
+
+
 class RabbitConnection:
     """A connection to RabbitMQ. The `Connection` protocol documents its methods."""
 
-    def __init__(self, session: Session, publisher: Publisher) -> None:
+    def __init__(self, session: Session, transport: RabbitTransport) -> None:
         self.lost = session.lost
         self.broker_version = session.broker_version
         self._session = session
-        self._publisher = publisher
+        self._transport = transport
+        self._publishers: dict[str | None, Publisher] = defaultdict(partial(Publisher, session))
         self._idle_channel: AbstractChannel | None = None
+        self._private_queues: set[str] = set()
+        self._binder: RabbitConnection | None = None
+        self._binder_lock = asyncio.Lock()
+
+    @property
+    def server_properties(self) -> Mapping[str, object]:
+        return self._session.server_properties
 
     @property
     def is_blocked(self) -> bool:
@@ -113,13 +128,24 @@ class RabbitConnection:
                 await self._declare(channel, exchange)
             for queue in topology.queues:
                 await self._declare(channel, queue)
-            # The reply to the last binding covers all of them, which saves hundreds of round trips.
-            for binding in topology.bindings[:-1]:
-                await channel.queue_bind(binding.queue, binding.exchange, binding.key, nowait=True)
-            for binding in topology.bindings[-1:]:
-                await channel.queue_bind(binding.queue, binding.exchange, binding.key)
+            await _bind(private, channel)
 
+        self._private_queues |= {queue.name for queue in topology.queues if queue.kind == "private"}
+        private = [each for each in topology.bindings if each.queue in self._private_queues]
+        shared = [each for each in topology.bindings if each.queue not in self._private_queues]
         await self._request(declare_all)
+        if shared:
+            await self._session.run(partial(self._bind_separately, shared))
+
+    async def _bind_separately(self, bindings: Sequence[Binding]) -> None:
+        """Bind on a second connection, which RabbitMQ closes if it cannot store a binding."""
+        try:
+            async with self._binder_lock:
+                if self._binder is None or self._binder.lost.done():
+                    self._binder = await self._transport.connect()
+            await self._binder._request(partial(_bind, bindings))  # noqa: SLF001 - the same class
+        except (ConnectError, ConnectionLostError) as error:
+            raise UnavailableError(f"cannot declare bindings: {error}") from None
 
     async def differences(self, topology: Topology) -> list[str]:
         entities: list[Exchange | Queue] = [*topology.exchanges, *topology.queues]
@@ -174,10 +200,19 @@ class RabbitConnection:
         return consumer
 
     async def publish(self, message: Message) -> PublishResult:
-        return await self._publisher.publish(message)
+        # While a node is down, a channel's first message to a stream stops it for seconds. Streams,
+        # and the probes that test this node, therefore have channels of their own.
+        key = message.routing_key
+        is_separate = not message.exchange and (is_stream(key) or key == WORKERS)
+        return await self._publishers[key if is_separate else None].publish(message)
 
-    async def close(self) -> None:
-        await asyncio.shield(self._session.end("closed by this client"))
+    async def close(self, reason: str = CLOSED_BY_CLIENT) -> None:
+        await asyncio.shield(asyncio.gather(self._session.end(reason), self._close_binder()))
+
+    async def _close_binder(self) -> None:
+        async with self._binder_lock:
+            if self._binder is not None:
+                await self._binder.close()
 
     async def _request(self, request: Callable[[AbstractChannel], Awaitable[T]]) -> T:
         """Run a request on a channel of its own, because a rejected request closes its channel."""
@@ -250,6 +285,14 @@ class RabbitConnection:
         except TopologyConflictError:
             return False
         return True
+
+
+async def _bind(bindings: Sequence[Binding], channel: AbstractChannel) -> None:
+    # The reply to the last binding covers all of them, which saves hundreds of round trips.
+    for binding in bindings[:-1]:
+        await channel.queue_bind(binding.queue, binding.exchange, binding.key, nowait=True)
+    for binding in bindings[-1:]:
+        await channel.queue_bind(binding.queue, binding.exchange, binding.key)
 
 
 def queue_arguments(queue: Queue, version: str) -> FieldTable:

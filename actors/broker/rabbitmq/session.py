@@ -3,7 +3,7 @@
 import asyncio
 import logging
 import ssl
-from collections.abc import Callable, Coroutine
+from collections.abc import Callable, Coroutine, Mapping
 from functools import partial
 from typing import Any, Self, TypeVar, cast
 
@@ -61,6 +61,7 @@ class Session:
     Attributes:
         lost: Resolves to the reason when the session ends.
         user: The authenticated user.
+        server_properties: What the broker announced about itself.
         broker_version: The version that the broker announced.
     """
 
@@ -73,7 +74,8 @@ class Session:
         self._loop = asyncio.get_running_loop()
         self.lost: asyncio.Future[str] = self._loop.create_future()
         self.user = connection.url.user or "guest"
-        self.broker_version = str(self._underlay.server_properties["version"])
+        self.server_properties: Mapping[str, object] = self._underlay.server_properties
+        self.broker_version = str(self.server_properties["version"])
         # Kept apart from `lost`, which is cancelled along with any task that awaits it.
         self._reason: str | None = None
         self._blocked = False

@@ -8,8 +8,8 @@ writes after its successor's marker is therefore ignored, even if the broker con
 import asyncio
 import gc
 from collections import deque
-from collections.abc import Iterator
-from contextlib import contextmanager
+from collections.abc import AsyncIterator, Iterator, Sequence
+from contextlib import asynccontextmanager, contextmanager
 from typing import Any, NamedTuple
 
 from actors.broker import streams
@@ -111,15 +111,37 @@ def _assemble(last: PartHeader, parts: list[Delivery]) -> CommittedRecord:
     return CommittedRecord(offsets[0], offsets[-1], last.epoch, last.number, body)
 
 
+@asynccontextmanager
+async def _read_range(
+    connection: Connection, stream: str, since: int, until: int, tail: Sequence[Delivery]
+) -> AsyncIterator[AsyncIterator[Delivery]]:
+    """Provide a range of messages, from `tail` if that reaches back far enough."""
+
+    async def from_tail() -> AsyncIterator[Delivery]:
+        for delivery in tail:
+            if since <= (delivery.offset or 0) < until:
+                yield delivery
+                await asyncio.sleep(0)
+
+    if tail and (tail[0].offset or 0) <= since:
+        yield from_tail()
+    else:
+        async with streams.read_range(connection, stream, since, until) as deliveries:
+            yield deliveries
+
+
 async def find_last_record(
-    connection: Connection, stream: str, until: int
+    connection: Connection, stream: str, until: int, tail: Sequence[Delivery] = ()
 ) -> CommittedRecord | None:
-    """Return the last committed record before offset `until`, searching in doubling windows."""
+    """Return the last committed record before offset `until`, searching in doubling windows.
+
+    `tail` holds the consecutive messages up to `until` that have already been read, if any.
+    """
     window = FIRST_WINDOW
     while True:
         since = max(0, until - window)
         fence, last = FencingFilter(), None
-        async with streams.read_range(connection, stream, since, until) as deliveries:
+        async with _read_range(connection, stream, since, until, tail) as deliveries:
             async for delivery in deliveries:
                 for record in fence.feed(delivery):
                     last = record
@@ -167,16 +189,20 @@ class RestoredState(NamedTuple):
 
 
 async def restore(
-    connection: Connection, stream: str, last: CommittedRecord, loaded: Policies
+    connection: Connection,
+    stream: str,
+    last: CommittedRecord,
+    loaded: Policies,
+    tail: Sequence[Delivery] = (),
 ) -> RestoredState:
-    """Rebuild a shard's state as of the record `last`.
+    """Rebuild a shard's state as of the record `last`. `tail` is as for `find_last_record`.
 
     Raises:
         JournalError: If a required record is unreadable or was removed by retention.
     """
     try:
         with garbage_collector.paused():
-            return await _restore(connection, stream, last, loaded)
+            return await _restore(connection, stream, last, loaded, tail)
     except SnapshotError as error:
         raise JournalError(
             f"the journal {stream} cannot be read: {error}{RECOVERY_HINT}"
@@ -189,14 +215,18 @@ async def restore(
 
 
 async def _restore(
-    connection: Connection, stream: str, last: CommittedRecord, loaded: Policies
+    connection: Connection,
+    stream: str,
+    last: CommittedRecord,
+    loaded: Policies,
+    tail: Sequence[Delivery],
 ) -> RestoredState:
     builder = _StateBuilder()
     newest = records.parse(last.body)
     since = newest["restore_offset"]
     if since is not None and since < last.first:
         fence = FencingFilter(known_committed=True)
-        async with streams.read_range(connection, stream, since, last.first) as deliveries:
+        async with _read_range(connection, stream, since, last.first, tail) as deliveries:
             oldest = None
             async for delivery in deliveries:
                 oldest = delivery.offset if oldest is None else oldest

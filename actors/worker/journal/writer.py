@@ -9,8 +9,10 @@ import asyncio
 import itertools
 import json
 import random
+import sys
 from collections import deque
 from collections.abc import Callable, Coroutine
+from contextlib import suppress
 from dataclasses import replace
 from enum import StrEnum
 from typing import Any, NamedTuple, TypeVar
@@ -34,8 +36,15 @@ from statecharts.model.seat import SnapshotError
 from statecharts.policies.policy import Policies, Policy
 
 TIMEOUT_SECONDS = 5.0
+ELECTION_SECONDS = 120.0
+"""How long to wait for a confirm or a subscription, which need the stream to have a leader.
+
+With RabbitMQ's default timeouts, replacing a silent leader takes about 80 s. Giving up sooner would
+not help, since no worker can write meanwhile, and the shard would then have to be restored.
+"""
 READ_AHEAD = 1000
 """The prefetch count of the consumer that reads records back."""
+MAX_TAIL_BYTES = 32 << 20
 INITIALIZE_RETRY_SECONDS = 0.5
 """The initial backoff. Without one, concurrent initializers could fence each other forever."""
 MAX_BACKOFF_DOUBLINGS = 5
@@ -88,18 +97,26 @@ class Journal:
         connection: The broker connection.
         stream: The name of the journal stream.
         nonce: A unique value that identifies this epoch's marker.
-        timeout: Seconds to wait for each response. It does not apply while the broker blocks the
-            connection.
+        timeout: Seconds to wait for a confirmed record to be read back. No timeout applies while
+            the broker blocks the connection.
+        restore_offset: The previous owner's `restore_offset`, if known. It only saves time.
     """
 
     def __init__(
-        self, connection: Connection, stream: str, nonce: str, timeout: float = TIMEOUT_SECONDS
+        self,
+        connection: Connection,
+        stream: str,
+        nonce: str,
+        timeout: float = TIMEOUT_SECONDS,
+        restore_offset: int | None = None,
     ) -> None:
         self.lost: asyncio.Future[tuple[LeaseLossReason, str]] = (
             asyncio.get_running_loop().create_future()
         )
         """Resolves with a reason and details when this epoch is fenced or a write is rejected."""
         self.epoch: int | None = None
+        self.restore_offset = restore_offset
+        """The offset at which a restore must start, as of the last commit."""
         self._connection = connection
         self._stream = stream
         self._nonce = nonce
@@ -120,6 +137,11 @@ class Journal:
         self._tasks: set[asyncio.Task[None]] = set()
         """Broker requests in progress."""
 
+    @property
+    def is_waiting(self) -> bool:
+        """Whether the broker has yet to confirm a write."""
+        return bool(self._tasks)
+
     # -- Opening
 
     async def open(self, policies: Policies, *, check_writable: bool = False) -> Record:
@@ -137,13 +159,19 @@ class Journal:
             ConnectionLostError: If the connection closes.
         """
         if check_writable:
-            message = Message("", self._stream, b"test", kind="seatwarden.test")
-            await self._wait_for(self._send(message))
-        until = await self.start_epoch()
+            await self._wait_for(self._send_test(), ELECTION_SECONDS)
+        # While a node is down, each subscription takes seconds, so they should not be consecutive.
+        expected = self.restore_offset
+        reading = asyncio.create_task(self._read_tail())
         try:
-            restored = await self._restore(until, policies)
+            until = await self.start_epoch()
+            tail = await reading if expected is not None and expected < until else []
+            restored = await self._restore(until, policies, tail)
         except streams.StreamTimeoutError as error:
             raise LeaseLostError(LeaseLossReason.BROKER_TIMEOUT, str(error)) from None
+        finally:
+            reading.cancel()
+            await asyncio.gather(reading, return_exceptions=True)
         self._checkpoint = restored.checkpoint
         self._dedup_keys.extend(restored.record.dedup_keys)
         self._previous = restored.record.changes
@@ -153,31 +181,50 @@ class Journal:
 
     async def start_epoch(self) -> int:
         """Write the marker, and return its offset when it has been read back."""
-        await self._wait_for(self._spawn(self._subscribe()))
+        await self._wait_for(self._spawn(self._subscribe()), ELECTION_SECONDS)
         marker = Message(
             "", self._stream, json.dumps({"nonce": self._nonce}).encode(),
             "application/json", MARKER, {"nonce": self._nonce},
         )  # fmt: skip
-        self._send(marker)
-        return await self._wait_for(self._opened)
+        return await self._write([marker], self._opened)
 
     async def _subscribe(self) -> None:
-        if await self._connection.queue_stats(self._stream) is None:
+        if not await streams.exists(self._connection, self._stream):
             raise JournalError(
                 f"the journal {self._stream} is missing; run `seatwarden topology check`"
             )
+        self._send_test()  # The first write can be as slow as subscribing, so let them overlap.
         self._consumer = await self._connection.read(
             self._stream, self._on_delivery, since="next", prefetch=READ_AHEAD
         )
 
-    async def _restore(self, until: int, policies: Policies) -> reader.RestoredState:
-        last = await reader.find_last_record(self._connection, self._stream, until)
+    async def _read_tail(self) -> list[Delivery]:
+        """Return the messages from before `restore_offset` up to this epoch's marker, or none."""
+        if self.restore_offset is None or not await streams.exists(self._connection, self._stream):
+            return []
+        since = max(0, self.restore_offset - reader.FIRST_WINDOW)
+        tail: list[Delivery] = []
+        size = 0
+        async with streams.read_range(self._connection, self._stream, since, sys.maxsize) as read:
+            with suppress(streams.StreamTimeoutError):
+                async for delivery in read:
+                    if delivery.kind == MARKER and delivery.headers.get("nonce") == self._nonce:
+                        return tail
+                    if (size := size + len(delivery.body)) > MAX_TAIL_BYTES:
+                        break
+                    tail.append(delivery)
+        return []
+
+    async def _restore(
+        self, until: int, policies: Policies, tail: list[Delivery]
+    ) -> reader.RestoredState:
+        last = await reader.find_last_record(self._connection, self._stream, until, tail)
         if last is None:
             raise JournalError(
                 f"the journal {self._stream} has no first record: it was deleted or never"
                 " initialized; run `seatwarden topology check`"
             )
-        return await reader.restore(self._connection, self._stream, last, policies)
+        return await reader.restore(self._connection, self._stream, last, policies, tail)
 
     # -- Writing
 
@@ -209,10 +256,9 @@ class Journal:
         self._number += len(parts)
         read_back: asyncio.Future[int] = asyncio.get_running_loop().create_future()
         self._pending = _PendingCommit(self._number - len(parts) + 1, self._number, read_back)
-        for part in parts:
-            self._send(part)
-        await self._wait_for(read_back)
+        await self._write(parts, read_back)
         self._previous = record.changes
+        self.restore_offset = self._record_offset if since is None else since
         for digest, policy in in_use.items():
             self._policies[digest] = policy, self._record_offset
         removed = [key for key, entry in entries.items() if entry is None]
@@ -285,6 +331,9 @@ class Journal:
     def _send(self, message: Message) -> asyncio.Task[None]:
         return self._spawn(self._publish(message))
 
+    def _send_test(self) -> asyncio.Task[None]:
+        return self._send(Message("", self._stream, b"test", kind="seatwarden.test"))
+
     def _spawn(self, coroutine: Coroutine[Any, Any, None]) -> asyncio.Task[None]:
         task = asyncio.create_task(coroutine)
         self._tasks.add(task)
@@ -302,22 +351,30 @@ class Journal:
             detail = f"the broker rejected a write to the journal {self._stream}"
             self.lost.set_result((LeaseLossReason.WRITE_REJECTED, detail))
 
-    async def _wait_for(self, future: asyncio.Future[T]) -> T:
-        """Return the future's result, unless the lease or the connection is lost first."""
-        futures: set[asyncio.Future[Any]] = {future, self.lost, self._connection.lost}
-        done: set[asyncio.Future[Any]] = set()
-        while not done:
+    async def _write(self, messages: list[Message], read_back: asyncio.Future[int]) -> int:
+        """Send messages and wait for `read_back`. The timeout starts at the last one's confirm."""
+        *_, last = map(self._send, messages)
+        await self._wait([last, read_back], ELECTION_SECONDS)
+        return await self._wait_for(read_back, self._timeout)
+
+    async def _wait_for(self, future: asyncio.Future[T], seconds: float) -> T:
+        await self._wait([future], seconds)
+        return future.result()
+
+    async def _wait(self, outcomes: list[asyncio.Future[Any]], seconds: float) -> None:
+        """Wait for any of the outcomes, unless the lease or the connection is lost first."""
+        futures = {*outcomes, self.lost, self._connection.lost}
+        while not any(each.done() for each in futures):
             done, _ = await asyncio.wait(
-                futures, timeout=self._timeout, return_when=asyncio.FIRST_COMPLETED
+                futures, timeout=seconds, return_when=asyncio.FIRST_COMPLETED
             )
             if not done and not self._connection.is_blocked:
-                detail = f"the broker did not respond within {self._timeout:g} s"
+                detail = f"the broker did not respond within {seconds:g} s"
                 raise LeaseLostError(LeaseLossReason.BROKER_TIMEOUT, detail)
         if self.lost.done():
             raise LeaseLostError(*self.lost.result())
         if self._connection.lost.done():
             raise ConnectionLostError(self._connection.lost.result())
-        return future.result()
 
     async def _acknowledge_reads(self) -> None:
         if self._consumer is not None and self._last_tag - self._acknowledged_tag >= ACK_INTERVAL:

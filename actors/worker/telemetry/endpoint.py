@@ -4,7 +4,7 @@ import errno
 import socket
 from importlib.util import find_spec
 
-HTTP_MODULES = ("starlette", "uvicorn")
+HTTP_MODULES = ("starlette", "hypercorn")
 """The modules installed by the `http` extra."""
 BACKLOG = 64
 MAX_PORT = 65_535

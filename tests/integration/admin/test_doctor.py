@@ -16,7 +16,7 @@ from actors import policy as policies
 from actors.admin import doctor
 from actors.admin.doctor import CheckContext, Finding, Level, run_checks
 from actors.broker.clock import SystemClock
-from actors.broker.rabbitmq import RabbitConnection, RabbitTransport
+from actors.broker.rabbitmq import RabbitConnection, RabbitTransport, node_transports
 from actors.broker.topology import DEAD_LETTER_EXCHANGE, LAYOUT, WORKERS, Layout, Retention
 from actors.broker.transport import Message, Queue, Topology
 from actors.worker import layout
@@ -24,6 +24,7 @@ from actors.worker.options import Options
 from statecharts.base.time import SECOND
 from tests.conftest import Broker
 from tests.support.cli import app
+from tests.support.rabbitmq.proxy import Proxy
 from tests.support.service import Service
 
 OPTIONS = Options(shards=2)
@@ -66,7 +67,7 @@ async def run_all_checks(
         transport.version = version
     by_check: dict[str, list[Finding]] = {}
     async for finding in run_checks(
-        transport, CheckContext(settings, policies.load_bundled(), SkewedClock(ahead))
+        {"node": transport}, CheckContext(settings, policies.load_bundled(), SkewedClock(ahead), 60)
     ):
         by_check.setdefault(finding.check, []).append(finding)
     return by_check
@@ -119,6 +120,19 @@ async def test_unreachable_broker_ends_the_checks() -> None:
     findings = await run_all_checks("amqp://guest:guest@127.0.0.1:1/")
     assert list(findings) == ["broker"]
     assert levels(findings, "broker") == {Level.ERROR}
+
+
+async def test_silent_node_is_named_and_another_is_used(broker: Broker) -> None:
+    await create_topology(broker)
+    async with Proxy(broker.node.port) as proxy:
+        proxy.blackhole()
+        silent = broker.url.replace(str(broker.node.port), str(proxy.port))
+        nodes = node_transports(f"{silent},{broker.url}", "doctor")
+        context = CheckContext(OPTIONS, policies.load_bundled(), SystemClock(), 20)
+        findings = [finding async for finding in run_checks(nodes, context)]
+    assert findings[0][:2] == ("broker", Level.ERROR)
+    assert f":{proxy.port}/" in findings[0].message
+    assert {("failover", Level.WARNING), ("shards", Level.OK)} <= {each[:2] for each in findings}
 
 
 async def test_wrong_password(broker: Broker) -> None:

@@ -17,6 +17,7 @@ from seatwarden_client import (
     OutputEvent,
     TableClosed,
 )
+from tests.conftest import Broker
 from tests.support.clients import open_engine, until
 from tests.support.rabbitmq.proxy import Proxy
 
@@ -168,3 +169,16 @@ async def test_unhandled_refusal_is_logged(
     async with open_engine(url):
         await send(channel, "a", name="event.refused")
         await until(lambda: "was refused" in caplog.text)
+
+
+async def test_newest_subscription_gets_every_decision(
+    broker: Broker, url: str, channel: AbstractChannel, proxy: Proxy
+) -> None:
+    """The broker keeps delivering to a consumer on a lost node, as it does to a silenced one."""
+    handler = Handler()
+    async with open_engine(f"{url}?heartbeat=600", drain_seconds=0):
+        proxy.blackhole()
+        async with Engine(broker.url, SOURCE, on_decision=handler):
+            await send(channel, *"abcdef")
+            await until(lambda: len(handler.finished) == 6)
+        proxy.cut()

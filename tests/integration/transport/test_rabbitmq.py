@@ -1,6 +1,7 @@
 """Behaviour of the RabbitMQ adapter that the in-memory broker does not model."""
 
 import asyncio
+from contextlib import suppress
 from dataclasses import replace
 
 import pytest
@@ -20,6 +21,7 @@ from actors.broker.transport import (
     Queue,
     Topology,
     TransportError,
+    UnavailableError,
     VhostAccessError,
 )
 from tests.conftest import Broker
@@ -176,6 +178,23 @@ async def test_forced_close_reports_its_reason(broker: Broker) -> None:
     connections = "rabbit_networking:connections()"
     broker.node.eval(f'[rabbit_networking:close_connection(C, "upgrade") || C <- {connections}]')
     assert await wait_until_lost(connection) == "CONNECTION_FORCED - upgrade"
+    await connection.close()
+
+
+async def test_connection_survives_the_broker_closing_the_one_that_binds(broker: Broker) -> None:
+    """RabbitMQ closes a connection whose binding the metadata store cannot commit in time."""
+    bound = Topology((Exchange("x"),), (Queue("q"),), (Binding("q", "x"),))
+    connection = await RabbitTransport(broker.url).connect()
+    await connection.declare(bound)
+    broker.node.eval(
+        "[_, Last] = [C || {_, C} <- lists:sort([{rabbit_reader:info(C, [connected_at]), C}"
+        " || C <- rabbit_networking:connections()])],"
+        ' rabbit_networking:close_connection(Last, "timeout")'
+    )
+    with suppress(UnavailableError):  # The first attempt may be the one that notices.
+        await connection.declare(bound)
+    await connection.declare(bound)
+    assert await connection.publish(Message("x", "key", b"")) is PublishResult.CONFIRMED
     await connection.close()
 
 

@@ -60,6 +60,22 @@ def generate_passwords(folder: Path, *options: str) -> str:
     return result.stdout
 
 
+def install_files(
+    installation: Installation, directory: Path, secrets: Path, metrics_port: int
+) -> None:
+    """Put the files of `deploy/rabbitmq` into a node's directory."""
+    config = (RABBITMQ / "rabbitmq.conf").read_text()
+    replacements = [(_PATH, str(secrets / DEFINITIONS)), _DISK]
+    if not installation.has_timestamps:
+        replacements.append((TIMESTAMPS_CONFIG, ""))
+    for old, new in replacements:
+        assert config.count(old) == 1, old
+        config = config.replace(old, new)
+    (directory / "rabbitmq.conf").write_text(_TEST_CONFIG.format(port=metrics_port) + config)
+    for name in ("advanced.config", "enabled_plugins"):
+        shutil.copy(RABBITMQ / name, directory)
+
+
 @contextmanager
 def deploy(installation: Installation) -> Iterator[DeployedBroker]:
     """Run a node with the files in `deploy/rabbitmq`, adapted as the operator's guide describes."""
@@ -67,16 +83,8 @@ def deploy(installation: Installation) -> Iterator[DeployedBroker]:
         node = Node(node_home)
         secrets = node.directory / "secrets"
         generate_passwords(secrets)
-        config = (RABBITMQ / "rabbitmq.conf").read_text()
-        replacements = [(_PATH, str(secrets / DEFINITIONS)), _DISK]
-        if not installation.has_timestamps:
-            replacements.append((TIMESTAMPS_CONFIG, ""))
-        for old, new in replacements:
-            assert config.count(old) == 1, old
-            config = config.replace(old, new)
         (port,) = free_ports(1)
-        (node.directory / "rabbitmq.conf").write_text(_TEST_CONFIG.format(port=port) + config)
-        shutil.copy(RABBITMQ / "enabled_plugins", node.directory)
+        install_files(installation, node.directory, secrets, port)
         try:
             node.start()
             yield DeployedBroker(node, secrets, f"http://{LOCALHOST}:{port}")

@@ -2,12 +2,23 @@
 
 from __future__ import annotations
 
+import asyncio
+
 import pytest
 
 from actors import policy as policies
-from actors.admin.doctor import CheckContext, Finding, Level, check_decisions, check_policies
+from actors.admin.doctor import (
+    CheckContext,
+    Finding,
+    Level,
+    check_decisions,
+    check_policies,
+    run_checks,
+)
 from actors.admin.topology import backend_topology
-from actors.broker.memory import MemoryBroker, MemoryTransport
+from actors.broker.memory import MemoryBroker, MemoryConnection, MemoryTransport
+from actors.broker.topology import LAYOUT, Layout
+from actors.broker.transport import Message, PublishResult
 from actors.shard.shard import Shard
 from actors.worker.options import Options
 from statecharts.base.time import SECOND
@@ -74,6 +85,27 @@ async def test_decisions_are_not_ok_without_a_journal() -> None:
         await harness.stop()
         harness.broker.delete(JOURNAL)
         assert (await unapplied(harness))[0].level is Level.WARNING
+
+
+async def test_stalled_shards_are_named_when_streams_do_not_respond(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    publish = MemoryConnection.publish
+
+    async def without_leader(connection: MemoryConnection, message: Message) -> PublishResult:
+        if message.routing_key in {LAYOUT, Layout(1, 3).journal(1)}:
+            await asyncio.Event().wait()
+        return await publish(connection, message)
+
+    async with running_worker(shards=3) as harness:
+        await harness.stop()
+        monkeypatch.setattr(MemoryConnection, "publish", without_leader)
+        checks = run_checks(
+            {"node": MemoryTransport(harness.broker)}, context()._replace(timeout=2)
+        )
+        errors = {each.check: each.message async for each in checks if each.level is Level.ERROR}
+    assert errors["shards"].endswith(": 1")
+    assert "workers" in errors["timeout"]
 
 
 async def test_unknown_policy_is_a_warning() -> None:

@@ -54,3 +54,26 @@ def test_malformed_file_is_rejected_without_quoting_it(tmp_path: Path, content: 
 def test_missing_file_is_rejected(tmp_path: Path) -> None:
     with pytest.raises(SettingsError, match=r"SEATWARDEN_AMQP_PASSWORD_FILE:.*No such file"):
         load_settings(amqp_url=URL, amqp_password_file=tmp_path / "none")
+
+
+def test_password_file_applies_to_every_url(tmp_path: Path) -> None:
+    file = tmp_path / "password"
+    file.write_text("a,amqp://b\n")
+    settings = load_settings(amqp_url="amqp://w@one/v, amqp://w@two/v", amqp_password_file=file)
+    assert [urlsplit(url).hostname for url in settings.amqp_urls] == ["one", "two"]
+    assert settings.without_secrets()["amqp_url"] == "amqp://w:***@one/v,amqp://w:***@two/v"
+
+
+@pytest.mark.parametrize(
+    "urls",
+    [
+        "amqp://w:secret@one/v,amqp://w:secret@two/other",
+        "amqp://w:secret@one/v,amqp://other:secret@two/v",
+        "amqp://w:secret@one/v,http://w:secret@two/v",
+        "amqp://w:secret@one,two/v",
+    ],
+)
+def test_invalid_url_list_is_rejected_without_its_password(urls: str) -> None:
+    with pytest.raises(SettingsError, match="SEATWARDEN_AMQP_URL") as error:
+        load_settings(amqp_url=urls)
+    assert "secret" not in str(error.value)

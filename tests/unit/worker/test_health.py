@@ -4,17 +4,14 @@ from __future__ import annotations
 
 import asyncio
 import signal
-from contextlib import ExitStack, closing
+from contextlib import ExitStack, closing, suppress
 from unittest.mock import AsyncMock
 
 import pytest
-import structlog
-from starlette.responses import Response
 
 from actors.broker.node import LOCALHOST
 from actors.broker.transport import ConnectionLostError
 from actors.worker import health
-from actors.worker.telemetry.endpoint import listen
 from tests.support.telemetry import health_server, http_request, samples
 from tests.support.workers import JOURNAL, running_worker, settle
 
@@ -130,17 +127,34 @@ async def test_idle_connections_do_not_fail_the_liveness_probe() -> None:
             assert (await http_request(port, "/live")).status == 200
 
 
-async def test_bad_and_excess_requests_are_rejected_without_logging(
-    caplog: pytest.LogCaptureFixture,
-) -> None:
-    listener = listen(LOCALHOST, 0)
-    port = listener.getsockname()[1]
-    async with health.serve_app(
-        listener, Response(), structlog.get_logger(), "test", max_connections=2
-    ):
-        assert (await http_request(port, "/")).status == 200
+async def test_bad_requests_are_rejected_without_logging(caplog: pytest.LogCaptureFixture) -> None:
+    async with running_worker() as harness, health_server(harness.worker) as port:
         assert (await http_request(port, "not a path")).status == 400
-        _, writer = await asyncio.open_connection(LOCALHOST, port)
-        with closing(writer):
-            assert (await http_request(port, "/")).status == 503
     assert caplog.records == []
+
+
+@pytest.mark.parametrize(
+    ("start", "drip"),
+    [
+        pytest.param(b"", b"", id="nothing"),
+        pytest.param(b"GET /live HTTP/1.1\r\n", b"", id="headers"),
+        pytest.param(b"GET /live HTTP/1.1\r\nx: ", b"x", id="endless-headers"),
+        pytest.param(
+            b"GET /live HTTP/1.1\r\nhost: a\r\ncontent-length: 9999\r\n\r\n", b"x", id="body"
+        ),
+        pytest.param(b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n", b"", id="http-2"),
+    ],
+)
+async def test_incomplete_request_times_out(
+    start: bytes, drip: bytes, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(health, "REQUEST_SECONDS", 0.2)
+    async with running_worker() as harness, health_server(harness.worker) as port:
+        reader, writer = await asyncio.open_connection(LOCALHOST, port)
+        with closing(writer), suppress(ConnectionError):
+            writer.write(start)
+            async with asyncio.timeout(30):
+                while not reader.at_eof():
+                    writer.write(drip)
+                    with suppress(TimeoutError):
+                        await asyncio.wait_for(reader.read(), 0.05)

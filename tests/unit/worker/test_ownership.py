@@ -25,6 +25,7 @@ from actors.worker.supervisor import REBALANCE_CHECKS, OwnershipState
 from actors.worker.telemetry.metrics import Metrics
 from actors.worker.worker import Worker, WorkerAbortedError
 from statecharts.messages.events import decode
+from tests.support.clients import until
 from tests.support.telemetry import counts
 from tests.support.workers import JOURNAL, QUEUE, WorkerHarness, running_worker, settle
 
@@ -65,6 +66,7 @@ async def test_shards_are_rebalanced_as_workers_join_and_leave(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     monkeypatch.setattr("actors.worker.supervisor.REBALANCE_SECONDS", 0.05)
+    monkeypatch.setattr("actors.worker.roster.HEARTBEAT_SECONDS", 0.05)
     harness = WorkerHarness(Options(), shards=8)
     await harness.connect_backend()
     cluster = Cluster(harness)
@@ -117,10 +119,8 @@ async def test_standby_recovers_when_journal_is_recreated(
             await initialize_journal(
                 connection, JOURNAL, Record(ShardSnapshot({}, {})), overwrite=True
             )
-            await harness.worker.ready.wait()
-        assert [supervisor.state for supervisor in harness.worker.supervisors] == [
-            OwnershipState.STANDBY
-        ]
+            [supervisor] = harness.worker.supervisors
+            await until(lambda: supervisor.state is OwnershipState.STANDBY)
         await active_consumer.close()
         await connection.close()
 
@@ -176,6 +176,7 @@ async def test_unanswered_journal_request_times_out(
     operation: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr("actors.broker.streams.READ_TIMEOUT_SECONDS", 0.2)
+    monkeypatch.setattr("actors.worker.journal.writer.ELECTION_SECONDS", 0.5)
     async with running_worker(Options(lease_seconds=1)) as harness:
         await harness.advance(1)
         await harness.start_turn()

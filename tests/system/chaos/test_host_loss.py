@@ -1,0 +1,279 @@
+"""A host of a deployed three-node cluster goes silent, while the shipped client plays turns."""
+
+import asyncio
+import itertools
+import json
+import random
+import time
+from collections import defaultdict
+from collections.abc import AsyncIterator, Callable, Iterator
+from contextlib import AsyncExitStack, asynccontextmanager
+from dataclasses import dataclass, field
+from pathlib import Path
+
+import pytest
+import sqlalchemy as sa
+
+import seatwarden_client as sw
+from actors.audit.chain import load_bodies
+from actors.audit.database import Archive
+from actors.audit.schema import Kind, records
+from actors.broker.node import Installation
+from actors.broker.rabbitmq import RabbitTransport
+from actors.broker.topology import Layout
+from actors.broker.transport import Delivery
+from tests.support.archiver import archiver_process
+from tests.support.cli import invoke
+from tests.support.service import Service
+from tests.support.tools import require_program
+from tests.system.chaos.hosts import Network, can_create_namespaces, deploy_cluster
+from tests.system.chaos.plans import POLICY
+
+LAYOUT = Layout(1, 8)
+TABLES = [f"table-{number}" for number in range(48)]
+ENGINE, GATEWAY = "/engines/1", "/gateways/1"
+TURN_SECONDS, BUFFER_SECONDS, GRACE_SECONDS = 3, 1, 1.5
+TOLERANCE_SECONDS = 0.05
+HEAL_SECONDS = 30
+TIMEOUT_SECONDS = 300
+DECISION = "seatwarden.decision.made.v1"
+
+
+@dataclass
+class Turn:
+    """A turn as the engine sees it. Times are in seconds since 1970."""
+
+    table: str
+    behaviour: str
+    started: float = field(default_factory=time.time)
+    closed: asyncio.Event = field(default_factory=asyncio.Event)
+    action_confirmed: float | None = None
+    decision: sw.Decision | None = None
+    decided: float | None = None
+
+    @property
+    def due(self) -> float:
+        """When the turn is decided if nothing fails."""
+        grace = GRACE_SECONDS if self.behaviour == "disconnects" else 0
+        return self.started + TURN_SECONDS + BUFFER_SECONDS + grace
+
+
+class Game:
+    """Tables whose players take turns to act in time, to let the time run out and to disconnect."""
+
+    def __init__(self, engine_urls: list[str], gateway_urls: list[str]) -> None:
+        self.turns: dict[str, Turn] = {}
+        self._engine = sw.Engine(engine_urls, ENGINE, on_decision=self._apply)
+        self._gateway = sw.Gateway(gateway_urls, GATEWAY)
+        self._is_ending = False
+
+    @asynccontextmanager
+    async def playing(self) -> AsyncIterator[None]:
+        """Play until the context exits and every open turn has been closed."""
+        async with self._engine, self._gateway, asyncio.TaskGroup() as tasks:
+            for table in TABLES:
+                tasks.create_task(self._play(table))
+            yield
+            self._is_ending = True
+
+    async def wait_for_decisions(self) -> None:
+        """Wait until every table has received a decision for a turn that starts from now on."""
+        now = time.time()
+        await until(
+            lambda: (
+                {turn.table for turn in self.turns.values() if turn.decided and turn.started > now}
+                == set(TABLES)
+            )
+        )
+
+    def stalls(self) -> list[float]:
+        """Return the longest delay of a decision in each shard, in seconds."""
+        stalls = [0.0] * LAYOUT.shards
+        for turn in self.turns.values():
+            shard = LAYOUT.shard_of(turn.table)
+            stalls[shard] = max(stalls[shard], (turn.decided or 0) - turn.due)
+        return stalls
+
+    async def _play(self, table: str) -> None:
+        behaviours = itertools.cycle(random.sample(["acts", "waits", "disconnects"], 3))
+        await asyncio.sleep(random.uniform(0, TURN_SECONDS))
+        session = self._gateway.connect(table, 1, "p1")
+        while not self._is_ending:
+            turn_id = f"turn-{len(self.turns)}"
+            turn = self.turns[turn_id] = Turn(table, next(behaviours))
+            ids = {"table_id": table, "seat": 1, "hand_id": turn_id, "turn_id": turn_id}
+            bet = {"to_call": 100, "contributed": 50, "pots": [150], "big_blind": 100}
+            start = {"player_id": "p1", "turn_seconds": TURN_SECONDS, "format": "cash"}
+            self._engine.publish(sw.BettingTurn.model_validate({**ids, **bet, **start}))
+            if turn.behaviour == "acts":
+                await asyncio.sleep(1)
+                turn.closed.set()
+                await self._engine.publish(sw.TurnActed.model_validate(ids))
+                turn.action_confirmed = time.time()
+            elif turn.behaviour == "waits":
+                await turn.closed.wait()
+            else:
+                session.disconnect()
+                await turn.closed.wait()
+                session = self._gateway.connect(table, 1, "p1")
+
+    def _apply(self, decision: sw.Decision) -> None:
+        turn = self.turns[decision.turn_id]
+        turn.decision = decision
+        if not turn.closed.is_set():
+            turn.decided = time.time()
+            self._engine.publish(decision.applied())
+            turn.closed.set()
+
+
+async def until(condition: Callable[[], object]) -> None:
+    while not condition():  # noqa: ASYNC110 - there is no event to wait for
+        await asyncio.sleep(0.2)
+
+
+def check_turns(game: Game) -> None:
+    """Assert that no decision was early or overruled an action that reached the broker in time."""
+    for turn_id, turn in game.turns.items():
+        assert (turn.decided is None) == (turn.behaviour == "acts"), (turn_id, turn)
+        if turn.decision is not None:
+            deadline = turn.decision.deadline.timestamp()
+            assert deadline >= turn.due - TOLERANCE_SECONDS, (turn_id, turn)
+            assert (turn.decided or deadline) >= deadline, (turn_id, turn)
+            assert (turn.action_confirmed or deadline) >= deadline, (turn_id, turn)
+
+
+async def check_copies(game: Game, reader_url: str, archive: Archive) -> None:
+    """Assert that all copies of a decision are identical, and that the archive has one."""
+    expected = {turn_id for turn_id, turn in game.turns.items() if turn.decision}
+    copies: dict[str, set[bytes]] = defaultdict(set)
+
+    def collect(delivery: Delivery) -> None:
+        if (event := json.loads(delivery.body))["type"] == DECISION:
+            copies[event["data"]["turn_id"]].add(delivery.body)
+
+    def archived() -> list[dict[str, object]]:
+        with archive.read() as db:
+            bodies = db.scalars(sa.select(records.c.body).where(records.c.kind == Kind.DECISION))
+            return load_bodies(db, bodies)
+
+    connection = await RabbitTransport(reader_url).connect()
+    try:
+        await connection.consume("reader.decisions", collect, prefetch=65_535)
+        await until(lambda: copies.keys() >= expected and len(archived()) >= len(copies))
+    finally:
+        await connection.close()
+    assert all(len(bodies) == 1 for bodies in copies.values())
+    published = [json.loads(body) for (body,) in copies.values()]
+    assert sorted(archived(), key=_id) == sorted(published, key=_id)
+
+
+def _id(event: dict[str, object]) -> str:
+    return str(event["id"])
+
+
+async def diagnose(urls: str, report: Callable[[str], None]) -> str:
+    """Run `doctor` and return its errors."""
+    started = time.monotonic()
+    async with Service(urls, args=["--json"], command="doctor") as doctor:
+        await doctor.wait_for_exit()
+        [output] = doctor.log_lines()
+    report(f"doctor answered in {time.monotonic() - started:.0f} s")
+    print(output)
+    return " ".join(each["message"] for each in output["findings"] if each["level"] == "error")
+
+
+@dataclass(frozen=True)
+class Case:
+    """A failure. Nodes are given by index; the first leads every queue and stream."""
+
+    lost: int
+    workers: tuple[int, int] = (0, 1)
+    backend: int = 2
+    """The node that the engine, the gateway and the archiver start on."""
+    heals: bool = False
+    is_reachable: bool = False
+    """Whether clients can still reach the node."""
+    default_timeouts: bool = False
+
+
+CASES = {
+    **{
+        f"node-{lost + 1}-{'for-30-s' if heals else 'for-good'}": Case(lost, heals=heals)
+        for lost in range(3)
+        for heals in (True, False)
+    },
+    "everyone-on-lost-node": Case(0, workers=(0, 0), backend=0),
+    "everyone-on-isolated-node": Case(0, workers=(0, 0), backend=0, is_reachable=True),
+    "only-leaders-on-lost-node": Case(0, workers=(1, 2)),
+    "default-timeouts": Case(0, workers=(1, 2), default_timeouts=True),
+    "default-timeouts-everyone-on-lost-node": Case(0, (0, 0), 0, default_timeouts=True),
+    "default-timeouts-backend-on-isolated-node": Case(2, is_reachable=True, default_timeouts=True),
+}
+SMOKE = "everyone-on-isolated-node"
+
+
+@pytest.fixture
+def network(installation: Installation, case: Case, tmp_path: Path) -> Iterator[Network]:
+    if not can_create_namespaces():
+        pytest.skip("creating network namespaces needs root")
+    for program in ("ip", "nft"):
+        require_program(program, "namespaces")
+    with deploy_cluster(installation, default_timeouts=case.default_timeouts) as network:
+        yield network
+        for host in network.hosts:
+            (tmp_path / f"{host.name}.log").write_text(host.log)
+
+
+@pytest.mark.parametrize(
+    "case",
+    [
+        pytest.param(case, id=name, marks=[pytest.mark.smoke] if name == SMOKE else [])
+        for name, case in CASES.items()
+    ],
+)
+async def test_decisions_resume(
+    case: Case, network: Network, tmp_path: Path, report: Callable[[str], None]
+) -> None:
+    def urls(user: str, first: int) -> str:
+        return ",".join(network.urls(user, first))
+
+    async def command(*arguments: str) -> None:
+        result = await asyncio.to_thread(invoke, *arguments, "--amqp", network.urls("operator")[0])
+        assert result.exit_code == 0, result.output
+
+    async def start(name: str, service: Service) -> Service:
+        await stack.enter_async_context(service)
+        stack.callback(lambda: (tmp_path / f"{name}.log").write_text(service.log.read_text()))
+        return service
+
+    archive_url = f"sqlite:///{tmp_path / 'archive.db'}"
+    settings = {"SEATWARDEN_POLICY": str(POLICY), "SEATWARDEN_HEARTBEAT_SECONDS": "2"}
+    game = Game(network.urls("engine", case.backend), network.urls("gateway", case.backend))
+    async with AsyncExitStack() as stack, asyncio.timeout(TIMEOUT_SECONDS):
+        await command("topology", "apply")
+        await command("topology", "add-engine", ENGINE)
+        await command("topology", "add-gateway", GATEWAY)
+        workers = [
+            await start(f"worker-{number}", Service(urls("seatwarden", node), settings))
+            for number, node in enumerate(case.workers)
+        ]
+        await start("archiver", archiver_process(urls("archiver", case.backend), archive_url))
+        for worker in workers:
+            await worker.wait_for("shard_acquired")
+        async with game.playing():
+            await game.wait_for_decisions()
+            (network.isolate if case.is_reachable else network.silence)(network.hosts[case.lost])
+            print("LOST", time.strftime("%T"))
+            healing = asyncio.create_task(asyncio.sleep(HEAL_SECONDS if case.heals else 0))
+            diagnosis = await diagnose(urls("operator", case.lost), report)
+            assert network.hosts[case.lost].address in diagnosis
+            await healing
+            if case.heals:
+                network.heal()
+                await asyncio.sleep(HEAL_SECONDS / 2)  # The node's return must do no harm either.
+            await game.wait_for_decisions()
+        report(f"stall by shard, in seconds: {' '.join(f'{s:.0f}' for s in game.stalls())}")
+        check_turns(game)
+        archive = stack.enter_context(Archive(archive_url))
+        await check_copies(game, network.urls("reader", case.lost)[1], archive)
+        assert all(worker.is_running for worker in workers)

@@ -1,0 +1,92 @@
+"""Choosing and leaving broker nodes. Each node is an in-memory broker of its own."""
+
+import asyncio
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager
+
+import pytest
+
+from actors.broker import failover
+from actors.broker.failover import FailoverTransport, check_confirms
+from actors.broker.memory import MemoryBroker, MemoryTransport
+from actors.broker.transport import ConnectError, Connection
+
+
+class SilentTransport:
+    async def connect(self) -> Connection:
+        return await asyncio.Future[Connection]()
+
+
+@pytest.fixture(autouse=True)
+def _short_intervals(monkeypatch: pytest.MonkeyPatch) -> None:
+    for name in ("CHECK_INTERVAL_SECONDS", "SUSPECT_SECONDS", "HEAD_START_SECONDS"):
+        monkeypatch.setattr(failover, name, 0.02)
+
+
+def transport_for(*brokers: MemoryBroker) -> FailoverTransport:
+    nodes = {f"node-{number}": MemoryTransport(each) for number, each in enumerate(brokers, 1)}
+    return FailoverTransport(nodes, check_confirms)
+
+
+@asynccontextmanager
+async def connected(transport: FailoverTransport) -> AsyncIterator[Connection]:
+    async with asyncio.timeout(30):
+        connection = await transport.connect()
+        yield connection
+        await connection.close()
+
+
+async def test_stopped_silent_and_unconfirming_nodes_are_skipped() -> None:
+    stopped, isolated, healthy = MemoryBroker(), MemoryBroker(), MemoryBroker()
+    stopped.stop()
+    isolated.lose_confirms()
+    nodes = {
+        "stopped": MemoryTransport(stopped),
+        "isolated": MemoryTransport(isolated),
+        "healthy": MemoryTransport(healthy),
+    }
+    transport = FailoverTransport({"silent": SilentTransport(), **nodes}, check_confirms)
+    async with connected(transport) as connection:
+        assert (isolated.connections, healthy.connections) == ((), (connection,))
+
+
+async def test_error_has_the_reason_for_each_node(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(failover, "CONNECT_SECONDS", 0.1)
+    stopped, isolated = MemoryBroker(), MemoryBroker()
+    stopped.stop()
+    isolated.lose_confirms()
+    with pytest.raises(ConnectError, match=r"node-2.*majority.*refused"):
+        await transport_for(stopped, isolated).connect()
+    assert not isolated.connections
+
+
+async def test_node_is_left_once_another_one_confirms() -> None:
+    first, second = MemoryBroker(), MemoryBroker()
+    transport = transport_for(first, second)
+    async with connected(transport) as connection:
+        first.lose_confirms()
+        assert "node-1" in await connection.lost
+    first.release_confirms()
+    async with connected(transport) as connection:
+        assert (first.connections, second.connections) == ((), (connection,))
+
+
+async def test_node_is_kept_during_an_election() -> None:
+    brokers = MemoryBroker(), MemoryBroker()
+    async with connected(transport_for(*brokers)) as connection:
+        for broker in brokers:
+            broker.hold_confirms()
+        await asyncio.sleep(0.5)
+        for broker in reversed(brokers):
+            broker.release_confirms()
+        await asyncio.sleep(0.2)
+        assert not connection.lost.done()
+
+
+async def test_resource_alarm_is_no_reason_to_avoid_a_node(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(failover, "HEAD_START_SECONDS", 30)
+    blocked = MemoryBroker()
+    blocked.block()
+    async with connected(transport_for(blocked, MemoryBroker())) as connection:
+        await asyncio.sleep(0.5)
+        assert blocked.connections == (connection,)
