@@ -115,7 +115,7 @@ class DeliveryProcessor:
         """Detect an outage and postpone its deadlines before applying what arrived after it.
 
         A served queue receives a tick every second, so a gap in arrival times is an outage however
-        late the queue is read. See "Guarantees" in deploy/clients/README.md.
+        late the queue is read. See "Guarantees" in deploy/clients/protocol.md.
         """
         if self.last_heartbeat is None:
             self.last_heartbeat = arrival

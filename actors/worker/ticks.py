@@ -140,7 +140,7 @@ class ArrivalTracker:
     A trusted broker timestamp is the arrival time. Without one, it is normally the time of
     receipt. During a backlog it is the event's own time, but no earlier than the preceding tick or
     the table's previous event. Other tables are ignored, so they cannot make an event late.
-    See "Time" in deploy/clients/README.md.
+    See "Time" in deploy/clients/protocol.md.
 
     Args:
         watermark: The previous owner's watermark.

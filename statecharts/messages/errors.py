@@ -29,7 +29,7 @@ _MESSAGES = {
 
 
 class RejectionCode(StrEnum):
-    """Why an event was rejected. `deploy/clients/README.md` gives the fix for each code."""
+    """Why an event was rejected. `deploy/clients/protocol.md` gives the fix for each code."""
 
     MALFORMED = "malformed"
     UNKNOWN_TYPE = "unknown-type"

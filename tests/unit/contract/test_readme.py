@@ -1,4 +1,4 @@
-"""The JSON examples in the integration guide are valid."""
+"""The JSON examples in the protocol reference are valid."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from statecharts.messages.events import decode
 from statecharts.messages.payloads import full_type
 from tests.support.schemas import event_name, message_validator, strict_validator
 
-GUIDE = (Path(__file__).parents[3] / "deploy" / "clients" / "README.md").read_text("utf-8")
+GUIDE = (Path(__file__).parents[3] / "deploy" / "clients" / "protocol.md").read_text("utf-8")
 EXAMPLES: list[Any] = [
     json.loads(block)
     for block in re.findall(r"^```json\n(.*?)^```", GUIDE, re.MULTILINE | re.DOTALL)
