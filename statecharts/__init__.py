@@ -9,9 +9,9 @@ from statecharts.machine import Outcome, step
 from statecharts.messages.errors import EventRejectedError, RejectionCode
 from statecharts.messages.events import Event, decode
 from statecharts.messages.outputs import DecisionMade, Output, SeatChanged, TurnUncovered
-from statecharts.model.context import Outage, ShardContext
+from statecharts.model.context import ShardContext
 from statecharts.model.seat import Seat, SnapshotError, dump, load
-from statecharts.model.step import OutageDetected, TimerFired
+from statecharts.model.step import Outage, TimerFired
 from statecharts.model.table import apply_table_event
 from statecharts.policies.fields import GraceTier
 from statecharts.policies.policy import Policy
@@ -24,7 +24,6 @@ __all__ = [
     "EventRejectedError",
     "GraceTier",
     "Outage",
-    "OutageDetected",
     "Outcome",
     "Output",
     "Policy",

@@ -1,160 +1,174 @@
-"""Run the transition table with a `transitions.Machine`.
+"""Apply one input to one seat: admit it, then run the chart with `transitions`.
 
-One machine serves all seats. Its model is a `Step`, which holds a copy of the seat, so an
-exception in a guard or an effect leaves the caller's seat unchanged. There is no clock or I/O:
-times are arguments, in microseconds since the Unix epoch.
+A step works on a copy of the seat, so an exception leaves the caller's seat unchanged. It returns
+one record, the `Outcome`, from which messages, histories, spans and metrics are derived. There is
+no clock or I/O: times are arguments, in microseconds since the Unix epoch.
 """
 
-from collections.abc import Iterable
+from copy import copy
 from functools import partial
+from typing import Any, Literal
 
 from msgspec import Struct
 from msgspec.structs import replace
-from transitions import Machine
+from transitions.extensions.nesting import HierarchicalMachine, NestedState
 
-from statecharts.base.digests import digest64
-from statecharts.base.states import OPEN_STATES, PRESENCE_TRIGGERS, TURN_TIME_STATES, State, Trigger
+from statecharts.actions import header
+from statecharts.admission import Admission, admit, forget_departed
+from statecharts.base.states import OPEN_STATES, Signal, State, Trigger
 from statecharts.base.time import MILLISECOND
-from statecharts.chart import TABLE
-from statecharts.effects.timers import bank_used, cap_at_pause
-from statecharts.effects.turns import close_turn
-from statecharts.messages.errors import EventRejectedError
-from statecharts.messages.events import Event
+from statecharts.chart import CHART, PATHS, TRANSITIONS
 from statecharts.messages.outputs import (
     DecisionMade,
     Output,
-    PolicyRef,
     SeatChanged,
     TurnOutput,
     TurnUncovered,
 )
-from statecharts.messages.payloads import (
-    GatewayReset,
-    PlayerConnected,
-    PlayerDisconnected,
-    SessionPayload,
-)
 from statecharts.messages.traces import TraceContext
-from statecharts.model import accounts
 from statecharts.model.context import ShardContext
-from statecharts.model.grace import budget_left, has_reconnected
-from statecharts.model.presence import (
-    PresenceEvent,
-    SessionReset,
-    SessionResets,
-    Sessions,
-    apply_presence_event,
-    apply_reset,
-    apply_suspension,
-    is_connected,
-)
-from statecharts.model.seat import PresenceSnapshot, Seat, Turn
-from statecharts.model.step import OutageDetected, Step, TimerFired
-from statecharts.model.table import Table
-from statecharts.model.transitions import Rejected, TableEntry, Transition
-from statecharts.policies.fields import DISCONNECT_REASONS
+from statecharts.model.entitlements import budget_left
+from statecharts.model.presence import Presence, find_presence
+from statecharts.model.seat import Seat
+from statecharts.model.step import Cause, Change, Step, TimerFired, trigger_of
+from statecharts.model.turn import Turn
+from statecharts.notation import Guard, Node, Transition
 from statecharts.policies.policy import Policy
 
-MAX_FORECAST_STEPS = 32
-"""More than the longest chain of deadlines: turn, time bank, buffer, grace and storm hold."""
+ABANDONED = "abandoned"
+"""The id, in place of a transition's, under which a history records an abandoned turn."""
 
-ABANDONED = Transition(
-    id="abandoned",
-    source=State.IDLE,
-    trigger=Trigger.DEADLINE,
-    guard={},
-    description="an internal error occurred",
-    citation=None,
-    target=State.IDLE,
-    effect=close_turn,
-)
-"""A placeholder entry for the history of an abandoned turn. It is never run."""
-
-# The library is much faster with plain strings than with enum members.
-_STATES = {state.value: state for state in State}
-_NAMES = {state: state.value for state in State}
-_PRESENCE_TRIGGERS = frozenset(PRESENCE_TRIGGERS)
-_ORDINARY_CHANGES = {
-    (State.IDLE, Trigger.TURN_STARTED, State.ACTING),
-    (State.ACTING, Trigger.TURN_ACTED, State.IDLE),
-}
-
-
-class _Draft(Step):
-    """A step in progress, with the table entry that matched."""
-
-    state_name: str = ""
-    """The name of the seat's state, which the `transitions` library reads and sets."""
-    omit_ordinary: bool = False
-    entry: TableEntry | None = None
+_PATH_NAMES = {name: ".".join(node.name for node in path) for name, path in PATHS.items()}
+_LEAVES = {_PATH_NAMES[state]: state for state in State}
+_TIMERS = {state: PATHS[state][-1].timer for state in State}
+_DEPARTURES = (Admission.PLAYER_LEFT, Admission.TABLE_CLOSED, Admission.DEPARTURE_RECORDED)
+_FIRST_STATES = (State.ACTING, State.DISCARDING)
 
 
 class Outcome(Struct, frozen=True):
-    """The result of a step: the new seat, the table entries taken and the outputs."""
+    """The record of one step."""
 
+    before: Seat
     seat: Seat
-    entries: tuple[TableEntry, ...]
-    outputs: tuple[Output, ...] = ()
-    table: Table | None = None
-    """The new table state, or None if it is unchanged."""
-    trace: TraceContext | None = None
-    """The trace context of the event, or else that of the turn."""
+    """The seat after the step."""
+    context: ShardContext
+    """The context after the step. Store its `table`, which holds the players' accounts."""
+    cause: Cause
+    at: int
+    date: int
+    """When the input happened: an event's timestamp, capped at its arrival time."""
+    admission: Admission
+    effects: tuple[Change | TurnOutput, ...] = ()
+    """The changes of state or deadline, the decision and other notices, in order."""
 
     @property
-    def entry(self) -> TableEntry:
-        """The last entry taken. There are two only when a new turn replaces another."""
-        return self.entries[-1]
+    def trigger(self) -> Trigger:
+        """The name of the input."""
+        return trigger_of(self.cause, self.before)
+
+    @property
+    def trace(self) -> TraceContext | None:
+        """The trace context of the event, or else that of the turn."""
+        return self.cause.trace or (self.before.turn.trace if self.before.turn else None)
+
+    @property
+    def span_id(self) -> str | None:
+        """The span id that the step's messages carry, or None if it has no effects."""
+        # It derives from the first message, so that a replay publishes the same bytes.
+        return self._to_message(self.effects[0], None).span_id if self.effects else None
+
+    def is_routine(self, effect: Change | TurnOutput) -> bool:
+        """Return whether an effect is a turn's punctual start, or its closing within the turn time.
+
+        The engine knows of these already, so they are not published by default.
+        """
+        if not isinstance(effect, Change) or isinstance(self.cause, TimerFired):
+            return False
+        if effect.source is State.IDLE:
+            return effect.until == effect.turn.date + effect.turn.timer_end
+        return effect.source in _FIRST_STATES and effect.target is State.IDLE
+
+    def messages(self, *, with_routine: bool = True) -> list[Output]:
+        """Return the messages to publish, in order."""
+        effects = [item for item in self.effects if with_routine or not self.is_routine(item)]
+        if not effects:
+            return []
+        forecast = forecast_decision(self.seat, self.context)
+        messages = [self._to_message(effect, forecast) for effect in effects]
+        if (trace := self.trace) is None or (span_id := self.span_id) is None:
+            return [*messages]
+        # An event's trace applies to all messages, and a turn's only to those about that turn.
+        traced = self.before.turn.turn_id if self.before.turn else None
+        return [
+            message.model_copy(update={"trace": trace.with_span(span_id)})
+            if self.cause.trace or message.turn_id == traced
+            else message
+            for message in messages
+        ]
+
+    def _to_message(self, effect: Change | TurnOutput, forecast: DecisionMade | None) -> TurnOutput:
+        if not isinstance(effect, Change):
+            return effect
+        turn, budget = effect.turn, effect.budget_left
+        ends_time = effect.source in OPEN_STATES and effect.target not in OPEN_STATES
+        return SeatChanged(
+            at=self.at,
+            table_id=self.seat.table_id,
+            seat=self.seat.number,
+            hand_id=turn.hand_id,
+            turn_id=turn.turn_id,
+            player_id=turn.player_id,
+            recipient=turn.engine,
+            seq=effect.seq,
+            from_=effect.source,
+            to=effect.target,
+            trigger=self.trigger,
+            until=effect.until,
+            act_by=forecast.at if forecast and effect.until is not None else None,
+            connected=effect.presence is Presence.CONNECTED,
+            time_bank_used_ms=turn.bank_used // MILLISECOND if ends_time else None,
+            budget_left_ms=None if budget is None else budget // MILLISECOND,
+        )
 
 
-def step(
-    seat: Seat,
-    event: Event | TimerFired | OutageDetected,
-    at: int,
-    effective_time: int,
-    policy: Policy,
-    context: ShardContext,
-    *,
-    omit_ordinary: bool = False,
-) -> Outcome:
+def step(seat: Seat, cause: Cause, at: int, policy: Policy, context: ShardContext) -> Outcome:
     """Apply an event, a deadline or an outage to a seat, atomically.
+
+    An event is in time as long as the seat's deadline has not been fired, whatever `at` is.
 
     Args:
         seat: The seat before the step. It is never modified.
-        event: The input.
-        at: When the input takes effect: an event's arrival time, or the deadline itself.
-        effective_time: The event's own time, capped at its arrival time.
+        cause: The input.
+        at: An event's arrival time, the deadline that expired, or when an outage was detected.
         policy: The policy for a turn that this step opens. An open turn keeps its policy.
-        context: The table and shard state that guards and effects may read.
-        omit_ordinary: Whether to omit `seat.changed` when a connected player's untraced turn
-            enters `acting` on schedule, or leaves it with an action. `seq` advances regardless.
+        context: The table and shard state that the step may read.
 
     Returns:
-        The new seat and the messages to publish.
+        The record of the step, which includes the new seat.
 
     Raises:
-        EventRejectedError: If the transition table rejects the event.
+        EventRejectedError: If the event cannot be applied.
     """
-    draft = _Draft(replace(seat), event, at, effective_time, policy, context, context.table)
-    draft.state_name, draft.omit_ordinary = _NAMES[seat.state], omit_ordinary
-    if event.name in _PRESENCE_TRIGGERS:
-        _record_presence(draft)
-        _reset_disconnected_turns(draft)
-    entries: tuple[TableEntry, ...] = ()
-    while True:
-        # The draft is both the model and the argument passed to conditions and callbacks.
-        MACHINE.events[event.name].trigger(draft, draft)
-        entry = draft.entry
-        assert entry is not None  # noqa: S101 - the table is exhaustive
-        entries += (entry,)
-        if not isinstance(entry, Transition):
-            if isinstance(entry, Rejected):
-                raise EventRejectedError(entry.code, entry.description, draft.message.identity)
-            return Outcome(seat, entries, trace=event.trace)
-        if not entry.redispatch:
-            table = None if draft.table is context.table else draft.table
-            trace = event.trace or (seat.turn.trace if seat.turn else None)
-            outputs = _propagate_trace(draft, trace, seat.turn) if trace else tuple(draft.outputs)
-            return Outcome(draft.seat, entries, outputs, table, trace)
+    date = min(getattr(cause, "timestamp", at), at)
+    draft = Step(copy(seat), cause, at, date, policy, context, context.table)
+    draft.seat.turn = seat.turn and copy(seat.turn)
+    admission = admit(draft)
+    if admission.is_ignored:
+        return Outcome(seat, seat, context, cause, at, date, admission)
+    if admission.signal is Signal.START and seat.turn:  # the engine never closed the previous turn
+        _send(draft, Signal.CLOSE)
+    if admission.signal:
+        _send(draft, admission.signal)
+    if not draft.effects and draft.seat.deadline != seat.deadline:
+        _record_change(draft, seat.state, draft.transition or admission.id)
+    if admission in _DEPARTURES:
+        forget_departed(draft, admission)
+    if draft.table is not context.table:
+        context = replace(context, table=draft.table)
+    outcome = Outcome(seat, draft.seat, context, cause, at, draft.date, admission, (*draft.effects,))
+    if cause.trace and admission.signal is Signal.START and (turn := draft.seat.turn):
+        turn.trace = cause.trace.with_span(outcome.span_id or "")
+    return outcome
 
 
 def forecast_decision(seat: Seat, context: ShardContext) -> DecisionMade | None:
@@ -171,238 +185,108 @@ def forecast_decision(seat: Seat, context: ShardContext) -> DecisionMade | None:
         The decision, dated at its deadline. None if there is no undecided turn, the table is
         paused, or the policy leaves the turn to the engine.
     """
-    for _ in range(MAX_FORECAST_STEPS):
-        turn, due = seat.turn, seat.deadline
-        if turn is None or due is None:
-            return None
-        outcome = step(
-            seat, TimerFired(due, due, seat.timer_trigger), due, due, turn.policy, context
-        )
-        for output in outcome.outputs:
-            if isinstance(output, DecisionMade):
-                return output
-        if outcome.table is not None:
-            context = replace(context, table=outcome.table)
-        if outcome.seat.deadline == due and outcome.seat.timer_trigger is seat.timer_trigger:
-            return None  # the deadline did not advance
-        seat = outcome.seat
+    while seat.turn and (due := seat.deadline) is not None:
+        seat = step(seat, TimerFired(due), due, seat.turn.policy, context).seat
+        if seat.turn and seat.turn.decision:
+            return seat.turn.decision
     return None
 
 
-def abandon(seat: Seat, at: int) -> Outcome | None:
-    """Close an undecided turn after an internal error and leave it to the engine.
+def abandon(
+    seat: Seat, at: int, reason: Literal["failed", "expired"]
+) -> tuple[Seat, TurnUncovered]:
+    """Give up a seat's undecided turn and leave it to the engine.
 
-    This is the only state change outside the table, because it must work when a guard or an
-    effect has failed.
+    This is the only state change outside the chart, because it must work when the chart has failed.
 
     Returns:
-        An idle seat and a `turn.uncovered` notice, or None if there is no undecided turn.
+        The idle seat and the notice to publish.
     """
-    turn = seat.turn
-    if turn is None or seat.state not in OPEN_STATES:
-        return None
-    idle = replace(seat)
-    idle.turn, idle.state = None, State.IDLE
+    turn, idle = seat.turn, replace(seat, state=State.IDLE, turn=None)
+    assert turn is not None  # noqa: S101 - the caller has checked the state
     idle.remember_closed(turn.turn_id, turn.fingerprint)
-    notice = TurnUncovered(
-        at=at,
-        table_id=seat.table_id,
-        seat=seat.number,
-        hand_id=turn.hand_id,
-        turn_id=turn.turn_id,
-        player_id=turn.player_id,
-        recipient=turn.engine,
-        seq=idle.next_seq(),
-        policy=PolicyRef(name=turn.policy.name, digest=turn.policy.digest),
-        reason="failed",
+    notice = TurnUncovered(**header(idle, turn, turn.engine, turn.policy, at), reason=reason)
+    return idle, notice.with_trace(turn.trace)
+
+
+def _send(draft: Step, signal: Signal) -> None:
+    """Send a signal to the machine, restart the timer and record any change of state."""
+    seat = draft.seat
+    source, previous_turn = seat.state, seat.turn
+    draft.state_path = _PATH_NAMES[source]
+    # A machine keeps a stack of scopes while it runs, so each thread needs its own.
+    try:
+        machine = _idle_machines.pop()
+    except IndexError:
+        machine = build_machine()
+    machine.trigger_event(draft, signal.value, draft)  # the draft is both model and argument
+    _idle_machines.append(machine)
+    seat.state = _LEAVES[draft.state_path]
+    if seat.turn:
+        timer = _TIMERS[seat.state]
+        seat.turn.deadline = timer.expiry(seat.turn) if timer else None
+    if seat.state is not source:
+        _record_change(draft, source, draft.transition or "", previous_turn)
+
+
+def _record_change(draft: Step, source: State, transition: str, closed: Turn | None = None) -> None:
+    seat = draft.seat
+    turn = seat.turn or closed
+    assert turn is not None  # noqa: S101 - only turns have states and deadlines
+    presence = find_presence(seat.sessions, seat.player, turn.engine_connected)
+    ends_time = source in OPEN_STATES and seat.state not in OPEN_STATES
+    budget = budget_left(draft, turn) if ends_time else None
+    draft.effects.append(
+        Change(turn, seat.next_seq(), source, seat.state, transition, seat.deadline, presence, budget)
     )
-    return Outcome(idle, (ABANDONED,), (notice.with_trace(turn.trace),), trace=turn.trace)
 
 
-def build_machine(table: Iterable[TableEntry]) -> Machine:
-    """Register every table entry as a transition with one condition and one callback."""
-    machine = Machine(
+class _State(NestedState):
+    separator = "."  # The default is "_", which state names contain.
+
+
+class _Machine(HierarchicalMachine):
+    state_cls = _State
+
+
+def build_machine() -> HierarchicalMachine:
+    """Build a machine from the chart. Seats are not registered as models, so it can serve all."""
+    machine = _Machine(
         model=None,
-        states=[*_STATES],
-        initial=None,
+        states=[*map(_declare, CHART)],
+        initial=State.IDLE.value,
         auto_transitions=False,
-        model_attribute="state_name",
+        model_attribute="state_path",
     )
-    # Guards are mutually exclusive, so order affects only speed. Try transitions first.
-    for entry in sorted(table, key=lambda entry: not isinstance(entry, Transition)):
+    for transition in TRANSITIONS:
         machine.add_transition(
-            trigger=entry.trigger.value,
-            source=entry.source.value,
-            dest=entry.target.value if isinstance(entry, Transition) and entry.target else None,
-            conditions=entry.matches,
-            after=partial(_run_effect, entry),
+            transition.signal.value,
+            _PATH_NAMES[transition.source.name],
+            transition.target and _PATH_NAMES[transition.target],
+            conditions=partial(_holds, transition.guards) if transition.guards else None,
+            after=partial(_finish, transition.id, transition),
         )
+    for name, path in PATHS.items():
+        for signal in path[-1].ignores:
+            machine.add_transition(signal.value, _PATH_NAMES[name], None)
     return machine
 
 
-def _run_effect(entry: TableEntry, draft: _Draft) -> None:
-    """Run the effect of the matching entry, then report the new state or deadline."""
-    draft.entry = entry
-    if not isinstance(entry, Transition):
-        return
-    seat = draft.seat
-    seat.state, turn, sessions = _STATES[draft.state_name], seat.turn, draft.sessions()
-    entry.effect(draft, entry)
-    if entry.target is None and draft.rescheduled_by is None:
-        return
-    turn = seat.turn or turn
-    assert turn is not None  # noqa: S101 - only turns have states and deadlines
-    connected = is_connected(sessions, seat.player, turn.engine_connected)
-    if (
-        draft.omit_ordinary
-        and (entry.source, entry.trigger, entry.target) in _ORDINARY_CHANGES
-        and connected
-        and turn.started <= turn.timestamp
-        and not (draft.rescheduled_by or draft.event.trace or turn.trace)
-    ):
-        seat.seq += 1
-    elif entry.target is not None:
-        draft.outputs.append(_seat_changed(draft, entry, turn, connected=connected))
-    if draft.rescheduled_by is not None:
-        change = _seat_changed(draft, entry, turn, connected=connected)
-        draft.outputs.append(
-            change.model_copy(update={"from_": change.to, "trigger": draft.rescheduled_by})
-        )
+def _declare(node: Node) -> dict[str, Any]:
+    children = [*map(_declare, node.children)]
+    state = {"name": str(node.name), "on_enter": node.entry, "on_exit": node.exit}
+    return {**state, "children": children} if children else state
 
 
-def _seat_changed(
-    draft: Step, transition: Transition, turn: Turn, *, connected: bool
-) -> SeatChanged:
-    seat = draft.seat
-    closes = transition.source in OPEN_STATES and seat.state not in OPEN_STATES
-    remaining = budget_left(draft.table.accounts, turn) if closes else None
-    return SeatChanged(
-        at=draft.at,
-        table_id=seat.table_id,
-        seat=seat.number,
-        hand_id=turn.hand_id,
-        turn_id=turn.turn_id,
-        player_id=turn.player_id,
-        recipient=turn.engine,
-        seq=seat.next_seq(),
-        from_=transition.source,
-        to=seat.state,
-        trigger=transition.trigger,
-        until=seat.deadline,
-        connected=connected,
-        time_bank_used_ms=bank_used(draft, transition, turn) // MILLISECOND if closes else None,
-        budget_left_ms=None if remaining is None else remaining // MILLISECOND,
-        starts_late=transition.trigger is Trigger.TURN_STARTED
-        and seat.state in OPEN_STATES
-        and turn.started > turn.timestamp,
-    )
+def _holds(guards: tuple[Guard, ...], draft: Step) -> bool:
+    return all(guard.test(draft) for guard in guards)
 
 
-def _propagate_trace(
-    draft: Step, trace: TraceContext, previous_turn: Turn | None
-) -> tuple[Output, ...]:
-    """Return the step's outputs with its trace context attached.
-
-    An event's trace applies to all its outputs. Without one, a turn's trace applies to the
-    outputs about that turn. The span id derives from the first output, so a replay publishes the
-    same bytes.
-    """
-    event_trace, outputs, turn = draft.event.trace, draft.outputs, draft.seat.turn
-    if not outputs:
-        return ()
-    step_trace = trace.with_span(outputs[0].span_id)
-    if (
-        event_trace is not None
-        and turn is not None
-        and (previous_turn is None or previous_turn.turn_id != turn.turn_id)
-    ):
-        draft.seat.turn = replace(turn, trace=step_trace)
-    previous_turn_id = None if previous_turn is None else previous_turn.turn_id
-    return tuple(
-        output.model_copy(update={"trace": step_trace})
-        if event_trace is not None
-        or (isinstance(output, TurnOutput) and output.turn_id == previous_turn_id)
-        else output
-        for output in outputs
-    )
+def _finish(id_: str, transition: Transition, draft: Step) -> None:
+    draft.transition = id_
+    for branch in transition.branches:
+        if branch.do:
+            branch.do(draft)
 
 
-def _reset_disconnected_turns(draft: Step) -> None:
-    """Restart the count of consecutive disconnected turns for players who have reconnected."""
-    for account in draft.table.accounts:
-        if account.disconnected_turns and has_reconnected(account, draft.seat.sessions):
-            updated = accounts.store(draft.table.accounts, account.after_reconnect())
-            draft.table = draft.table._replace(accounts=updated)
-
-
-def _record_presence(draft: Step) -> None:
-    """Apply a presence event to the seat's sessions and to the turn."""
-    seat, turn, previous = draft.seat, draft.seat.turn, draft.seat.sessions
-    player = digest64(turn.player_id) if turn else None
-    live_ids = {session.id for session in draft.live_sessions()} if turn else set()
-    sessions = _update_sessions(draft, previous, draft.context.resets, player)
-    if sessions is not None:
-        seat.sessions = sessions
-        draft.presence_changed = True
-    if turn is None:
-        return
-    # The old session may still appear live, because a half-open socket is detected late.
-    draft.opened_session = any(session.id not in live_ids for session in draft.live_sessions())
-    if draft.opened_session and turn.policy.min_after_reconnect and seat.state in TURN_TIME_STATES:
-        had_session = any(session.player == player for session in previous)
-        if had_session or turn.engine_connected is not None:
-            deadline = cap_at_pause(turn, draft.at) + turn.policy.min_after_reconnect
-            seat.turn = replace(turn, reconnect_deadline=deadline)
-    snapshots = tuple(_correct_snapshot(draft, snapshot, player) for snapshot in turn.end_snapshots)
-    if snapshots != turn.end_snapshots:
-        seat.turn = replace(draft.turn, end_snapshots=snapshots)
-        draft.presence_changed = True
-
-
-def _correct_snapshot(
-    draft: Step, snapshot: PresenceSnapshot, acting_player: int | None
-) -> PresenceSnapshot:
-    """Apply a report to a snapshot, unless it is late and could take time away from the player."""
-    if draft.seat.state is State.BUFFER or cap_at_pause(draft.turn, draft.at) > snapshot.at:
-        if draft.was_connected(snapshot) == snapshot.starts_bank:
-            return snapshot
-        if draft.opened_session and not snapshot.starts_bank:
-            return snapshot._replace(reconnected=True)
-    if draft.effective_time > snapshot.at:
-        return snapshot
-    earlier_resets = {
-        source: tuple(reset for reset in resets if reset.effective_time <= snapshot.at)
-        for source, resets in draft.context.resets.items()
-    }
-    sessions = _update_sessions(draft, snapshot.sessions, earlier_resets, acting_player)
-    return snapshot if sessions is None else snapshot._replace(sessions=sessions)
-
-
-def _update_sessions(
-    draft: Step, sessions: Sessions, resets: SessionResets, acting_player: int | None
-) -> Sessions | None:
-    if draft.event.name is Trigger.GATEWAY_RESET:
-        gateway = digest64(draft.payload(GatewayReset).gateway)
-        return apply_reset(sessions, SessionReset(gateway, draft.timestamp, draft.effective_time))
-    if draft.event.name is Trigger.GATEWAY_EXPIRED:
-        return apply_suspension(sessions, draft.source, draft.effective_time)
-    if draft.event.name is Trigger.GATEWAY_HEARTBEAT:
-        return apply_suspension(sessions, draft.source, None)
-    payload = draft.payload(SessionPayload)
-    connected = isinstance(payload, PlayerConnected)
-    reason = payload.reason if isinstance(payload, PlayerDisconnected) else None
-    report = PresenceEvent(
-        session=digest64(payload.session_id),
-        player=digest64(payload.player_id),
-        source=draft.source,
-        timestamp=draft.timestamp,
-        effective_time=draft.effective_time,
-        connected=connected,
-        sole=isinstance(payload, PlayerConnected) and payload.sole,
-        reason=reason if reason in DISCONNECT_REASONS else None,
-        trace=None if connected or draft.event.trace is None else draft.event.trace.parent,
-    )
-    return apply_presence_event(sessions, report, resets, acting_player)
-
-
-MACHINE = build_machine(TABLE)
+_idle_machines: list[HierarchicalMachine] = []

@@ -31,11 +31,6 @@ SCHEMA: Mapping[str, Any] = {
 }
 """The JSON Schema of an amount. It cannot express the limits on the value of a string."""
 NULLABLE_SCHEMA: Mapping[str, Any] = {"anyOf": [SCHEMA, {"type": "null"}]}
-POSITIVE_SCHEMA: Mapping[str, Any] = {
-    **SCHEMA,
-    "minimum": 1,
-    "allOf": [{"pattern": "^[+0.]*[1-9]"}],
-}
 
 
 def validate_amount(amount: object) -> int | str:

@@ -12,6 +12,7 @@ class State(StrEnum):
     BUFFER = "buffer"
     DISCONNECTION_GRACE = "disconnection_grace"
     RETURNED = "returned"
+    STORM_HOLD = "storm_hold"
     DISCARDING = "discarding"
     AUTO_ACTION = "auto_action"
 
@@ -49,25 +50,30 @@ class Trigger(StrEnum):
     OUTAGE = "interruption"
 
 
-STATE_DESCRIPTIONS = {
-    State.IDLE: "no turn is open",
-    State.ACTING: "the turn timer is running",
-    State.TIME_BANK: "the time bank is running",
-    State.BUFFER: "waiting for events that were in transit when the turn ended",
-    State.DISCONNECTION_GRACE: "waiting for the player to reconnect",
-    State.RETURNED: "the player has reconnected and may still act",
-    State.DISCARDING: "the discard timer is running",
-    State.AUTO_ACTION: "waiting for the engine to apply the decision",
-}
+class Signal(StrEnum):
+    """An input to the statechart. Admission reduces every trigger to one of these, or to none."""
 
-TURN_TIME_STATES = (State.ACTING, State.TIME_BANK)
+    START = "start"
+    CLOSE = "close"
+    """The engine closed the turn: with an action, a cancellation, the hand's end or a departure."""
+    TIMEOUT = "timeout"
+    AWAY = "away"
+    """The immediate timeout of a player who is marked away."""
+    EXTEND = "extend"
+    DISCONNECT = "disconnect"
+    """The player is no longer known to be connected."""
+    RECONNECT = "reconnect"
+    """The player opened a new session."""
+    RECOVER = "recover"
+    """The heartbeats of the player's gateway resumed."""
+
+
+TURN_TIME_STATES = (State.ACTING, State.TIME_BANK, State.DISCARDING)
 """The states in which the player's normal time to act is running."""
-BETTING_STATES = (*TURN_TIME_STATES, State.BUFFER, State.DISCONNECTION_GRACE, State.RETURNED)
-"""The states that an undecided betting turn can be in."""
-OPEN_STATES = (*BETTING_STATES, State.DISCARDING)
+GRACE_STATES = (State.DISCONNECTION_GRACE, State.RETURNED, State.STORM_HOLD)
+"""The states in which the player has extra time because of a disconnect."""
+OPEN_STATES = (*TURN_TIME_STATES, State.BUFFER, *GRACE_STATES)
 """The states with an undecided turn."""
-TURN_STATES = (*OPEN_STATES, State.AUTO_ACTION)
-"""The states with a turn, decided or not."""
 
 PRESENCE_TRIGGERS = (
     Trigger.PLAYER_CONNECTED,

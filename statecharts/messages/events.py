@@ -77,13 +77,12 @@ class Event(Struct, frozen=True, gc=False):
         id: The event id, unique per source.
         source: The engine or gateway that published the event.
         name: The event's name, which is also its statechart trigger.
-        timestamp: The `time` attribute, according to the source's clock, less `clock_error`.
+        timestamp: The `time` attribute, according to the source's clock.
         table_id: The table, or an empty string if the event applies to all tables.
         seat: The seat number, or None if the event does not apply to a single seat.
         data: The payload. Use `payload` to narrow its type.
         arrival: The `arrival` extension attribute. Only simulations use it; workers ignore it.
         trace: The `traceparent` and `tracestate` extension attributes.
-        clock_error: How far the shard moved a future date back (see `model.clocks`).
     """
 
     id: str
@@ -95,13 +94,6 @@ class Event(Struct, frozen=True, gc=False):
     data: Payload
     arrival: int | None = None
     trace: TraceContext | None = None
-    clock_error: int = 0
-
-    @property
-    def reported_time(self) -> int:
-        """The `time` attribute as it was published."""
-        # Adding 0 would allocate another integer, which the seat would keep.
-        return self.timestamp + self.clock_error if self.clock_error else self.timestamp
 
     def payload(self, model: type[PayloadT]) -> PayloadT:
         """Return the payload, typed as `model`.

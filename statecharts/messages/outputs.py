@@ -187,15 +187,15 @@ class DecisionMade(TurnOutput):
     """The policy rule that produced the decision."""
 
     basis: Basis
-    """`text` if the rule is stated in the poker room's published policy; `ours` if it is an
-    assumption about a case that the published policy leaves open.
+    """`text` if the poker room whose policy applied has published this rule; `ours` if it is an
+    assumption about a case that the room leaves open.
     """
 
     policy: PolicyRef
     """The policy that was applied."""
 
     connected: bool
-    """Whether the player was connected at the deadline."""
+    """Whether the player was known to be connected at the deadline."""
 
     to_call: Annotated[int | str | None, WithJsonSchema(money.NULLABLE_SCHEMA)]
     """The `to_call` from `turn.started`, or null if this was not a betting turn."""
@@ -246,10 +246,15 @@ class SeatChanged(TurnOutput):
     """
 
     until: int | None
-    """The new state's deadline, for a countdown. Null if there is none or the table is paused."""
+    """The new state's deadline. Null if there is none or the table is paused."""
+
+    act_by: int | None
+    """When the service will decide the turn if no more events arrive, after any time bank, buffer
+    and grace period. Null if `until` is, or if the policy leaves the timeout to the engine.
+    """
 
     connected: bool
-    """Whether the player is connected."""
+    """Whether the player is known to be connected."""
 
     time_bank_used_ms: Count | None = None
     """The time bank used during the turn, in milliseconds. Present only on the change that decides
@@ -261,13 +266,6 @@ class SeatChanged(TurnOutput):
     `time_bank_used_ms`, if the policy has a budget.
     """
 
-    starts_late: bool = False
-    """Whether the turn timer started later than the `time` of `turn.started`.
-
-    This is not serialized. It makes the worker publish the change, so that the engine receives the
-    later deadline.
-    """
-
     def data(self) -> dict[str, Any]:
         return {
             **super().data(),
@@ -275,6 +273,7 @@ class SeatChanged(TurnOutput):
             "to": self.to.value,
             "trigger": self.trigger.value,
             "until": None if self.until is None else to_rfc3339(self.until),
+            "act_by": None if self.act_by is None else to_rfc3339(self.act_by),
             "connected": self.connected,
             **_omit_none(
                 time_bank_used_ms=self.time_bank_used_ms, budget_left_ms=self.budget_left_ms
@@ -285,8 +284,7 @@ class SeatChanged(TurnOutput):
 class TurnUncovered(TurnOutput):
     """The service will not decide this turn.
 
-    The engine must handle its timeout. For turns that the policy does not cover, this is sent once
-    per hand and seat.
+    The engine must handle its timeout.
     """
 
     name = "turn.uncovered"
@@ -294,9 +292,9 @@ class TurnUncovered(TurnOutput):
     policy: PolicyRef
     """The policy that was selected for the turn."""
 
-    reason: Literal["format", "kind", "variant", "failed"]
-    """The field of `turn.started` whose value the policy does not cover, or `failed` after an
-    internal error.
+    reason: Literal["format", "kind", "variant", "failed", "expired"]
+    """The field of `turn.started` whose value the policy does not cover; `failed` after an
+    internal error; or `expired` if the table stayed paused for more than a day without events.
     """
 
     def data(self) -> dict[str, Any]:

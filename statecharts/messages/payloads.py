@@ -34,7 +34,6 @@ MAX_TURN_SECONDS = 600
 
 Id = Annotated[str, Field(min_length=1, max_length=MAX_STRING_LENGTH)]
 Amount = Annotated[int | str, PlainValidator(money.validate_amount), WithJsonSchema(money.SCHEMA)]
-PositiveAmount = Annotated[Amount, WithJsonSchema(money.POSITIVE_SCHEMA)]
 Card = Annotated[str, Field(min_length=1, max_length=8)]
 Seconds = Annotated[float, Field(gt=0, le=MAX_TURN_SECONDS, allow_inf_nan=False)]
 
@@ -247,8 +246,8 @@ class BettingTurn(TimeBankTurn):
     """The main pot followed by any side pots, including the bets of the current betting round.
     Their sum must be at least `contributed`."""
 
-    big_blind: PositiveAmount
-    """The table's big blind. It must be greater than 0."""
+    big_blind: Amount
+    """The table's big blind. 0, for a game with only antes, selects the last grace tier."""
 
     contributed_voluntarily: Amount | None = None
     """`contributed` without forced bets. If omitted, all of `contributed` counts as voluntary."""
@@ -259,11 +258,9 @@ class BettingTurn(TimeBankTurn):
     @model_validator(mode="after")
     def _validate_amounts(self) -> Self:
         optional = (self.stack or 0, self.contributed_voluntarily or 0)
-        big_blind, contributed, _, _, _, *pots = money.to_integers(
+        _, contributed, _, _, _, *pots = money.to_integers(
             (self.big_blind, self.contributed, self.to_call, *optional, *self.pots)
         )
-        if big_blind == 0:
-            raise ValueError("big_blind must be above 0")
         if contributed > sum(pots):
             raise ValueError("contributed is above the sum of pots; include every bet in pots")
         return self
@@ -351,8 +348,10 @@ class TurnActed(TurnPayload, HandPayload):
     action: Id | None = None
     """The engine's name for the action."""
 
-    by: Literal["player", "decision", "engine"] = "player"
-    """The origin of the action: the player, a `decision.made` message or the engine itself."""
+    by: Literal["player", "decision", "engine", "fallback"] = "player"
+    """The origin of the action: the player, a `decision.made` message, the engine itself, or the
+    engine's `fallback` when no decision reached it. A fallback uses no grace budget or protection.
+    """
 
 
 @event_type(
@@ -583,9 +582,9 @@ class GatewayReset(Payload):
 class GatewayHeartbeat(Payload):
     """The gateway identified by `source` is running.
 
-    If the heartbeat expires, the gateway's sessions count as disconnected from this event's `time`.
-    They count again if heartbeats resume without a `gateway.reset`.
+    If the heartbeat expires, the presence of the gateway's players is unknown from this event's
+    `time`, until heartbeats resume or a `gateway.reset` ends their sessions.
     """
 
     ttl_seconds: Seconds
-    """The heartbeat expires this many seconds after its arrival, unless a newer one has arrived."""
+    """The heartbeat expires this many seconds after it was sent, unless a newer one arrives."""

@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Collection
-from typing import NamedTuple
 
+from msgspec.structs import replace
+
+from statecharts.model.stored import Stored
 from statecharts.policies.fields import Budget
 
 MAX_ACCOUNTS = 64
@@ -12,7 +14,7 @@ MAX_PROTECTION_USES = 64
 """How many of a player's most recent uses of all-in protection are stored."""
 
 
-class Account(NamedTuple):
+class Account(Stored, frozen=True):
     """One player's usage counters at a table. Ids are digests and times are in microseconds."""
 
     player: int
@@ -49,15 +51,19 @@ class Account(NamedTuple):
     def after_disconnected_turn(self, at: int) -> Account:
         """Return the account with one more consecutive disconnected turn, decided at `at`."""
         count = self.disconnected_turns + 1
-        return self._replace(disconnected_turns=count, disconnected_turn_at=at)
+        return replace(self, disconnected_turns=count, disconnected_turn_at=at)
 
     def after_reconnect(self) -> Account:
         """Return the account with no consecutive disconnected turns."""
-        return self._replace(disconnected_turns=0, disconnected_turn_at=0)
+        return replace(self, disconnected_turns=0, disconnected_turn_at=0)
+
+    def without_advice(self) -> Account:
+        """Return the account with no decisions that count towards advice."""
+        return replace(self, decisions=0, decided_hands=0, last_decided_hand=0, advised=())
 
     def for_hand(self, hand: int) -> Account:
         """Return the account, with its per-hand counters reset if the hand has changed."""
-        return self if self.hand == hand else self._replace(hand=hand, hand_spent=0, hand_uses=0)
+        return self if self.hand == hand else replace(self, hand=hand, hand_spent=0, hand_uses=0)
 
     def remaining(self, budget: Budget, hand: int) -> int:
         """Return the grace budget available in a hand, in microseconds."""
@@ -65,14 +71,13 @@ class Account(NamedTuple):
             return max(0, budget.capacity - self.for_hand(hand).hand_spent)
         return budget.remaining(self.spent, self.hands)
 
-    def charge(self, budget: Budget, hand: int, turn_start: int, start: int, end: int) -> Account:
-        """Return the account with the period from `start` to `end` deducted from its budget."""
-        cost = min(max(0, end - start), self.remaining(budget, hand))
-        charged = self.for_hand(hand)._replace(charged_until=max(self.charged_until, end))
+    def charge(self, budget: Budget, hand: int, turn_start: int, cost: int) -> Account:
+        """Return the account with `cost` microseconds deducted from its budget."""
+        cost, charged = min(cost, self.remaining(budget, hand)), self.for_hand(hand)
         if budget.per == "hand":
-            return charged._replace(hand_spent=charged.hand_spent + cost)
+            return replace(charged, hand_spent=charged.hand_spent + cost)
         was_full = budget.remaining(self.spent, self.hands) == budget.capacity
-        return charged._replace(
+        return replace(charged, 
             hands_from=turn_start if was_full else self.hands_from,
             spent=budget.capacity - budget.remaining(self.spent, self.hands) + cost,
             per_session=budget.per == "session",
@@ -105,7 +110,7 @@ def count_hand(accounts: Accounts, players: Collection[int] | None, ended_at: in
         ended_at: The effective time at which the hand ended.
     """
     return tuple(
-        account._replace(hands=account.hands + 1)
+        replace(account, hands=account.hands + 1)
         if ended_at > account.hands_from and (players is None or account.player in players)
         else account
         for account in accounts
@@ -117,7 +122,7 @@ def reset_protection(accounts: Accounts, player: int | None, at: int) -> Account
     return _update(
         accounts,
         player,
-        lambda account: account._replace(
+        lambda account: replace(account, 
             protection_uses=tuple(use for use in account.protection_uses if use >= at)
         ),
     )
@@ -129,10 +134,8 @@ def end_session(accounts: Accounts, player: int) -> Accounts:
 
 
 def _reset_session(account: Account) -> Account:
-    cleared = account.after_reconnect()._replace(
-        decisions=0, decided_hands=0, last_decided_hand=0, advised=()
-    )
-    return cleared._replace(spent=0, hands=0, per_session=False) if account.per_session else cleared
+    cleared = account.after_reconnect().without_advice()
+    return replace(cleared, spent=0, hands=0, per_session=False) if account.per_session else cleared
 
 
 def _update(

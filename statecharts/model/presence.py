@@ -1,26 +1,40 @@
 """Track players' connections from events that may be duplicated or arrive out of order.
 
-A session is one connection between a player and a gateway. A player is connected while any of
-their sessions is live. Within a session:
+A session is one connection between a player and a gateway. Within a session:
 
-- A disconnect always ends the session, whatever its timestamp.
+- A disconnect always ends the session, whatever its date.
 - A connect opens it only if it is dated after every event seen for it.
-- An event with the type and timestamp of an earlier one is a duplicate and changes nothing.
+- An event with the type and date of an earlier one is a duplicate and changes nothing.
 
-Different sessions may use different clocks, so they are compared by effective time (the timestamp,
-capped at the arrival time). Ids are digests, and times are microseconds since the Unix epoch.
+An event's *date* is its timestamp, capped at its arrival time. Ids are digests, and times are
+microseconds since the Unix epoch.
 """
 
+import math
 from collections.abc import Callable, Iterable, Mapping
-from enum import IntEnum
-from typing import NamedTuple
+from enum import IntEnum, StrEnum
+from typing import Self
 
-from msgspec import Struct
 from msgspec.structs import replace
+
+from statecharts.base.digests import digest64
+from statecharts.messages.events import Event
+from statecharts.model.stored import Stored
 
 MAX_SESSIONS = 16
 MAX_DISCONNECTS = 8
+GATEWAY_RESET = "gateway-reset"
+"""The `reason` of a session that a `gateway.reset` ended."""
 _NEVER = -(2**63)
+
+
+class Presence(StrEnum):
+    """What the service knows about a player's connection."""
+
+    CONNECTED = "connected"
+    DISCONNECTED = "disconnected"
+    UNKNOWN = "unknown"
+    """The player's only open sessions are on gateways whose heartbeats have expired."""
 
 
 class SessionStatus(IntEnum):
@@ -33,115 +47,195 @@ class SessionStatus(IntEnum):
     GONE = 5  # the player left the seat; kept only to detect duplicates
 
 
-class PresenceEvent(Struct, frozen=True, array_like=True, gc=False):
-    """A `player.connected` or `player.disconnected` event."""
+class SessionEnd(Stored, frozen=True):
+    """When a session ended or was suspended, when that was reported, and why."""
 
-    session: int
-    player: int
-    source: int
-    timestamp: int
-    effective_time: int
-    connected: bool
-    sole: bool = False
-    """Whether this connection replaces all the player's other sessions."""
+    date: int
+    arrival: int
     reason: str | None = None
+    """The gateway's reason if it is a recognized one, or `GATEWAY_RESET`."""
     trace: str | None = None
+    """The `traceparent` of the disconnect, if any."""
+
+    def counts_from(self, max_delay: int) -> int:
+        """Return the date, but at most `max_delay` before the report.
+
+        Use this wherever an earlier date costs the player time: the gateway's clock may be slow.
+        """
+        return max(self.date, self.arrival - max_delay)
 
 
-class SessionReset(NamedTuple):
-    """A `gateway.reset` event, which ends all earlier sessions of the gateway `source`."""
+class SessionReset(Stored, frozen=True):
+    """A `gateway.reset` event, which ends the sessions that `source` opened before `date`."""
 
     source: int
     timestamp: int
-    effective_time: int
+    """The timestamp as published, which identifies a duplicate."""
+    date: int
+    end: SessionEnd
+
+    @classmethod
+    def of(cls, event: Event, arrival: int, lost_at: int) -> Self:
+        """Convert an event, given when the gateway lost its sessions."""
+        end = SessionEnd(lost_at, arrival, GATEWAY_RESET)
+        return cls(digest64(event.gateway), event.timestamp, min(event.timestamp, arrival), end)
 
 
-class Session(Struct, frozen=True, array_like=True, gc=False):
+class Session(Stored, frozen=True):
     """One connection between a player and the gateway identified by `source`."""
 
     id: int
     player: int
     source: int
-    timestamp: int
-    """The latest timestamp among the session's connects and disconnects."""
-    since: int
-    """The effective time at which the session connected or, unless it is live, disconnected."""
+    latest: int = _NEVER
+    """The latest date among the session's connects and disconnects."""
     status: SessionStatus = SessionStatus.LIVE
     opened: int = _NEVER
-    """The timestamp of the latest connect."""
+    """The date of the latest connect."""
     connected_at: int | None = None
-    """The effective time of that connect, or None if there was none since the player last left."""
-    reason: str | None = None
-    """The gateway's reason for the disconnect, if it is a recognized one."""
-    trace: str | None = None
-    """The `traceparent` of the disconnect, if any."""
-    disconnects: tuple[PresenceEvent, ...] = ()
+    """When the session last became live, or None if it has not since the player last left."""
+    end: SessionEnd | None = None
+    disconnects: tuple[SessionEnd, ...] = ()
     """The most recent disconnects, kept so that a duplicate cannot end a reopened session."""
+
+    @property
+    def since(self) -> int:
+        """When the session ended or, if it has not, when it connected."""
+        return self.end.date if self.end else self.connected_at or self.latest
+
+    @property
+    def last_change(self) -> int:
+        """The latest date of any event that affected the session."""
+        return max(self.latest, self.since)
+
+    @property
+    def is_open(self) -> bool:
+        """Whether the session is live or suspended."""
+        return self.status <= SessionStatus.SUSPENDED
 
 
 Sessions = tuple[Session, ...]
-
-
 SessionResets = Mapping[int, tuple[SessionReset, ...]]
 """Recent resets by gateway."""
 
 
-def apply_presence_event(
-    sessions: Sessions, event: PresenceEvent, resets: SessionResets, acting_player: int | None
-) -> Sessions | None:
-    """Apply a connect or disconnect event.
+def find_presence(
+    sessions: Iterable[Session], player: int, engine_connected: bool | None, at: float = math.inf
+) -> Presence:
+    """Return a player's presence.
 
     Args:
         sessions: The seat's sessions.
-        event: The event to apply.
-        resets: Recent gateway resets, which may already have ended the event's session.
-        acting_player: The player whose sessions are evicted last if there are too many.
-
-    Returns:
-        The updated sessions, or None if the event is a duplicate or outdated.
+        player: The player.
+        engine_connected: The engine's view, which applies while the player has no known session.
+            Without it, such a player counts as connected.
+        at: Sessions that ended after this time still count as live.
     """
-    key = (event.player, event.session)
-    previous = next((session for session in sessions if (session.player, session.id) == key), None)
-    session = previous or Session(
-        event.session, event.player, event.source, event.timestamp, event.effective_time
-    )
-    updated = _connect(session, event) if event.connected else _disconnect(session, event)
-    if updated == previous:
-        return None
-    for reset in resets.get(updated.source, ()):
-        updated = _reset(updated, reset)
-    others = [other for other in sessions if other is not previous]
-    if event.sole and updated.status is SessionStatus.LIVE:
-        others = [_supersede(other, event) for other in others]
-    if len(others) >= MAX_SESSIONS:
-        others.remove(max(others, key=lambda other: (other.player != acting_player, other.status)))
-    return (*others, updated)
+    presence = None
+    for session in sessions:
+        if session.player != player or session.status is SessionStatus.GONE:
+            continue
+        if session.end is None or session.end.date > at:
+            if session.connected_at is not None:
+                return Presence.CONNECTED
+        elif session.status is SessionStatus.SUSPENDED:
+            presence = Presence.UNKNOWN
+        else:
+            presence = presence or Presence.DISCONNECTED
+    return presence or (Presence.DISCONNECTED if engine_connected is False else Presence.CONNECTED)
 
 
-def apply_reset(sessions: Sessions, reset: SessionReset) -> Sessions | None:
-    """Return the sessions after a gateway reset, or None if it affects none of them."""
-    updated = tuple(_reset(session, reset) for session in sessions)
-    return None if updated == sessions else updated
+def last_ended_session(sessions: Iterable[Session], player: int) -> Session | None:
+    """Return the session that determines when and why a player disconnected, if any.
 
-
-def apply_suspension(sessions: Sessions, source: int, since: int | None) -> Sessions | None:
-    """Suspend a gateway's live sessions from `since`, or resume them if it is None.
-
-    Returns:
-        The updated sessions, or None if none is affected.
+    This is the last to end among the sessions that had a connect event. If none had one, it is
+    the first to end, so that repeated reports cannot move the disconnect time later.
     """
+    ended = [
+        session
+        for session in sessions
+        if session.player == player and session.end and session.status is not SessionStatus.GONE
+    ]
+    once_connected = [session for session in ended if session.connected_at is not None]
+    if once_connected:
+        return max(once_connected, key=lambda session: session.since)
+    return min(ended, key=lambda session: session.since, default=None)
 
-    def update(session: Session) -> Session:
-        if session.source != source or session.connected_at is None:
-            return session
-        if since is None and session.status is SessionStatus.SUSPENDED:
-            return replace(session, status=SessionStatus.LIVE, since=session.connected_at)
-        if since is not None and session.status is SessionStatus.LIVE:
-            return replace(_end(session, since), status=SessionStatus.SUSPENDED)
+
+def connect(session: Session, source: int, date: int) -> Session:
+    """Apply `player.connected` to a session."""
+    if date <= (session.latest if session.status is SessionStatus.GONE else session.opened):
         return session
+    stays_connected = session.is_open and session.connected_at is not None
+    session = replace(
+        session,
+        source=source,
+        latest=max(session.latest, date),
+        status=SessionStatus.LIVE,
+        opened=date,
+        connected_at=session.connected_at if stays_connected else date,
+        end=None,
+    )
+    for end in session.disconnects:
+        if end.date >= date:  # it overtook this connect
+            session = _end(session, end)
+    return session
 
-    updated = tuple(map(update, sessions))
-    return None if updated == sessions else updated
+
+def disconnect(session: Session, end: SessionEnd) -> Session:
+    """Apply `player.disconnected` to a session."""
+    if any(seen.date == end.date for seen in session.disconnects):
+        return session
+    if session.status is SessionStatus.GONE:  # the player may have taken the seat again
+        session = replace(session, status=SessionStatus.LIVE, connected_at=None)
+    disconnects = sorted((*session.disconnects, end), key=lambda seen: seen.date)
+    return replace(
+        _end(session, end),
+        latest=max(session.latest, end.date),
+        disconnects=tuple(disconnects[-MAX_DISCONNECTS:]),
+    )
+
+
+def reset(session: Session, event: SessionReset) -> Session:
+    """Apply `gateway.reset` to a session."""
+    # A connect wins a tie, because players reconnect as soon as the gateway has restarted.
+    if session.source != event.source or not _NEVER < session.opened < event.date:
+        return session
+    if session.status is SessionStatus.SUSPENDED:  # it was lost when the heartbeats stopped
+        return _end(session, replace(event.end, date=min(event.end.date, session.since)))
+    return session if session.connected_at is None else _end(session, event.end)
+
+
+def supersede(session: Session, sole: Session, arrival: int) -> Session:
+    """End a session for a `sole` connect, unless the same gateway dates it after that connect."""
+    if session.player != sole.player or session.connected_at is None:
+        return session
+    if session.source == sole.source and session.opened > sole.opened:
+        return session
+    ended = _end(session, SessionEnd(sole.opened, arrival))
+    return session if ended == session else replace(ended, status=SessionStatus.KILLED)
+
+
+def suspend(session: Session, source: int, end: SessionEnd) -> Session:
+    """Suspend a session if it is live on a gateway whose heartbeat has expired."""
+    if session.source != source or session.status is not SessionStatus.LIVE:
+        return session
+    return replace(_end(session, end), status=SessionStatus.SUSPENDED)
+
+
+def resume(session: Session, source: int) -> Session:
+    """Make a session live again if it is suspended on a gateway whose heartbeats have resumed."""
+    if session.source != source or session.status is not SessionStatus.SUSPENDED:
+        return session
+    return replace(session, status=SessionStatus.LIVE, end=None)
+
+
+def add_session(others: Iterable[Session], session: Session, acting_player: int) -> Sessions:
+    """Append a session. If there are too many, the acting player's are evicted last."""
+    kept = [*others]
+    if len(kept) >= MAX_SESSIONS:
+        kept.remove(max(kept, key=lambda other: (other.player != acting_player, other.status)))
+    return (*kept, session)
 
 
 def expire_sessions(sessions: Sessions, should_expire: Callable[[Session], bool]) -> Sessions:
@@ -152,103 +246,11 @@ def expire_sessions(sessions: Sessions, should_expire: Callable[[Session], bool]
     )
 
 
-def is_connected(sessions: Iterable[Session], player: int, engine_connected: bool | None) -> bool:
-    """Return whether a player has a live session.
-
-    A player with no known session counts as connected, unless the engine reported otherwise.
-    """
-    has_session = False
-    for session in sessions:
-        if session.player == player:
-            if session.status is SessionStatus.LIVE:
-                return True
-            has_session = has_session or session.status is not SessionStatus.GONE
-    return not has_session and engine_connected is not False
-
-
-def latest_session(sessions: Iterable[Session], player: int) -> Session | None:
-    """Return the player's session that connected or disconnected most recently, if any."""
-    latest = None
-    for session in sessions:
-        is_later = latest is None or session.since > latest.since
-        if is_later and session.player == player and session.status is not SessionStatus.GONE:
-            latest = session
-    return latest
-
-
-def last_disconnected_session(sessions: Iterable[Session], player: int) -> Session | None:
-    """Return the session that determines when and why a player disconnected, if any.
-
-    This is the last to end among the sessions that had a connect event. If none had one, it is
-    the first to end, so that repeated reports cannot move the disconnect time later.
-    """
-    ended_statuses = (SessionStatus.SUSPENDED, SessionStatus.DEAD, SessionStatus.KILLED)
-    ended = [
-        session
-        for session in sessions
-        if session.player == player and session.status in ended_statuses
-    ]
-    once_connected = [session for session in ended if session.connected_at is not None]
-    if once_connected:
-        return max(once_connected, key=lambda session: session.since)
-    return min(ended, key=lambda session: session.since, default=None)
-
-
-def _connect(session: Session, event: PresenceEvent) -> Session:
-    latest = session.timestamp if session.status is SessionStatus.GONE else session.opened
-    if event.timestamp <= latest:
-        return session
-    session = Session(
-        id=event.session,
-        player=event.player,
-        source=event.source,
-        timestamp=max(session.timestamp, event.timestamp),
-        since=event.effective_time,
-        opened=event.timestamp,
-        connected_at=event.effective_time,
-        disconnects=session.disconnects,
-    )
-    for disconnect in session.disconnects:
-        if disconnect.timestamp >= event.timestamp:  # it overtook this connect
-            session = _end(session, disconnect.effective_time, disconnect.reason, disconnect.trace)
-    return session
-
-
-def _disconnect(session: Session, event: PresenceEvent) -> Session:
-    if any(seen.timestamp == event.timestamp for seen in session.disconnects):
-        return session
-    if session.status is SessionStatus.GONE:  # the player may have taken the seat again
-        session = replace(session, status=SessionStatus.LIVE, connected_at=None)
-    disconnects = sorted((*session.disconnects, event), key=lambda seen: seen.timestamp)
-    return replace(
-        _end(session, event.effective_time, event.reason, event.trace),
-        timestamp=max(session.timestamp, event.timestamp),
-        disconnects=tuple(disconnects[-MAX_DISCONNECTS:]),
-    )
-
-
-def _reset(session: Session, reset: SessionReset) -> Session:
-    if session.source != reset.source or session.connected_at is None:
-        return session
-    # A connect wins a tie, because players reconnect as soon as the gateway has restarted.
-    return _end(session, reset.effective_time) if session.opened < reset.timestamp else session
-
-
-def _supersede(session: Session, sole: PresenceEvent) -> Session:
-    """End a session for a `sole` connect, unless the same gateway dates it after that connect."""
-    if session.player != sole.player or session.connected_at is None:
-        return session
-    if session.source == sole.source and session.opened > sole.timestamp:
-        return session
-    ended = _end(session, sole.effective_time)
-    return session if ended == session else replace(ended, status=SessionStatus.KILLED)
-
-
-def _end(session: Session, at: int, reason: str | None = None, trace: str | None = None) -> Session:
+def _end(session: Session, end: SessionEnd) -> Session:
     """End a session. The earliest end counts, but it is never earlier than the connect."""
     if session.status is SessionStatus.GONE:
         return session
-    start = at if session.connected_at is None else session.connected_at
-    if session.status is SessionStatus.LIVE or start <= at < session.since:
-        session = replace(session, since=max(start, at), reason=reason, trace=trace)
+    start = end.date if session.connected_at is None else session.connected_at
+    if session.is_open or start <= end.date < session.since:
+        session = replace(session, end=replace(end, date=max(start, end.date)))
     return replace(session, status=SessionStatus.DEAD)

@@ -1,143 +1,172 @@
 """The immutable state that the seats of a poker table share.
 
-Ids are stored as digests, and times are microseconds since the Unix epoch. Timestamps are compared
-only within one source, except for claims.
+An event's *date* is its timestamp, capped at its arrival time. Dates are compared only within one
+source, except for claims. Ids are digests, and times are microseconds since the Unix epoch.
 """
 
-from typing import NamedTuple
+from zlib import crc32
+
+from msgspec.structs import replace
 
 from statecharts.base.digests import digest64
 from statecharts.base.states import Trigger
 from statecharts.messages.events import Event
-from statecharts.messages.payloads import HandEnded, ProtectionReset
+from statecharts.messages.payloads import HandEnded, ProtectionReset, TurnPayload
 from statecharts.model import accounts
 from statecharts.model.accounts import Accounts
-from statecharts.model.clocks import Corrections
+from statecharts.model.clock import Interval, union
+from statecharts.model.stored import Stored
 
 MAX_HANDS = 32
 """When this many ended hands are stored, the older half is evicted."""
 MAX_SOURCES = 8
-MAX_PAUSE_INTERVALS = 16
+MAX_PAUSES = 16
+MAX_FUTURE_EVENTS = 32
 
 
-class PauseEvent(NamedTuple):
-    """A `table.paused` or `table.resumed` event. `at` is its effective time."""
+class PauseEvent(Stored, frozen=True):
+    """A source's latest `table.paused` or `table.resumed` event."""
 
     source: int
-    timestamp: int
-    at: int
+    date: int
     resumed: bool
 
 
-class PauseInterval(NamedTuple):
-    """A period in which the table was paused. `end` is None until it resumes."""
-
-    start: int
-    end: int | None
-
-
-class HandWatermarks(NamedTuple):
-    """Timestamps that detect a source's duplicate `hand.ended` after the hand id is evicted."""
+class HandWatermarks(Stored, frozen=True):
+    """Dates that detect a source's duplicate `hand.ended` after the hand id is evicted."""
 
     source: int
     latest: int
-    """The latest timestamp received."""
+    """The latest date received."""
     halfway: int | None = None
     """The value of `latest` when the list of ended hands was last half full."""
     evicted: int | None = None
-    """Hands that ended up to this timestamp may be duplicates, so they earn no budget refill."""
+    """Hands that ended up to this date may be duplicates, so they earn no budget refill."""
 
 
-class ProtectionResetRecord(NamedTuple):
-    """A `protection.reset` event, stored to detect duplicates. Player 0 means all players."""
+class PlayerEvent(Stored, frozen=True):
+    """The latest event of some type about one player from one source. Player 0 means everyone."""
 
     player: int
     source: int
-    timestamp: int
+    date: int
 
 
-class Claim(NamedTuple):
+def add_if_newer(known: tuple[PlayerEvent, ...], event: PlayerEvent) -> tuple[PlayerEvent, ...]:
+    """Replace the entry for an event's player and source. Return `known` if that is no older."""
+    others = []
+    for other in known:
+        if (other.player, other.source) != (event.player, event.source):
+            others.append(other)
+        elif other.date >= event.date:
+            return known
+    return (*others, event)[-MAX_SOURCES:]
+
+
+class Claim(Stored, frozen=True):
     """A `table.claimed` event."""
 
     engine: str
-    timestamp: int
+    date: int
 
 
-class Table(NamedTuple):
+class Table(Stored, frozen=True):
     """The state of a poker table, apart from its seats."""
 
     ended_hands: tuple[int, ...] = ()
     """Recently ended hands, in arrival order."""
-    closings: tuple[tuple[int, int], ...] = ()
-    """Pairs of a source and the timestamp of its latest `table.closed`."""
-    pause_events: tuple[PauseEvent, ...] = ()
-    """Each source's latest pause or resume event, in arrival order. The last one applies."""
-    accounts: Accounts = ()
-    protection_resets: tuple[ProtectionResetRecord, ...] = ()
     hand_watermarks: tuple[HandWatermarks, ...] = ()
-    pause_intervals: tuple[PauseInterval, ...] = ()
-    """Recent pauses, merged across sources."""
-    corrections: Corrections = ()
-    """The timestamps given to recent future-dated events."""
+    closings: tuple[PlayerEvent, ...] = ()
+    accounts: Accounts = ()
+    protection_resets: tuple[PlayerEvent, ...] = ()
+    pause_events: tuple[PauseEvent, ...] = ()
+    pauses: tuple[Interval, ...] = ()
+    """The union of the recent pauses that have ended."""
+    paused_at: int | None = None
+    """When the table was paused, or None if it is running."""
+    repeated_pause: int | None = None
+    """The date of a pause that arrived after its resume. See `_repeat_pause`."""
     claim: Claim | None = None
-    """The latest takeover. Arrival order cannot identify a delayed claim, so its time does."""
+    """The latest takeover. Arrival order cannot identify a delayed claim, so its date does."""
+    future_events: tuple[tuple[int, int], ...] = ()
+    """The timestamps and checksums of recent events that were dated after their arrival."""
 
     def recipient(self, engine: str, started: int) -> str:
-        """Return the recipient for a turn of `engine`, given the timestamp of its start."""
-        return self.claim.engine if self.claim and self.claim.timestamp >= started else engine
+        """Return the recipient for a turn of `engine`, given the date of its start."""
+        return self.claim.engine if self.claim and self.claim.date >= started else engine
 
-    @property
-    def paused_at(self) -> int | None:
-        """When the table was paused, or None if it is running."""
-        if not self.pause_events or self.pause_events[-1].resumed:
-            return None
-        return self.pause_events[-1].at
+    def has_seen(self, event: Event) -> bool:
+        """Return whether an event repeats one that `remember` has stored."""
+        return any(
+            timestamp == event.timestamp and checksum == _checksum(event)
+            for timestamp, checksum in self.future_events
+        )
+
+    def remember(self, event: Event, arrival: int) -> "Table":
+        """Store an event if its duplicates could not be recognized otherwise.
+
+        Duplicates are recognized by their turn id, their hand id or their date. But each copy of
+        an event with a future timestamp has a different date, which is its arrival time.
+        """
+        if event.timestamp <= arrival or isinstance(event.data, TurnPayload | HandEnded):
+            return self
+        known = (*self.future_events, (event.timestamp, _checksum(event)))
+        return replace(self, future_events=known[-MAX_FUTURE_EVENTS:])
 
 
-def apply_table_event(table: Table, event: Event, effective_time: int, at: int) -> Table:
+def apply_table_event(table: Table, event: Event, arrival: int) -> Table:
     """Apply a table-level event, such as `hand.ended` or `table.paused`.
 
     Args:
         table: The state before the event.
         event: The event.
-        effective_time: The event's timestamp, capped at its arrival time.
-        at: The arrival time.
+        arrival: Its arrival time.
 
     Returns:
         The new state, or `table` itself if the event is a duplicate, outdated or of another type.
     """
+    source, date, updated = digest64(event.source), min(event.timestamp, arrival), table
     match event.name:
         case Trigger.HAND_ENDED:
-            return _apply_hand_ended(table, event, effective_time)
-        case Trigger.TABLE_CLOSED:
-            return _apply_table_closed(table, event, at)
+            return _end_hand(table, event.payload(HandEnded), source, date)
         case Trigger.TABLE_PAUSED | Trigger.TABLE_RESUMED:
-            return _update_pause_intervals(_apply_pause_event(table, event, effective_time), at)
-        case Trigger.TABLE_CLAIMED if not table.claim or event.timestamp > table.claim.timestamp:
-            return table._replace(claim=Claim(event.source, event.timestamp))
+            updated = _pause_or_resume(table, event, arrival)
+        case Trigger.TABLE_CLAIMED if not table.claim or date > table.claim.date:
+            updated = replace(table, claim=Claim(event.source, date))
+        case Trigger.TABLE_CLOSED:
+            closings = add_if_newer(table.closings, PlayerEvent(0, source, date))
+            if closings is not table.closings:
+                updated = replace(_resume(table, arrival), closings=closings, accounts=())
         case Trigger.PROTECTION_RESET:
-            return _apply_protection_reset(table, event, effective_time)
-    return table
+            player_id = event.payload(ProtectionReset).player_id
+            player = 0 if player_id is None else digest64(player_id)
+            resets = add_if_newer(table.protection_resets, PlayerEvent(player, source, date))
+            if resets is not table.protection_resets:
+                cleared = accounts.reset_protection(table.accounts, player or None, date)
+                updated = replace(table, protection_resets=resets, accounts=cleared)
+    return table if updated == table else updated
 
 
-def _apply_hand_ended(table: Table, event: Event, effective_time: int) -> Table:
-    payload = event.payload(HandEnded)
+def _checksum(event: Event) -> int:
+    return crc32(f"{event.source} {event.name} {event.seat} {event.data!r}".encode())
+
+
+def _end_hand(table: Table, payload: HandEnded, source: int, date: int) -> Table:
     hand, players = digest64(payload.hand_id), payload.players
-    source, timestamp = digest64(event.source), event.timestamp
     watermarks = {item.source: item for item in table.hand_watermarks}
-    current = watermarks.pop(source, HandWatermarks(source, timestamp - 1))
+    current = watermarks.pop(source, HandWatermarks(source, date - 1))
     is_duplicate = hand in table.ended_hands
-    if is_duplicate and current.latest >= timestamp:
+    if is_duplicate and current.latest >= date:
         return table
-    earns_refill = not is_duplicate and (current.evicted is None or timestamp > current.evicted)
-    current = current._replace(latest=max(current.latest, timestamp))
-    table = table._replace(hand_watermarks=(*watermarks.values(), current)[-MAX_SOURCES:])
+    earns_refill = not is_duplicate and (current.evicted is None or date > current.evicted)
+    current = replace(current, latest=max(current.latest, date))
+    table = replace(table, hand_watermarks=(*watermarks.values(), current)[-MAX_SOURCES:])
     if not is_duplicate:
         table = _add_ended_hand(table, hand)
     if not earns_refill:
         return table
     dealt_in = None if players is None else frozenset(digest64(player) for player in players)
-    return table._replace(accounts=accounts.count_hand(table.accounts, dealt_in, effective_time))
+    return replace(table, accounts=accounts.count_hand(table.accounts, dealt_in, date))
 
 
 def _add_ended_hand(table: Table, hand: int) -> Table:
@@ -145,63 +174,47 @@ def _add_ended_hand(table: Table, hand: int) -> Table:
     hands, watermarks, half = (*table.ended_hands, hand), table.hand_watermarks, MAX_HANDS // 2
     if len(hands) == half or len(hands) >= MAX_HANDS:
         watermarks = tuple(
-            [item._replace(halfway=item.latest, evicted=item.halfway) for item in watermarks]
+            replace(item, halfway=item.latest, evicted=item.halfway) for item in watermarks
         )
-    return table._replace(
-        ended_hands=hands[-half:] if len(hands) >= MAX_HANDS else hands, hand_watermarks=watermarks
-    )
+    hands = hands[-half:] if len(hands) >= MAX_HANDS else hands
+    return replace(table, ended_hands=hands, hand_watermarks=watermarks)
 
 
-def _apply_table_closed(table: Table, event: Event, at: int) -> Table:
-    source = digest64(event.source)
-    closed_at = dict(table.closings)
-    if closed_at.pop(source, event.timestamp - 1) >= event.timestamp:
-        return table
-    closings = (*closed_at.items(), (source, event.timestamp))[-MAX_SOURCES:]
-    pauses = tuple(pause._replace(resumed=True) for pause in table.pause_events)
-    return _update_pause_intervals(
-        table._replace(closings=closings, pause_events=pauses, accounts=()), at
-    )
+def _pause_or_resume(table: Table, event: Event, arrival: int) -> Table:
+    """Apply a pause or resume. The latest from a source counts, and a resume wins a tie."""
+    source, resumed = digest64(event.source), event.name is Trigger.TABLE_RESUMED
+    date, is_future = min(event.timestamp, arrival), event.timestamp > arrival
+    known = {item.source: item for item in table.pause_events}
+    last = known.pop(source, PauseEvent(source, -1, resumed=True))
+    if not is_future and (last.date, last.resumed) >= (date, resumed):
+        return table if resumed else _repeat_pause(table, date)
+    # A future timestamp proves nothing, so it must not make the next resume look outdated.
+    latest = PauseEvent(source, last.date + 1 if is_future else date, resumed)
+    table = replace(table, pause_events=(*known.values(), latest)[-MAX_SOURCES:])
+    return _resume(table, arrival) if resumed else _pause(table, date)
 
 
-def _apply_pause_event(table: Table, event: Event, effective_time: int) -> Table:
-    """Store a pause or resume unless its source has sent a later one. A resume wins a tie."""
-    pause = PauseEvent(
-        digest64(event.source), event.timestamp, effective_time, event.name is Trigger.TABLE_RESUMED
-    )
-    others = []
-    for previous in table.pause_events:
-        if previous.source != pause.source:
-            others.append(previous)
-        elif (previous.timestamp, previous.resumed) >= (pause.timestamp, pause.resumed):
-            return table
-    return table._replace(pause_events=(*others, pause)[-MAX_SOURCES:])
+def _pause(table: Table, date: int) -> Table:
+    paused_at = date if table.paused_at is None else min(table.paused_at, date)
+    return replace(table, paused_at=paused_at, repeated_pause=None)
 
 
-def _update_pause_intervals(table: Table, at: int) -> Table:
-    """Open or close a pause interval after an event that arrived at `at`."""
-    *earlier, last = table.pause_intervals or (PauseInterval(0, 0),)
-    if table.paused_at is not None and last.end is not None:
-        interval = PauseInterval(max(table.paused_at, last.end), None)
-        return table._replace(
-            pause_intervals=(*table.pause_intervals, interval)[-MAX_PAUSE_INTERVALS:]
-        )
-    if table.paused_at is None and last.end is None:
-        return table._replace(pause_intervals=(*earlier, last._replace(end=max(at, last.start))))
-    return table
+def _repeat_pause(table: Table, date: int) -> Table:
+    """Apply a pause that is dated before its source's latest pause or resume.
+
+    It lasted until the next resume. It may be a duplicate, so it does not stop the table again. But
+    an engine that recovers twice repeats its backdated pause, so a new resume ends it once more.
+    """
+    end = next((end for _, end in table.pauses if end >= date), None)
+    if end is None:
+        return table if table.paused_at is None else _pause(table, date)
+    repeated = date if table.paused_at is None else None
+    pauses = union([*table.pauses, (date, end)])
+    return replace(table, pauses=pauses, repeated_pause=repeated)
 
 
-def _apply_protection_reset(table: Table, event: Event, effective_time: int) -> Table:
-    player_id = event.payload(ProtectionReset).player_id
-    player = 0 if player_id is None else digest64(player_id)
-    reset = ProtectionResetRecord(player, digest64(event.source), event.timestamp)
-    others = []
-    for previous in table.protection_resets:
-        if previous[:2] != reset[:2]:
-            others.append(previous)
-        elif previous.timestamp >= reset.timestamp:
-            return table
-    return table._replace(
-        protection_resets=(*others, reset)[-MAX_SOURCES:],
-        accounts=accounts.reset_protection(table.accounts, player or None, effective_time),
-    )
+def _resume(table: Table, arrival: int) -> Table:
+    """End the pause when the event arrives, whatever its date."""
+    start = min(at for at in (table.paused_at, table.repeated_pause, arrival) if at is not None)
+    pauses = union([*table.pauses, (start, arrival)])[-MAX_PAUSES:]
+    return replace(table, pauses=pauses, paused_at=None, repeated_pause=None)

@@ -8,6 +8,7 @@ covers_formats: [cash]       # opening note
 covers_discards:             # D6a, D6b
   - Crazy Pineapple
   - Crazy Pineapple Hi/Lo    # assumption 6
+time_bank_while_disconnected: always  # T4
 buffer_seconds: 3            # T7
 grace:                       # I.ii.B
   - {pot_below_big_blinds: 5, seconds: 15}
@@ -19,12 +20,11 @@ free_check: at_turn_end      # I.i
 all_in_protection: null      # D7
 
 # Assumptions
-buffer_for: everyone                             # assumption 1
-min_seconds_after_return: 0                      # assumption 2
-max_seconds_after_return: null                   # assumption 2
-time_bank_while_disconnected: if_grace_eligible  # assumption 3
-disconnected_before_turn: same                   # assumption 8
-on_connected_timeout: check_else_fold            # assumption 9
+buffer_for: everyone                   # assumption 1
+min_seconds_after_return: 0            # assumption 2
+max_seconds_after_return: null         # assumption 2
+disconnected_before_turn: same         # assumption 8
+on_connected_timeout: check_else_fold  # assumption 9
 
 assumed: [buffer_for, min_seconds_after_return, max_seconds_after_return,
-  time_bank_while_disconnected, disconnected_before_turn, on_connected_timeout]
+  disconnected_before_turn, on_connected_timeout]

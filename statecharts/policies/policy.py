@@ -145,12 +145,12 @@ class Policy(Section):
     """Treats a disconnected player as all-in instead of folding them. `null` disables it."""
 
     buffer_seconds: Annotated[float, Duration(maximum=60, allow_zero=True)] = 3
-    """A wait between the end of the turn and the grace period, so that events in transit can
-    arrive. It applies only if a grace period could follow. Defaults to 0 if `grace` is empty."""
+    """A wait after the end of the turn, so that events in transit can arrive. A player who is known
+    to be disconnected gets it only before a grace period. Defaults to 0 if `grace` is empty."""
 
     buffer_for: Literal["everyone", "disconnected"] = "everyone"
-    """Who gets the buffer: `everyone`, because a disconnect may not have been reported yet, or only
-    players known to be `disconnected`. The others still get `disconnect_report_seconds`."""
+    """Who gets the buffer: `everyone`, because an action or a disconnect may be in transit, or
+    only players known to be `disconnected`. The others still get `disconnect_report_seconds`."""
 
     disconnect_report_seconds: Annotated[float, Duration(maximum=60, allow_zero=True)] = 3
     """How long after the turn ends to wait for a disconnect report, if the player appears connected
@@ -163,7 +163,7 @@ class Policy(Section):
 
     time_bank_while_disconnected: Literal[
         "if_grace_eligible", "with_money_in_pot", "always", "never"
-    ] = "if_grace_eligible"
+    ] = "always"
     """When a disconnected player's time bank starts. `if_grace_eligible` starts it only if a grace
     period could follow. Defaults to `never` if `grace` is empty."""
 
@@ -234,10 +234,14 @@ class Policy(Section):
         return bool(self.grace or self.all_in_protection or self.storm.hold_seconds)
 
     @cached_property
+    def buffer_if_connected(self) -> int:
+        """The buffer of a player who is not known to be disconnected, in microseconds."""
+        return self.buffer if self.buffer_for == "everyone" else 0
+
+    @cached_property
     def report_wait(self) -> int:
         """How long a player who appears connected is waited for after the turn, in microseconds."""
-        buffer = self.buffer if self.buffer_for == "everyone" else 0
-        return max(buffer, from_seconds(self.disconnect_report_seconds))
+        return max(self.buffer_if_connected, from_seconds(self.disconnect_report_seconds))
 
     @cached_property
     def min_after_reconnect(self) -> int:
@@ -268,14 +272,25 @@ class Policy(Section):
 
         Args:
             pot: The pot that `grace_pot_basis` selects, in the same unit as `big_blind`.
-            big_blind: The nominal big blind, which must be positive.
+            big_blind: The nominal big blind. 0 selects the last tier.
             turn_time: The length of the turn timer in microseconds.
 
         Returns:
             The length in microseconds, or 0 if the policy has no grace period.
         """
-        size = in_big_blinds(pot, big_blind)
-        return next((tier.duration(turn_time) for tier in self.grace if tier.applies_to(size)), 0)
+        for tier in self.grace[:-1]:
+            if big_blind and tier.applies_to(in_big_blinds(pot, big_blind)):
+                return tier.duration(turn_time)
+        return self.grace[-1].duration(turn_time) if self.grace else 0
+
+    def allowance(self, turn_time: int) -> int:
+        """Return the most that the policy can add to a turn and its time bank.
+
+        Both the result and `turn_time`, the length of the turn timer, are in microseconds.
+        """
+        grace = max((tier.duration(turn_time) for tier in self.grace), default=0)
+        hold = from_seconds(self.storm.hold_seconds)
+        return max(self.buffer + grace, self.report_wait) + self.min_after_reconnect + hold
 
     def uncovered_reason(self, format_: str, kind: str, variant: str | None) -> str | None:
         """Return why a turn is not covered (`format`, `kind` or `variant`), or None if it is."""

@@ -21,7 +21,7 @@ class Action(StrEnum):
 
 
 class Basis(StrEnum):
-    """Whether a decision follows from adda52's published text or from an assumption."""
+    """Whether a decision follows from the poker room's published text or from an assumption."""
 
     TEXT = "text"
     ASSUMPTION = "ours"
@@ -52,17 +52,12 @@ class Rationale:
     """The justification for a rule.
 
     Attributes:
-        source: The clause of the published policy, or `ASSUMPTION` if no clause applies.
+        source: The clause of adda52's published policy, or `ASSUMPTION` if no clause applies.
         sentence: An explanation addressed to the player.
     """
 
     source: str
     sentence: str
-
-    @property
-    def basis(self) -> Basis:
-        """Whether the rule is published or assumed."""
-        return Basis.ASSUMPTION if self.source == ASSUMPTION else Basis.TEXT
 
 
 ASSUMPTION = "assumption"

@@ -1,0 +1,347 @@
+"""The statechart's entry, exit and transition actions. They modify the step's copy of the seat."""
+
+from typing import Any
+
+from msgspec.structs import replace
+
+from statecharts.admission import choice_at_start, is_away, start_hashes, sync_pauses
+from statecharts.base.digests import digest64
+from statecharts.base.time import MILLISECOND, from_seconds
+from statecharts.guards import is_unknown, uncovered_reason
+from statecharts.messages.events import Event
+from statecharts.messages.outputs import DecisionMade, PolicyRef, SeatAdvice, TurnUncovered
+from statecharts.messages.payloads import (
+    BettingTurn,
+    DiscardTurn,
+    TimeBankTurn,
+    TurnActed,
+    TurnExtended,
+    TurnStarted,
+)
+from statecharts.model import entitlements
+from statecharts.model.accounts import MAX_PROTECTION_USES, Account
+from statecharts.model.clock import TurnClock
+from statecharts.model.presence import Presence
+from statecharts.model.seat import Seat
+from statecharts.model.step import Step, TimerFired
+from statecharts.model.table import MAX_SOURCES
+from statecharts.model.turn import Grace, Stakes, Turn
+from statecharts.policies.policy import Policy
+from statecharts.policies.rules import Action, Rule
+from statecharts.verdict import find_basis, find_verdict
+
+_NO_STAKES = Stakes()
+
+# -- Opening and closing a turn
+
+
+def open_turn(step: Step) -> None:
+    """Start the turn's clock at the event's date, unless that would cost the player much time."""
+    start, event, seat, context = step.payload(TurnStarted), step.event, step.seat, step.context
+    _record_start(step, start)
+    clock = TurnClock(max(step.date, step.at - context.max_clock_lag))
+    seat.turn = turn = Turn(
+        start.turn_id,
+        start.hand_id,
+        start.player_id,
+        start.kind,
+        step.policy,
+        step.table.recipient(event.source, step.date),
+        step.source,
+        step.date,
+        event.timestamp - step.date,
+        *start_hashes(event),
+        engine_connected=start.connected,
+        stakes=_stakes(start, step.policy) if isinstance(start, BettingTurn) else _NO_STAKES,
+        turn_time=from_seconds(start.turn_seconds),
+        clock=clock,
+        bank=from_seconds(start.time_bank_seconds) if isinstance(start, TimeBankTurn) else 0,
+    )
+    if outages := [outage for outage in context.outages if outage[1] > clock.started]:
+        turn.clock, turn.had_outage = clock.stop(outages), True
+    sync_pauses(step)
+    for extension in seat.extensions:  # an extension may arrive before the start
+        if extension.turn == digest64(start.turn_id):
+            turn.extension += extension.duration
+    if isinstance(start, DiscardTurn):
+        turn.cards, turn.choice = start.cards, choice_at_start(step, start)
+    if is_away(step):
+        turn.away_at = 0
+    if seat.presence() is not Presence.CONNECTED:
+        turn.disconnects = 1
+    elif step.policy.consecutive_grace_seconds:  # only the engine may have reported the reconnect
+        step.store(step.account.after_reconnect())
+
+
+def announce_uncovered(step: Step) -> None:
+    """Notify the engine that the policy does not cover this turn."""
+    start, seat = step.payload(TurnStarted), step.seat
+    _record_start(step, start)
+    seat.remember_closed(start.turn_id, start_hashes(step.event)[1])
+    engine = step.table.recipient(step.event.source, step.date)
+    reason = uncovered_reason(step)
+    step.effects.append(
+        TurnUncovered(**header(seat, start, engine, step.policy, step.at), reason=reason)
+    )
+
+
+def close_turn(step: Step) -> None:
+    """Forget the turn, except for its id. After a fallback, undo what it was charged."""
+    turn, cause = step.turn, step.cause
+    data = cause.data if isinstance(cause, Event) else None
+    if turn.refund and isinstance(data, TurnActed) and data.by == "fallback":
+        # A `protection.reset` since the decision stays in force.
+        uses = (use for use in step.account.protection_uses if use in turn.refund.protection_uses)
+        step.store(replace(turn.refund, protection_uses=tuple(uses)))
+    step.seat.remember_closed(turn.turn_id, turn.fingerprint)
+    step.seat.turn = None
+
+
+def header(
+    seat: Seat, turn: Turn | TurnStarted, engine: str, policy: Policy, at: int
+) -> dict[str, Any]:
+    """Return the fields that all notices about a turn share, with the next sequence number."""
+    return {
+        "at": at,
+        "table_id": seat.table_id,
+        "seat": seat.number,
+        "hand_id": turn.hand_id,
+        "turn_id": turn.turn_id,
+        "player_id": turn.player_id,
+        "recipient": engine,
+        "seq": seat.next_seq(),
+        "policy": PolicyRef(name=policy.name, digest=policy.digest),
+    }
+
+
+def _record_start(step: Step, start: TurnStarted) -> None:
+    seat, starts = step.seat, dict(step.seat.latest_starts)
+    previous = starts.pop(step.source, 0)
+    # A future timestamp proves nothing, so it must not make the next start look outdated.
+    latest = step.source, previous if step.is_future_dated else step.date
+    seat.latest_starts = (*starts.items(), latest)[-MAX_SOURCES:]
+    seat.player = digest64(start.player_id)
+
+
+def _stakes(start: BettingTurn, policy: Policy) -> Stakes:
+    amounts = start.scaled_amounts()
+    contributed, voluntary = amounts.contributed, amounts.contributed_voluntarily
+    if policy.grace_eligibility == "voluntary_chip" and voluntary is not None:
+        contributed = voluntary
+    pot = amounts.pot if policy.grace_pot_basis == "total" else amounts.main_pot
+    return Stakes(
+        start.to_call, amounts.to_call, contributed, pot, amounts.big_blind, start.protection_left
+    )
+
+
+# -- Turn time, time bank and buffer
+
+
+def extend_turn(step: Step) -> None:
+    """Extend the turn timer, or the time bank if it has started. The turn gets a new end."""
+    turn, duration = step.turn, from_seconds(step.payload(TurnExtended).seconds)
+    if turn.in_bank:
+        turn.bank += duration
+    else:
+        turn.extension += duration
+    turn.presence_at_end, turn.buffer = Presence.CONNECTED, 0
+
+
+def start_bank(step: Step) -> None:
+    """Start the time bank. It is free if the player gets it only through the benefit of doubt."""
+    turn = step.turn
+    if not turn.in_bank:
+        is_owed_anyway = entitlements.has_bank_if_disconnected(turn)
+        turn.is_bank_free = entitlements.is_in_doubt(step) and not is_owed_anyway
+        turn.in_bank = True
+
+
+def charge_bank(step: Step) -> None:
+    """Record how much of the time bank the player has used."""
+    turn = step.turn
+    if turn.in_bank and not turn.is_bank_free:
+        turn.bank_used = min(turn.bank, max(0, step.used - turn.timer_end))
+
+
+def start_buffer(step: Step) -> None:
+    """Fix the length of the buffer, and remember the player's presence at the end of the turn."""
+    turn = step.turn
+    turn.buffer = entitlements.buffer_length(step)
+    turn.presence_at_end = entitlements.presence_at_end(step)
+
+
+# -- Grace period
+
+
+def grace_end(turn: Turn) -> int:
+    """Return the reading at which the extra time ends."""
+    assert turn.grace is not None  # noqa: S101 - guaranteed by the state
+    return turn.grace.end
+
+
+def return_end(turn: Turn) -> int:
+    """Return the reading by which a player who has reconnected must act."""
+    return (turn.grace and turn.grace.return_end) or grace_end(turn)
+
+
+def start_grace(step: Step) -> None:
+    """Start the grace period or, if none is owed, the minimum time after a reconnect."""
+    turn = step.turn
+    turn.presence_at_end = entitlements.presence_at_end(step)
+    period_end = entitlements.grace_period(step)[1] if entitlements.is_owed_grace(step) else 0
+    minimum_end = turn.minimum_end if entitlements.is_owed_minimum(step) else 0
+    turn.grace = Grace(
+        end=max(period_end, minimum_end, min(step.now, turn.end + turn.buffer)),
+        charged=_chargeable_period(step),
+        is_settled=bool(minimum_end) and not period_end,
+    )
+
+
+def grant_time_to_act(step: Step) -> None:
+    """Apply the policy's limits on the time to act after the first reconnect."""
+    turn, grace = step.turn, step.grace
+    if grace.is_settled:
+        return
+    end = turn.policy.deadline_after_reconnect(step.now, grace.end)
+    end = max(end, turn.end + turn.buffer, grace.return_end or 0)
+    # A session from before the end of the turn may already be dead, so it forfeits no grace time.
+    if end < grace.end and step.used <= turn.end:
+        turn.grace = replace(grace, return_end=end)
+    else:
+        turn.grace = replace(grace, end=end, return_end=None, is_settled=True)
+
+
+def count_disconnect(step: Step) -> None:
+    """Count a further disconnect within the grace period, unless the gateway is only silent."""
+    is_known = step.seat.presence() is Presence.DISCONNECTED
+    step.turn.grace = replace(step.grace, uses=step.grace.uses + is_known, return_end=None)
+
+
+def end_grace(step: Step) -> None:
+    """End the grace period now."""
+    step.turn.grace = replace(step.grace, end=min(step.grace.end, step.now), return_end=None)
+
+
+def extend_grace(step: Step) -> None:
+    """Apply a delayed extension without taking away the grace period that has already started."""
+    grace, duration = step.grace, from_seconds(step.payload(TurnExtended).seconds)
+    step.turn.grace = replace(
+        grace,
+        end=grace.end + duration,
+        charged=grace.charged and (grace.charged[0] + duration, grace.charged[1] + duration),
+        return_end=grace.return_end and grace.return_end + duration,
+    )
+
+
+def start_hold(step: Step) -> None:
+    """Postpone the decision until the storm has passed. The extra time is free."""
+    grace = step.grace
+    end = grace.end if grace.is_held else step.now + entitlements.storm_hold(step)
+    step.turn.grace = replace(grace, end=max(end, grace.end), return_end=None, is_held=True)
+
+
+def charge_grace(step: Step) -> None:
+    """Charge the grace time that the player has used to their account."""
+    if step.grace.charged and step.used >= step.turn.end:
+        _charge(step, *step.grace.charged)
+
+
+def _chargeable_period(step: Step) -> tuple[int, int] | None:
+    """Return the grace period, unless the player has none or the operator caused the disconnect."""
+    if (
+        entitlements.presence_at_end(step) is not Presence.DISCONNECTED
+        or entitlements.is_operator_at_fault(step)
+        or entitlements.forfeits_grace(step)
+        or not entitlements.grace_length(step)
+    ):
+        return None
+    return entitlements.grace_period(step)
+
+
+def _charge(step: Step, start: int, period_end: int) -> None:
+    turn, policy, account = step.turn, step.turn.policy, step.account
+    hand, end = digest64(turn.hand_id), min(step.used, period_end)
+    turn.grace_used = max(0, end - max(start, turn.end))
+    if policy.grace_uses_per_hand is not None and period_end > turn.end:
+        account = account.for_hand(hand)
+        account = replace(account, hand_uses=account.hand_uses + 1)
+    if policy.budget is not None and end > start:
+        account = account.charge(policy.budget, hand, turn.date, end - start)
+        account = replace(account, charged_until=turn.clock.instant(end))
+    _spend(step, account)
+
+
+def _spend(step: Step, account: Account) -> None:
+    """Update the player's account in a way that a fallback undoes."""
+    if account != step.account:
+        step.turn.refund = step.turn.refund or step.account
+        step.store(account)
+
+
+# -- The decision
+
+
+def decide(step: Step) -> None:
+    """Publish the verdict, and any advice that follows from it."""
+    turn, seat, policy = step.turn, step.seat, step.turn.policy
+    verdict, presence = find_verdict(step), seat.presence()
+    basis = find_basis(step, verdict)
+    # A grace period that counts from the disconnect may have run out within the turn.
+    if not turn.grace and turn.away_at is None and (period := _chargeable_period(step)):
+        _charge(step, *period)
+    if verdict.action is Action.ALL_IN and not is_unknown(step):
+        _use_protection(step)
+    if policy.consecutive_grace_seconds and presence is Presence.DISCONNECTED:
+        _spend(step, step.account.after_disconnected_turn(step.at))
+    budget_left = entitlements.budget_left(step, turn)
+    chosen = turn.choice.card if turn.choice else None
+    assert isinstance(step.cause, TimerFired)  # noqa: S101 - only timers decide
+    turn.decision = DecisionMade(
+        **header(seat, turn, turn.engine, policy, step.at),
+        action=verdict.action,
+        card=(chosen or turn.cards[-1]) if verdict.action is Action.DISCARD else None,
+        rule=verdict.rule,
+        basis=basis,
+        connected=presence is Presence.CONNECTED,
+        to_call=turn.stakes.to_call,
+        time_bank_used_ms=turn.bank_used // MILLISECOND,
+        late_ms=max(0, step.cause.fired_at - step.at) // MILLISECOND,
+        budget_left_ms=None if budget_left is None else budget_left // MILLISECOND,
+        protection_left=entitlements.protection_left(step),
+    )
+    step.effects.append(turn.decision)
+    seat.remember_closed(turn.turn_id, turn.fingerprint)
+    if policy.advice and (presence is Presence.DISCONNECTED or verdict.rule is Rule.AWAY_STATUS):
+        _advise(step)
+    turn.away_at = None
+
+
+def _use_protection(step: Step) -> None:
+    turn, account = step.turn, step.account
+    uses = (*account.protection_uses, step.at)[-MAX_PROTECTION_USES:]
+    _spend(step, replace(account, protection_uses=uses))
+    if turn.stakes.protection_left is not None:
+        turn.stakes = replace(turn.stakes, protection_left=turn.stakes.protection_left - 1)
+
+
+def _advise(step: Step) -> None:
+    """Count an absent player's decision, and publish any sit-out or vacate advice now due."""
+    turn, account, hand = step.turn, step.account, digest64(step.turn.hand_id)
+    decisions = account.decisions + 1
+    hands = account.decided_hands + (account.last_decided_hand != hand)
+    advised = account.advised
+    for index, advice in enumerate(turn.policy.advice):
+        if index not in advised and advice.is_reached(decisions, hands):
+            advised += (index,)
+            step.effects.append(
+                SeatAdvice(
+                    **header(step.seat, turn, turn.engine, turn.policy, step.at),
+                    advice=advice.advise,
+                    when=advice.when,
+                    decisions=decisions,
+                    hands=hands,
+                    at_most_seconds=advice.at_most_seconds,
+                )
+            )
+    counted = replace(account, decisions=decisions, decided_hands=hands, last_decided_hand=hand)
+    _spend(step, replace(counted, advised=advised))

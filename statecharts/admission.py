@@ -1,0 +1,567 @@
+"""Admission: is an input new, valid and about the open turn, and which signal is it, if any?
+
+Whatever needs no state change is recorded here, such as sessions, card choices and pauses. Dates
+are compared only between events from the same source, because the clocks of different sources may
+disagree. The exception is the choice between ignoring and rejecting the start of a finished turn.
+"""
+
+import math
+from collections.abc import Callable, Mapping
+from enum import Enum
+from functools import cache
+from operator import itemgetter
+from zlib import crc32
+
+from msgspec import json
+from msgspec.structs import replace
+
+from statecharts.base import money
+from statecharts.base.digests import digest64
+from statecharts.base.states import (
+    GRACE_STATES,
+    OPEN_STATES,
+    PRESENCE_TRIGGERS,
+    TURN_TIME_STATES,
+    Signal,
+    State,
+    Trigger,
+)
+from statecharts.base.time import from_seconds
+from statecharts.messages import payloads
+from statecharts.messages.errors import STALE_AFTER, EventRejectedError, RejectionCode
+from statecharts.messages.events import Event
+from statecharts.model import accounts, presence
+from statecharts.model.entitlements import turn_end_date
+from statecharts.model.presence import Presence, Session, SessionEnd, SessionReset, Sessions
+from statecharts.model.seat import (
+    FINGERPRINT_MASK,
+    MAX_CHOICES,
+    MAX_EXTENSIONS,
+    NEVER_STARTED,
+    AwayStatus,
+    Extension,
+)
+from statecharts.model.step import Outage, Step, TimerFired
+from statecharts.model.table import PlayerEvent, add_if_newer
+from statecharts.model.turn import Choice
+from statecharts.policies.fields import DISCONNECT_REASONS
+
+_IGNORE = "ignore"
+
+
+class Admission(Enum):
+    """What an input means to a seat: a signal for the chart, a recorded fact, or nothing."""
+
+    TURN_STARTED = "a turn started", Signal.START
+    ACTED = "the engine reported an action", Signal.CLOSE
+    CANCELLED = "the engine cancelled the turn", Signal.CLOSE
+    HAND_OVER = "the hand ended", Signal.CLOSE
+    PLAYER_LEFT = "the player left the seat", Signal.CLOSE
+    TABLE_CLOSED = "the table closed", Signal.CLOSE
+    EXTENDED = "the engine extended the turn", Signal.EXTEND
+    DISCONNECTED = "the player is not known to be connected", Signal.DISCONNECT
+    RECONNECTED = "the player opened a new session", Signal.RECONNECT
+    RECOVERED = "the player's gateway is running again", Signal.RECOVER
+    TIMER_DUE = "the timer expired", Signal.TIMEOUT
+    AWAY_TIMER_DUE = "the player is marked away", Signal.AWAY
+
+    SESSION_RECORDED = "the session's status is recorded", None
+    AWAY_STATUS_RECORDED = "a turn is decided immediately while its player is marked away", None
+    CARD_CHOSEN = "the player's latest choice replaces any earlier one", None
+    CARD_CHOSEN_IN_ADVANCE = "the choice is stored until that hand's discard starts", None
+    EXTENSION_BEFORE_START = "the extension is stored until its turn starts", None
+    CLOSED_BEFORE_START = "that turn has not started, and will not be opened", None
+    PLAYER_BACK = "that turn is not open, but the action shows that the player is back", None
+    DEPARTURE_RECORDED = "the departure ends no turn; earlier sessions are removed", None
+    TABLE_CLAIMED = "an engine took over the turns that started before its claim", None
+    PAUSE_RECORDED = "the turn's clock does not run while the table is paused", None
+    OUTAGE = "the turn's clock does not run during an outage", None
+
+    DUPLICATE_START = "the turn has already started or ended", _IGNORE
+    DUPLICATE = "the same or a newer event was already received", _IGNORE
+    TURN_CLOSED = "the turn is closed", _IGNORE
+    HAND_CLOSED = "the hand has ended", _IGNORE
+    TOO_LATE = "the turn timer is no longer running", _IGNORE
+    NOT_AFFECTED = "the seat has no turn that this affects", _IGNORE
+
+    def __init__(self, description: str, effect: str | None) -> None:
+        self.id = self.name.lower().replace("_", "-")
+        self.description = description
+        self.signal = effect if isinstance(effect, Signal) else None
+        self.is_ignored = effect == _IGNORE
+
+
+def admit(step: Step) -> Admission:
+    """Classify a step's input and record its data.
+
+    Raises:
+        EventRejectedError: If the event cannot be applied.
+    """
+    cause, seat = step.cause, step.seat
+    if isinstance(cause, Event):
+        return _HANDLERS.get(cause.name, lambda _: Admission.NOT_AFFECTED)(step)
+    if isinstance(cause, TimerFired):
+        if seat.deadline != step.at:
+            return Admission.NOT_AFFECTED
+        return Admission.TIMER_DUE if step.turn.away_at is None else Admission.AWAY_TIMER_DUE
+    return _admit_outage(step, cause)
+
+
+# -- Turns
+
+
+def start_hashes(event: Event) -> tuple[int, int]:
+    """Return the checksum and the fingerprint of a `turn.started` event, as in `Turn`.
+
+    The event id is left out: a retry may have a new one, and an engine whose counters were reset
+    repeats old ones. So is `connected`, which may change before a retry.
+    """
+    fields = vars(event.data)
+    bank = fields.get("time_bank_seconds") or 0  # an explicit 0 is decoded as 0.0
+    checksum = crc32(json.encode((_hashed_fields(type(event.data))(fields), bank)))
+    with_time = crc32(b"%d" % event.timestamp, checksum)
+    return checksum, with_time % FINGERPRINT_MASK + 1  # 0 is `NEVER_STARTED`
+
+
+@cache
+def _hashed_fields(model: type[payloads.Payload]) -> Callable[[dict[str, object]], object]:
+    """Return a getter for a start's hashed values. Journals store the hashes."""
+    return itemgetter(*sorted(model.model_fields.keys() - {"connected", "time_bank_seconds"}))
+
+
+def _reject(step: Step, code: RejectionCode, detail: str) -> EventRejectedError:
+    return EventRejectedError(code, detail, step.event.identity)
+
+
+def _admit_start(step: Step) -> Admission:
+    start, seat, table = step.payload(payloads.TurnStarted), step.seat, step.table
+    _validate_start(step, start)
+    if seat.has_seen(start.turn_id):
+        if _is_same_turn(step, start):
+            return Admission.DUPLICATE_START
+        detail = "a different turn in this seat had this turn_id; use a new id for every turn"
+        raise _reject(step, RejectionCode.TURN_ID_REUSED, detail)
+    if table.ended_hands and digest64(start.hand_id) in table.ended_hands:
+        # The table stores no time per hand, but a new turn follows the end of every hand.
+        if any(step.date <= ended.latest for ended in table.hand_watermarks):
+            return Admission.HAND_CLOSED
+        detail = "a hand with this hand_id ended before the turn; use a new id for every hand"
+        raise _reject(step, RejectionCode.HAND_ID_REUSED, detail)
+    # A delayed start looks the same as a new turn from an engine whose clock has stepped back.
+    if _is_superseded(step):
+        detail = "the turn is dated before this seat's latest turn; check the engine's clock"
+        raise _reject(step, RejectionCode.OUT_OF_ORDER, detail)
+    for left in (*seat.departures, *table.closings):
+        is_own = left.source == step.source and left.player in (0, digest64(start.player_id))
+        if is_own and left.date > step.date:
+            detail = "the turn is dated before the player left or the table closed"
+            raise _reject(step, RejectionCode.OUT_OF_ORDER, f"{detail}; check the engine's clock")
+    return Admission.TURN_STARTED
+
+
+def _validate_start(step: Step, start: payloads.TurnStarted) -> None:
+    if step.date < step.at - STALE_AFTER:
+        detail = "the turn began more than 10 minutes before the message arrived"
+        raise _reject(step, RejectionCode.STALE, detail)
+    if start.kind == "betting" and start.stack is not None and money.is_zero(start.stack):
+        detail = "a betting turn requires a stack above 0"
+        raise _reject(step, RejectionCode.NO_DECISION_TO_MAKE, detail)
+    if isinstance(start, payloads.DiscardTurn):
+        _validate_card(step, start.chosen, start.cards)
+
+
+def _is_same_turn(step: Step, start: payloads.TurnStarted) -> bool:
+    """Return whether a start with a known turn id belongs to that turn rather than a new one."""
+    checksum, fingerprint = start_hashes(step.event)
+    closed = step.seat.closed_fingerprint(start.turn_id)
+    if closed is None:  # The turn is still open, so a retry with a new time gets its decision.
+        return checksum == step.turn.checksum
+    if closed == NEVER_STARTED:
+        return step.event.timestamp <= step.seat.closed_early_at
+    return fingerprint == closed
+
+
+def _is_superseded(step: Step) -> bool:
+    """Return whether the same source has already started a later turn in this seat.
+
+    An equal date also counts if another source has started a turn since. The event is then a
+    duplicate whose turn id may no longer be stored.
+    """
+    starts, source = step.seat.latest_starts, step.source
+    for other, latest in starts:
+        if other == source and step.date <= latest:
+            return step.date < latest or starts[-1][0] != source
+    return False
+
+
+def _admit_action(step: Step) -> Admission:
+    """Admit `turn.acted`. The player's own action also shows that they are present."""
+    acted, seat = step.payload(payloads.TurnActed), step.seat
+    admission = _admit_close(step, acted.turn_id, Admission.ACTED)
+    player = seat.player or (seat.statuses[-1].player if seat.statuses else 0)
+    if acted.by != "player" or not player:
+        return admission
+    account = accounts.find(step.table.accounts, player)
+    was_absent = account.decisions > 0 or seat.is_marked_away(player)
+    if admission is not Admission.ACTED:
+        return Admission.PLAYER_BACK if was_absent and _mark_back(step, player) else admission
+    policy = step.turn.policy
+    # Record the action even if the player is present: an older away event may still arrive.
+    if was_absent or policy.away_status != "not_offered" or policy.advice:
+        _mark_back(step, player)
+    if policy.consecutive_grace_seconds:
+        step.store(step.account.after_reconnect())
+    return admission
+
+
+def _admit_cancellation(step: Step) -> Admission:
+    return _admit_close(step, step.payload(payloads.TurnCancelled).turn_id, Admission.CANCELLED)
+
+
+def _admit_close(step: Step, turn_id: str, if_current: Admission) -> Admission:
+    seat = step.seat
+    if seat.turn and seat.turn.turn_id == turn_id:
+        return if_current
+    if seat.has_closed(turn_id):
+        return Admission.TURN_CLOSED
+    seat.remember_closed(turn_id, NEVER_STARTED)
+    seat.closed_early_at = max(seat.closed_early_at, step.event.timestamp)
+    return Admission.CLOSED_BEFORE_START
+
+
+def _admit_hand_end(step: Step) -> Admission:
+    turn, hand_id = step.seat.turn, step.payload(payloads.HandEnded).hand_id
+    return Admission.HAND_OVER if turn and turn.hand_id == hand_id else Admission.NOT_AFFECTED
+
+
+def _admit_extension(step: Step) -> Admission:
+    data, seat = step.payload(payloads.TurnExtended), step.seat
+    turn, duration = digest64(data.turn_id), from_seconds(data.seconds)
+    extension = Extension(turn, step.source, step.event.timestamp, duration)
+    if extension in seat.extensions:
+        return Admission.DUPLICATE
+    if seat.has_closed(data.turn_id):
+        return Admission.TURN_CLOSED
+    is_current = seat.turn is not None and seat.turn.turn_id == data.turn_id
+    if is_current and seat.state in GRACE_STATES and not _is_within_buffer(step):
+        return Admission.TOO_LATE
+    seat.extensions = (*seat.extensions, extension)[-MAX_EXTENSIONS:]
+    return Admission.EXTENDED if is_current else Admission.EXTENSION_BEFORE_START
+
+
+def _is_within_buffer(step: Step) -> bool:
+    """Return whether an event would have arrived in the buffer, had grace not started first."""
+    turn, last_tick = step.turn, step.context.last_tick
+    reached = turn.clock.reading(step.at if last_tick is None else last_tick)
+    return reached <= turn.end + max(turn.policy.buffer, turn.policy.report_wait)
+
+
+def _admit_departure(step: Step) -> Admission:
+    """Admit `seat.vacated` or `table.closed`. See also `forget_departed`."""
+    seat, turn, data = step.seat, step.seat.turn, step.event.data
+    ends_turn, player_id = Admission.TABLE_CLOSED, None
+    if isinstance(data, payloads.SeatVacated):
+        ends_turn, player_id = Admission.PLAYER_LEFT, data.player_id
+        departure = PlayerEvent(digest64(player_id), step.source, step.date)
+        if (departures := add_if_newer(seat.departures, departure)) is seat.departures:
+            return Admission.DUPLICATE
+        seat.departures = departures
+    if turn is None or player_id not in (None, turn.player_id):
+        return Admission.DEPARTURE_RECORDED
+    if turn.source == step.source and turn.date > step.date:
+        sync_pauses(step)  # closing a table ends its pause
+        return Admission.DEPARTURE_RECORDED
+    return ends_turn
+
+
+def forget_departed(step: Step, admission: Admission) -> None:
+    """Discard the sessions, status and session budget of a player who has left.
+
+    This follows the closing of their turn, which may still charge their account. Sessions and
+    statuses with a later event are kept, whatever their source. If the departure's source has
+    already started a later turn here, it affects only that source's earlier sessions.
+    """
+    seat, source, data = step.seat, step.source, step.event.data
+    player = digest64(data.player_id) if isinstance(data, payloads.SeatVacated) else None
+    is_outdated = dict(seat.latest_starts).get(source, step.date) > step.date
+
+    def precedes(report: Session | AwayStatus, date: int) -> bool:
+        is_affected = player in (None, report.player) and date <= step.date
+        return is_affected and (report.source == source or not is_outdated)
+
+    seat.sessions = presence.expire_sessions(
+        seat.sessions,
+        lambda item: precedes(item, item.latest if item.source == source else item.last_change),
+    )
+    if is_outdated:
+        return
+    if player is not None:
+        step.set_accounts(accounts.end_session(step.table.accounts, player))
+    elif admission is Admission.TABLE_CLOSED:
+        step.store(accounts.Account(seat.player))
+    seat.statuses = tuple(
+        replace(status, away=False) if precedes(status, status.date) else status
+        for status in seat.statuses
+    )
+    seat.choices_from = max(seat.choices_from, step.date)
+
+
+def _admit_claim(step: Step) -> Admission:
+    if (turn := step.seat.turn) is None:
+        return Admission.NOT_AFFECTED
+    turn.engine = step.table.recipient(turn.engine, turn.date)
+    return Admission.TABLE_CLAIMED
+
+
+# -- The turn's clock
+
+
+def sync_pauses(step: Step) -> None:
+    """Stop the turn's clock for the table's pauses."""
+    turn, table = step.turn, step.table
+    if table.pauses or table.paused_at is not None:
+        # A pause seems to end in the future if the shard's time has been set back since.
+        pauses = ((min(start, step.at), min(end, step.at)) for start, end in table.pauses)
+        clock = turn.clock.stop(pause for pause in pauses if pause[1] > turn.clock.started)
+        turn.clock = replace(clock, paused_at=table.paused_at)
+
+
+def _admit_pause(step: Step) -> Admission:
+    if step.seat.state not in OPEN_STATES:
+        return Admission.NOT_AFFECTED
+    sync_pauses(step)
+    return Admission.PAUSE_RECORDED
+
+
+def _admit_outage(step: Step, outage: Outage) -> Admission:
+    if step.seat.state not in OPEN_STATES:
+        return Admission.NOT_AFFECTED
+    turn = step.turn
+    if outage.end < outage.start:
+        turn.clock = turn.clock.shift(outage.end - outage.start)
+        turn.skew += outage.start - outage.end
+    else:
+        turn.clock, turn.had_outage = turn.clock.stop([(outage.start, outage.end)]), True
+    return Admission.OUTAGE
+
+
+# -- Presence
+
+
+def _admit_presence(step: Step) -> Admission:
+    """Apply a report to the seat's sessions, and reduce it to a change of the player's presence."""
+    seat, before = step.seat, step.seat.sessions
+    was_connected = seat.presence() is Presence.CONNECTED
+    seat.sessions = _update_sessions(step)
+    if seat.sessions == before:
+        return Admission.DUPLICATE
+    for account in step.table.accounts:
+        if account.disconnected_turns and _has_reconnected(account, seat.sessions):
+            step.store(account.after_reconnect())
+    if seat.state not in OPEN_STATES:
+        return Admission.SESSION_RECORDED
+    if _open_ids(seat.sessions, seat.player) - _open_ids(before, seat.player):
+        _record_reconnect(step, before)
+        return Admission.RECONNECTED
+    if seat.presence() is Presence.CONNECTED:
+        return Admission.SESSION_RECORDED if was_connected else Admission.RECOVERED
+    step.turn.disconnects += was_connected
+    if _is_after_turn_end(step) and step.turn.presence_at_end is Presence.CONNECTED:
+        date = math.inf if step.is_future_dated else turn_end_date(step.turn)
+        step.turn.presence_at_end = seat.presence(date)
+    return Admission.DISCONNECTED
+
+
+def _record_reconnect(step: Step, before: Sessions) -> None:
+    """Record a new session. The old one may still appear live: a dead socket is detected late."""
+    seat, turn = step.seat, step.turn
+    turn.reconnects += 1
+    if _is_after_turn_end(step) and turn.presence_at_end is Presence.CONNECTED:
+        turn.presence_at_end = Presence.DISCONNECTED
+    had_session = any(session.player == seat.player for session in before)
+    is_return = had_session or turn.engine_connected is not None
+    if seat.state in TURN_TIME_STATES and is_return and turn.policy.min_after_reconnect:
+        turn.minimum_end = step.now + turn.policy.min_after_reconnect
+
+
+def _is_after_turn_end(step: Step) -> bool:
+    """Return whether a report arrived in the buffer, or is dated after a turn end that is due."""
+    state, turn = step.seat.state, step.turn
+    return state is State.BUFFER or (
+        state in TURN_TIME_STATES and turn.clock.reading(step.date) > turn.end
+    )
+
+
+def _open_ids(sessions: Sessions, player: int) -> set[int]:
+    return {session.id for session in sessions if session.player == player and session.is_open}
+
+
+def _has_reconnected(account: accounts.Account, sessions: Sessions) -> bool:
+    """Return whether a player is connected, or has been since their last disconnected turn."""
+    return any(
+        session.status is presence.SessionStatus.LIVE
+        or (session.connected_at or 0) > account.disconnected_turn_at
+        for session in sessions
+        if session.player == account.player
+    )
+
+
+def _update_sessions(step: Step) -> Sessions:
+    event, sessions, source = step.event, step.seat.sessions, digest64(step.event.gateway)
+    match event.name:
+        case Trigger.GATEWAY_RESET:
+            # The shard knows the gateway's last heartbeat, and dates the loss of its sessions by it.
+            known = step.context.resets.get(source, ())
+            same = (reset for reset in known if reset.timestamp == event.timestamp)
+            reset = next(same, None) or SessionReset.of(event, step.at, step.date)
+            step.date = reset.end.date
+            return tuple(presence.reset(session, reset) for session in sessions)
+        case Trigger.GATEWAY_EXPIRED:
+            end = SessionEnd(step.date, step.at)
+            return tuple(presence.suspend(session, source, end) for session in sessions)
+        case Trigger.GATEWAY_HEARTBEAT:
+            return tuple(presence.resume(session, source) for session in sessions)
+    return _update_session(step, step.payload(payloads.SessionPayload))
+
+
+def _update_session(step: Step, data: payloads.SessionPayload) -> Sessions:
+    seat, id_, player = step.seat, digest64(data.session_id), digest64(data.player_id)
+    known = next((item for item in seat.sessions if (item.id, item.player) == (id_, player)), None)
+    session = known or Session(id_, player, step.source)
+    if isinstance(data, payloads.PlayerDisconnected):
+        reason, trace = data.reason if data.reason in DISCONNECT_REASONS else None, step.event.trace
+        end = SessionEnd(step.date, step.at, reason, trace.parent if trace else None)
+        session = presence.disconnect(session, end)
+    else:
+        session = presence.connect(session, step.source, step.date)
+    if session == known:
+        return seat.sessions
+    for reset in step.context.resets.get(session.source, ()):
+        session = presence.reset(session, reset)
+    others = [other for other in seat.sessions if other is not known]
+    if isinstance(data, payloads.PlayerConnected) and data.sole and session.is_open:
+        others = [presence.supersede(other, session, step.at) for other in others]
+    return presence.add_session(others, session, seat.player if seat.turn else 0)
+
+
+# -- Away status
+
+
+def is_away(step: Step) -> bool:
+    """Return whether the acting player is marked away, under a policy that acts on it."""
+    seat = step.seat
+    return step.turn.policy.away_status != "not_offered" and seat.is_marked_away(seat.player)
+
+
+def _admit_away_status(step: Step) -> Admission:
+    player = digest64(step.payload(payloads.PlayerPayload).player_id)
+    away = step.event.name is Trigger.PLAYER_AWAY
+    if not step.seat.set_status(AwayStatus(player, step.source, step.date, away)):
+        return Admission.DUPLICATE
+    if step.seat.state in OPEN_STATES:
+        turn = step.turn
+        if not is_away(step):
+            turn.away_at = None
+        elif turn.away_at is None:
+            turn.away_at = min(step.now, turn.deadline or 0)
+    return Admission.AWAY_STATUS_RECORDED
+
+
+def _mark_back(step: Step, player: int) -> bool:
+    """Clear a player's away status and missed turns, unless the event is outdated."""
+    is_newer = step.seat.set_status(AwayStatus(player, step.source, step.date, away=False))
+    if is_newer and (account := accounts.find(step.table.accounts, player)).decisions:
+        step.store(account.without_advice())
+    return is_newer
+
+
+# -- Discards
+
+
+def _admit_choice(step: Step) -> Admission:
+    chosen, seat, turn = step.payload(payloads.CardChosen), step.seat, step.seat.turn
+    choice = _as_choice(step, chosen, chosen.card)
+    if choice.hand in step.table.ended_hands:
+        return Admission.HAND_CLOSED
+    if chosen.turn_id is not None and seat.has_closed(chosen.turn_id):
+        return Admission.TURN_CLOSED
+    is_current = (
+        turn is not None
+        and (turn.kind, turn.hand_id) == ("discard", chosen.hand_id)
+        and chosen.turn_id in (None, turn.turn_id)
+    )
+    if is_current:
+        if seat.state not in OPEN_STATES:
+            return Admission.TURN_CLOSED
+        _validate_card(step, chosen.card, step.turn.cards)
+    if choice in seat.choices or (is_current and _has_later_choice(step)):
+        return Admission.DUPLICATE
+    seat.choices = (*seat.choices, choice)[-MAX_CHOICES:]
+    if not is_current:
+        return Admission.CARD_CHOSEN_IN_ADVANCE
+    step.turn.choice = choice
+    return Admission.CARD_CHOSEN
+
+
+def choice_at_start(step: Step, start: payloads.DiscardTurn) -> Choice | None:
+    """Select the initial choice for a discard from stored choices and the start event.
+
+    Within a source the latest date wins; between sources, the latest arrival (assumption 7).
+    """
+    candidates = [item for item in _valid_choices(step) if item.date > step.seat.choices_from]
+    if start.chosen is not None:
+        candidates.append(_as_choice(step, start, start.chosen))
+    selected, latest = None, dict[int, int]()
+    for choice in candidates:
+        if choice.date >= latest.get(choice.source, choice.date):
+            selected, latest[choice.source] = choice, choice.date
+    return selected
+
+
+def _valid_choices(step: Step) -> list[Choice]:
+    """Return the stored choices that are for the open discard and name a card that is held."""
+    turn = step.turn
+    return [
+        choice
+        for choice in (*step.seat.choices, turn.choice)
+        if choice is not None
+        and choice.hand == digest64(turn.hand_id)
+        and choice.turn in (None, digest64(turn.turn_id))
+        and choice.card in (None, *turn.cards)
+    ]
+
+
+def _has_later_choice(step: Step) -> bool:
+    return any(item.source == step.source and item.date > step.date for item in _valid_choices(step))
+
+
+def _as_choice(
+    step: Step, data: payloads.CardChosen | payloads.DiscardTurn, card: str | None
+) -> Choice:
+    turn = None if data.turn_id is None else digest64(data.turn_id)
+    return Choice(digest64(data.hand_id), turn, card, step.source, step.date)
+
+
+def _validate_card(step: Step, card: str | None, held: tuple[str, ...]) -> None:
+    if card not in (None, *held):
+        detail = "the chosen card is not one of the player's cards"
+        raise _reject(step, RejectionCode.UNKNOWN_CARD, detail)
+
+
+_HANDLERS: Mapping[Trigger, Callable[[Step], Admission]] = {
+    Trigger.TURN_STARTED: _admit_start,
+    Trigger.TURN_ACTED: _admit_action,
+    Trigger.TURN_CANCELLED: _admit_cancellation,
+    Trigger.TURN_EXTENDED: _admit_extension,
+    Trigger.CARD_CHOSEN: _admit_choice,
+    Trigger.PLAYER_AWAY: _admit_away_status,
+    Trigger.PLAYER_BACK: _admit_away_status,
+    Trigger.SEAT_VACATED: _admit_departure,
+    Trigger.TABLE_CLOSED: _admit_departure,
+    Trigger.HAND_ENDED: _admit_hand_end,
+    Trigger.TABLE_PAUSED: _admit_pause,
+    Trigger.TABLE_RESUMED: _admit_pause,
+    Trigger.TABLE_CLAIMED: _admit_claim,
+    **dict.fromkeys(PRESENCE_TRIGGERS, _admit_presence),
+}
+"""How each event type is admitted. The others, such as `protection.reset`, affect no seat."""

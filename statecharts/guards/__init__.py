@@ -1,1 +1,0 @@
-"""The conditions that guards test. See `statecharts.model.transitions.Condition`."""

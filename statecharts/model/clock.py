@@ -1,0 +1,87 @@
+"""The clock of a turn, which stops like a chess clock.
+
+An *instant* is a number of microseconds since the Unix epoch. A *reading* is the time for which a
+turn's clock has run since the turn started. Timers, time banks and budgets use only readings, so
+stopping the clock postpones them all and charges nothing.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+
+from msgspec.structs import replace
+
+from statecharts.model.stored import Stored
+
+MAX_STOPS = 64
+
+Interval = tuple[int, int]
+"""A start and an end instant."""
+
+
+def union(intervals: Iterable[Interval]) -> tuple[Interval, ...]:
+    """Return the intervals in order, with those that overlap or touch merged.
+
+    >>> union([(5, 9), (0, 2), (8, 12), (5, 9)])
+    ((0, 2), (5, 12))
+    """
+    merged: list[Interval] = []
+    for start, end in sorted(intervals):
+        if merged and start <= merged[-1][1]:
+            merged[-1] = merged[-1][0], max(end, merged[-1][1])
+        else:
+            merged.append((start, end))
+    return tuple(merged)
+
+
+class TurnClock(Stored, frozen=True):
+    """Converts between instants and readings.
+
+    >>> clock = TurnClock(started=100).stop([(105, 115), (110, 120)])
+    >>> clock.reading(112), clock.reading(125), clock.instant(20)
+    (5, 10, 135)
+    """
+
+    started: int
+    stops: tuple[Interval, ...] = ()
+    """The union of the table pauses and outages whose end is known."""
+    paused_at: int | None = None
+    """The start of a table pause that has not ended."""
+
+    def reading(self, instant: int) -> int:
+        """Return the reading at an instant. It is negative before the start."""
+        if self.paused_at is not None:
+            instant = min(instant, max(self.paused_at, self.started))
+        return self._running_time(instant) - self._running_time(self.started)
+
+    def instant(self, reading: int) -> int:
+        """Return the last instant with this reading, disregarding a pause that has not ended."""
+        instant = self._running_time(self.started) + reading
+        for start, end in self.stops:
+            if start > instant:
+                break
+            instant += end - start
+        return instant
+
+    def stop(self, intervals: Iterable[Interval]) -> TurnClock:
+        """Return the clock with more stopped intervals. Repeating one changes nothing."""
+        stops = union([*self.stops, *intervals])
+        while len(stops) > MAX_STOPS:  # Join the oldest two, keeping their total length.
+            (first_start, first_end), (start, end), *later = stops
+            stops = ((start - (first_end - first_start), end), *later)
+        return replace(self, stops=stops)
+
+    def shift(self, offset: int) -> TurnClock:
+        """Return the same clock for a shard whose time has been moved by `offset`."""
+        return TurnClock(
+            self.started + offset,
+            tuple((start + offset, end + offset) for start, end in self.stops),
+            None if self.paused_at is None else self.paused_at + offset,
+        )
+
+    def _running_time(self, instant: int) -> int:
+        """Return an instant less all stopped time before it."""
+        running = instant
+        for start, end in self.stops:
+            running -= max(0, min(end, instant) - start)
+        return running

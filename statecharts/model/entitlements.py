@@ -1,0 +1,251 @@
+"""What a player is owed when their time runs out: time bank, buffer, grace period and protection.
+
+These functions only read a step. Times are readings of the turn's clock (see `model.clock`), and
+clauses and assumptions are listed in `policies/adda52.md`.
+"""
+
+from statecharts.base.digests import digest64
+from statecharts.base.time import from_seconds
+from statecharts.model.clock import TurnClock
+from statecharts.model.context import ANY_GATEWAY
+from statecharts.model.presence import GATEWAY_RESET, Presence, SessionEnd, last_ended_session
+from statecharts.model.step import Step
+from statecharts.model.turn import Turn
+
+# -- Presence
+
+
+def turn_end_date(turn: Turn) -> int:
+    """Return the end of the turn by the shard's clock or the engine's, whichever is later."""
+    return turn.clock.instant(turn.end) + turn.skew
+
+
+def presence_at_end(step: Step) -> Presence:
+    """Return the player's presence at the end of the turn, as far as it has been reported."""
+    turn = step.turn
+    if turn.presence_at_end is not Presence.CONNECTED:
+        return turn.presence_at_end
+    return step.seat.presence(turn_end_date(turn))
+
+
+def is_in_doubt(step: Step) -> bool:
+    """Return whether an operator's failure hides whether the player would have been connected.
+
+    An outage moves the end of the turn, which matters unless the player was connected throughout.
+    """
+    turn = step.turn
+    if turn.had_outage and (turn.disconnects or turn.reconnects):
+        return True
+    return presence_at_end(step) is Presence.UNKNOWN
+
+
+def is_disconnected(step: Step) -> bool:
+    """Return whether the player is known to have been disconnected since the end of the turn."""
+    return (
+        step.seat.presence() is Presence.DISCONNECTED
+        and presence_at_end(step) is Presence.DISCONNECTED
+        and not is_in_doubt(step)
+    )
+
+
+def may_have_missed_end(step: Step) -> bool:
+    """Return whether the player gets the time that a disconnect at the end of the turn earns."""
+    return presence_at_end(step) is not Presence.CONNECTED or is_in_doubt(step)
+
+
+def last_disconnect(step: Step) -> SessionEnd | None:
+    """Return how the player's last session ended, or None if none has."""
+    session = last_ended_session(step.seat.sessions, step.seat.player)
+    return session.end if session else None
+
+
+def disconnect_reason(step: Step) -> str | None:
+    """Return the reason for the disconnect that the player's time ran out on, if it is known."""
+    seat, end = step.seat, last_disconnect(step)
+    if end is None:
+        return None
+    turn_end = turn_end_date(step.turn)
+    connects = (item.connected_at or 0 for item in seat.sessions if item.player == seat.player)
+    # If the player has connected since, only a reconnect revealed the disconnect that matters.
+    return None if any(end.date < date <= turn_end for date in connects) else end.reason
+
+
+def is_operator_at_fault(step: Step) -> bool:
+    """Return whether extra time results from an outage or a gateway's failure, and so is free."""
+    return is_in_doubt(step) or disconnect_reason(step) == GATEWAY_RESET
+
+
+# -- Time bank and buffer
+
+
+def has_bank_if_disconnected(turn: Turn) -> bool:
+    """Return whether the policy starts the time bank of a disconnected player (clause T4)."""
+    rule = turn.policy.time_bank_while_disconnected
+    return (
+        rule == "always"
+        or (rule == "with_money_in_pot" and turn.stakes.contributed > 0)
+        or (rule == "if_grace_eligible" and qualifies_for_grace(turn))
+    )
+
+
+def has_bank(step: Step) -> bool:
+    """Return whether the time bank starts when the turn timer expires."""
+    return step.turn.bank > 0 and (has_bank_if_disconnected(step.turn) or not is_disconnected(step))
+
+
+def buffer_length(step: Step) -> int:
+    """Return how long to wait for events in transit after the end of the turn (clause T7)."""
+    policy = step.turn.policy
+    if is_disconnected(step):
+        return policy.buffer if is_owed_grace(step) else 0
+    would_benefit = grace_length(step) or has_protection(step) or storm_hold(step)
+    return policy.report_wait if would_benefit else policy.buffer_if_connected
+
+
+# -- Grace period
+
+
+def qualifies_for_grace(turn: Turn) -> bool:
+    """Return whether the bet and pot entitle a disconnected player to grace (clause I.ii.B)."""
+    policy, stakes = turn.policy, turn.stakes
+    return (
+        turn.kind == "betting"
+        and bool(policy.grace)
+        and (policy.grace_eligibility == "nothing" or stakes.contributed > 0)
+        and (stakes.bet > 0 or policy.free_check != "at_turn_end")
+    )
+
+
+def forfeits_grace(step: Step) -> bool:
+    """Return whether a disconnect before the turn denies the grace period (assumption 8)."""
+    return (
+        step.turn.policy.disconnected_before_turn == "no_grace"
+        and is_disconnected(step)
+        and not step.turn.buffer  # a report that arrives in the buffer takes nothing away
+        and _disconnect_reading(step) <= 0
+    )
+
+
+def is_owed_grace(step: Step) -> bool:
+    """Return whether a grace period follows the buffer."""
+    turn = step.turn
+    if not (qualifies_for_grace(turn) and may_have_missed_end(step)) or forfeits_grace(step):
+        return False
+    if turn.policy.grace_starts_at == "disconnect":
+        return grace_period(step)[1] > turn.end
+    return _grace_limit(step) != 0
+
+
+def grace_length(step: Step) -> int:
+    """Return the length of a full grace period within the player's limits, or 0 if none applies."""
+    if not qualifies_for_grace(step.turn):
+        return 0
+    period, limit = _tier_length(step.turn), _grace_limit(step)
+    return period if limit is None else min(period, limit)
+
+
+def grace_period(step: Step) -> tuple[int, int]:
+    """Return the start and end of the grace period. It may be empty, or over before the turn is."""
+    turn = step.turn
+    if turn.policy.grace_starts_at == "turn_end":
+        start = turn.end + turn.policy.buffer
+        return start, start + grace_length(step)
+    disconnect = _disconnect_reading(step)
+    # What an earlier turn was charged for the same disconnect is not charged again.
+    start = max(disconnect, min(_full_clock(step).reading(step.account.charged_until), 0))
+    return start, min(disconnect + _tier_length(turn), start + grace_length(step))
+
+
+def is_owed_minimum(step: Step) -> bool:
+    """Return whether the minimum time after a reconnect within the turn is still running."""
+    return step.turn.minimum_end > step.now and grace_length(step) > 0
+
+
+def budget_left(step: Step, turn: Turn) -> int | None:
+    """Return the player's remaining grace budget, or None if the policy has no budget."""
+    budget = turn.policy.budget
+    return None if budget is None else step.account.remaining(budget, digest64(turn.hand_id))
+
+
+def _tier_length(turn: Turn) -> int:
+    return turn.policy.grace_period(turn.stakes.pot, turn.stakes.big_blind, turn.turn_time)
+
+
+def _grace_limit(step: Step) -> int | None:
+    """Return the most grace time that the player's earlier turns leave, or None for no limit."""
+    turn, account, policy = step.turn, step.account, step.turn.policy
+    uses = account.for_hand(digest64(turn.hand_id)).hand_uses
+    if policy.grace_uses_per_hand is not None and uses >= policy.grace_uses_per_hand:
+        return 0
+    limits = [budget_left(step, turn)]
+    if series := policy.consecutive_grace_seconds:
+        limits.append(from_seconds(series[min(account.disconnected_turns, len(series) - 1)]))
+    return min((limit for limit in limits if limit is not None), default=None)
+
+
+def _disconnect_reading(step: Step) -> int:
+    """Return when the player disconnected. Without a report, assume the latest possible time."""
+    turn = step.turn
+    if step.seat.presence() is Presence.CONNECTED:
+        return turn.end
+    if (end := last_disconnect(step)) is None:  # only the engine reported it
+        return 0
+    return min(turn.end, _full_clock(step).reading(end.counts_from(turn.policy.report_wait)))
+
+
+def _full_clock(step: Step) -> TurnClock:
+    """Return the turn's clock, extended with the pauses and outages before the turn."""
+    clock, stops = step.turn.clock, [*step.table.pauses, *step.context.outages]
+    if clock.paused_at is not None:
+        stops.append((clock.paused_at, clock.started))
+    return clock.stop(
+        (start, min(end, clock.started)) for start, end in stops if start < clock.started
+    )
+
+
+# -- Storms and all-in protection
+
+
+def storm_hold(step: Step) -> int:
+    """Return for how much longer a storm on the player's gateway postpones decisions, or 0."""
+    turn, seat = step.turn, step.seat
+    if not turn.policy.storm.hold_seconds or turn.kind != "betting":
+        return 0
+    last = last_ended_session(seat.sessions, seat.player)
+    own = [item for item in seat.sessions if item.player == seat.player]
+    gateways = {ANY_GATEWAY, *(item.source for item in own if item.is_open or item is last)}
+    holds = (
+        storm.held_until - step.at
+        for storm in step.context.storms
+        if storm.policy == turn.policy.digest and storm.gateway in gateways
+    )
+    return max([0, *holds])
+
+
+def is_owed_hold(step: Step) -> bool:
+    """Return whether a storm postpones the decision, which happens at most once per turn."""
+    grace = step.turn.grace
+    if not storm_hold(step) or (grace and grace.is_held):
+        return False
+    if grace is None:
+        return may_have_missed_end(step)
+    return step.seat.presence() is not Presence.CONNECTED or is_in_doubt(step)
+
+
+def protection_left(step: Step) -> int | None:
+    """Return the remaining uses of all-in protection, or None if the policy does not offer it.
+
+    A count that the engine sent in `turn.started` takes precedence over the player's account.
+    """
+    protection, reported = step.turn.policy.all_in_protection, step.turn.stakes.protection_left
+    if protection is None:
+        return None
+    if reported is not None:
+        return reported
+    return max(0, protection.uses - len(step.account.protection_uses))
+
+
+def has_protection(step: Step) -> bool:
+    """Return whether the player faces a bet with money in the pot, and has protection left."""
+    stakes = step.turn.stakes
+    return bool(stakes.bet and stakes.contributed and protection_left(step))

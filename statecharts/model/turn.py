@@ -1,0 +1,144 @@
+"""The state of one turn. `model.clock` explains instants and readings.
+
+A step works on its own copy of the turn, which is why actions can assign to the fields.
+"""
+
+from __future__ import annotations
+
+from msgspec import Struct
+
+from statecharts.messages.outputs import DecisionMade
+from statecharts.messages.traces import TraceContext
+from statecharts.model.accounts import Account
+from statecharts.model.clock import TurnClock
+from statecharts.model.presence import Presence
+from statecharts.model.stored import Stored
+from statecharts.policies.policy import Policy
+
+
+class Stakes(Stored, frozen=True):
+    """The amounts of a betting turn. The integers share one unit."""
+
+    to_call: int | str | None = None
+    """The amount to call as the engine sent it, or None if this is not a betting turn."""
+    bet: int = 0
+    """The amount to call."""
+    contributed: int = 0
+    """The player's contribution to the pot, as the policy counts it."""
+    pot: int = 0
+    """The main or total pot, whichever the policy uses to select the grace period."""
+    big_blind: int = 0
+    protection_left: int | None = None
+    """Remaining uses of all-in protection, if the engine reports them."""
+
+
+class Choice(Stored, frozen=True):
+    """A card chosen for a discard. A `card` of None withdraws the previous choice."""
+
+    hand: int
+    turn: int | None
+    card: str | None
+    source: int
+    date: int
+
+
+class Grace(Stored, frozen=True):
+    """The extra time after the buffer. All times are readings."""
+
+    end: int
+    charged: tuple[int, int] | None = None
+    """The part that counts against the player's limits, or None if all of it is free."""
+    return_end: int | None = None
+    """The deadline after a reconnect, if the policy has set one."""
+    is_settled: bool = False
+    """Whether a reconnect has fixed `end`. Later ones do not move it."""
+    is_held: bool = False
+    """Whether a storm has postponed the decision, which happens at most once."""
+    uses: int = 1
+    """The number of disconnects that this grace period has covered."""
+
+
+class Turn(Struct, array_like=True, gc=False):
+    """An open turn, or a decided one that the engine has not yet closed. See also `Stored`."""
+
+    # What the engine reported
+    turn_id: str
+    hand_id: str
+    player_id: str
+    kind: str
+    policy: Policy
+    engine: str
+    """The source that receives the messages about this turn."""
+    source: int
+    date: int
+    """The timestamp of `turn.started`, capped at its arrival time."""
+    skew: int
+    """How far the engine's clock is known to be ahead of the shard's."""
+    checksum: int
+    """A hash of the payload of `turn.started`."""
+    fingerprint: int
+    """A hash of its payload and timestamp."""
+    engine_connected: bool | None
+    """The engine's view of the connection, used while the player has no known session."""
+    stakes: Stakes
+    turn_time: int
+    """The initial length of the turn timer."""
+
+    # Timers, as readings of `clock` or durations on it
+    clock: TurnClock
+    deadline: int | None = None
+    """When the current state times out, or None once the turn is decided."""
+    extension: int = 0
+    """The time that the engine has added to the turn timer."""
+    bank: int = 0
+    """The time bank, including what the engine has added to it."""
+    in_bank: bool = False
+    """Whether the time bank has started."""
+    is_bank_free: bool = False
+    buffer: int = 0
+    """The length of this turn's buffer, once it has started."""
+    minimum_end: int = 0
+    """The end of the minimum time to act after a reconnect within the turn time."""
+    grace: Grace | None = None
+    away_at: int | None = None
+    """When to act for a player who is marked away."""
+
+    # Presence
+    presence_at_end: Presence = Presence.CONNECTED
+    """What has been reported about the end of the turn. It changes only in the player's favour."""
+    had_outage: bool = False
+    disconnects: int = 0
+    """How often the player ceased to be connected, including at the start of the turn."""
+    reconnects: int = 0
+    """The number of sessions that the player opened."""
+
+    cards: tuple[str, ...] = ()
+    choice: Choice | None = None
+    trace: TraceContext | None = None
+    """Trace context of the step that opened the turn; timeouts continue it."""
+
+    # Results
+    bank_used: int = 0
+    grace_used: int = 0
+    """The grace time after the turn that was not caused by the operator."""
+    decision: DecisionMade | None = None
+    """The decision, kept for queries until the engine closes the turn."""
+    refund: Account | None = None
+    """The player's account before this turn was charged to it."""
+
+    @property
+    def timer_end(self) -> int:
+        """The reading at which the turn timer expires."""
+        return self.turn_time + self.extension
+
+    @property
+    def end(self) -> int:
+        """The reading at the *end of the turn*: of the turn timer, or the time bank if it runs."""
+        return self.timer_end + (self.bank if self.in_bank else 0)
+
+    @property
+    def next_deadline(self) -> int | None:
+        """The instant of the next timer, or None if the turn is decided or the table is paused."""
+        if self.deadline is None or self.clock.paused_at is not None:
+            return None
+        return self.clock.instant(self.deadline if self.away_at is None else self.away_at)

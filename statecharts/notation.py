@@ -1,0 +1,119 @@
+"""The elements in which `statecharts.chart` is written. The machine and the diagrams read them."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Sequence
+from dataclasses import dataclass
+
+from statecharts.base.states import Signal, State
+from statecharts.model.step import Step
+from statecharts.model.turn import Turn
+from statecharts.policies.policy import Policy
+
+Behaviour = Callable[[Step], None]
+"""An entry, exit or transition action."""
+
+
+@dataclass(frozen=True, slots=True)
+class Guard:
+    """A condition on a step. Only diagrams use `label`, `possible` and `certain`."""
+
+    label: str
+    test: Callable[[Step], object]
+    possible: Callable[[Policy], object] = lambda _: True
+    """False if the condition never holds under a policy."""
+    certain: Callable[[Policy], object] = lambda _: False
+    """True if under a policy it holds whenever the alternatives listed before it do not."""
+
+
+@dataclass(frozen=True, slots=True)
+class Timer:
+    """A state's timer, which sends the signal `timeout`."""
+
+    label: str
+    expiry: Callable[[Turn], int]
+    """Returns the reading of the turn's clock at which it expires."""
+
+
+@dataclass(frozen=True, slots=True)
+class Branch:
+    """One way to respond to a signal. The first whose guards all hold is taken."""
+
+    name: str
+    target: State | Choice | None
+    """None for an internal transition, which runs no entry or exit actions."""
+    description: str
+    when: Sequence[Guard] = ()
+    do: Behaviour | None = None
+    """Runs after the exit and entry actions."""
+    clause: str | None = None
+    """The clause or assumption in `policies/adda52.md` that this implements."""
+
+
+@dataclass(frozen=True, slots=True)
+class Choice:
+    """A choice pseudostate: branches that several transitions share. The last has no guards."""
+
+    name: str
+    branches: Sequence[Branch]
+
+
+@dataclass(frozen=True, slots=True)
+class Node:
+    """A state. One with children is composite, and handles the signals that they do not."""
+
+    name: State | str
+    description: str
+    on: dict[Signal, Sequence[Branch]]
+    timer: Timer | None = None
+    entry: Behaviour | None = None
+    exit: Behaviour | None = None
+    ignores: Sequence[Signal] = ()
+    """The signals that have no effect here if no branch applies."""
+    children: Sequence[Node] = ()
+
+    def walk(self) -> Iterator[tuple[Node, ...]]:
+        """Yield the path from this state to itself and to each of its descendants."""
+        yield (self,)
+        for child in self.children:
+            yield from ((self, *path) for path in child.walk())
+
+
+@dataclass(frozen=True, slots=True)
+class Transition:
+    """A route from a state, through any choices, to its target."""
+
+    source: Node
+    signal: Signal
+    branches: tuple[Branch, ...]
+
+    @property
+    def id(self) -> str:
+        """The names of the branches, as in `buffer-over:grace-begins`."""
+        return ":".join(branch.name for branch in self.branches)
+
+    @property
+    def target(self) -> State | None:
+        """The next state, or None for an internal transition."""
+        target = self.branches[-1].target
+        assert not isinstance(target, Choice)  # noqa: S101 - `transitions_of` expands choices
+        return target
+
+    @property
+    def guards(self) -> tuple[Guard, ...]:
+        """The guards of all branches."""
+        return tuple(guard for branch in self.branches for guard in branch.when)
+
+
+def transitions_of(node: Node) -> Iterator[Transition]:
+    """Yield a state's own transitions in order of priority, with choices expanded."""
+
+    def routes(branches: Sequence[Branch]) -> Iterator[tuple[Branch, ...]]:
+        for branch in branches:
+            if isinstance(branch.target, Choice):
+                yield from ((branch, *rest) for rest in routes(branch.target.branches))
+            else:
+                yield (branch,)
+
+    for signal, branches in node.on.items():
+        yield from (Transition(node, signal, route) for route in routes(branches))

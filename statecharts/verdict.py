@@ -1,0 +1,88 @@
+"""The decision table: what is done for a player whose time has run out, and under which rule.
+
+The statechart decides when the time runs out. The first row whose conditions all hold then applies.
+Clauses and assumptions are listed in `policies/adda52.md`.
+"""
+
+from dataclasses import dataclass
+
+from statecharts import guards as when
+from statecharts.model.presence import Presence
+from statecharts.model.step import Step
+from statecharts.notation import Guard
+from statecharts.policies.policy import is_assumed
+from statecharts.policies.rules import Action, Basis, Rule
+
+
+@dataclass(frozen=True, slots=True)
+class Verdict:
+    """One row of the decision table."""
+
+    guards: tuple[Guard, ...]
+    action: Action
+    rule: Rule
+    keys: tuple[str, ...]
+    """The policy keys that state the rule. It is an assumption if any of them is assumed."""
+
+
+def _row(guards: list[Guard], action: Action, rule: Rule, *keys: str) -> Verdict:
+    return Verdict(tuple(guards), action, rule, keys)
+
+
+# fmt: off
+VERDICTS = (
+    # Turns without betting (clauses D6a and D6b)
+    _row([when.discard, when.card_chosen], Action.DISCARD, Rule.CHOSEN_CARD, "covers_discards"),
+    _row([when.discard], Action.DISCARD, Rule.RIGHTMOST_CARD, "covers_discards"),
+    _row([when.bring_in], Action.POST, Rule.BRING_IN_POSTED, "covers_bring_ins"),
+    _row([when.draw], Action.STAND_PAT, Rule.STOOD_PAT, "covers_draws"),
+
+    # The player is marked away
+    _row([when.away, when.checks_if_away], Action.CHECK, Rule.AWAY_STATUS, "away_status"),
+    _row([when.away], Action.FOLD, Rule.AWAY_STATUS, "away_status"),
+
+    # Clause D7 rules out all-in protection, but other policies offer it
+    _row([when.forfeited], Action.FOLD, Rule.AWAY_BEFORE_TURN, "disconnected_before_turn"),
+    _row([when.protected], Action.ALL_IN, Rule.ALL_IN_PROTECTED, "all_in_protection"),
+
+    # The player is connected (assumption 9), or may be and would then keep their hand
+    _row([when.present, when.can_check], Action.CHECK, Rule.TURN_TIMEOUT, "on_connected_timeout"),
+    _row([when.present], Action.FOLD, Rule.TURN_TIMEOUT, "on_connected_timeout"),
+    _row([when.check_forbidden, when.unknown], Action.CHECK, Rule.TURN_TIMEOUT,
+         "on_connected_timeout"),
+
+    # The player is disconnected and has nothing to call (clause I.i)
+    _row([when.check_forbidden], Action.FOLD, Rule.NO_FREE_CHECK, "free_check"),
+    _row([when.can_check, when.check_waited], Action.CHECK, Rule.CHECK_AFTER_GRACE, "free_check"),
+    _row([when.can_check], Action.CHECK, Rule.CHECK_AVAILABLE, "free_check"),
+
+    # The player is disconnected and faces a bet (clauses I.ii.A and I.ii.B)
+    _row([when.had_grace], Action.FOLD, Rule.GRACE_EXPIRED, "grace"),
+    _row([when.no_grace_offered], Action.FOLD, Rule.NO_GRACE, "grace"),
+    _row([when.nothing_in_pot], Action.FOLD, Rule.NOTHING_IN_POT, "grace_eligibility"),
+    _row([], Action.FOLD, Rule.GRACE_USED_UP, "grace"),
+)
+# fmt: on
+
+_GRACE_LIMITS = ("budget", "grace_uses_per_hand", "consecutive_grace_seconds")
+
+
+def find_verdict(step: Step) -> Verdict:
+    """Return the first row that applies. The last has no conditions, so there always is one."""
+    return next(row for row in VERDICTS if all(guard.test(step) for guard in row.guards))
+
+
+def find_basis(step: Step, verdict: Verdict) -> Basis:
+    """Return whether the room whose policy applies has published the rule for this case."""
+    turn, keys, presence = step.turn, verdict.keys, step.seat.presence()
+    if verdict.rule is Rule.GRACE_USED_UP:
+        keys += tuple(key for key in _GRACE_LIMITS if getattr(turn.policy, key))
+    # The published discard rules cover only disconnected players and cards chosen in advance.
+    is_unpublished_discard = verdict.action is Action.DISCARD and (
+        presence is Presence.CONNECTED
+        or (turn.choice is not None and turn.choice.card and turn.choice.date > turn.clock.started)
+    )
+    # No room says what applies when a gateway is silent.
+    if is_unpublished_discard or when.is_unknown(step) or is_assumed(turn.policy, keys):
+        return Basis.ASSUMPTION
+    return Basis.TEXT
