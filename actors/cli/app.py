@@ -42,7 +42,6 @@ HELP_SECTIONS = {
     "For backend developers": {
         "dev": "actors.cli.dev:dev",
         "schema": "actors.cli.schema:schema",
-        "conform": "actors.cli.conform:conform",
     },
 }
 """The import path of each command, grouped by the heading under which `--help` lists it."""

@@ -2,7 +2,6 @@
 
 import json
 import os
-import sys
 import textwrap
 from pathlib import Path
 from typing import Annotated
@@ -13,12 +12,10 @@ import yaml
 from actors import policy as policies
 from actors.cli.common import EXIT_USAGE, PolicyDirectoryOption, exit_with_error
 from actors.cli.simulate import run_scenarios
-from actors.policy import PolicyError, comparison, reference, report
+from actors.policy import PolicyError, reference
 from actors.policy.descriptions import describe_policy
 from actors.policy.diff import diff_policies
 from actors.policy.registry import SUFFIXES, read_file, read_folder
-from actors.policy.replay import Format, RecordingError, read_recording
-from statecharts.base.time import from_seconds
 from statecharts.policies.policy import Policy
 
 _WIDTH = 100
@@ -110,54 +107,6 @@ def diff(a: Name, b: Name, folder: PolicyDirectoryOption = None) -> None:
         typer.echo(_wrap("  Affected rules", ", ".join(difference.rules) or "none"))
 
 
-def compare(
-    a: Annotated[str, typer.Argument(metavar="A", help="The baseline: a policy name or file.")],
-    b: Annotated[str, typer.Argument(metavar="B", help="The alternative.")],
-    *,
-    events: Annotated[
-        str,
-        typer.Option(
-            metavar="FILE",
-            help="CloudEvents, one per line in arrival order, as written by `demo --record`; "
-            "- is standard input.",
-        ),
-    ],
-    folder: PolicyDirectoryOption = None,
-    format_: Annotated[
-        Format | None, typer.Option("--format", help="Override the game format of every turn.")
-    ] = None,
-    acts_after: Annotated[
-        float,
-        typer.Option(
-            min=0,
-            max=600,
-            help="Seconds that a reconnected player is assumed to need to act, if the recorded "
-            "turn ended before they could.",
-        ),
-    ] = 5,
-    examples: Annotated[
-        int, typer.Option(min=0, help="Example turns to show for each kind of change.")
-    ] = 1,
-    as_json: Annotated[
-        bool, typer.Option("--json", help="Print JSON, including every changed turn.")
-    ] = False,
-) -> None:
-    """Replay recorded events under two policies and show which outcomes change, and why."""
-    policy_a, policy_b = _load(a, folder), _load(b, folder)
-    try:
-        with sys.stdin.buffer if events == "-" else Path(events).open("rb") as lines:
-            recording = read_recording(lines, events, format_)
-    except OSError as error:
-        exit_with_error(f"{events}: cannot be read: {error.strerror}")
-    except RecordingError as error:
-        exit_with_error(str(error))
-    result = comparison.compare(recording, policy_a, policy_b, from_seconds(acts_after))
-    if as_json:
-        typer.echo(json.dumps(report.as_json(result), indent=2))
-    else:
-        typer.echo("\n".join(report.as_text(result, examples)))
-
-
 def print_keys() -> None:
     """Print the reference of all policy keys as Markdown."""
     typer.echo(reference.render_reference(), nl=False)
@@ -204,7 +153,6 @@ policy.command()(show)
 policy.command()(explain)
 policy.command()(check)
 policy.command()(diff)
-policy.command()(compare)
 policy.command("keys")(print_keys)
 policy.command()(schema)
 policy.command("test")(run_scenarios)

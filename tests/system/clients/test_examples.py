@@ -1,13 +1,10 @@
 """The example backends and the Node.js client, against the real service."""
 
-import asyncio
-import json
 import os
 import re
 import shutil
 import subprocess
 import sys
-from asyncio.subprocess import PIPE
 from collections.abc import AsyncIterator, Iterator
 from pathlib import Path
 
@@ -81,30 +78,12 @@ async def deployed(deployed_node: DeployedBroker) -> AsyncIterator[DeployedBroke
         yield deployed_node
 
 
-async def run_with_conform(url: str, *command: str | Path, cwd: Path) -> str:
-    """Run a backend, check that `conform` reports nothing, and return the backend's output."""
-    arguments = ("-m", "actors", "conform", "both", "--amqp", url, "--json")
-    conform = await asyncio.create_subprocess_exec(
-        sys.executable, *arguments, stdout=PIPE, stderr=PIPE
-    )
-    try:
-        assert conform.stderr is not None
-        assert b"listening" in (await conform.stderr.readline()).lower()
-        output = run(*command, cwd=cwd)
-    finally:
-        conform.terminate()
-        report, _ = await conform.communicate()
-    assert json.loads(report)["findings"] == []
-    assert conform.returncode == 0
-    return output
-
-
-async def test_python_example(url: str) -> None:
-    output = await run_with_conform(url, sys.executable, "example.py", url, cwd=CLIENTS / "python")
+def test_python_example(url: str) -> None:
+    output = run(sys.executable, "example.py", url, cwd=CLIENTS / "python")
     assert output == EXAMPLE_OUTPUT
 
 
-async def test_node_quick_start_and_types(node_package: Path, url: str, tmp_path: Path) -> None:
+def test_node_quick_start_and_types(node_package: Path, url: str, tmp_path: Path) -> None:
     readme = (node_package / "README.md").read_text()
     (install,) = re.findall(r"\$ (npm install.*) path/", readme)
     (example,) = re.findall(r"```js\n(.*?)```", readme, re.DOTALL)
@@ -113,7 +92,7 @@ async def test_node_quick_start_and_types(node_package: Path, url: str, tmp_path
     (project / "package.json").write_text("{}")
     (project / "example.mjs").write_text(example)
     run(*install.split(), node_package, *NPM_OPTIONS, cwd=project)
-    assert await run_with_conform(url, "node", "example.mjs", url, cwd=project) == EXAMPLE_OUTPUT
+    assert run("node", "example.mjs", url, cwd=project) == EXAMPLE_OUTPUT
 
     run("npm", "ci", *NPM_OPTIONS, cwd=node_package)
     options = ("--noEmit", "--strict", "--checkJs", "--module", "nodenext", "--lib", "es2022")
@@ -131,10 +110,10 @@ async def test_node_client(
     run("node", "test/client.test.mjs", cwd=node_package)
 
 
-async def test_go_example(go_binary: Path, url: str) -> None:
+def test_go_example(go_binary: Path, url: str) -> None:
     run("go", "vet", ".", cwd=CLIENTS / "go")
     run("go", "test", ".", cwd=CLIENTS / "go")
-    assert await run_with_conform(url, go_binary, url, cwd=CLIENTS / "go") == EXAMPLE_OUTPUT
+    assert run(go_binary, url, cwd=CLIENTS / "go") == EXAMPLE_OUTPUT
 
 
 def test_go_example_with_the_bundled_users(go_binary: Path, deployed: DeployedBroker) -> None:

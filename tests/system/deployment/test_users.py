@@ -180,9 +180,3 @@ async def test_forbidden_routing_key_interrupts_the_client(deployed: DeployedBro
 
     with pytest.raises(AccessDeniedError, match="topic 'all'"):
         await publish_without_awaiting()
-
-
-def test_operator_can_run_conformance_checks(deployed: DeployedBroker) -> None:
-    result = invoke("conform", "both", "--amqp", deployed.url("operator"), "--for", "0.1")
-    assert result.exit_code == 2
-    assert "no events to check" in result.output

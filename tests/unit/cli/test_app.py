@@ -60,11 +60,11 @@ def test_ctrl_c_during_import_prints_no_traceback(setup: str, status: int, modul
 @pytest.mark.parametrize(
     ("arguments", "expected"),
     [
-        (["conform", "dealer"], "'dealer' is not one of 'engine', 'gateway', 'both'"),
-        (["conform", "engine", "--for", "nan"], "'--for': must be a number"),
-        (["conform", "engine", "--for", "soon"], "'--for': must be a number"),
-        (["conform", "engine", "--for", "0"], "'--for': must be 0.1 or more"),
-        (["conform", "engine", "--for", "inf"], "'--for': must be 86400 or less"),
+        (["diagram", "--format", "gif"], "'gif' is not one of"),
+        (["demo", "--speed", "nan"], "'--speed': must be a number"),
+        (["demo", "--speed", "soon"], "'--speed': must be a number"),
+        (["demo", "--speed", "0"], "'--speed': must be 0.1 or more"),
+        (["demo", "--speed", "inf"], "'--speed': must be 10000 or less"),
         (["simulate", "--max-clock-lag", "nan"], "'--max-clock-lag': must be a number"),
         (["reshard", "1.5"], "must be a whole number"),
         (["reshard", "many"], "must be a whole number"),
@@ -83,7 +83,7 @@ def test_invalid_argument_message(arguments: list[str], expected: str) -> None:
 
 
 def test_invalid_argument_is_escaped() -> None:
-    result = CliRunner().invoke(app, ["conform", "deal\x1b[2Jer"])
+    result = CliRunner().invoke(app, ["diagram", "--format", "g\x1b[2Jif"])
     assert result.exit_code == 2
     assert "\x1b[2J" not in result.output
 

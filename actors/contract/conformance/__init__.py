@@ -1,1 +1,0 @@
-"""Check a backend's traffic against the message contract (`seatwarden conform`)."""
