@@ -64,7 +64,8 @@ def open_turn(step: Step) -> None:
         if extension.turn == digest64(start.turn_id):
             turn.extension += extension.duration
     if isinstance(start, DiscardTurn):
-        turn.cards, turn.choice = start.cards, choice_at_start(step, start)
+        turn.cards = start.cards
+        turn.choice = choice_at_start(step, start)
     if is_away(step):
         turn.away_at = 0
     if seat.presence() is not Presence.CONNECTED:

@@ -109,7 +109,7 @@ class Outcome(Struct, frozen=True):
     def _to_message(self, effect: Change | TurnOutput, forecast: DecisionMade | None) -> TurnOutput:
         if not isinstance(effect, Change):
             return effect
-        turn, budget = effect.turn, effect.budget_left
+        turn = effect.turn
         ends_time = effect.source in OPEN_STATES and effect.target not in OPEN_STATES
         return SeatChanged(
             at=self.at,
@@ -127,7 +127,7 @@ class Outcome(Struct, frozen=True):
             act_by=forecast.at if forecast and effect.until is not None else None,
             connected=effect.presence is Presence.CONNECTED,
             time_bank_used_ms=turn.bank_used // MILLISECOND if ends_time else None,
-            budget_left_ms=None if budget is None else budget // MILLISECOND,
+            budget_left_ms=effect.budget_left_ms,
         )
 
 
@@ -236,8 +236,10 @@ def _record_change(draft: Step, source: State, transition: str, closed: Turn | N
     presence = find_presence(seat.sessions, seat.player, turn.engine_connected)
     ends_time = source in OPEN_STATES and seat.state not in OPEN_STATES
     budget = budget_left(draft, turn) if ends_time else None
+    budget_ms = None if budget is None else budget // MILLISECOND
+    seq, until = seat.next_seq(), seat.deadline
     draft.effects.append(
-        Change(turn, seat.next_seq(), source, seat.state, transition, seat.deadline, presence, budget)
+        Change(turn, seq, source, seat.state, transition, until, presence, budget_ms)
     )
 
 

@@ -24,7 +24,7 @@ from actors.broker.slots import SLOTS
 from actors.broker.tls import SETTINGS, create_context, read_secret
 from actors.broker.topology import DEFAULT_RETENTION, Retention
 from actors.policy import DEFAULT
-from actors.worker.options import COMMIT_INTERVAL_SECONDS, STALL_THRESHOLD_SECONDS, Options
+from actors.worker.options import COMMIT_INTERVAL_SECONDS, Options
 from actors.worker.permissions import parse_publishers
 from actors.worker.telemetry.endpoint import parse_address
 from statecharts.messages.errors import format_errors
@@ -73,8 +73,6 @@ class Settings(BaseSettings):
         COMMIT_INTERVAL_SECONDS, ge=0, le=0.5, allow_inf_nan=False
     )
     """Time between batches under load. Deadlines and queries do not wait for it."""
-    trust_broker_timestamps: bool = False
-    """Use `timestamp_in_ms` as the arrival time. Safe only if the broker overwrites that header."""
     max_clock_lag: float = Field(2.0, ge=0, le=600, allow_inf_nan=False)
     """A turn is treated as having started at most this long before its event arrived."""
     outage_threshold_seconds: float = Field(3.0, ge=0.5, le=60, allow_inf_nan=False)
@@ -206,7 +204,7 @@ class Settings(BaseSettings):
         values = self.model_dump(include={option.name for option in fields(Options)})
         if self.publishers is not None:
             values["publishers"] = parse_publishers(self.publishers, url_user(self.amqp_url))
-        return Options(**values, audit=self.audit, stall_threshold_seconds=STALL_THRESHOLD_SECONDS)
+        return Options(**values, audit=self.audit)
 
     def without_secrets(self) -> dict[str, Any]:
         """Return the settings by name, with passwords redacted."""

@@ -11,13 +11,20 @@ from collections.abc import Iterable, Mapping
 from typing import Any, Literal, NamedTuple
 
 from statecharts.base.digests import digest64, digest128
-from statecharts.base.states import State
+from statecharts.base.states import OPEN_STATES, Trigger
 from statecharts.base.time import SECOND, to_rfc3339
+from statecharts.machine import Outcome
 from statecharts.messages.outputs import SOURCE
-from statecharts.model import accounts, grace
-from statecharts.model.accounts import Account, Accounts
-from statecharts.model.presence import Session, Sessions, is_connected, last_disconnected_session
-from statecharts.model.seat import Seat, Turn
+from statecharts.model import entitlements
+from statecharts.model.presence import (
+    Presence,
+    SessionEnd,
+    Sessions,
+    find_presence,
+    last_ended_session,
+)
+from statecharts.model.step import Step
+from statecharts.model.stored import Stored
 
 TYPE = "seatwarden.turn.late_disconnect.v1"
 ENTRY_KIND = "late_disconnect"
@@ -38,7 +45,7 @@ TOO_LATE: Mapping[str, str] = {
 }
 
 
-class Timeout(NamedTuple):
+class Timeout(Stored, frozen=True):
     """A turn that timed out while the player appeared connected."""
 
     hand_id: str
@@ -47,27 +54,26 @@ class Timeout(NamedTuple):
     started_at: int
     ended_at: int
     """When the player's time ran out."""
-    sessions: Sessions
-    """The player's sessions at that time, corrected by later reports."""
     grace_after: int | None = None
     """A disconnect after this time would have earned a grace period. None if none would."""
     unprotected_reasons: tuple[str, ...] | None = None
     """The disconnect reasons that all-in protection excludes. None if it was not available."""
 
-    def find_disconnect(self) -> Session | None:
-        """Return the last session to end, if all had ended when the player's time ran out."""
+    def find_disconnect(self, sessions: Sessions) -> SessionEnd | None:
+        """Return the end of the last session, if all had ended when the player's time ran out."""
         player = digest64(self.player_id)
-        if is_connected(self.sessions, player, None):
+        earlier = [item for item in sessions if (item.connected_at or 0) <= self.ended_at]
+        if find_presence(earlier, player, None, self.ended_at) is Presence.CONNECTED:
             return None
-        session = last_disconnected_session(self.sessions, player)
-        return session if session is not None and session.since <= self.ended_at else None
+        session = last_ended_session(earlier, player)
+        return session.end if session else None
 
-    def missed(self, session: Session) -> Missed:
-        """Return what the end of this session entitled the player to."""
-        if self.grace_after is not None and session.since > self.grace_after:
+    def missed(self, end: SessionEnd) -> Missed:
+        """Return what this disconnect entitled the player to."""
+        if self.grace_after is not None and end.date > self.grace_after:
             return "grace"
         excluded = self.unprotected_reasons
-        return "nothing" if excluded is None or session.reason in excluded else "protection"
+        return "nothing" if excluded is None or end.reason in excluded else "protection"
 
 
 class LateReport(NamedTuple):
@@ -113,33 +119,25 @@ class LateReport(NamedTuple):
         }
 
 
-def build_timeout(
-    seat: Seat, turn: Turn, deadline: int, table_accounts: Accounts
-) -> Timeout | None:
-    """Describe a turn at its last deadline, or return None if the player was disconnected."""
-    ended_at, sessions = deadline, seat.sessions
-    if seat.state is State.BUFFER and turn.end_snapshots:
-        ended_at, sessions = turn.end_snapshots[-1].at, turn.end_snapshots[-1].sessions
-    player = digest64(turn.player_id)
-    sessions = tuple(session for session in sessions if session.player == player)
-    if not is_connected(sessions, player, turn.engine_connected):
+def find_timeout(outcome: Outcome) -> Timeout | None:
+    """Describe the turn that a step timed out, if it did so while the player appeared connected."""
+    seat, turn, context = outcome.before, outcome.before.turn, outcome.context
+    if turn is None or outcome.trigger is not Trigger.DEADLINE or outcome.seat.state in OPEN_STATES:
         return None
-    account, protection = accounts.find(table_accounts, player), turn.policy.all_in_protection
-    excluded = None
-    if protection and turn.bet and turn.contributed and grace.protection_left(account, turn):
+    step = Step(seat, outcome.cause, outcome.at, outcome.at, turn.policy, context, context.table)
+    presence = seat.presence() if turn.grace else entitlements.presence_at_end(step)
+    if presence is not Presence.CONNECTED:
+        return None
+    ended_at = outcome.at if turn.grace else turn.clock.instant(turn.end)
+    protection, excluded, grace_after = turn.policy.all_in_protection, None, None
+    if protection and entitlements.has_protection(step):
         excluded = tuple(protection.not_for_reasons)
-    after = _grace_after(turn, account, ended_at)
+    if not turn.grace and (length := entitlements.grace_length(step)):
+        grace_after = 0 if turn.policy.disconnected_before_turn == "same" else turn.clock.started
+        if turn.policy.grace_starts_at == "disconnect":
+            grace_after = max(grace_after, ended_at - length)
     ids = turn.hand_id, turn.turn_id, turn.player_id
-    return Timeout(*ids, turn.started, ended_at, sessions, after, excluded)
-
-
-def _grace_after(turn: Turn, account: Account, ended_at: int) -> int | None:
-    if turn.grace_started or turn.has_returned or not grace.is_available(turn, account):
-        return None
-    after = 0 if turn.policy.disconnected_before_turn == "same" else turn.started
-    if turn.policy.grace_starts_at == "disconnect":
-        after = max(after, ended_at - grace.duration(turn, account))
-    return after
+    return Timeout(*ids, turn.clock.started, ended_at, grace_after, excluded)
 
 
 class LateReportIndex:

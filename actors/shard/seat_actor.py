@@ -2,7 +2,7 @@
 
 from msgspec import Struct
 
-from actors.shard.history import TurnHistory, TurnStart
+from actors.shard.history import TurnHistory
 from actors.shard.late_reports import Timeout
 from actors.shard.storms import Player
 from statecharts.model.seat import Seat
@@ -14,7 +14,7 @@ class SeatActor(Struct, gc=False):
     seat: Seat
     last_arrival: int
     """Arrival time of the last event, in microseconds since the Unix epoch."""
-    history: TurnHistory | TurnStart | None = None
+    history: TurnHistory | None = None
     """History of the current turn, if the shard records histories."""
     timeouts: tuple[Timeout, ...] = ()
     """Recent timeouts for which a disconnect may still be reported."""

@@ -200,7 +200,8 @@ class Outbox:
     def _next_batch(self) -> list[int]:
         """Return the messages to publish next, in order. Only urgent ones can overtake."""
         urgent = [*self._urgent.take(URGENT_WINDOW)]
-        is_throttled = self._clock.now() < self._throttled_until and len(self) < MAX_THROTTLED
+        remaining = self._throttled_until - self._clock.now()  # The clock may have been set back.
+        is_throttled = 0 < remaining <= SECOND and len(self) < MAX_THROTTLED
         window = THROTTLED_WINDOW if is_throttled else MAX_WINDOW
         before = self._urgent.waiting[0] if self._urgent.waiting else math.inf
         return sorted([*urgent, *self._others.take(window, before)])

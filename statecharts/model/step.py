@@ -58,7 +58,7 @@ class Change(Struct, frozen=True, gc=False):
     """The id of the transition or, if only the deadline changed, of the admission."""
     until: int | None
     presence: Presence
-    budget_left: int | None = None
+    budget_left_ms: int | None = None
 
 
 class Step(Struct):
