@@ -99,7 +99,8 @@ def admit(step: Step) -> Admission:
     """
     cause, seat = step.cause, step.seat
     if isinstance(cause, Event):
-        return _HANDLERS.get(cause.name, lambda _: Admission.NOT_AFFECTED)(step)
+        handler = _HANDLERS.get(cause.name)
+        return handler(step) if handler else Admission.NOT_AFFECTED
     if isinstance(cause, TimerFired):
         if seat.deadline != step.at:
             return Admission.NOT_AFFECTED
@@ -410,7 +411,7 @@ def _update_sessions(step: Step) -> Sessions:
     event, sessions, source = step.event, step.seat.sessions, digest64(step.event.gateway)
     match event.name:
         case Trigger.GATEWAY_RESET:
-            # The shard knows the gateway's last heartbeat, and dates the loss of its sessions by it.
+            # The shard dates the loss of the sessions by the gateway's last heartbeat.
             known = step.context.resets.get(source, ())
             same = (reset for reset in known if reset.timestamp == event.timestamp)
             reset = next(same, None) or SessionReset.of(event, step.at, step.date)
@@ -532,7 +533,9 @@ def _valid_choices(step: Step) -> list[Choice]:
 
 
 def _has_later_choice(step: Step) -> bool:
-    return any(item.source == step.source and item.date > step.date for item in _valid_choices(step))
+    return any(
+        item.source == step.source and item.date > step.date for item in _valid_choices(step)
+    )
 
 
 def _as_choice(

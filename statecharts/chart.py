@@ -8,7 +8,7 @@ handles the signal. `policies/adda52.md` lists the clauses and assumptions that 
 """
 
 # fmt: off
-from statecharts import actions, guards  # noqa: I001 - laid out by hand, to be read as a diagram
+from statecharts import actions, guards
 from statecharts.base.states import Signal, State
 from statecharts.notation import Branch, Choice, Node, Timer, transitions_of
 
@@ -90,7 +90,8 @@ GRACE = Node("grace", "the player has extra time because of a disconnect",
     Signal.TIMEOUT: [
         HOLD, Branch("grace-over", State.AUTO_ACTION, "the extra time expired", clause="I.ii.B")],
     Signal.EXTEND: [
-        Branch("grace-extended", None, "the engine had extended the turn", do=actions.extend_grace)],
+        Branch("grace-extended", None, "the engine had extended the turn",
+            do=actions.extend_grace)],
     }, children=[
     Node(State.DISCONNECTION_GRACE, "waiting for the player to reconnect", timer=GRACE_TIMER, on={
         Signal.RECONNECT: [

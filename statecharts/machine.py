@@ -165,7 +165,9 @@ def step(seat: Seat, cause: Cause, at: int, policy: Policy, context: ShardContex
         forget_departed(draft, admission)
     if draft.table is not context.table:
         context = replace(context, table=draft.table)
-    outcome = Outcome(seat, draft.seat, context, cause, at, draft.date, admission, (*draft.effects,))
+    outcome = Outcome(
+        seat, draft.seat, context, cause, at, draft.date, admission, (*draft.effects,)
+    )
     if cause.trace and admission.signal is Signal.START and (turn := draft.seat.turn):
         turn.trace = cause.trace.with_span(outcome.span_id or "")
     return outcome

@@ -33,33 +33,24 @@ from actors.shard.shard import ENGINE_TIMEOUT, find_unapplied
 from actors.worker import layout
 from actors.worker.journal import JournalError
 from actors.worker.options import Options
-from actors.worker.ticks import MAX_CLOCK_SKEW
 from statecharts.base.states import Trigger
-from statecharts.base.time import MILLISECOND, SECOND
+from statecharts.base.time import SECOND
 from statecharts.messages.payloads import Producer
 from statecharts.policies.policy import Policies
 
 MIN_VERSION = (3, 10)
-TIMESTAMP_VERSION = (3, 12)
-"""The first RabbitMQ version that can set `timestamp_in_ms`."""
 CHECK_TIMEOUT_SECONDS = 10.0
-SKEW_WARNING = SECOND // 2
 STALLED_SECONDS = 10
 """A shard counts as stalled after this long without processing a clock tick."""
 LOOKBACK_MINUTES = 10
 MAX_AUDIT_MESSAGES = 20_000
 MAX_SEATS_SHOWN = 5
 _ACCESS_REFUSED = "ACCESS_REFUSED"
-_TIMESTAMP_HEADER = "timestamp_in_ms"
-_FORGED_TIMESTAMP = 1
-INTERCEPTOR = "message_interceptors.incoming.set_header_timestamp.overwrite = true"
 _GRANT_PERMISSIONS = (
     "Grant the permissions:\n"
     "rabbitmqctl set_permissions -p VHOST USER '^(seatwarden\\..*|amq\\.default)$'"
     " '^(seatwarden\\..*|amq\\.default)$' '^(seatwarden\\..*|amq\\.default)$'"
 )
-_TRUST_SETTING = "SEATWARDEN_TRUST_BROKER_TIMESTAMPS"
-_TIMESTAMP_RISK = "a slow or restarting worker can affect whether an action counts as on time"
 _SYNC_CLOCKS = "Synchronize the clocks of the workers, the broker and this machine with NTP."
 _SEE_LOG = "Check the broker's log."
 _LOOKBACK = f"in the last {LOOKBACK_MINUTES} minutes"
@@ -99,18 +90,6 @@ _CONNECTED = (
     Finding(_BROKER, Level.OK, "reachable"),
     Finding(_USER, Level.OK, "accepted"),
     Finding(_VHOST, Level.OK, "accessible"),
-)
-_SKEW_UNKNOWN = Finding(
-    "clock",
-    Level.WARNING,
-    "cannot measure clock skew without broker timestamps",
-    "Verify that every machine uses NTP, for example with `timedatectl`.",
-)
-_NOT_CREATED = Finding(
-    "topology",
-    Level.WARNING,
-    "not created yet",
-    "Run `seatwarden topology apply` or start a worker.",
 )
 
 
@@ -225,59 +204,6 @@ async def _temporary_queue(connection: Connection) -> str:
     name = f"seatwarden.doctor.{uuid4().hex}"
     await connection.declare(Topology(queues=(Queue(name, "private"),)))
     return name
-
-
-async def check_timestamps(connection: Connection, context: CheckContext) -> list[Finding]:
-    """Check that the broker overwrites a forged timestamp, and compare clocks."""
-    queue = await _temporary_queue(connection)
-    arrived: asyncio.Queue[Delivery] = asyncio.Queue()
-    await connection.consume(queue, arrived.put_nowait, prefetch=1)
-    before = context.clock.now()
-    await connection.publish(
-        Message("", queue, b"", headers={_TIMESTAMP_HEADER: _FORGED_TIMESTAMP})
-    )
-    delivery = await arrived.get()
-    after = context.clock.now()
-    timestamp = delivery.headers.get(_TIMESTAMP_HEADER)
-    if not isinstance(timestamp, int) or timestamp == _FORGED_TIMESTAMP:
-        return [_timestamps_missing(connection.broker_version, context), _SKEW_UNKNOWN]
-    return [_timestamps_present(context), _clock_skew(timestamp, before, after)]
-
-
-def _timestamps_missing(version: str, context: CheckContext) -> Finding:
-    enable = f"Add to rabbitmq.conf: {INTERCEPTOR}"
-    if (_parse_version(version) or (0, 0)) < TIMESTAMP_VERSION:
-        enable = f"Upgrade to RabbitMQ 3.12 or later.\n{enable}"
-    if context.options.trust_broker_timestamps:
-        message = (
-            f"{_TRUST_SETTING} is true, but the broker does not overwrite {_TIMESTAMP_HEADER},"
-            " so publishers can forge arrival times"
-        )
-        remedy = f"Set {_TRUST_SETTING}=false until the broker adds timestamps.\n{enable}"
-        return Finding("timestamps", Level.ERROR, message, remedy)
-    message = f"the broker does not timestamp messages;\n{_TIMESTAMP_RISK}"
-    remedy = f"{enable}\nThen set {_TRUST_SETTING}=true on every worker."
-    return Finding("timestamps", Level.WARNING, message, remedy)
-
-
-def _timestamps_present(context: CheckContext) -> Finding:
-    if context.options.trust_broker_timestamps:
-        return Finding("timestamps", Level.OK, "broker timestamps are enabled")
-    message = f"broker timestamps are available but not enabled;\n{_TIMESTAMP_RISK}"
-    remedy = f"Set {_TRUST_SETTING}=true on every worker."
-    return Finding("timestamps", Level.WARNING, message, remedy)
-
-
-def _clock_skew(timestamp: int, before: int, after: int) -> Finding:
-    """Compare a broker timestamp (ms) with the local times (µs) before and after it."""
-    earliest, latest = timestamp * MILLISECOND, (timestamp + 1) * MILLISECOND
-    skew = max(before - latest, earliest - after)
-    if skew <= SKEW_WARNING:
-        return Finding("clock", Level.OK, "in sync with the broker")
-    direction = "ahead of" if before > latest else "behind"
-    message = f"this machine's clock is {skew / SECOND:.1f} s {direction} the broker's"
-    level = Level.ERROR if skew > MAX_CLOCK_SKEW else Level.WARNING
-    return Finding("clock", level, message, _SYNC_CLOCKS)
 
 
 async def check_topology(connection: Connection, context: CheckContext) -> list[Finding]:
@@ -496,7 +422,6 @@ CHECKS: Mapping[str, Check] = {
     "version": check_version,
     "permissions": check_permissions,
     "resources": check_resources,
-    "timestamps": check_timestamps,
     "topology": check_topology,
     "journals": check_journals,
     "workers": check_workers,

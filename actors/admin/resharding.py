@@ -25,7 +25,6 @@ from actors.broker.transport import (
 )
 from actors.shard.gateways import merge_gateways
 from actors.shard.snapshots import ShardSnapshot
-from statecharts.model.clock import union
 from actors.worker import layout
 from actors.worker.journal import Journal, Record, initialize_journal
 from actors.worker.layout import ACTIVE, PREPARED, declare_missing
@@ -34,6 +33,7 @@ from actors.worker.options import Options
 from actors.worker.processor import dedup_key
 from actors.worker.ticks import is_tick
 from actors.worker.worker import Worker
+from statecharts.model.clock import union
 from statecharts.policies.policy import Policies
 
 WATCH_SECONDS = 3.0

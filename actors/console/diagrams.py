@@ -10,7 +10,7 @@ from actors.console.errors import ApiError
 from actors.console.projections.monitor import Monitor
 from actors.console.views import Json
 from actors.policy.diagrams import GraphvizError, render_svg
-from statecharts.base.states import TURN_STATES
+from statecharts.base.states import OPEN_STATES, State
 from statecharts.diagrams.drawing import to_dot
 from statecharts.diagrams.graph import build_graph
 from statecharts.policies.policy import Policy
@@ -27,7 +27,8 @@ def list_policies(monitor: Monitor) -> list[Policy]:
     policies = {default.digest: default, **monitor.policies.by_digest}
     for shard in monitor.shard_states:
         policies |= shard.policies
-    turns = Counter(seat.turn.policy.digest for _, seat in monitor.seats(*TURN_STATES) if seat.turn)
+    seats = monitor.seats(*OPEN_STATES, State.AUTO_ACTION)
+    turns = Counter(seat.turn.policy.digest for _, seat in seats if seat.turn)
     return sorted(policies.values(), key=lambda policy: -turns[policy.digest])
 
 

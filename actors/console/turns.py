@@ -129,7 +129,7 @@ def _open_turns(monitor: Monitor, match: TurnFilter) -> Iterator[Json]:
             ids = (turn.turn_id, turn.hand_id, seat.table_id, turn.player_id)
             has_ids = all(value in (None, id_) for value, id_ in zip(wanted, ids, strict=True))
             if has_ids and set(match.any_ids) <= set(ids):
-                summary = {**dict.fromkeys(_SUMMARY_FIELDS), "at": to_rfc3339(turn.started)}
+                summary = {**dict.fromkeys(_SUMMARY_FIELDS), "at": to_rfc3339(turn.clock.started)}
                 yield {**describe_seat(shard, seat), **summary, "open": True}
 
 

@@ -44,9 +44,7 @@ RETRY_SECONDS = 0.2
 LATE_PUBLISH_MS = 200
 """Smaller delays cannot change a decision, because events are scheduled away from deadlines."""
 _MAX_STEP = SECOND // 10
-OPTIONS = Options(
-    trust_broker_timestamps=True, all_changes=True, outage_threshold_seconds=3600, shards=1
-)
+OPTIONS = Options(all_changes=True, outage_threshold_seconds=3600, shards=1)
 """The embedded worker's options. `ScaledClock` pauses with the process, so there are no outages."""
 _IGNORED_FIELDS = ("late_ms", "seq", "deadline")
 """Decision fields that depend on latency, the seat's earlier history or clock skew."""

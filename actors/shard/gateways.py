@@ -48,7 +48,7 @@ class Gateway(Stored, frozen=True):
     outdated: tuple[int, int] | None = None
     """The timestamp and delay of the first in a series of equally delayed, outdated heartbeats."""
     published: int | None = None
-    """The heartbeat's timestamp as published. It differs from `timestamp` if it was in the future."""
+    """The timestamp as published, which differs from `timestamp` if it was in the future."""
 
 
 class GatewayMonitor:
@@ -167,7 +167,8 @@ def merge_gateways(gateways: Iterable[Gateway]) -> tuple[Gateway, ...]:
     merged: dict[str, Gateway] = {}
     for gateway in sorted(gateways, key=lambda gateway: gateway.seen_at):
         older = merged.get(gateway.source, gateway)
-        merged[gateway.source] = replace(gateway, 
+        merged[gateway.source] = replace(
+            gateway,
             status=max(gateway.status, older.status),
             expires_at=gateway.expires_at or older.expires_at,
         )

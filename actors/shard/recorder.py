@@ -95,8 +95,8 @@ def _new_history(outcome: Outcome) -> TurnHistory:
     """Return an empty history for the turn that a step started or found to be uncovered."""
     assert isinstance(outcome.cause, Event)  # noqa: S101 - only events start a turn
     data, turn, last = outcome.cause.payload(TurnStarted), outcome.seat.turn, outcome.effects[-1]
-    policy = last.policy if isinstance(last, TurnUncovered) else turn and turn.policy
-    assert policy is not None  # noqa: S101 - a start has one of these two results
+    assert isinstance(last, Change | TurnUncovered)  # noqa: S101 - the two results of a start
+    policy = last.turn.policy if isinstance(last, Change) else last.policy
     started = turn.clock.started if turn else outcome.date
     sessions = _summarize_sessions(outcome.seat, data.player_id)
     ids = data.turn_id, data.hand_id, data.player_id

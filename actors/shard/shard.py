@@ -202,7 +202,9 @@ class Shard:
             if earliest := self.deadlines.next(expiry[0] if expiry else before):
                 due, (table_id, number) = earliest
                 # A simulated timer is on time, unless the event that set it came after it was due.
-                timer = TimerFired(max(due, self.watermark) if processed_at is None else processed_at)
+                timer = TimerFired(
+                    max(due, self.watermark) if processed_at is None else processed_at
+                )
                 self._step(self._store.tables[table_id].seats[number], timer, due, outputs)
             elif expiry:
                 due, source = expiry
@@ -414,7 +416,9 @@ class Shard:
             self._store.mark_changed(_key(actor))
         skip = self._histories == "eventful"
         try:
-            records: list[Observation] = [*recorder.record_step(actor, outcome, skip_uneventful=skip)]
+            records: list[Observation] = [
+                *recorder.record_step(actor, outcome, skip_uneventful=skip)
+            ]
         except Exception as error:  # noqa: BLE001 - recording must never prevent a decision
             actor.history, records = None, [error]
         for record in records:

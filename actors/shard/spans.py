@@ -141,7 +141,9 @@ def _event_span(trace: TraceContext, event: Event, verdict: str, at: int) -> Spa
     return Span(f"step {event.name}", trace, None, at, at, attributes)
 
 
-def _rejection_span(trace: TraceContext, notice: EventRefused, rejection: EventRejectedError) -> Span:
+def _rejection_span(
+    trace: TraceContext, notice: EventRefused, rejection: EventRejectedError
+) -> Span:
     identity = rejection.identity
     attributes = {
         "table": identity.table_id,

@@ -96,7 +96,7 @@ class SeatStore:
             self.state_counts[seat.state] += 1
         actors = self.affected_actors(event)
         if event.seat is not None:
-            # A duplicate of a future-dated turn is not yet stale, so the seat must outlive its date.
+            # The seat must outlive a future date, before which a duplicate turn is not stale.
             dated = min(event.timestamp, arrival + EVICT_AFTER)
             actors[0].last_arrival = max(actors[0].last_arrival, arrival, dated)
         return actors
@@ -129,7 +129,7 @@ class SeatStore:
         return seats, tables
 
     def find_idle(self, now: int) -> list[SeatActor]:
-        """Return the seats to evict. Those with something to remember stay as long as their table."""
+        """Return the seats to evict. One with something to remember stays as long as its table."""
         idle = []
         for entry in self.tables.values():
             is_abandoned = entry.last_arrival < now - EVICT_AFTER

@@ -30,7 +30,14 @@ from statecharts.chart import TRANSITIONS
 from statecharts.machine import ABANDONED
 from statecharts.messages.outputs import SOURCE
 from statecharts.model.presence import Presence, SessionStatus
-from statecharts.policies.rules import ASSUMPTION, RATIONALES, Action, Basis, Rule, explain_to_player
+from statecharts.policies.rules import (
+    ASSUMPTION,
+    RATIONALES,
+    Action,
+    Basis,
+    Rule,
+    explain_to_player,
+)
 
 NAME = "turn.timeline"
 TYPE = f"seatwarden.{NAME}.v1"

@@ -312,7 +312,9 @@ class Lease:
             if self._processor.detect_data_loss(first):
                 self._ticker.report_data_loss()
         now, outages = self._ticker.drain_outages()
-        return now, [item for outage in outages for item in self._processor.apply_outage(outage, now)]
+        return now, [
+            item for outage in outages for item in self._processor.apply_outage(outage, now)
+        ]
 
     def _can_defer(self) -> bool:
         """Return whether deliveries without outputs may wait for the commit of the next tick."""

@@ -140,7 +140,7 @@ class DeliveryProcessor:
         return self._emit(outputs)
 
     def detect_data_loss(self, first: Delivery) -> bool:
-        """Return whether a lease's first event or tick shows that the queue was recreated or purged.
+        """Return whether a lease's first event or tick reveals a recreated or purged queue.
 
         Owners always leave a message unacknowledged, so an intact queue starts with a redelivery.
         """
@@ -344,9 +344,7 @@ class DeliveryProcessor:
         self._count(self._metrics.events, query.name, Verdict.APPLIED)
         return []
 
-    def _apply(
-        self, event: Event, extract: Callable[[], Delivery], now: int
-    ) -> list[Message]:
+    def _apply(self, event: Event, extract: Callable[[], Delivery], now: int) -> list[Message]:
         arrival = now
         if event.timestamp > now:
             # Such events are dated on arrival, so they need distinct times to keep their order.

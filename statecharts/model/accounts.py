@@ -77,7 +77,8 @@ class Account(Stored, frozen=True):
         if budget.per == "hand":
             return replace(charged, hand_spent=charged.hand_spent + cost)
         was_full = budget.remaining(self.spent, self.hands) == budget.capacity
-        return replace(charged, 
+        return replace(
+            charged,
             hands_from=turn_start if was_full else self.hands_from,
             spent=budget.capacity - budget.remaining(self.spent, self.hands) + cost,
             per_session=budget.per == "session",
@@ -122,8 +123,8 @@ def reset_protection(accounts: Accounts, player: int | None, at: int) -> Account
     return _update(
         accounts,
         player,
-        lambda account: replace(account, 
-            protection_uses=tuple(use for use in account.protection_uses if use >= at)
+        lambda account: replace(
+            account, protection_uses=tuple(use for use in account.protection_uses if use >= at)
         ),
     )
 

@@ -83,7 +83,6 @@ class Metrics:
             "internal_errors", "Unexpected exceptions while processing messages"
         )
         self.misrouted = counter("misrouted_messages", "Events applied on the wrong shard")
-        self.unreadable_ticks = counter("unreadable_ticks", "Ticks that could not be decoded")
         self.future_dated = counter("future_dated_events", "Events dated well after their arrival")
         self.journal_bytes = counter("journal_bytes", "Bytes written to the journals")
 
