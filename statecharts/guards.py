@@ -16,10 +16,11 @@ def uncovered_reason(step: Step) -> str | None:
 
 
 def _is_present(step: Step) -> bool:
-    """Return whether a timeout is the player's own, rather than the result of a disconnect."""
-    if step.seat.presence() is Presence.CONNECTED:
-        return True
-    return step.turn.grace is None and presence_at_end(step) is Presence.CONNECTED
+    """Return whether a timeout counts as the player's own: no disconnect is known to explain it."""
+    presence = step.seat.presence()
+    if step.turn.grace:
+        return presence is Presence.CONNECTED
+    return presence is not Presence.DISCONNECTED or presence_at_end(step) is Presence.CONNECTED
 
 
 def is_unknown(step: Step) -> bool:
@@ -94,7 +95,7 @@ nothing_in_pot = Guard("nothing in the pot",
 # The player
 connected = Guard("connected", lambda step: step.seat.presence() is Presence.CONNECTED)
 disconnected = Guard("disconnected", entitlements.is_disconnected)
-present = Guard("connected", _is_present)
+present = Guard("not disconnected", _is_present)
 unknown = Guard("gateway silent", is_unknown)
 away = Guard("marked away", lambda step: step.turn.away_at is not None,
     possible=lambda policy: policy.away_status != "not_offered")

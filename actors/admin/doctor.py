@@ -91,6 +91,12 @@ _CONNECTED = (
     Finding(_USER, Level.OK, "accepted"),
     Finding(_VHOST, Level.OK, "accessible"),
 )
+_NOT_CREATED = Finding(
+    "topology",
+    Level.WARNING,
+    "not created yet",
+    "Run `seatwarden topology apply` or start a worker.",
+)
 
 
 async def run_checks(transport: Transport, context: CheckContext) -> AsyncIterator[Finding]:

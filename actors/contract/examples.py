@@ -157,16 +157,17 @@ _ALL_IN = DecisionMade(
 )  # fmt: skip
 _TO_BUFFER = SeatChanged(
     at=_at("20:15:20.250"), **_P9, seq=2, from_=State.ACTING, to=State.BUFFER,
-    trigger=Trigger.DEADLINE, until=_at("20:15:23.250"), connected=False,
+    trigger=Trigger.DEADLINE, until=_at("20:15:23.250"), act_by=_at("20:15:48.250"),
+    connected=False,
 )  # fmt: skip
 _DECIDED = SeatChanged(
     at=_at("20:15:48.250"), **_P9, seq=5, from_=State.DISCONNECTION_GRACE, to=State.AUTO_ACTION,
-    trigger=Trigger.DEADLINE, until=None, connected=False, time_bank_used_ms=0,
+    trigger=Trigger.DEADLINE, until=None, act_by=None, connected=False, time_bank_used_ms=0,
 )  # fmt: skip
 _CLOSED = SeatChanged(
     at=_at("21:01:03.120"), **_p9_turn("h91", "h91-2"), seq=28, from_=State.RETURNED,
-    to=State.IDLE, trigger=Trigger.TURN_ACTED, until=None, connected=True, time_bank_used_ms=12_250,
-    budget_left_ms=97_870,
+    to=State.IDLE, trigger=Trigger.TURN_ACTED, until=None, act_by=None, connected=True,
+    time_bank_used_ms=12_250, budget_left_ms=97_870,
 )  # fmt: skip
 _UNCOVERED = TurnUncovered(
     at=_at("20:17:40"), table_id="t1", seat=2, hand_id="h80", turn_id="h80-4", player_id="p7",

@@ -172,16 +172,16 @@ scenarios:
     states: [[0, acting, 20], [20, buffer, 23], [23, auto_action]]
     decisions: [[23, fold, {rule: turn-timeout}]]
   # A connected player times out.
-  - name: connected player who can check is checked
+  - name: connected player who can check is checked after the buffer
     events: [[0, turn.started, {to_call: 0, contributed: 50, pots: [150]}]]
-    decisions: [[20, check, {rule: turn-timeout}]]
+    decisions: [[23, check, {rule: turn-timeout}]]
   - name: connected player with money in the pot is folded after the buffer
     events: [[0, turn.started, {to_call: 100, contributed: 50, pots: [150]}]]
     states: [[0, acting, 20], [20, buffer, 23], [23, auto_action]]
     decisions: [[23, fold, {rule: turn-timeout}]]
-  - name: connected player with nothing in the pot is folded without a buffer
+  - name: connected player with nothing in the pot is folded after the buffer
     events: [[0, turn.started, {to_call: 100, contributed: 0, pots: [150]}]]
-    decisions: [[20, fold, {rule: turn-timeout}]]
+    decisions: [[23, fold, {rule: turn-timeout}]]
   - name: engine's connected flag applies when no session is known
     events: [[0, turn.started, {to_call: 0, contributed: 50, pots: [150], connected: false}]]
     decisions: [[20, check, {rule: check-available}]]
@@ -199,16 +199,16 @@ scenarios:
       - [5, player.disconnected, {}]
     states: [[0, acting, 20], [20, time_bank, 50], [50, buffer, 53], [53, disconnection_grace, 68], [68, auto_action]]
     decisions: [[68, fold, {rule: grace-expired}]]
-  - name: disconnected player who can check gets no time bank
+  - name: disconnected player who can check is checked after the time bank
     events:
       - [0, turn.started, {to_call: 0, contributed: 50, pots: [150], time_bank_seconds: 30}]
       - [5, player.disconnected, {}]
-    decisions: [[20, check, {rule: check-available}]]
-  - name: disconnected player with nothing in the pot gets no time bank
+    decisions: [[50, check, {rule: check-available}]]
+  - name: disconnected player with nothing in the pot is folded after the time bank
     events:
       - [0, turn.started, {to_call: 100, contributed: 0, pots: [150], time_bank_seconds: 30}]
       - [5, player.disconnected, {}]
-    decisions: [[20, fold, {rule: nothing-in-pot}]]
+    decisions: [[50, fold, {rule: nothing-in-pot}]]
   - name: disconnect during the time bank gives a grace period
     events:
       - [0, turn.started, {to_call: 100, contributed: 50, pots: [150], time_bank_seconds: 30}]
@@ -247,12 +247,12 @@ scenarios:
       - [0, turn.started, {kind: discard, cards: [As, Kd, 7c]}]
       - [4, card.chosen, {card: Kd}]
       - [3, card.chosen, {card: As, arrives: 6}]
-    decisions: [[20, discard, {rule: chosen-card, card: Kd}]]
+    decisions: [[23, discard, {rule: chosen-card, card: Kd}]]
   - name: withdrawn card choice is ignored
     events:
       - [0, turn.started, {kind: discard, cards: [As, Kd, 7c], chosen: As}]
       - [4, card.chosen, {card: null}]
-    decisions: [[20, discard, {rule: rightmost-card, card: 7c}]]
+    decisions: [[23, discard, {rule: rightmost-card, card: 7c}]]
   - name: all-in player still discards, and cards may be opaque labels
     events:
       - [0, turn.started, {kind: discard, cards: ["#1", "#2", "#3"], stack: 0}]
@@ -262,7 +262,7 @@ scenarios:
     events:
       - [0, card.chosen, {hand_id: h0, card: Kd}]
       - [2, turn.started, {kind: discard, cards: [As, Kd, 7c]}]
-    decisions: [[22, discard, {rule: rightmost-card, card: 7c}]]
+    decisions: [[25, discard, {rule: rightmost-card, card: 7c}]]
   - name: seats discard concurrently and independently
     events:
       - [0, turn.started, {seat: 1, turn_id: d1, kind: discard, cards: [As, Kd, 7c]}]
@@ -271,8 +271,8 @@ scenarios:
       - [6, turn.acted, {seat: 2, turn_id: d2}]
       - [7, card.chosen, {seat: 3, card: 5s}]
     decisions:
-      - [20, discard, {seat: 1, turn_id: d1, rule: rightmost-card, card: 7c}]
-      - [20, discard, {seat: 3, turn_id: d3, rule: chosen-card, card: 5s}]
+      - [23, discard, {seat: 1, turn_id: d1, rule: rightmost-card, card: 7c}]
+      - [23, discard, {seat: 3, turn_id: d3, rule: chosen-card, card: 5s}]
   # Turns that the policy does not cover.
   - name: a tournament turn is not covered
     events:

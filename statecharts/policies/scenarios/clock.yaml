@@ -20,23 +20,22 @@ scenarios:
       - [5, turn.extended, {seconds: 10}]
       - [5, turn.extended, {seconds: 10, arrives: 8}]
       - [9, turn.extended, {seconds: 10}]
-    states: [[0, acting, 20], [5, acting, 30], [9, acting, 40], [40, auto_action]]
+    states: [[0, acting, 20], [5, acting, 30], [9, acting, 40], [40, buffer, 43], [43, auto_action]]
   - name: extension that arrives before its turn applies
     events:
       - [1, turn.extended, {seconds: 10}]
       - [0, turn.started, {to_call: 0, contributed: 50, pots: [450], arrives: 2}]
       - [1, turn.extended, {seconds: 10, arrives: 3}]
-    states: [[2, acting, 30], [30, auto_action]]
+    states: [[2, acting, 30], [30, buffer, 33], [33, auto_action]]
   - name: extension exactly at the end of the turn applies
     events:
       - [0, turn.started, {to_call: 0, contributed: 50, pots: [450]}]
       - [20, turn.extended, {seconds: 10}]
-    states: [[0, acting, 20], [20, acting, 30], [30, auto_action]]
-  - name: extensions after the end of the turn are ignored
+    states: [[0, acting, 20], [20, acting, 30], [30, buffer, 33], [33, auto_action]]
+  - name: extensions after the buffer are ignored
     events:
       - [0, turn.started, {to_call: 100, contributed: 50, pots: [450]}]
       - [5, player.disconnected, {}]
-      - [21, turn.extended, {seconds: 30}]
       - [30, turn.extended, {seconds: 30}]
       - [31, player.connected, {session_id: s2}]
       - [32, turn.extended, {seconds: 30}]
@@ -47,26 +46,32 @@ scenarios:
       - [31, returned, 38]
       - [38, auto_action]
     decisions: [[38, fold, {rule: turn-timeout}]]
+  - name: extension that is granted in the buffer counts
+    events:
+      - [0, turn.started, {to_call: 100, contributed: 50, pots: [450]}]
+      - [5, player.disconnected, {}]
+      - [21, turn.extended, {seconds: 30}]
+    states: [[0, acting, 20], [20, buffer, 23], [21, acting, 50], [50, buffer, 53], [53, disconnection_grace, 68], [68, auto_action]]
   - name: extension during the time bank counts as time bank use
     events:
       - [0, turn.started, {to_call: 0, contributed: 50, pots: [450], time_bank_seconds: 10}]
       - [22, turn.extended, {seconds: 5}]
-    states: [[0, acting, 20], [20, time_bank, 30], [22, time_bank, 35], [35, auto_action]]
-    time_bank_used: [[35, 15]]
+    states: [[0, acting, 20], [20, time_bank, 30], [22, time_bank, 35], [35, buffer, 38], [38, auto_action]]
+    time_bank_used: [[38, 15]]
   - name: discard can be extended
     events:
       - [0, turn.started, {kind: discard, cards: [As, Kd, 7c]}]
       - [5, turn.extended, {seconds: 5}]
-    states: [[0, discarding, 20], [5, discarding, 25], [25, auto_action]]
-    decisions: [[25, discard, {card: 7c}]]
+    states: [[0, discarding, 20], [5, discarding, 25], [25, buffer, 28], [28, auto_action]]
+    decisions: [[28, discard, {card: 7c}]]
 
   - name: pause stops the turn timer
     events:
       - [0, turn.started, {to_call: 0, contributed: 50, pots: [450]}]
       - [15, table.paused, {}]
       - [115, table.resumed, {}]
-    states: [[0, acting, 20], [15, acting], [115, acting, 120], [120, auto_action]]
-    decisions: [[120, check, {rule: turn-timeout}]]
+    states: [[0, acting, 20], [15, acting], [115, acting, 120], [120, buffer, 123], [123, auto_action]]
+    decisions: [[123, check, {rule: turn-timeout}]]
   - name: player reconnects while the grace period is paused
     events:
       - [0, turn.started, {to_call: 100, contributed: 50, pots: [450]}]
@@ -98,7 +103,7 @@ scenarios:
       - [0, table.paused, {}]
       - [10, turn.started, {to_call: 0, contributed: 50, pots: [450]}]
       - [60, table.resumed, {}]
-    states: [[10, acting], [60, acting, 80], [80, auto_action]]
+    states: [[10, acting], [60, acting, 80], [80, buffer, 83], [83, auto_action]]
   - name: duplicate pause and resume events are ignored
     events:
       - [0, turn.started, {to_call: 0, contributed: 50, pots: [450]}]
@@ -106,7 +111,7 @@ scenarios:
       - [15, table.resumed, {}]
       - [5, table.paused, {arrives: 16}]
       - [15, table.resumed, {arrives: 17}]
-    states: [[0, acting, 20], [5, acting], [15, acting, 30], [30, auto_action]]
+    states: [[0, acting, 20], [5, acting], [15, acting, 30], [30, buffer, 33], [33, auto_action]]
   - name: an action ends a turn while the table is paused
     events:
       - [0, turn.started, {to_call: 100, contributed: 50, pots: [450]}]
@@ -119,7 +124,7 @@ scenarios:
     events:
       - [0, turn.started, {to_call: 0, contributed: 50, pots: [450]}]
       - [5, table.paused, {table: t2}]
-    states: [[0, acting, 20], [20, auto_action]]
+    states: [[0, acting, 20], [20, buffer, 23], [23, auto_action]]
 
   - name: cancelled turn gets no decision
     events:

@@ -50,7 +50,7 @@ scenarios:
       - [2, player.connected, {session_id: c2}]
       - [0, player.connected, {session_id: c1, sole: true, arrives: 3}]
       - [4, player.disconnected, {session_id: c1}]
-    decisions: [[21, check, {rule: turn-timeout}]]
+    decisions: [[24, check, {rule: turn-timeout}]]
   - name: duplicate seat.vacated does not erase newer sessions
     events:
       - [0, player.connected, {session_id: c1}]
@@ -93,13 +93,13 @@ scenarios:
       - [0, turn.started, {turn_id: a, to_call: 0, arrives: 600}]
       - [0, turn.started, {turn_id: b, to_call: 0, arrives: 600.001}]
     refused: [[600.001, stale]]
-    decisions: [[20, check, {turn_id: a}]]
+    decisions: [[621, check, {turn_id: a}]]
   - name: turn id that is open at another seat is rejected
     events:
       - [0, turn.started, {seat: 1, turn_id: a}]
       - [1, turn.started, {seat: 2, turn_id: a}]
     refused: [[1, turn-id-reused]]
-    decisions: [[20, check, {seat: 1}]]
+    decisions: [[23, check, {seat: 1}]]
   - name: unknown types and invalid values are rejected
     events:
       - [0, turn.exploded, {}]
@@ -108,23 +108,23 @@ scenarios:
       - [3, turn.started, {kind: bluff}]
       - [4, card.chosen, {}]
     refused: [[0, unknown-type], [1, invalid], [2, invalid], [3, invalid], [4, invalid]]
-  - name: unsupported discard variant is reported as uncovered once per hand
+  - name: unsupported discard variant is reported as uncovered in every turn
     events:
       - [0, turn.started, {turn_id: a, kind: discard, cards: [As, Kd, 7c, 2h], variant: irish}]
       - [30, turn.started, {turn_id: b, kind: discard, cards: [As, Kd, 7c, 2h], variant: irish}]
       - [60, turn.started, {turn_id: c, kind: discard, cards: [As, Kd, 7c], variant: Crazy Pineapple}]
-    uncovered: [[0, a]]
-    decisions: [[80, discard, {turn_id: c, rule: rightmost-card}]]
+    uncovered: [[0, a], [30, b]]
+    decisions: [[83, discard, {turn_id: c, rule: rightmost-card}]]
   - name: a choice for another discard of the hand does not count for this one
     events:
       - [0, card.chosen, {card: Kd, turn_id: d2}]
       - [2, turn.started, {turn_id: d1, kind: discard, cards: [As, Kd, 7c]}]
-    decisions: [[22, discard, {rule: rightmost-card, card: 7c}]]
+    decisions: [[25, discard, {rule: rightmost-card, card: 7c}]]
   - name: card choice that arrives after the decision is ignored
     events:
       - [0, turn.started, {kind: discard, cards: [As, Kd, 7c]}]
-      - [19, card.chosen, {card: Kd, arrives: 20.1}]
-    decisions: [[20, discard, {rule: rightmost-card, card: 7c}]]
+      - [19, card.chosen, {card: Kd, arrives: 23.1}]
+    decisions: [[23, discard, {rule: rightmost-card, card: 7c}]]
   - name: buffer is not counted as time bank use
     events:
       - [0, turn.started, {to_call: 100, contributed: 50, pots: [150], time_bank_seconds: 10}]
@@ -137,14 +137,14 @@ scenarios:
       - [0, card.chosen, {card: Kd}]
       - [1, card.chosen, {card: 2h}]
       - [2, turn.started, {kind: discard, cards: [As, Kd, 7c]}]
-    decisions: [[22, discard, {rule: chosen-card, card: Kd}]]
+    decisions: [[25, discard, {rule: chosen-card, card: Kd}]]
   - name: duplicate card choice does not override a later one from another source
     events:
       - [0, turn.started, {kind: discard, cards: [As, Kd, 7c]}]
       - [3, card.chosen, {card: As, source: /gateways/a}]
       - [4, card.chosen, {card: Kd, source: /gateways/b}]
       - [3, card.chosen, {card: As, source: /gateways/a, arrives: 5}]
-    decisions: [[20, discard, {rule: chosen-card, card: Kd}]]
+    decisions: [[23, discard, {rule: chosen-card, card: Kd}]]
   - name: event data is optional
     events:
       - [0, turn.started]
@@ -154,7 +154,7 @@ scenarios:
   - name: a time bank may be longer than a day
     events:
       - [0, turn.started, {time_bank_seconds: 100000}]
-    decisions: [[100020, check, {rule: turn-timeout}]]
+    decisions: [[100023, check, {rule: turn-timeout}]]
   - name: announcing a live session again in the buffer is not a reconnect
     events:
       - [0, player.connected, {session_id: s1}]

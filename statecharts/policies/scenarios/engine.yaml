@@ -5,11 +5,11 @@ policy:
   grace: [{seconds: 15}]
   on_connected_timeout: engine
 scenarios:
-  - name: connected player who can check is left to the engine at the end of the turn
+  - name: connected player who can check is left to the engine after the buffer
     events:
       - [0, turn.started, {to_call: 0, contributed: 50, pots: [450]}]
       - [25, turn.acted, {action: check, by: engine}]
-    states: [[0, acting, 20], [20, idle]]
+    states: [[0, acting, 20], [20, buffer, 23], [23, idle]]
     decisions: []
   - name: connected player facing a bet is left to the engine after the buffer
     events: [[0, turn.started, {to_call: 100, contributed: 50, pots: [450]}]]
@@ -17,8 +17,8 @@ scenarios:
     decisions: []
   - name: time bank runs before the turn is left to the engine
     events: [[0, turn.started, {to_call: 0, contributed: 50, pots: [450], time_bank_seconds: 10}]]
-    states: [[0, acting, 20], [20, time_bank, 30], [30, idle]]
-    time_bank_used: [[30, 10]]
+    states: [[0, acting, 20], [20, time_bank, 30], [30, buffer, 33], [33, idle]]
+    time_bank_used: [[33, 10]]
     decisions: []
   - name: disconnected player gets a decision
     events:
@@ -33,7 +33,7 @@ scenarios:
     decisions: [[38, fold, {rule: turn-timeout}]]
   - name: connected player's discard is left to the engine
     events: [[0, turn.started, {kind: discard, cards: [As, Kd, 7c]}]]
-    states: [[0, discarding, 20], [20, idle]]
+    states: [[0, discarding, 20], [20, buffer, 23], [23, idle]]
     decisions: []
   - name: disconnected player's discard gets a decision
     events:

@@ -5,60 +5,60 @@ x-values:
   - &free [0, turn.started, {to_call: 0, contributed: 50, pots: [450]}]
   - &bet [0, turn.started, {to_call: 100, contributed: 50, pots: [450]}]
   - &ttl {ttl_seconds: 2.5}
-  - &connected [[20, check, {rule: turn-timeout}]]
-  - &disconnected [[20, check, {rule: check-available}]]
+  - &lasting {ttl_seconds: 60}
+  - &connected [[23, fold, {rule: turn-timeout}]]
   - &grace [[38, fold, {rule: grace-expired}]]
 scenarios:
   - name: an expiry after the turn ends counts from the last heartbeat
     events: [*connect, *bet, [19.5, gateway.heartbeat, *ttl]]
     decisions: *grace
   - name: an expiry exactly at a deadline comes first
-    events: [*connect, *free, [17.5, gateway.heartbeat, *ttl]]
-    decisions: *disconnected
+    events: [*connect, *bet, [20, gateway.heartbeat, {ttl_seconds: 3}]]
+    decisions: *grace
   - name: other gateways are unaffected
-    events: [*connect, *free, [5, gateway.heartbeat, {ttl_seconds: 2.5, source: /other}]]
+    events: [*connect, *bet, [5, gateway.heartbeat, {ttl_seconds: 2.5, source: /other}]]
     decisions: *connected
   - name: a gateway whose clock is behind does not expire early
-    events: [*connect, *free, [-41, gateway.heartbeat, {ttl_seconds: 2.5, arrives: 19}]]
+    events: [*connect, *bet, [-41, gateway.heartbeat, {ttl_seconds: 5, arrives: 19}]]
     decisions: *connected
   - name: a future-dated heartbeat does not hide later ones
-    events: [*connect, *free, [9000, gateway.heartbeat, {ttl_seconds: 2.5, arrives: 5}], [19, gateway.heartbeat, *ttl]]
+    events: [*connect, *bet, [9000, gateway.heartbeat, {ttl_seconds: 2.5, arrives: 5}], [19, gateway.heartbeat, *lasting]]
     decisions: *connected
   - name: a gateway recovers after its clock is set back
     events:
       - *connect
-      - *free
+      - *bet
       - [13, gateway.heartbeat, *ttl]
       - [-86, gateway.heartbeat, {ttl_seconds: 2.5, arrives: 14}]
-      - [-81, gateway.heartbeat, {ttl_seconds: 2.5, arrives: 19}]
+      - [-81, gateway.heartbeat, {ttl_seconds: 60, arrives: 19}]
     decisions: *connected
   - name: duplicate and reordered heartbeats restore nothing
     events:
       - *connect
-      - *free
+      - *bet
       - [9, gateway.heartbeat, *ttl]
-      - [1, gateway.heartbeat, {ttl_seconds: 2.5, arrives: 19}]
-      - [9, gateway.heartbeat, {ttl_seconds: 2.5, arrives: 19}]
-    decisions: *disconnected
+      - [1, gateway.heartbeat, {ttl_seconds: 60, arrives: 19}]
+      - [9, gateway.heartbeat, {ttl_seconds: 60, arrives: 19}]
+    decisions: *grace
   - name: a session opened after the expiry counts as connected
-    events: [*free, [5, gateway.heartbeat, *ttl], [19, player.connected]]
+    events: [*bet, [5, gateway.heartbeat, {ttl_seconds: 5}], [19, player.connected]]
     decisions: *connected
   - name: a session opened after the expiry also expires
-    events: [*free, [5, gateway.heartbeat, *ttl], [10, player.connected]]
-    decisions: *disconnected
+    events: [*bet, [5, gateway.heartbeat, *ttl], [10, player.connected]]
+    decisions: *grace
   - name: a disconnect outlasts the recovery
-    events: [*connect, *free, [5, gateway.heartbeat, *ttl], [10, player.disconnected], [19, gateway.heartbeat, *ttl]]
-    decisions: *disconnected
+    events: [*connect, *bet, [5, gateway.heartbeat, *ttl], [10, player.disconnected], [19, gateway.heartbeat, *lasting]]
+    decisions: *grace
   - name: a reset outlasts the recovery
     events:
       - *connect
-      - *free
+      - *bet
       - [5, gateway.heartbeat, *ttl]
       - [10, gateway.reset, {gateway: /scenario}]
-      - [19, gateway.heartbeat, *ttl]
-    decisions: *disconnected
+      - [19, gateway.heartbeat, *lasting]
+    decisions: *grace
   - name: a gateway that restarts without heartbeats is no longer monitored
-    events: [*free, [5, gateway.heartbeat, *ttl], [6, gateway.reset, {gateway: /scenario}], [7, player.connected]]
+    events: [*bet, [5, gateway.heartbeat, *ttl], [6, gateway.reset, {gateway: /scenario}], [7, player.connected]]
     decisions: *connected
   - name: a restart within the TTL counts from the last heartbeat
     events: [*connect, *bet, [19, gateway.heartbeat, *ttl], [20.5, gateway.reset, {gateway: /scenario}]]
@@ -71,3 +71,12 @@ scenarios:
       - [20.6, gateway.heartbeat, *ttl]
       - [20.5, gateway.reset, {gateway: /scenario, arrives: 20.7}]
     decisions: *grace
+  - name: unknown presence earns the buffer, and no rule claims that the player was disconnected
+    events: [*connect, *free, [5, gateway.heartbeat, *ttl]]
+    decisions: [[23, check, {rule: turn-timeout}]]
+  - name: a recovery before the turn ends earns nothing
+    events: [*connect, *bet, [5, gateway.heartbeat, *ttl], [19, gateway.heartbeat, *lasting]]
+    decisions: *connected
+  - name: a recovery in the buffer keeps the grace period
+    events: [*connect, *bet, [5, gateway.heartbeat, *ttl], [21, gateway.heartbeat, *lasting]]
+    states: [[0, acting, 20], [20, buffer, 23], [23, returned, 38], [38, auto_action]]

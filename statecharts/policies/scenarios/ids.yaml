@@ -11,13 +11,13 @@ scenarios:
       - [26, turn.acted, {}]
       - [27, hand.ended, {}]
       - [0, turn.started, {to_call: 0, pots: [150], arrives: 28}]
-    decisions: [[20, check]]
+    decisions: [[23, check]]
     refused: []
   - name: redeliveries from an engine whose clock is ahead are ignored
     events:
       - [500, turn.started, {to_call: 0, pots: [150], arrives: 0}]
       - [500, turn.started, {to_call: 0, pots: [150], arrives: 25}]
-    decisions: [[20, check]]
+    decisions: [[23, check]]
     refused: []
   - name: the id of an open, decided or closed turn is rejected
     events:
@@ -27,7 +27,7 @@ scenarios:
       - [25, turn.started, {to_call: 0, pots: [150]}]
       - [26, turn.acted, {}]
       - [30, turn.started, {to_call: 0, pots: [150]}]
-    decisions: [[20, check]]
+    decisions: [[23, check]]
     refused: [[5, turn-id-reused], [6, turn-id-reused], [25, turn-id-reused], [30, turn-id-reused]]
   - name: a reused turn id is rejected even if the clock has stepped back
     events:
@@ -41,7 +41,7 @@ scenarios:
       - [1, turn.acted, {}]
       - [2, turn.started, {to_call: 0, pots: [150], seat: 2}]
       - [0, turn.started, {to_call: 0, pots: [150], arrives: 3}]
-    decisions: [[22, check, {seat: 2}]]
+    decisions: [[25, check, {seat: 2}]]
     refused: []
   - name: a start that its cancellation overtook is ignored, but a later one is rejected
     events:

@@ -9,22 +9,22 @@ scenarios:
   - name: bring-in is posted for connected and disconnected players
     events:
       - [0, turn.started, {kind: bring_in}]
-      - [21, turn.acted, {action: post, by: decision}]
+      - [24, turn.acted, {action: post, by: decision}]
       - [30, turn.started, {kind: bring_in, hand_id: h2}]
       - [35, player.disconnected, {}]
-    states: [[0, acting, 20], [20, auto_action], [21, idle], [30, acting, 50], [50, auto_action]]
+    states: [[0, acting, 20], [20, buffer, 23], [23, auto_action], [24, idle], [30, acting, 50], [50, auto_action]]
     decisions:
-      - [20, post, {rule: bring-in-posted}]
+      - [23, post, {rule: bring-in-posted}]
       - [50, post, {rule: bring-in-posted}]
   - name: connected player stands pat after the time bank
     events: [[0, turn.started, {kind: draw, time_bank_seconds: 10}]]
-    states: [[0, acting, 20], [20, time_bank, 30], [30, auto_action]]
-    decisions: [[30, stand_pat, {rule: stood-pat}]]
-  - name: disconnected player gets no time bank for a draw
+    states: [[0, acting, 20], [20, time_bank, 30], [30, buffer, 33], [33, auto_action]]
+    decisions: [[33, stand_pat, {rule: stood-pat}]]
+  - name: disconnected player stands pat after the time bank
     events:
       - [0, turn.started, {kind: draw, time_bank_seconds: 10}]
       - [5, player.disconnected, {}]
-    decisions: [[20, stand_pat, {rule: stood-pat}]]
+    decisions: [[30, stand_pat, {rule: stood-pat}]]
   - name: player draws in time
     events:
       - [0, turn.started, {kind: draw}]

@@ -29,11 +29,11 @@ scenarios:
     states:
       - [0, acting, 20]
       - [0, acting, 20, {table: t2}]
-      - [20, disconnection_grace, 65]
+      - [20, storm_hold, 65]
       - [20, buffer, 23, {table: t2}]
       - [23, disconnection_grace, 38, {table: t2}]
       - [30, returned, 65]
-      - [38, disconnection_grace, 65, {table: t2}]
+      - [38, storm_hold, 65, {table: t2}]
       - [40, idle]
       - [65, auto_action, null, {table: t2}]
     decisions: [[65, fold, {table: t2}]]

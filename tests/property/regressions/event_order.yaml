@@ -42,12 +42,12 @@ scenarios:
       - [1100, turn.started, {turn_id: x2, to_call: 100, pots: [300]}]
       - [1101, player.disconnected, {session_id: s2}]
     decisions: [[1181, fold, {turn_id: x2}]]
-  - name: budget is charged by arrival time, not by the engine's clock
+  - name: budget is charged up to the action's date, without time in transit
     events:
       - [0, turn.started, {to_call: 100, pots: [300]}]
       - [5, player.disconnected, {}]
       - [85, player.connected, {session_id: s2}]
-      - [6, turn.acted, {arrives: 86}]
+      - [86, turn.acted, {arrives: 96}]
       - [100, turn.started, {turn_id: x2, to_call: 100, pots: [300]}]
       - [101, player.disconnected, {session_id: s2}]
     decisions: [[140, fold, {turn_id: x2}]]

@@ -39,13 +39,13 @@ scenarios:
       - [115, player.disconnected, {}]
       - [50, player.connected, {arrives: 116}]
     decisions: [[235, fold, {rule: grace-expired}]]
-  - name: earlier disconnect counts even if it arrives last
+  - name: earlier disconnect that arrives last counts from the report wait before it
     events:
       - [0, player.connected, {}]
       - [60, player.disconnected, {}]
       - [70, turn.started, {to_call: 100, contributed: 50, pots: [450]}]
       - [5, player.disconnected, {arrives: 75}]
-    decisions: [[125, fold, {rule: grace-expired}]]
+    decisions: [[192, fold, {rule: grace-expired}]]
   - name: disconnect dated before the latest connect is ignored
     events:
       - [10, player.connected, {}]

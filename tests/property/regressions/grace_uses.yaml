@@ -7,7 +7,7 @@ policy:
   grace_uses_per_turn: 1
   grace_uses_per_hand: 1
 scenarios:
-  - name: no wait for a disconnect report once the limit per hand is reached
+  - name: only the buffer applies once the limit per hand is reached
     events:
       - [0, player.disconnected, {}]
       - [0, turn.started, {to_call: 100, contributed: 50, pots: [450]}]
@@ -15,7 +15,7 @@ scenarios:
       - [26, turn.acted, {}]
       - [30, turn.started, {turn_id: h1-2, to_call: 100, contributed: 50, pots: [450]}]
       - [49, player.disconnected, {session_id: s2, arrives: 51}]
-    decisions: [[50, fold, {turn_id: h1-2, rule: turn-timeout}]]
+    decisions: [[53, fold, {turn_id: h1-2, rule: grace-used-up}]]
   - name: exceeding the limit per turn during a pause causes a fold on resume
     events:
       - [0, player.disconnected, {}]

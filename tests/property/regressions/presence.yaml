@@ -9,7 +9,7 @@ scenarios:
       - [10, gateway.reset, {gateway: /gateway-a, source: /gateway-a}]
       - [9, player.connected, {session_id: a1, sole: true, source: /gateway-a, arrives: 11}]
       - [12, turn.started, {to_call: 0, contributed: 50, pots: [150], source: /engine}]
-    decisions: [[32, check, {rule: turn-timeout}]]
+    decisions: [[35, check, {rule: turn-timeout}]]
   - name: reconnect dated before a gateway reset does not close other sessions
     events:
       - [0, player.connected, {session_id: b1, source: /gateway-b}]
@@ -17,7 +17,7 @@ scenarios:
       - [10, gateway.reset, {gateway: /gateway-a, source: /gateway-a}]
       - [9, player.connected, {session_id: a1, sole: true, source: /gateway-a, arrives: 11}]
       - [12, turn.started, {to_call: 0, contributed: 50, pots: [150], source: /engine}]
-    decisions: [[32, check, {rule: turn-timeout}]]
+    decisions: [[35, check, {rule: turn-timeout}]]
   # Event times determine whether the player was connected at the end of the turn.
   - name: earlier of two gateway resets counts even if it arrives last
     events:
@@ -55,7 +55,7 @@ scenarios:
       - [5, player.connected, {}]
       - [2, player.disconnected, {arrives: 6}]
       - [10, turn.started, {to_call: 0, contributed: 50, pots: [150]}]
-    decisions: [[30, check, {rule: turn-timeout}]]
+    decisions: [[33, check, {rule: turn-timeout}]]
   - name: new disconnect with an old date ends a reopened session
     events:
       - [3, player.disconnected, {}]
@@ -69,7 +69,7 @@ scenarios:
       - [3, player.connected, {session_id: a, sole: true, arrives: 6}]
       - [4, player.disconnected, {session_id: a, arrives: 7}]
       - [10, turn.started, {to_call: 0, contributed: 50, pots: [150]}]
-    decisions: [[30, check, {rule: turn-timeout}]]
+    decisions: [[33, check, {rule: turn-timeout}]]
   - name: session reopens in the same second as a gateway reset
     events:
       - [1, player.connected, {source: /gateway}]
@@ -77,7 +77,7 @@ scenarios:
       - [5, player.connected, {source: /gateway}]
       - [5, gateway.reset, {gateway: /gateway, arrives: 6}]
       - [10, turn.started, {to_call: 0, contributed: 50, pots: [150]}]
-    decisions: [[30, check, {rule: turn-timeout}]]
+    decisions: [[33, check, {rule: turn-timeout}]]
   - name: late table.closed keeps a newer disconnect from another source
     events:
       - [3, player.disconnected, {source: /gateway}]
@@ -97,64 +97,53 @@ scenarios:
       - [2, seat.vacated, {}]
       - [1, player.disconnected, {source: /gateway, arrives: 3}]
       - [10, turn.started, {to_call: 0, contributed: 50, pots: [150]}]
-    decisions: [[30, check, {rule: turn-timeout}]]
+    decisions: [[33, check, {rule: turn-timeout}]]
   # Card choices.
   - name: previous occupant's seat.vacated keeps the current player's choice
     events:
       - [0, card.chosen, {card: As, source: /gateway}]
       - [-20, seat.vacated, {player_id: former, source: /engine, arrives: 1}]
       - [2, turn.started, {kind: discard, cards: [As, Kd, 7c], source: /engine}]
-    decisions: [[22, discard, {rule: chosen-card, card: As}]]
+    decisions: [[25, discard, {rule: chosen-card, card: As}]]
   - name: duplicate choice does not override a later one from another source
     events:
       - [0, card.chosen, {card: As, source: /gateway}]
       - [1, turn.started, {kind: discard, cards: [As, Kd, 7c], chosen: Kd, source: /engine}]
       - [0, card.chosen, {card: As, source: /gateway, arrives: 2}]
-    decisions: [[21, discard, {rule: chosen-card, card: Kd}]]
+    decisions: [[24, discard, {rule: chosen-card, card: Kd}]]
   - name: duplicate choice from a fast clock is ignored
     events:
       - [0.3, card.chosen, {card: As, source: /gateway, arrives: 0}]
       - [1, turn.started, {kind: discard, cards: [As, Kd, 7c], chosen: Kd, source: /engine}]
       - [0.3, card.chosen, {card: As, source: /gateway, arrives: 2}]
-    decisions: [[21, discard, {rule: chosen-card, card: Kd}]]
+    decisions: [[24, discard, {rule: chosen-card, card: Kd}]]
   - name: duplicate choice is ignored after the player leaves
     events:
       - [0, card.chosen, {card: As, source: /gateway}]
       - [1, seat.vacated, {source: /engine}]
       - [0, card.chosen, {card: As, source: /gateway, arrives: 2}]
       - [3, turn.started, {kind: discard, cards: [As, Kd, 7c], player_id: new, source: /engine}]
-    decisions: [[23, discard, {rule: rightmost-card, card: 7c}]]
+    decisions: [[26, discard, {rule: rightmost-card, card: 7c}]]
   - name: superseded choice does not override one from another source
     events:
       - [0, turn.started, {kind: discard, cards: [As, Kd, 7c], source: /engine}]
       - [5, card.chosen, {card: As, source: /gateway-a}]
       - [3, card.chosen, {card: Kd, source: /gateway-b, arrives: 6}]
       - [4, card.chosen, {card: 7c, source: /gateway-a, arrives: 7}]
-    decisions: [[20, discard, {rule: chosen-card, card: Kd}]]
+    decisions: [[23, discard, {rule: chosen-card, card: Kd}]]
   - name: choice of a card not held does not replace an earlier choice
     events:
       - [0, card.chosen, {card: As, source: /gateway}]
       - [1, card.chosen, {card: 2h, source: /gateway}]
       - [2, turn.started, {kind: discard, cards: [As, Kd, 7c], source: /engine}]
-    decisions: [[22, discard, {rule: chosen-card, card: As}]]
+    decisions: [[25, discard, {rule: chosen-card, card: As}]]
   - name: restarted discard keeps the choice
     events:
       - [0, turn.started, {turn_id: a, kind: discard, cards: [As, Kd, 7c], source: /engine}]
       - [1, card.chosen, {card: As, source: /gateway}]
       - [5, turn.started, {turn_id: b, kind: discard, cards: [As, Kd, 7c], source: /engine}]
-    decisions: [[25, discard, {turn_id: b, rule: chosen-card, card: As}]]
+    decisions: [[28, discard, {turn_id: b, rule: chosen-card, card: As}]]
   # turn.started arrives after the turn has already ended.
-  - name: disconnect after the end of a late turn gives no grace period
-    events:
-      - [21, player.disconnected, {session_id: a1, source: /gateway-a}]
-      - [0, turn.started, {to_call: 100, contributed: 50, pots: [150], source: /engine, arrives: 22}]
-    decisions: [[23, fold, {rule: turn-timeout}]]
-  - name: reconnect after the end of a late turn keeps the grace period
-    events:
-      - [0, player.disconnected, {session_id: a1, source: /gateway-a}]
-      - [21, player.connected, {session_id: a2, source: /gateway-a}]
-      - [0, turn.started, {to_call: 100, contributed: 50, pots: [150], source: /engine, arrives: 22}]
-    decisions: [[38, fold, {rule: turn-timeout}]]
   # A turn never gets a second decision.
   - name: duplicate of a future-dated turn is ignored
     events:
@@ -162,7 +151,7 @@ scenarios:
       - [25, turn.acted, {source: /engine}]
       - [4000, player.connected, {seat: 9, source: /gateway-a}]
       - [90000, turn.started, {to_call: 0, contributed: 50, pots: [150], source: /engine, arrives: 8000}]
-    decisions: [[20, check, {rule: turn-timeout}]]
+    decisions: [[23, check, {rule: turn-timeout}]]
   # A player with no known sessions counts as connected.
   - name: late seat.vacated during the grace period erases older sessions
     events:
@@ -171,13 +160,6 @@ scenarios:
       - [1, seat.vacated, {arrives: 30}]
     decisions: [[40, fold, {rule: turn-timeout}]]
   # The player is already connected when the grace period starts.
-  - name: another player's disconnect is handled during a late turn's grace period
-    events:
-      - [20, player.connected, {source: /gateway-a}]
-      - [0, turn.started, {turn_seconds: 15, connected: false, to_call: 100, contributed: 50, pots: [150], source: /engine, arrives: 21}]
-      - [22, player.disconnected, {source: /gateway-a, player_id: p2, session_id: s9}]
-    states: [[21, acting, 15], [15, buffer, 18], [18, disconnection_grace, 33], [22, returned, 33], [33, auto_action]]
-    decisions: [[33, fold, {rule: turn-timeout}]]
   # Pauses.
   - name: duplicate pause is ignored after two engines resume the table
     events:
@@ -186,13 +168,13 @@ scenarios:
       - [6, table.resumed, {source: /engine}]
       - [7, table.resumed, {source: /engine-2}]
       - [5, table.paused, {source: /engine, arrives: 8}]
-    states: [[0, acting, 20], [5, acting], [6, acting, 21], [21, auto_action]]
+    states: [[0, acting, 20], [5, acting], [6, acting, 21], [21, buffer, 24], [24, auto_action]]
   - name: late table.closed ends the pause for a newer turn
     events:
       - [0, table.paused, {source: /engine}]
       - [10, turn.started, {to_call: 0, contributed: 50, pots: [150], source: /engine}]
       - [9, table.closed, {source: /engine, arrives: 12}]
-    states: [[10, acting], [12, acting, 32], [32, auto_action]]
+    states: [[10, acting], [12, acting, 32], [32, buffer, 35], [35, auto_action]]
   - name: paused time is not charged to the time bank when the turn closes
     events:
       - [0, turn.started, {to_call: 0, contributed: 50, pots: [150], time_bank_seconds: 10}]
