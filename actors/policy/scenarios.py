@@ -286,8 +286,6 @@ def run_events(scenario: Scenario, shard: Shard) -> Iterator[list[Output]]:
         else:
             yield [*fired, *shard.apply(event, arrival).outputs]
     yield shard.fire(END_OF_TIME)
-    if shard.internal_errors:
-        raise shard.internal_errors[0]
 
 
 def encode_event(id_: str, timestamp: int, name: str, overrides: Mapping[str, Any]) -> bytes:

@@ -1,11 +1,10 @@
 """The state of a seat, as reported in the reply to `table.query`."""
 
-from statecharts.base.digests import digest64
 from statecharts.base.time import to_rfc3339
 from statecharts.machine import forecast_decision
 from statecharts.messages.outputs import SeatState
 from statecharts.model.context import ShardContext
-from statecharts.model.presence import is_connected
+from statecharts.model.presence import Presence
 from statecharts.model.seat import Seat
 
 
@@ -24,7 +23,7 @@ def describe_seat(seat: Seat, context: ShardContext, *, with_decision: bool) -> 
         turn_id=turn.turn_id,
         player_id=turn.player_id,
         engine=turn.engine,
-        connected=is_connected(seat.sessions, digest64(turn.player_id), turn.engine_connected),
+        connected=seat.presence() is Presence.CONNECTED,
         until=None if seat.deadline is None else to_rfc3339(seat.deadline),
         act_by=to_rfc3339(forecast.at) if forecast else None,
         decision=decision.with_trace(turn.trace).cloudevent() if decision else None,

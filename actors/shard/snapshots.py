@@ -5,19 +5,18 @@ Times are microseconds since the Unix epoch.
 """
 
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass, fields
+from dataclasses import dataclass, fields, replace
 from typing import Any, Generic, TypeVar
 
 from msgspec import Struct, convert
-from pydantic import TypeAdapter
 
 from actors.shard import history
 from actors.shard.gateways import Gateway
-from actors.shard.history import TurnHistory, TurnStart
+from actors.shard.history import TurnHistory
 from actors.shard.late_reports import Timeout
 from statecharts.model import seat as seats
-from statecharts.model.clocks import Correction, Corrections
-from statecharts.model.context import Outage, ShardContext, Storm
+from statecharts.model.clock import Interval
+from statecharts.model.context import ShardContext, Storm
 from statecharts.model.presence import SessionReset
 from statecharts.model.seat import Seat
 from statecharts.model.table import Table
@@ -29,16 +28,12 @@ SeatKey = tuple[str, int]
 Value = TypeVar("Value")
 
 
-_TABLE = TypeAdapter(Table)
-_GATEWAYS = TypeAdapter(tuple[Gateway, ...])
-
-
 class SnapshotEntry(Struct, Generic[Value], frozen=True, array_like=True, gc=False):
     """A seat or table, with the arrival time of its last event."""
 
     value: Value
     last_arrival: int
-    history: TurnHistory | TurnStart | None = None
+    history: TurnHistory | None = None
     """The history of a seat's current turn, if the shard records histories."""
     timeouts: tuple[Timeout, ...] = ()
     """A seat's recent timeouts for which a disconnect may still be reported."""
@@ -58,21 +53,26 @@ class ShardSnapshot:
         watermark: The latest arrival time processed.
         storms: Recent disconnect storms.
         gateways: The gateways that send heartbeats.
-        corrections: The timestamps given to future-dated events that have no table.
-        latest_times: The latest event timestamps (see `clocks.Latest`).
+        last_tick: The time up to which deadlines have fired.
     """
 
     seats: Mapping[SeatKey, SnapshotEntry[Seat] | None]
     tables: Mapping[str, SnapshotEntry[Table] | None]
     resets: tuple[SessionReset, ...] = ()
-    outages: tuple[Outage, ...] = ()
+    outages: tuple[Interval, ...] = ()
     seq_floor: int = 0
     last_sweep: int = 0
     watermark: int = 0
     storms: tuple[Storm, ...] = ()
     gateways: tuple[Gateway, ...] = ()
-    corrections: Corrections = ()
-    latest_times: tuple[tuple[str, int], ...] = ()
+    last_tick: int = 0
+
+    def resets_by_gateway(self) -> dict[int, tuple[SessionReset, ...]]:
+        """Return `resets`, grouped by the digest of their gateway."""
+        grouped: dict[int, tuple[SessionReset, ...]] = {}
+        for reset in self.resets:
+            grouped[reset.source] = (*grouped.get(reset.source, ()), reset)
+        return grouped
 
 
 _METADATA = [item.name for item in fields(ShardSnapshot) if item.name not in {"seats", "tables"}]
@@ -84,7 +84,7 @@ def load_seat(data: Sequence[Any], policies: Mapping[str, Policy]) -> SnapshotEn
     Raises:
         SnapshotError: If the seat cannot be restored.
     """
-    seat_data, last_arrival, history_data, timeout_data = data
+    seat_data, last_arrival, history_data, timeout_data, *_ = data
     turn_history = None if history_data is None else history.load(history_data)
     timeouts = convert(timeout_data, tuple[Timeout, ...]) if timeout_data else ()
     return SnapshotEntry(seats.load(seat_data, policies), last_arrival, turn_history, timeouts)
@@ -99,7 +99,7 @@ def dumped_seat_key(data: Sequence[Any]) -> SeatKey:
 def load_table(data: Sequence[Any]) -> SnapshotEntry[Table]:
     """Rebuild a table from its entry's decoded JSON."""
     values, last_arrival, *_ = data
-    return SnapshotEntry(_TABLE.validate_python(values), last_arrival)
+    return SnapshotEntry(convert(values, Table), last_arrival)
 
 
 def dump_metadata(snapshot: ShardSnapshot, previous: ShardSnapshot | None) -> dict[str, Any]:
@@ -141,24 +141,11 @@ def load_metadata(
     tables: Mapping[str, SnapshotEntry[Table] | None],
 ) -> ShardSnapshot:
     """Build a snapshot from complete metadata and the given seats and tables."""
-    return ShardSnapshot(
-        seats,
-        tables,
-        tuple(SessionReset(*reset) for reset in data["resets"]),
-        tuple(Outage(*outage) for outage in data["outages"]),
-        data["seq_floor"],
-        data["last_sweep"],
-        data["watermark"],
-        tuple(Storm(*storm) for storm in data["storms"]),
-        _GATEWAYS.validate_python(data["gateways"]),
-        corrections=tuple(Correction(*correction) for correction in data["corrections"]),
-        latest_times=tuple(map(tuple, data["latest_times"])),
-    )
+    metadata = convert({**data, "seats": {}, "tables": {}}, ShardSnapshot)
+    return replace(metadata, seats=seats, tables=tables)
 
 
 def build_context(snapshot: ShardSnapshot, table: Table) -> ShardContext:
     """Return the context needed to step one of the table's seats outside a shard."""
-    resets: dict[int, tuple[SessionReset, ...]] = {}
-    for reset in snapshot.resets:
-        resets[reset.source] = (*resets.get(reset.source, ()), reset)
-    return ShardContext(table, resets, snapshot.outages, snapshot.storms)
+    resets = snapshot.resets_by_gateway()
+    return ShardContext(table, resets, snapshot.outages, snapshot.storms, snapshot.last_tick)

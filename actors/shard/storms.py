@@ -11,6 +11,7 @@ from dataclasses import dataclass, field
 from heapq import heappop, heappush
 
 from msgspec import Struct
+from msgspec.structs import replace
 
 from actors.shard.snapshots import SeatKey
 from statecharts.base.digests import digest64
@@ -19,8 +20,9 @@ from statecharts.base.time import from_seconds
 from statecharts.messages.events import Event
 from statecharts.messages.outputs import ConnectionStorm, PolicyRef
 from statecharts.model.context import ANY_GATEWAY, Storm
-from statecharts.model.presence import is_connected, last_disconnected_session, latest_session
-from statecharts.model.seat import Seat, Turn
+from statecharts.model.presence import Presence, last_ended_session
+from statecharts.model.seat import Seat
+from statecharts.model.turn import Turn
 from statecharts.policies.policy import Policy
 
 MAX_STORMS = 64
@@ -91,23 +93,19 @@ class StormDetector:
             self._count(key, after, 1)
         return after
 
-    def is_storm_possible(self, at: int) -> bool:
-        """Expire old disconnects, and return whether any policy still has enough for a storm."""
-        is_possible = False
-        for counts in self._counts.values():
-            rule = counts.policy.storm
-            self._expire(counts, at - from_seconds(rule.within_seconds))
-            is_possible |= counts.disconnected[ANY_GATEWAY] >= rule.at_least_players
-        return is_possible
+    def shift(self, offset: int) -> None:
+        """Move the recent storms along with the shard's time."""
+        self.recent = tuple(
+            replace(storm, held_until=storm.held_until + offset, ends_at=storm.ends_at + offset)
+            for storm in self.recent
+        )
 
     def detect(self, event: Event, at: int) -> Iterator[ConnectionStorm]:
-        """Record and yield the storms that an event starts. `at` is its arrival time.
-
-        Call `is_storm_possible` first, to expire old disconnects.
-        """
+        """Record and yield the storms that an event starts. `at` is its arrival time."""
         source = event.gateway
         for digest, counts in self._counts.items():
             policy = counts.policy
+            self._expire(counts, at - from_seconds(policy.storm.within_seconds))
             for gateway in (ANY_GATEWAY, digest64(source)):
                 if not counts.is_storm(gateway):
                     continue
@@ -160,9 +158,12 @@ class StormDetector:
 
 
 def _player(seat: Seat, turn: Turn) -> Player:
-    player = seat.player
-    disconnected = not is_connected(seat.sessions, player, turn.engine_connected)
-    session = (last_disconnected_session if disconnected else latest_session)(seat.sessions, player)
-    if session is None:
-        return Player(turn.policy.digest, ANY_GATEWAY, None)
-    return Player(turn.policy.digest, session.source, session.since if disconnected else None)
+    policy = turn.policy
+    if seat.presence() is Presence.CONNECTED:
+        live = [item for item in seat.sessions if item.player == seat.player and not item.end]
+        latest = max(live, key=lambda session: session.opened, default=None)
+        return Player(policy.digest, latest.source if latest else ANY_GATEWAY, None)
+    session = last_ended_session(seat.sessions, seat.player)
+    if session is None or session.end is None:
+        return Player(policy.digest, ANY_GATEWAY, None)
+    return Player(policy.digest, session.source, session.end.counts_from(policy.report_wait))

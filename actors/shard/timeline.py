@@ -16,25 +16,38 @@ from actors.shard.history import (
     DecisionEntry,
     Entry,
     EventEntry,
+    Facts,
     OutageEntry,
     SessionSummary,
     TransitionEntry,
     TurnHistory,
     UncoveredEntry,
 )
+from statecharts.admission import Admission
 from statecharts.base.digests import digest128
 from statecharts.base.time import MILLISECOND, to_rfc3339
-from statecharts.chart import TABLE
+from statecharts.chart import TRANSITIONS
 from statecharts.machine import ABANDONED
 from statecharts.messages.outputs import SOURCE
-from statecharts.model.presence import SessionStatus
-from statecharts.policies.rules import RATIONALES, Action, Rule, explain_to_player
+from statecharts.model.presence import Presence, SessionStatus
+from statecharts.policies.rules import (
+    ASSUMPTION,
+    RATIONALES,
+    Action,
+    Basis,
+    Rule,
+    explain_to_player,
+)
 
 NAME = "turn.timeline"
 TYPE = f"seatwarden.{NAME}.v1"
 
-_REASONS = {entry.id: entry.description for entry in (*TABLE, ABANDONED)}
-_CITATIONS = {entry.id: entry.citation for entry in TABLE}
+_REASONS = {
+    ABANDONED: "the service gave up the turn",
+    **{admission.id: admission.description for admission in Admission},
+    **{transition.id: transition.branches[-1].description for transition in TRANSITIONS},
+}
+_CITATIONS = {transition.id: transition.branches[-1].clause for transition in TRANSITIONS}
 
 
 class Timeline(NamedTuple):
@@ -74,6 +87,7 @@ class Timeline(NamedTuple):
                 "sessions": [_encode_session(session) for session in history.sessions],
                 "entries": [_ENCODERS[type(entry)](entry) for entry in history.entries],
                 "omitted_entries": history.omitted,
+                "facts": history.facts and _encode_facts(history.facts),
                 **_encode_timeout(history),
             },
         }
@@ -90,6 +104,20 @@ def session_digest(id_: int) -> str:
     return f"{id_:016x}"
 
 
+def _encode_facts(facts: Facts) -> dict[str, Any]:
+    return {
+        "presence": facts.presence.value,
+        "disconnects": facts.disconnects,
+        "reconnects": facts.reconnects,
+        "grace_used_ms": facts.grace_used // MILLISECOND,
+        "disconnected_at": _optional_time(facts.disconnected_at),
+    }
+
+
+def _encode_presence(presence: Presence) -> dict[str, Any]:
+    return {"connected": presence is Presence.CONNECTED, "presence": presence.value}
+
+
 def _encode_timeout(history: TurnHistory) -> dict[str, Any]:
     if history.timed_out_at is None:
         return {}
@@ -101,7 +129,6 @@ def _encode_session(session: SessionSummary) -> dict[str, Any]:
     return {
         "session": session_digest(session.id),
         "status": SessionStatus(session.status).name.lower(),
-        "time": to_rfc3339(session.timestamp),
         "since": to_rfc3339(session.since),
     }
 
@@ -114,7 +141,6 @@ def _encode_event(entry: EventEntry) -> dict[str, Any]:
         "source": entry.source,
         "time": _optional_time(entry.timestamp),
         "arrival": to_rfc3339(entry.arrival),
-        "processed_at": _optional_time(entry.processed_at),
         "effective_time": to_rfc3339(entry.effective_time),
         "verdict": entry.verdict,
         "transition_id": entry.transition,
@@ -122,8 +148,8 @@ def _encode_event(entry: EventEntry) -> dict[str, Any]:
     }
     if entry.code is not None:
         record["code"] = entry.code
-    if entry.connected is not None:
-        record["connected"] = entry.connected
+    if entry.presence is not None:
+        record |= _encode_presence(entry.presence)
     payload = {
         name: [*value] if isinstance(value, tuple) else value
         for name, value in entry.payload.items()
@@ -142,7 +168,7 @@ def _encode_transition(entry: TransitionEntry) -> dict[str, Any]:
         "transition_id": entry.transition,
         "reason": _REASONS.get(entry.transition),
         "citation": _CITATIONS.get(entry.transition),
-        "connected": entry.connected,
+        **_encode_presence(entry.presence),
     }
     if entry.budget_left_ms is not None:
         record["budget_left_ms"] = entry.budget_left_ms
@@ -159,22 +185,21 @@ def _encode_outage(entry: OutageEntry) -> dict[str, Any]:
     return {
         "kind": "outage",
         "at": to_rfc3339(entry.at),
-        "start": _optional_time(entry.start),
-        "end": _optional_time(entry.end),
+        "start": to_rfc3339(entry.start),
+        "end": to_rfc3339(entry.end),
         "until": _optional_time(entry.until),
     }
 
 
 def _encode_decision(entry: DecisionEntry) -> dict[str, Any]:
     rule = Rule(entry.rule)
-    rationale = RATIONALES[rule]
     return {
         "kind": "decision",
         "action": str(entry.action),
         **({} if entry.card is None else {"card": entry.card}),
         "rule": str(entry.rule),
         "basis": str(entry.basis),
-        "clause": rationale.source,
+        "clause": RATIONALES[rule].source if entry.basis == Basis.TEXT else ASSUMPTION,
         "player_message": explain_to_player(rule, Action(entry.action)),
         "deadline": to_rfc3339(entry.at),
         "processed_at": to_rfc3339(entry.processed_at),

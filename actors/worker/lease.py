@@ -23,12 +23,11 @@ from actors.broker.transport import (
     PublishResult,
 )
 from actors.shard import audit_messages
-from actors.shard.shard import Shard
 from actors.shard.spans import Commit, Exporter, SpanCollector
 from actors.worker.journal import Journal, LeaseLossReason, LeaseLostError, Owner, Record
 from actors.worker.journal.reader import garbage_collector
 from actors.worker.journal.writer import ELECTION_SECONDS
-from actors.worker.mailbox import AdaptiveBatcher, Mailbox, Received, StallDetector
+from actors.worker.mailbox import AdaptiveBatcher, Mailbox
 from actors.worker.options import Options
 from actors.worker.outbox import Outbox
 from actors.worker.processor import DeliveryProcessor
@@ -70,7 +69,6 @@ class WorkerContext:
     log: FilteringBoundLogger
     metrics: Metrics
     name: str
-    stall_detector: StallDetector
     replies: ReplyPublisher
     poison_lock: asyncio.Lock = field(default_factory=asyncio.Lock)
     """Held while a shard processes suspected poison messages."""
@@ -138,7 +136,7 @@ class Lease:
         self._journal = journal
         self._consumer = consumer
         self._mailbox = mailbox
-        self._ticks: set[asyncio.Task[PublishResult]] = set()
+        self._ticks: set[asyncio.Task[None]] = set()
         self._reschedule_tick = asyncio.Event()
         self._is_restored = False
         self._is_queue_checked = False
@@ -146,8 +144,6 @@ class Lease:
         """The processed delivery that is still unacknowledged, if any."""
         self._uncommitted: list[Delivery] = []
         """The processed deliveries that await a commit."""
-        self._events_since_tick = 0
-        """Events processed since the last tick was sent."""
         self._batcher = AdaptiveBatcher(context.options.commit_batch_size)
 
     async def hold(
@@ -219,28 +215,17 @@ class Lease:
     def _restore(self, restored: Record) -> None:
         context = self._context
         options, clock = context.options, context.clock
-        lag = from_seconds(options.max_clock_lag)
-        spans = None if context.exporter is None else SpanCollector()
-        shard = Shard(
-            context.active.policies,
-            max_clock_lag=lag,
-            record_histories=True,
-            skip_uneventful=not options.audit_all_turns,
-            all_changes=options.all_changes,
-            spans=spans,
-        )
         turns = (seat.value.turn for seat in restored.changes.seats.values() if seat)
         self._known_policies = {turn.policy.digest: turn.policy for turn in turns if turn}
         """Every policy that a turn may have, including those since replaced, by digest."""
         self._processor = DeliveryProcessor(
-            shard,
+            context.active.policies,
             options,
             context.log,
             context.metrics,
             restored,
-            clock.now(),
-            clock.steps,
             self._slots,
+            None if context.exporter is None else SpanCollector(),
         )
         self._outbox = Outbox(context.log, context.metrics, clock)
         self._outbox.restore(restored.outbox, restored.sent_through)
@@ -249,7 +234,14 @@ class Lease:
             options.lease_seconds,
             lambda: self._journal.is_waiting or bool(self._ticks),
         )
-        self._ticker = Ticker(f"{context.name}-{self._journal.epoch}")
+        is_new = restored.owner is None and not restored.changes.seats
+        self._ticker = Ticker(
+            f"{context.name}-{self._journal.epoch}-{clock.now()}",
+            clock,
+            from_seconds(options.outage_threshold_seconds),
+            None if is_new else restored.last_heartbeat,
+            restored.changes.watermark,
+        )
         self._owner = Owner(context.name, clock.now())
         self._is_restored = True
 
@@ -259,7 +251,7 @@ class Lease:
         await self._commit([])  # Proves that this epoch is the newest.
         while not release.is_set():
             now = clock.now()
-            if mailbox and (now >= next_batch or mailbox.urgent.is_set()):
+            if mailbox and (not 0 < next_batch - now <= interval or mailbox.urgent.is_set()):
                 mailbox.urgent.clear()
                 await self._process_next_batch()
                 next_batch = now + interval
@@ -292,40 +284,34 @@ class Lease:
             age = min(POISON_RETRY_SECONDS * 2**attempts, options.lease_seconds / 2)
             await clock.wait(asyncio.Event(), self._owner.since + from_seconds(age))
 
-    async def _process_batch(self, batch: list[Received], *, may_defer: bool) -> None:
+    async def _process_batch(self, batch: list[Delivery], *, may_defer: bool) -> None:
         """Apply a batch and, unless it can wait for a later one, commit and acknowledge it.
 
-        A tick with many deadlines ends the batch and takes several commits. As the last delivery,
-        it is redelivered after a crash, so the next owner fires the rest before any later event.
+        A tick with many deadlines ends the batch and takes several commits.
         """
         loop, processor = asyncio.get_running_loop(), self._processor
         processor.shard.policies = self._context.active.policies
         self._known_policies |= processor.shard.policies.by_digest
         started, deferred = loop.time(), processor.events
         changed_before = processor.shard.changed_seat_count
-        now, messages = self._context.clock.now(), list[Message]()
-        for index, received in enumerate(batch):
-            delivery = received.delivery
+        now, messages = self._apply_outages(batch)
+        for index, delivery in enumerate(batch):
             # One delivery can hold many events.
             if processor.events >= self._batcher.size or processor.unfinished_tick:
                 self._mailbox.put_back(batch[index:])
                 del batch[index:]
                 break
-            if not self._is_queue_checked and not is_probe(delivery):
-                self._is_queue_checked = True
-                messages.extend(processor.detect_data_loss(delivery, now))
             attempts = processor.attempt_count(delivery)
             if attempts <= MAX_ATTEMPTS:
-                messages.extend(processor.process(received, now, self._ticker))
+                messages.extend(processor.process(delivery, now, self._ticker))
             elif attempts == MAX_ATTEMPTS + 1 and is_batch(delivery.body):
                 messages.extend(processor.split_poison_batch(delivery, now))
             else:
                 messages.extend(processor.dead_letter_poison(delivery, now))
         if self._mailbox:  # The batch was full, and a tick may be among the rest.
             self._mailbox.urgent.set()
-        self._uncommitted += [received.delivery for received in batch]
+        self._uncommitted += batch
         events, ticks = processor.events, sum(map(is_tick, self._uncommitted))
-        self._events_since_tick += events - deferred
         # One tick can fire the deadlines of many seats.
         steps = max(events - deferred, processor.shard.changed_seat_count - changed_before)
         self._batcher.record_duration(loop.time() - started, steps)
@@ -340,6 +326,18 @@ class Lease:
         while processor.unfinished_tick:
             await self._outbox.wait_for_capacity()
             await self._commit(processor.fire(processor.unfinished_tick, self._context.clock.now()))
+
+    def _apply_outages(self, batch: list[Delivery]) -> tuple[int, list[Message]]:
+        """Stop the clocks for any outage before a batch. Return the time and the messages."""
+        first = next((delivery for delivery in batch if not is_probe(delivery)), None)
+        if first is not None and not self._is_queue_checked:
+            self._is_queue_checked = True
+            if self._processor.detect_data_loss(first):
+                self._ticker.report_data_loss()
+        now, outages = self._ticker.drain_outages()
+        return now, [
+            item for outage in outages for item in self._processor.apply_outage(outage, now)
+        ]
 
     def _can_defer(self) -> bool:
         """Return whether deliveries without outputs may wait for the commit of the next tick."""
@@ -361,12 +359,12 @@ class Lease:
         if pending:
             await self._consumer.acknowledge(pending[-1].tag, multiple=True)
 
-    def _next_batch(self) -> tuple[list[Received], list[Delivery]]:
+    def _next_batch(self) -> tuple[list[Delivery], list[Delivery]]:
         """Return the next batch and the suspected poison messages in it.
 
         Suspects share a batch on their first attempt and are isolated on later attempts.
         """
-        batch: list[Received] = []
+        batch: list[Delivery] = []
         suspects: list[Delivery] = []
         size = 0
         while self._mailbox and len(batch) < self._batcher.size and size < MAX_BATCH_BYTES:
@@ -387,13 +385,11 @@ class Lease:
         """Commit one record, then release its messages for publishing."""
         processor = self._processor
         self._reschedule_tick.set()
-        late_reports = processor.shard.drain_late_reports()
-        audit = audit_messages.collect(
-            messages, [*processor.shard.drain_timelines(), *late_reports]
-        )
+        audit = audit_messages.collect(messages, processor.audit)
+        processor.audit.clear()
         messages.extend(audit_messages.encode(audit, self._known_policies))
         record = Record(
-            processor.drain_changes(),
+            processor.shard.drain_changes(),
             self._outbox.add(messages),
             self._outbox.sent_through,
             processor.drain_dedup_keys(),
@@ -404,17 +400,13 @@ class Lease:
             processor.expects_redelivery,
         )
         loop, metrics = asyncio.get_running_loop(), self._context.metrics
-        exporter, spans = self._context.exporter, processor.shard.spans
+        exporter, spans = self._context.exporter, processor.spans
         started, start = loop.time(), self._context.clock.now()
         size = await self._journal.commit(
             self._journal.with_checkpoint(record, processor.shard.partial_snapshot)
         )
         self._watchdog.reset()
         metrics.commits.observe(loop.time() - started)
-        for report in late_reports:
-            metrics.late_disconnects.labels(
-                metrics.gateway_label(report.gateway), report.missed
-            ).inc()
         metrics.journal_bytes.inc(size)
         processor.report_committed()
         self._outbox.mark_committed()
@@ -435,35 +427,23 @@ class Lease:
 
     async def _keep_ticking(self, tasks: asyncio.TaskGroup) -> None:
         """Send ticks independently of the commit loop, so that a slow commit delays none."""
-        clock = self._context.clock
         while True:
-            now = clock.now()
-            due = self._next_tick(now)
-            if due is not None and due <= now:
-                self._send_tick(tasks, now)
-            else:
+            now, earliest = self._ticker.now(), self._processor.shard.deadlines.next()
+            due = self._ticker.due(earliest[0] if earliest else None)
+            if self._ticks or due > now:
                 self._reschedule_tick.clear()
-                await clock.wait(self._reschedule_tick, due)
+                await self._context.clock.wait(self._reschedule_tick, None if self._ticks else due)
+            else:
+                task = tasks.create_task(self._send_tick())
+                self._ticks.add(task)
+                task.add_done_callback(self._on_tick_published)
 
-    def _next_tick(self, now: int) -> int | None:
-        """Return when the next tick is due, or None if it must wait for the previous one."""
-        if self._ticker.has_in_flight:
-            # Ticks buffered while the broker is unavailable would hide the outage when it recovers.
-            return None if self._ticks else self._ticker.next_periodic
-        if self._events_since_tick >= max(1, self._context.options.prefetch // 4):
-            return now  # Extra ticks under load keep the watermark and the deadlines moving.
-        earliest = self._processor.shard.deadlines.next()
-        return self._ticker.due(earliest[0] if earliest else None)
+    async def _send_tick(self) -> None:
+        result = await self._context.connection.publish(self._ticker.next(self._queue))
+        if result is PublishResult.CONFIRMED:
+            self._ticker.confirm()
 
-    def _send_tick(self, tasks: asyncio.TaskGroup, now: int) -> None:
-        self._events_since_tick = 0
-        tick = self._ticker.next(now)
-        self._processor.arrivals.tick_sent(now)
-        task = tasks.create_task(self._context.connection.publish(tick.message(self._queue)))
-        self._ticks.add(task)
-        task.add_done_callback(self._on_tick_published)
-
-    def _on_tick_published(self, task: asyncio.Task[PublishResult]) -> None:
+    def _on_tick_published(self, task: asyncio.Task[None]) -> None:
         self._ticks.discard(task)
         self._reschedule_tick.set()
 

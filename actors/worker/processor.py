@@ -5,8 +5,7 @@ passed in, which are in microseconds since the epoch.
 """
 
 from collections import OrderedDict, defaultdict
-from collections.abc import Callable, Iterable, Sequence
-from dataclasses import replace
+from collections.abc import Callable, Iterable
 from functools import partial
 from hashlib import blake2b
 
@@ -14,32 +13,46 @@ from msgspec import structs
 from prometheus_client import Counter
 from structlog.typing import FilteringBoundLogger
 
-from actors.broker.clock import ClockStep
 from actors.broker.slots import SLOTS, is_routed_correctly
 from actors.broker.topology import is_probe
 from actors.broker.transport import Delivery, Message
-from actors.shard.shard import Shard, Verdict, build_rejection_notice
-from actors.shard.snapshots import ShardSnapshot
+from actors.shard.late_reports import LateReport
+from actors.shard.shard import (
+    EventResult,
+    GatewayExpired,
+    Observation,
+    Shard,
+    Verdict,
+    build_rejection_notice,
+)
+from actors.shard.spans import SpanCollector
+from actors.shard.timeline import Timeline
 from actors.worker import messages, replies, ticks
 from actors.worker.journal import Record
-from actors.worker.mailbox import Received
 from actors.worker.options import Options
 from actors.worker.telemetry.metrics import UNDECODED, Metrics, SkipReason
-from actors.worker.ticks import MAX_CLOCK_SKEW, ArrivalTracker
 from statecharts.base.digests import digest128
 from statecharts.base.states import Trigger
 from statecharts.base.time import SECOND, from_seconds, to_rfc3339
+from statecharts.machine import Outcome
 from statecharts.messages.batches import Batch, is_batch, split
 from statecharts.messages.errors import EventRejectedError, RejectionCode
 from statecharts.messages.events import Event, decode
-from statecharts.messages.outputs import ConnectionStorm, DecisionMade, Output, TurnUncovered
+from statecharts.messages.outputs import (
+    ConnectionStorm,
+    DecisionMade,
+    EventRefused,
+    Output,
+    TurnUncovered,
+)
 from statecharts.messages.payloads import Producer
-from statecharts.model.context import Outage
+from statecharts.model.step import Outage
+from statecharts.policies.policy import Policies
 
 POISON_DELIVERY_COUNT = 3
 """A message redelivered this often is suspected of crashing workers (a poison message)."""
-MAX_TICK_GAP = ticks.TICK_INTERVAL * 3 // 2
-"""A longer gap between ticks may have delayed gateway heartbeats as well."""
+MAX_CLOCK_SKEW = 2 * SECOND
+"""An event dated further ahead of the worker's clock than this is reported."""
 MAX_DEADLINES = 64
 """The most deadlines that a tick fires before their decisions are committed and published."""
 MAX_SUSPECTS = 4096
@@ -51,131 +64,102 @@ class DeliveryProcessor:
     """Turns deliveries into state changes and outgoing messages for the duration of one lease.
 
     Args:
-        shard: An empty shard, into which `restored` is loaded.
+        policies: The policies for new turns.
         options: The worker's options.
         log: The logger.
         metrics: Updated by `report_committed`.
         restored: The state read from the journal.
-        now: The current time.
-        clock_steps: The clock's growing list of forward steps.
         slots: The shard's slots.
+        spans: Collects tracing spans, if tracing is enabled.
     """
 
     def __init__(
         self,
-        shard: Shard,
+        policies: Policies,
         options: Options,
         log: FilteringBoundLogger,
         metrics: Metrics,
         restored: Record,
-        now: int,
-        clock_steps: Sequence[ClockStep] = (),
         slots: range = range(SLOTS),
+        spans: SpanCollector | None = None,
     ) -> None:
-        shard.restore(restored.changes)
-        self._clock_steps, self._steps_applied = clock_steps, len(clock_steps)
-        self.shard = shard
-        self._slots = slots
-        self.arrivals = ArrivalTracker(
-            restored.changes.watermark, now, trust_broker_timestamps=options.trust_broker_timestamps
+        self.shard = Shard(
+            policies,
+            max_clock_lag=from_seconds(options.max_clock_lag),
+            histories="all" if options.audit_all_turns else "eventful",
+            all_changes=options.all_changes,
+            observer=self._observe,
         )
+        self.shard.restore(restored.changes)
+        self.spans = spans
+        self.audit: list[Timeline | LateReport] = []
+        """Audit records. The caller commits them and clears the list."""
+        self._slots = slots
         self.last_heartbeat = restored.last_heartbeat
-        """The arrival time of the last tick from any owner."""
+        """The send time of the last tick from any owner."""
         self.attempts = dict(restored.attempts)
         """Unfinished attempts at suspected poison messages, by deduplication key."""
         self.dedup_window = max(options.prefetch, restored.dedup_window)
         """The number of keys to retain, which is the number of possible redeliveries."""
         self.expects_redelivery = restored.expects_redelivery
         self._metrics = metrics
-        self._reported_timestamp_rejections = 0
         self._options = options
         self._publishers = options.publishers
         self._log = log
-        self._outage_threshold = from_seconds(options.outage_threshold_seconds)
         self._recent_keys = OrderedDict.fromkeys(restored.dedup_keys)
         """Recent deduplication keys, oldest first."""
         self._skewed_sources: set[str] = set()
         """Event sources whose clock skew has been logged."""
-        self._received_at, self._stall_ended = now, 0
-        """The times from the `Received` value that is being processed."""
         self._uncommitted_keys: list[str] = []
         self.events = 0
         """Events processed since the last record, counting each element of a batch."""
         self.unfinished_tick: int | None = None
-        """The arrival time of a tick with deadlines left. Pass it to `fire` before any delivery."""
+        """The send time of a tick with deadlines left. Pass it to `fire` before any delivery."""
         self.replies: list[Message] = []
         """Replies to queries. The caller sends them after the commit and clears the list."""
         self._pending_decisions: list[DecisionMade] = []
         self._pending_counts = defaultdict[tuple[Counter, tuple[str, ...]], int](int)
         """Increments deferred until the commit, so that a retried batch is not counted twice."""
-        self._is_new_shard = restored.owner is None and not restored.changes.seats
-        """True until the first owner of an empty shard applies an event or a tick."""
 
-    def detect_outage(self, arrival: int, now: int) -> list[Message]:
-        """Detect an outage and postpone its deadlines before applying what arrived after it.
-
-        A served queue receives a tick every second, so a gap in arrival times is an outage however
-        late the queue is read. See "Guarantees" in deploy/clients/README.md.
-        """
-        if self.last_heartbeat is None:
-            self.last_heartbeat = arrival
-        since = self.last_heartbeat
-        outputs: list[Output] = []
-        for start, size in self._clock_steps[self._steps_applied :]:
-            if arrival > start:
-                self._steps_applied += 1
-                self._log.warning("clock_stepped_forward", seconds=size / SECOND)
-                # Broker timestamps need not have jumped with the worker's clock.
-                trusted = self._options.trust_broker_timestamps
-                skipped = min(size, arrival - start) if trusted else size
-                outputs += self.shard.apply_clock_step(skipped, now)
-        if self.arrivals.clock_moved_backwards:
-            self.arrivals.clock_moved_backwards = False
-            self._log.error("clock_stepped_back", hint="check NTP on all workers and the broker")
-            self.last_heartbeat = min(since, arrival)
-            since = min(since, arrival - self._outage_threshold)
-        elif not self._is_outage(since, arrival) or any(
-            arrival <= outage.end for outage in self.shard.outages
-        ):
-            return self._emit(outputs) if outputs else []
-        return self._emit([*outputs, *self._apply_outage(since, max(arrival, now), now)])
-
-    def detect_data_loss(self, first: Delivery, now: int) -> list[Message]:
-        """Check a lease's first event or tick for a queue that was recreated or purged.
-
-        Owners always leave a message unacknowledged, so an intact queue starts with a redelivery.
-        """
-        is_lost = self.expects_redelivery and not first.redelivered
-        self.expects_redelivery = True
-        if not is_lost:
-            return []
-        since = min(self.last_heartbeat or now, now)
-        self._count(self._metrics.queues_lost)
-        self._log.error("shard_queue_lost", since=to_rfc3339(since))
-        return self._emit(self._apply_outage(since, now, now))
-
-    def _apply_outage(self, since: int, until: int, now: int) -> list[Output]:
-        outage = Outage(since, until + self._outage_threshold)
-        outputs = self.shard.apply_outage(outage, now)
-        # The wait for a new shard's first worker needs no alert unless events were waiting too.
-        if not self._is_new_shard:
-            self._count(self._metrics.outages)
-            self._log.warning(
+    def apply_outage(self, outage: Outage, now: int) -> list[Message]:
+        """Stop the turns' clocks. Only an outage with recovery time is counted, and alerted on."""
+        outputs, length = self.shard.apply_outage(outage, now), outage.end - outage.start
+        is_long = length > from_seconds(self._options.outage_threshold_seconds)
+        if length < 0:
+            self.last_heartbeat = self.last_heartbeat and self.last_heartbeat + length
+            self._log.warning("clock_set_back", seconds=-length / SECOND, hint="check NTP")
+        else:
+            if is_long:
+                self._count(self._metrics.outages)
+            (self._log.warning if is_long else self._log.debug)(
                 "outage_detected",
                 start=to_rfc3339(outage.start),
                 end=to_rfc3339(outage.end),
                 postponed=len(outputs),
             )
-        return outputs
+        return self._emit(outputs)
 
-    def process(self, received: Received, now: int, ticker: ticks.Ticker) -> list[Message]:
+    def detect_data_loss(self, first: Delivery) -> bool:
+        """Return whether a lease's first event or tick reveals a recreated or purged queue.
+
+        Owners always leave a message unacknowledged, so an intact queue starts with a redelivery.
+        """
+        is_lost = self.expects_redelivery and not first.redelivered
+        self.expects_redelivery = True
+        if is_lost:
+            self._count(self._metrics.queues_lost)
+            self._log.error("shard_queue_lost", since=to_rfc3339(self.last_heartbeat or 0))
+        return is_lost
+
+    def process(self, delivery: Delivery, now: int, ticker: ticks.Ticker) -> list[Message]:
         """Process one delivery and return the messages to publish after the commit."""
-        self._received_at, self._stall_ended = received.at, received.stall_ended
-        delivery = received.delivery
         if is_probe(delivery):
             return []
         if ticks.is_tick(delivery):
-            return self._process_tick(delivery, now, ticker)
+            if (sent := ticker.receive(delivery)) is None:
+                return []
+            self.last_heartbeat = sent
+            return self.fire(sent, now)
         if delivery.redelivered:
             self._count(self._metrics.redeliveries)
         key = self._key(delivery)
@@ -184,17 +168,14 @@ class DeliveryProcessor:
         if is_duplicate:
             self.events += 1
             self._count(self._metrics.events, UNDECODED, SkipReason.DUPLICATE)
-            self._skip(delivery, now)
             return []
         if (owned := messages.select_owned(delivery, self._slots)) is None:
-            self._skip(delivery, now)
             return []
         return self._process_body(owned, now)
 
     def _process_body(self, delivery: Delivery, now: int) -> list[Message]:
         if isinstance(size := delivery.headers.get(messages.TRUNCATED), int):
             self.events += 1
-            self._skip(delivery, now)
             limit = messages.size_limit(delivery.body)
             detail = f"the message has {size} bytes; the limit is {limit}"
             return self._reject(delivery, EventRejectedError(RejectionCode.TOO_LARGE, detail), now)
@@ -248,14 +229,9 @@ class DeliveryProcessor:
         except EventRejectedError as rejection:
             return self._reject(delivery, rejection, now)
         self._count(self._metrics.events, UNDECODED, SkipReason.SPLIT)
-        self._skip(delivery, now)
         return [
             messages.unbatch(delivery, element, self._principal(delivery)) for element in elements
         ]
-
-    def drain_changes(self) -> ShardSnapshot:
-        """Return the state changes since the last call, with the current watermark."""
-        return replace(self.shard.drain_changes(), watermark=self.arrivals.watermark)
 
     def drain_dedup_keys(self) -> tuple[str, ...]:
         """Return the keys of the deliveries processed since the last call, and reset `events`."""
@@ -268,10 +244,6 @@ class DeliveryProcessor:
         for (counter, labels), amount in self._pending_counts.items():
             (counter.labels(*labels) if labels else counter).inc(amount)
         self._pending_counts.clear()
-        self._metrics.rejected_timestamps.inc(
-            self.arrivals.rejected_timestamps - self._reported_timestamp_rejections
-        )
-        self._reported_timestamp_rejections = self.arrivals.rejected_timestamps
         for decision in self._pending_decisions:
             labels = decision.rule, decision.action, decision.policy.name
             self._metrics.decisions.labels(*labels).inc()
@@ -290,36 +262,6 @@ class DeliveryProcessor:
         self._uncommitted_keys.append(key)
         self.attempts.pop(key, None)
 
-    # -- Time
-
-    def _is_outage(self, last_tick: int, arrival: int) -> bool:
-        """Return whether a gap exceeds the threshold, or is about to make a gateway expire."""
-        gap = arrival - last_tick
-        return gap > self._outage_threshold or (
-            gap > MAX_TICK_GAP
-            and self.shard.gateways.is_expiring(arrival + ticks.TICK_INTERVAL, self.shard.outages)
-        )
-
-    def _process_tick(self, delivery: Delivery, now: int, ticker: ticks.Ticker) -> list[Message]:
-        tick = ticks.decode_tick(delivery)
-        if tick is None:
-            self._count(self._metrics.unreadable_ticks)
-            return []
-        own = ticker.mark_received(tick)
-        timestamp_header = delivery.headers.get("timestamp_in_ms")
-        arrival = self.arrivals.tick_arrival(
-            tick.sent, timestamp_header, self._received_at, own=own, oldest_in_flight=ticker.oldest
-        )
-        outgoing = self.detect_outage(arrival, now)
-        self._is_new_shard = False
-        self.last_heartbeat = max(arrival, self.last_heartbeat or 0)
-        if own:
-            ticker.record_arrival(tick, arrival)
-        return [*outgoing, *self.fire(arrival, now)]
-
-    def _skip(self, delivery: Delivery, now: int) -> None:
-        self.arrivals.skip(delivery.headers.get("timestamp_in_ms"), now)
-
     # -- Events
 
     def _process_batch(self, delivery: Delivery, now: int) -> list[Message]:
@@ -328,11 +270,10 @@ class DeliveryProcessor:
             batch = Batch(delivery.body)
         except EventRejectedError as rejection:
             self.events += 1
-            self._skip(delivery, now)
             return self._reject(delivery, rejection, now)
         except Exception as error:  # noqa: BLE001 - no message may stop the shard
             self.events += 1
-            self.shard.internal_errors.append(error)
+            self._observe(error)
             return self._reject_as_failed(delivery, now)
         self.events += len(batch)
         self._count(self._metrics.batches)
@@ -361,7 +302,7 @@ class DeliveryProcessor:
         try:
             return self._validate_and_apply(read, delivery, extract, now)
         except Exception as error:  # noqa: BLE001 - no message may stop the shard
-            self.shard.internal_errors.append(error)
+            self._observe(error)
             return self._reject_as_failed(extract(), now)
 
     def _validate_and_apply(
@@ -374,26 +315,22 @@ class DeliveryProcessor:
         try:
             event = read()
         except EventRejectedError as rejection:
-            self._skip(delivery, now)
             return self._reject(extract(), rejection, now)
         if self._publishers is not None:
             try:
                 self._publishers.check(event, delivery)
             except EventRejectedError as rejection:
-                self._skip(delivery, now)
                 return self._reject(extract(), rejection, now, event.name)
         if event.name is Trigger.TABLE_QUERY:
             return self._answer(event, extract(), now)
         if not is_routed_correctly(delivery.routing_key, event.table_id):
             if messages.REROUTED not in delivery.headers:
                 self._count(self._metrics.events, event.name, SkipReason.REROUTED)
-                self._skip(delivery, now)
                 return [messages.reroute(extract(), event.table_id, self._principal(delivery))]
             self._count(self._metrics.misrouted)
-        return self._apply(event, delivery, extract, now)
+        return self._apply(event, extract, now)
 
     def _answer(self, query: Event, delivery: Delivery, now: int) -> list[Message]:
-        self._skip(delivery, now)
         try:
             replies.check_query(query, delivery)
         except EventRejectedError as rejection:
@@ -407,24 +344,17 @@ class DeliveryProcessor:
         self._count(self._metrics.events, query.name, Verdict.APPLIED)
         return []
 
-    def _apply(
-        self, event: Event, delivery: Delivery, extract: Callable[[], Delivery], now: int
-    ) -> list[Message]:
-        timestamp_header = delivery.headers.get("timestamp_in_ms")
-        last = self.shard.last_arrival(event)
-        self._is_new_shard = False
-        arrival = self.arrivals.event_arrival(
-            event.timestamp,
-            timestamp_header,
-            self._received_at,
-            last=last,
-            stall_ended=self._stall_ended,
-        )
-        if event.timestamp > arrival + MAX_CLOCK_SKEW:
-            self._report_clock_skew(event, arrival)
-        outgoing = self.detect_outage(arrival, now)
-        result = self.shard.apply(event, arrival, now)
-        outgoing += self._emit(result.outputs)
+    def _apply(self, event: Event, extract: Callable[[], Delivery], now: int) -> list[Message]:
+        arrival = now
+        if event.timestamp > now:
+            # Such events are dated on arrival, so they need distinct times to keep their order.
+            arrival = max(now, self.shard.watermark + 1)
+            if event.timestamp > now + MAX_CLOCK_SKEW:
+                self._report_clock_skew(event, now)
+        result = self.shard.apply(event, arrival)
+        outgoing = self._emit(result.outputs)
+        if self.spans is not None:
+            _trace_result(self.spans, event, result, arrival)
         if result.rejection is not None:
             return [*outgoing, *self._dead_letter(extract(), result.rejection, now, event.name)]
         self._count(self._metrics.events, event.name, result.verdict)
@@ -457,8 +387,8 @@ class DeliveryProcessor:
         notice = build_rejection_notice(rejection, now, digest128(delivery.body.hex()))
         if notice.recipient is None:
             notice = notice.model_copy(update={"recipient": messages.find_sender(delivery)})
-        if self.shard.spans is not None:
-            self.shard.spans.record_rejection(notice, rejection, now, now)
+        if self.spans is not None:
+            self.spans.record_rejection(notice, rejection)
         if replies.can_reply(delivery):
             self.replies.append(replies.reply_message(delivery, notice))
         return [*self._emit([notice]), *self._dead_letter(delivery, rejection, now, name)]
@@ -491,18 +421,27 @@ class DeliveryProcessor:
 
     # -- Outputs
 
+    def _observe(self, observation: Observation) -> None:
+        """Derive spans, audit records, metrics and logs from what the shard has done."""
+        match observation:
+            case Outcome():
+                if self.spans is not None:
+                    self.spans.record_step(observation)
+            case Timeline():
+                self.audit.append(observation)
+            case LateReport():
+                self.audit.append(observation)
+                gateway = self._metrics.gateway_label(observation.gateway)
+                self._count(self._metrics.late_disconnects, gateway, observation.missed)
+            case GatewayExpired():
+                self._count(self._metrics.gateway_expiries)
+                self._log.warning("gateway_expired", gateway=observation.source)
+            case Exception():
+                self._count(self._metrics.internal_errors)
+                self._log.error("internal_error", exc_info=observation)
+
     def _emit(self, outputs: list[Output]) -> list[Message]:
-        """Report internal errors, count the outputs and return the messages to publish."""
-        for error in self.shard.internal_errors:
-            self._count(self._metrics.internal_errors)
-            self._log.error("internal_error", exc_info=error)
-        self.shard.internal_errors.clear()
-        for gateway in self.shard.expired_gateways:
-            self._count(self._metrics.gateway_expiries)
-            self._log.warning("gateway_expired", gateway=gateway)
-        self.shard.expired_gateways.clear()
-        if not outputs:
-            return []
+        """Count the outputs and return the messages that publish them."""
         for output in outputs:
             if isinstance(output, DecisionMade):
                 self._pending_decisions.append(output)
@@ -510,11 +449,18 @@ class DeliveryProcessor:
                 self._count(self._metrics.storms)
             elif isinstance(output, TurnUncovered):
                 self._count(self._metrics.uncovered, output.reason)
-        return [
-            messages.output_message(output)
-            for output in outputs
-            if messages.should_publish(output, all_changes=self._options.all_changes)
-        ]
+        return [*map(messages.output_message, outputs)]
+
+
+def _trace_result(spans: SpanCollector, event: Event, result: EventResult, at: int) -> None:
+    """Record the spans of an event that no step of a seat accounts for."""
+    for output in result.outputs:
+        if isinstance(output, ConnectionStorm):
+            spans.record_output(event, output)
+        elif isinstance(output, EventRefused) and result.rejection:
+            spans.record_rejection(output, result.rejection)
+    if result.rejection is None and event.name is not Trigger.GATEWAY_HEARTBEAT:
+        spans.record_event(event, result.verdict, at)
 
 
 def dedup_key(delivery: Delivery, principal: str | None = None) -> str:

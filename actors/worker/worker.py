@@ -26,7 +26,6 @@ from actors.shard.spans import Exporter
 from actors.worker import layout
 from actors.worker.layout import LayoutError
 from actors.worker.lease import ActivePolicies, WorkerContext
-from actors.worker.mailbox import StallDetector
 from actors.worker.options import Options
 from actors.worker.replies import ReplyPublisher
 from actors.worker.roster import Roster
@@ -202,7 +201,6 @@ class Worker:
                 setting=options.shards,
                 hint="run `seatwarden reshard` to change the number of shards",
             )
-        stall_detector = StallDetector(self._clock, options.stall_threshold_seconds)
         context = WorkerContext(
             connection,
             self._active,
@@ -211,7 +209,6 @@ class Worker:
             self._log,
             self.metrics,
             self._name,
-            stall_detector,
             self._replies,
             exporter=self._exporter,
         )
@@ -235,7 +232,6 @@ class Worker:
                     tasks.create_task(_consume_probes(connection)),
                     tasks.create_task(roster.run(connection, live)),
                     tasks.create_task(rebalance(connection, roster, self.supervisors)),
-                    tasks.create_task(stall_detector.run()),
                     tasks.create_task(
                         self._maintain_topology(connection, active_layout, is_assumed)
                     ),

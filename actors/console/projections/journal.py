@@ -30,7 +30,8 @@ from actors.worker.journal.reader import (
 from actors.worker.journal.records import Owner
 from statecharts.base.states import State
 from statecharts.base.time import SECOND, to_datetime
-from statecharts.model.context import Outage, ShardContext
+from statecharts.model.clock import Interval
+from statecharts.model.context import ShardContext
 from statecharts.model.seat import Seat, SnapshotError
 from statecharts.model.table import Table
 from statecharts.policies.policy import Policies
@@ -61,7 +62,7 @@ class ShardState:
         self.policies = dict(policies.by_digest)
 
     @property
-    def outages(self) -> tuple[Outage, ...]:
+    def outages(self) -> tuple[Interval, ...]:
         """The shard's latest outages, oldest first."""
         return self._metadata.outages
 

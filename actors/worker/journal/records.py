@@ -25,7 +25,7 @@ from actors.shard.snapshots import SeatKey, ShardSnapshot
 from statecharts.model.seat import SnapshotError, dump_model
 from statecharts.policies.policy import Policies, Policy
 
-VERSION = 8
+VERSION = 9
 """The format of a record, including its seat snapshots. Other versions are rejected."""
 
 MAX_PART_BYTES = MAX_MESSAGE_BYTES
@@ -79,7 +79,7 @@ class Record:
     dedup_window: int = 0
     """The number of keys to retain, which is the number of possible redeliveries."""
     last_heartbeat: int | None = None
-    """The arrival time of the last tick."""
+    """The send time of the last tick."""
     attempts: Mapping[str, int] = field(default_factory=dict)
     """Attempt counts of suspected poison messages, by deduplication key."""
     owner: Owner | None = None
