@@ -20,7 +20,6 @@ from typing import Self
 
 LOCALHOST = "127.0.0.1"
 TIMEOUT_SECONDS = 120  # generous: a node starts in five seconds on an idle machine
-TIMESTAMPS_CONFIG = "message_interceptors.incoming.set_header_timestamp.overwrite = true\n"
 
 _CONFIG = """
 disk_free_limit.absolute = 50MB
@@ -67,11 +66,6 @@ class Installation:
 
     def __str__(self) -> str:
         return ".".join(map(str, self.version))
-
-    @property
-    def has_timestamps(self) -> bool:
-        """Whether this version can timestamp incoming messages without a plugin."""
-        return self.version >= (3, 12)
 
     @property
     def search_path(self) -> str:
@@ -197,8 +191,7 @@ class Node:
         self._processes: ProcessGroup | None = None
 
         self.directory.mkdir()
-        config = _CONFIG + (TIMESTAMPS_CONFIG if self.installation.has_timestamps else "")
-        (self.directory / "rabbitmq.conf").write_text(config + extra_config)
+        (self.directory / "rabbitmq.conf").write_text(_CONFIG + extra_config)
         (self.directory / "enabled_plugins").write_text("[].\n")
         self._environment = {
             **home.environment,

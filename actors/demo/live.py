@@ -91,7 +91,7 @@ async def run_embedded_worker(
     policies: Policies, clock: Clock, observer: Observer | None = None
 ) -> AsyncIterator[Connection]:
     """Run a worker and any observer on an in-memory broker, and yield a connection to it."""
-    transport = MemoryTransport(MemoryBroker(clock, timestamps=True))
+    transport = MemoryTransport(MemoryBroker(clock))
     worker = Worker(transport, policies, clock, OPTIONS, create_logger("auto", "error"))
     stop = asyncio.Event()
     async with asyncio.TaskGroup() as tasks:

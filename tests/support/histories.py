@@ -8,11 +8,13 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from actors import policy as policies
-from actors.shard.shard import Shard
+from actors.shard.late_reports import LateReport
+from actors.shard.shard import Observation, Shard
+from actors.shard.timeline import Timeline
 from statecharts.base.time import SECOND, from_rfc3339, from_seconds, to_rfc3339
 from statecharts.messages.events import decode
 from statecharts.messages.outputs import Output
-from statecharts.model.context import Outage
+from statecharts.model.step import Outage
 from statecharts.policies.policy import Policies, Policy
 from tests.support.snapshots import dump, load
 
@@ -55,7 +57,7 @@ class TimedEvent:
 class ShardDriver:
     """Drives a shard that records histories, and checks its outputs against one that does not."""
 
-    shard: Shard = field(default_factory=lambda: Shard(POLICIES, record_histories=True))
+    shard: Shard = field(default_factory=lambda: Shard(POLICIES, histories="all"))
     control: Shard = field(default_factory=lambda: Shard(POLICIES))
     outputs: list[Output] = field(default_factory=list)
     records: list[dict[str, Any]] = field(default_factory=list)
@@ -63,8 +65,11 @@ class ShardDriver:
     internal_errors: list[Exception] = field(default_factory=list)
     count: int = 0
 
+    def __post_init__(self) -> None:
+        self.shard.observer = self._observe
+
     def send(self, *events: TimedEvent) -> ShardDriver:
-        """Apply events in order, each 2 ms after its arrival."""
+        """Apply events in order, each after the deadlines before its arrival."""
         for event in events:
             self.count += 1
             self.advance_to(event.arrival)
@@ -79,10 +84,10 @@ class ShardDriver:
             }
             decoded = decode(json.dumps(message).encode())
             arrival = START + from_seconds(event.arrival)
-            outputs = self.shard.apply(decoded, arrival, arrival + 2000).outputs
-            assert outputs == self.control.apply(decoded, arrival, arrival + 2000).outputs
+            outputs = self.shard.apply(decoded, arrival).outputs
+            assert outputs == self.control.apply(decoded, arrival).outputs
             self.outputs += outputs
-        return self._collect()
+        return self
 
     def advance_to(self, seconds: float) -> ShardDriver:
         """Fire the deadlines before this time, each 3 ms late."""
@@ -92,7 +97,7 @@ class ShardDriver:
             outputs = self.shard.fire(due, due + 2999)
             assert outputs == self.control.fire(due, due + 2999)
             self.outputs += outputs
-        return self._collect()
+        return self
 
     def outage(self, start: int, end: int, *, detected: int) -> ShardDriver:
         """Apply an outage. Times are in seconds after `START`."""
@@ -111,16 +116,16 @@ class ShardDriver:
     def fail_over(self) -> ShardDriver:
         """Replace the shard with one restored from its snapshot."""
         self.shard = restore_copy(self.shard)
+        self.shard.observer = self._observe
         return self
 
-    def _collect(self) -> ShardDriver:
-        for timeline in self.shard.drain_timelines():
-            self.records.append(json.loads(json.dumps(timeline.as_json())))
-        self.late_reports += [report.as_json() for report in self.shard.drain_late_reports()]
-        assert not self.control.drain_timelines()
-        self.internal_errors += self.shard.internal_errors
-        self.shard.internal_errors.clear()
-        return self
+    def _observe(self, observation: Observation) -> None:
+        if isinstance(observation, Timeline):
+            self.records.append(json.loads(json.dumps(observation.as_json())))
+        elif isinstance(observation, LateReport):
+            self.late_reports.append(observation.as_json())
+        elif isinstance(observation, Exception):
+            self.internal_errors.append(observation)
 
     @property
     def entries(self) -> list[dict[str, Any]]:
@@ -134,7 +139,7 @@ def restore_copy(shard: Shard) -> Shard:
     snapshot = shard.snapshot()
     restored = load(json.loads(json.dumps(dump(snapshot))), POLICIES.by_digest)
     assert restored == snapshot
-    successor = Shard(POLICIES, record_histories=True)
+    successor = Shard(POLICIES, histories="all")
     successor.restore(restored)
     return successor
 
@@ -148,7 +153,7 @@ def play_with_policy(keys: dict[str, Any], *events: TimedEvent) -> ShardDriver:
     """Run `play` under a custom policy: a 25 s grace period, overridden by `keys`."""
     policy = Policy.model_validate({"name": "custom", "grace": [{"seconds": 25}], **keys})
     available = Policies({policy.name: policy}, policy.name)
-    driver = ShardDriver(Shard(available, record_histories=True), Shard(available))
+    driver = ShardDriver(Shard(available, histories="all"), Shard(available))
     return driver.send(*events).finish()
 
 

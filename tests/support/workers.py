@@ -87,14 +87,13 @@ class WorkerHarness:
         self,
         options: Options | None = None,
         *,
-        timestamps: bool = False,
         shards: int = 1,
         policy_set: Policies | None = None,
         exporter: Exporter | None = None,
     ) -> None:
         self.exporter = exporter
         self.clock = VirtualClock(START)
-        self.broker = MemoryBroker(self.clock, timestamps=timestamps)
+        self.broker = MemoryBroker(self.clock)
         self.options = replace(options or Options(), shards=shards)
         self.policies = policy_set or policies.load_bundled()
         """The policies for workers created from now on."""
@@ -275,15 +274,12 @@ def _trace_attributes(trace: str | None) -> dict[str, str]:
 async def running_worker(
     options: Options | None = None,
     *,
-    timestamps: bool = False,
     shards: int = 1,
     policy_set: Policies | None = None,
     exporter: Exporter | None = None,
 ) -> AsyncIterator[WorkerHarness]:
     """Yield a harness whose worker is ready, and shut the worker down on exit."""
-    harness = WorkerHarness(
-        options, timestamps=timestamps, shards=shards, policy_set=policy_set, exporter=exporter
-    )
+    harness = WorkerHarness(options, shards=shards, policy_set=policy_set, exporter=exporter)
     await harness.connect_backend()
     harness.start()
     await harness.worker.ready.wait()

@@ -1,7 +1,6 @@
 """The server side of the in-memory broker, with fault injection."""
 
 from collections.abc import Callable, Iterable
-from dataclasses import replace
 from typing import Protocol
 
 from actors.broker.clock import Clock, SystemClock
@@ -33,16 +32,9 @@ class MemoryBroker:
     Methods that inspect a queue or inject a fault raise `KeyError` if the queue does not exist.
     """
 
-    def __init__(self, clock: Clock | None = None, *, timestamps: bool = False) -> None:
-        """Create an empty broker.
-
-        Args:
-            clock: The clock for expiry and timestamps. The default is real time.
-            timestamps: Overwrite each message's `timestamp_in_ms` header, as RabbitMQ's
-                `set_header_timestamp` interceptor does.
-        """
+    def __init__(self, clock: Clock | None = None) -> None:
+        """Create an empty broker. Messages expire by `clock`, which defaults to real time."""
         self._clock = clock or SystemClock()
-        self._timestamps = timestamps
         self.is_running = True
         self.directory = Directory(self._clock.now)
         self._peers: dict[Peer, list[Consumer]] = {}
@@ -221,9 +213,6 @@ class MemoryBroker:
         return store
 
     def _put(self, message: Message, targets: Iterable[Store]) -> PublishResult:
-        if self._timestamps:
-            timestamp = self._clock.now() // 1_000
-            message = replace(message, headers={**message.headers, "timestamp_in_ms": timestamp})
         outcome = PublishResult.RETURNED if message.mandatory else PublishResult.CONFIRMED
         for store in targets:
             if store.is_full:

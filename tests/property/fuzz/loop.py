@@ -132,7 +132,7 @@ class WorkerTarget:
             return self._harness
         await self.close()
         publishers = parse_publishers("engine:turns+sessions,gateway:sessions", "guest")
-        harness = self._harness = WorkerHarness(Options(publishers=publishers), timestamps=True)
+        harness = self._harness = WorkerHarness(Options(publishers=publishers))
         await harness.connect_backend()
         for user in USERS:
             self._senders[user] = await MemoryTransport(harness.broker, user=user).connect()
