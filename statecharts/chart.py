@@ -15,7 +15,7 @@ from statecharts.notation import Branch, Choice, Node, Timer, transitions_of
 EXTRA_TIME = Choice("extra_time", [
     Branch("grace-begins-connected", State.RETURNED,
         "the player may have been disconnected when the turn ended, and is connected now",
-        when=[guards.grace_owed, guards.connected], clause="assumption 2"),
+        when=[guards.grace_owed, guards.connected], clause="assumption 2", recovery=True),
     Branch("grace-begins", State.DISCONNECTION_GRACE,
         "the player was not connected when the turn ended",
         when=[guards.grace_owed], clause="I.ii.B"),
@@ -47,7 +47,7 @@ TURN_TIMER = Timer("turn time", lambda turn: turn.timer_end)
 GRACE_TIMER = Timer("grace period", actions.grace_end)
 EXTEND = Branch("extended", None, "the engine extended the turn", do=actions.extend_turn)
 RETURN = "the player reconnected and may still act"
-RECOVER = Branch("gateway-recovered", State.RETURNED, "the player's gateway is running again")
+RECOVER = "the player's gateway is running again"
 HOLD = Branch("storm-hold-in-grace", State.STORM_HOLD,
     "many players disconnected at once, so the decision is postponed", when=[guards.storm])
 
@@ -76,14 +76,14 @@ BUFFER = Node(State.BUFFER, "waiting for events that were in transit when the tu
     Signal.DISCONNECT: [
         Branch("grace-begins-on-report", State.DISCONNECTION_GRACE,
             "a delayed event shows that the player was disconnected when the turn ended",
-            when=[guards.no_fixed_buffer, guards.disconnected, guards.grace_owed])],
+            when=[guards.no_fixed_buffer, guards.disconnected, guards.grace_owed], recovery=True)],
     Signal.EXTEND: [
         Branch("late-discard-extension", State.DISCARDING, "the engine extended the discard",
-            when=[guards.discard], do=actions.extend_turn),
+            when=[guards.discard], do=actions.extend_turn, recovery=True),
         Branch("late-time-bank-extension", State.TIME_BANK, "the engine extended the time bank",
-            when=[guards.in_bank], do=actions.extend_turn),
+            when=[guards.in_bank], do=actions.extend_turn, recovery=True),
         Branch("late-extension", State.ACTING, "the engine extended the turn",
-            do=actions.extend_turn)]})
+            do=actions.extend_turn, recovery=True)]})
 
 GRACE = Node("grace", "the player has extra time because of a disconnect",
     entry=actions.start_grace, exit=actions.charge_grace, on={
@@ -91,13 +91,13 @@ GRACE = Node("grace", "the player has extra time because of a disconnect",
         HOLD, Branch("grace-over", State.AUTO_ACTION, "the extra time expired", clause="I.ii.B")],
     Signal.EXTEND: [
         Branch("grace-extended", None, "the engine had extended the turn",
-            do=actions.extend_grace)],
+            do=actions.extend_grace, recovery=True)],
     }, children=[
     Node(State.DISCONNECTION_GRACE, "waiting for the player to reconnect", timer=GRACE_TIMER, on={
         Signal.RECONNECT: [
             Branch("reconnected", State.RETURNED, RETURN,
                 do=actions.grant_time_to_act, clause="assumption 2")],
-        Signal.RECOVER: [RECOVER]}),
+        Signal.RECOVER: [Branch("gateway-recovered", State.RETURNED, RECOVER, recovery=True)]}),
     Node(State.RETURNED, "the player has reconnected and may still act",
         timer=Timer("rest of the grace period", actions.return_end), on={
         Signal.DISCONNECT: [
@@ -115,7 +115,7 @@ GRACE = Node("grace", "the player has extra time because of a disconnect",
         timer=Timer("storm hold", actions.grace_end), entry=actions.start_hold, on={
         Signal.RECONNECT: [
             Branch("reconnected-in-hold", State.RETURNED, RETURN, do=actions.grant_time_to_act)],
-        Signal.RECOVER: [RECOVER]})])
+        Signal.RECOVER: [Branch("recovered-in-hold", State.RETURNED, RECOVER, recovery=True)]})])
 
 CHART = (
     Node(State.IDLE, "no turn is open", entry=actions.close_turn, on={

@@ -87,7 +87,7 @@ check_forbidden = Guard("nothing to call",
     possible=lambda policy: policy.free_check == "never")
 check_waited = Guard("after extra time", _check_has_waited,
     possible=lambda policy: policy.free_check == "after_grace" or _holds(policy))
-nothing_in_pot = Guard("nothing in the pot",
+nothing_in_pot = Guard("facing a bet, nothing in the pot",
     lambda step: step.turn.stakes.bet and not step.turn.stakes.contributed
         and step.turn.policy.grace_eligibility != "nothing",
     possible=lambda policy: policy.grace_eligibility != "nothing")
@@ -124,6 +124,8 @@ had_grace = Guard("grace period expired", lambda step: step.turn.grace is not No
     possible=lambda policy: policy.grace or _holds(policy))
 no_grace_offered = Guard("facing a bet", lambda step: not step.turn.policy.grace,
     possible=lambda policy: not policy.grace, certain=lambda policy: not policy.grace)
+grace_used_up = Guard("no grace time left", lambda _: True,
+    possible=lambda policy: policy.can_use_up_grace)
 forfeited = Guard("disconnected before the turn",
     lambda step: step.turn.stakes.bet and not step.turn.grace
         and entitlements.qualifies_for_grace(step.turn) and entitlements.forfeits_grace(step),

@@ -48,6 +48,8 @@ class Branch:
     """Runs after the exit and entry actions."""
     clause: str | None = None
     """The clause or assumption in `policies/adda52.md` that this implements."""
+    recovery: bool = False
+    """Whether only an outage or a delayed event leads here. Diagrams omit these by default."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -103,6 +105,11 @@ class Transition:
     def guards(self) -> tuple[Guard, ...]:
         """The guards of all branches."""
         return tuple(guard for branch in self.branches for guard in branch.when)
+
+    @property
+    def is_recovery(self) -> bool:
+        """Whether any of its branches is a recovery path."""
+        return any(branch.recovery for branch in self.branches)
 
 
 def transitions_of(node: Node) -> Iterator[Transition]:

@@ -60,7 +60,7 @@ VERDICTS = (
     _row([when.had_grace], Action.FOLD, Rule.GRACE_EXPIRED, "grace"),
     _row([when.no_grace_offered], Action.FOLD, Rule.NO_GRACE, "grace"),
     _row([when.nothing_in_pot], Action.FOLD, Rule.NOTHING_IN_POT, "grace_eligibility"),
-    _row([], Action.FOLD, Rule.GRACE_USED_UP, "grace"),
+    _row([when.grace_used_up], Action.FOLD, Rule.GRACE_USED_UP, "grace"),
 )
 # fmt: on
 
@@ -68,7 +68,7 @@ _GRACE_LIMITS = ("budget", "grace_uses_per_hand", "consecutive_grace_seconds")
 
 
 def find_verdict(step: Step) -> Verdict:
-    """Return the first row that applies. The last has no conditions, so there always is one."""
+    """Return the first row that applies. The last always does."""
     return next(row for row in VERDICTS if all(guard.test(step) for guard in row.guards))
 
 

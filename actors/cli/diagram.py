@@ -47,8 +47,11 @@ def diagram(
             metavar="NAME|FILE", help="The policy to draw.", show_default=policies.DEFAULT
         ),
     ] = None,
-    all_policies: Annotated[
-        bool, typer.Option("--all", help="Draw the full statechart, with every optional feature.")
+    everything: Annotated[
+        bool,
+        typer.Option(
+            "--all", help="Include recovery paths and, without --policy, every optional feature."
+        ),
     ] = False,
     diff: Annotated[
         str | None,
@@ -77,9 +80,7 @@ def diagram(
     ] = False,
 ) -> None:
     """Draw the statechart of a policy."""
-    if all_policies and (policy or diff):
-        exit_with_error("--all cannot be combined with --policy or --diff")
-    if (check or write) and any((policy, all_policies, diff, format_, output)):
+    if (check or write) and any((policy, everything, diff, format_, output)):
         exit_with_error("--check and --write apply to the bundled files and take no other options")
     try:
         if check or write:
@@ -87,9 +88,8 @@ def diagram(
             return
         selected = policies.find(policy or policies.DEFAULT, folder).default
         other = policies.find(diff, folder).default if diff else None
-        content = _render(
-            format_ or _infer_format(output), None if all_policies else selected, other
-        )
+        drawn = None if everything and not (policy or diff) else selected
+        content = _render(format_ or _infer_format(output), drawn, other, recovery=everything)
     except PolicyError as error:
         exit_with_error(str(error))
     except GraphvizError as error:
@@ -108,12 +108,19 @@ def _infer_format(output: Path | None) -> Format:
     return _FORMATS_BY_SUFFIX[output.suffix.lower()]
 
 
-def _render(format_: Format, policy: Policy | None, other: Policy | None) -> bytes:
+def _render(
+    format_: Format, policy: Policy | None, other: Policy | None, *, recovery: bool
+) -> bytes:
+    clauses = policy is None or policies.has_clauses(policy.digest)
     if format_ in (Format.SCXML, Format.TABLE):
         if other is not None:
             exit_with_error("--diff needs the format mermaid, svg, png or dot")
-        return (to_scxml(policy) if format_ is Format.SCXML else to_markdown(policy)).encode()
-    graph = build_diff(policy, other) if policy and other else build_graph(policy)
+        text = to_scxml(policy) if format_ is Format.SCXML else to_markdown(policy, clauses=clauses)
+        return text.encode()
+    if policy and other:
+        graph = build_diff(policy, other, recovery=recovery)
+    else:
+        graph = build_graph(policy, recovery=recovery, clauses=clauses)
     if format_ is Format.MERMAID:
         return to_mermaid(graph).encode()
     dot = to_dot(graph)
@@ -123,8 +130,8 @@ def _render(format_: Format, policy: Policy | None, other: Policy | None) -> byt
 
 
 def _check_bundled_files(*, regenerate: bool) -> None:
-    dot = to_dot(build_graph(policies.load_bundled().default))
-    table = to_markdown(None).encode()
+    dot = to_dot(build_graph(policies.load_bundled().default, clauses=True))
+    table = to_markdown(None, clauses=True).encode()
     if regenerate:
         _write_file(BUNDLED_SVG, render_svg(dot).encode())
         _write_file(BUNDLED_TABLE, table)

@@ -14,7 +14,6 @@ from statecharts.policies.policy import Policy, is_assumed
 _CHECKED_OR_FOLDED = "checked if possible and otherwise folded"
 
 _FORMATS = {"cash": "cash games", "tournament": "tournaments"}
-_VARIANTS = {"crazypineapple": "Crazy Pineapple", "crazypineapplehilo": "Crazy Pineapple Hi/Lo"}
 _DISCONNECT_REASONS = {
     "closed": "the connection was closed",
     "ping-timeout": "a ping timed out",
@@ -267,13 +266,13 @@ def _describe_away_status(policy: Policy) -> Sentences:
 
 def _describe_discards(policy: Policy) -> Sentences:
     action = "discards the card chosen beforehand, or else the rightmost card"
-    variants = policy.covers_discards
+    variants = dict(zip(policy.discard_variants, policy.covers_discards, strict=True))
     # Extending a game's rule to its Hi/Lo form is an interpretation.
     hi_lo = [f"{variant}hilo" for variant in variants if f"{variant}hilo" in variants]
-    if names := [_VARIANTS.get(variant, variant) for variant in variants if variant not in hi_lo]:
+    if names := [name for variant, name in variants.items() if variant not in hi_lo]:
         text = f"In {join_alternatives(names)}, a disconnected player who times out {action}."
         yield Sentence(text, ("covers_discards",))
-        others = [_VARIANTS.get(variant, variant) for variant in hi_lo]
+        others = [variants[variant] for variant in hi_lo]
         games = join_alternatives([*others, "a game that the engine does not name"])
         yield Sentence(f"The discard rule also applies in {games}.")
     else:

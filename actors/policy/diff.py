@@ -69,7 +69,7 @@ def diff_policies(a: Policy, b: Policy) -> Iterator[Difference]:
         keys = tuple(
             key
             for key, (key_heading, _) in KEY_IMPACT.items()
-            if key_heading == heading and getattr(a, key) != getattr(b, key)
+            if key_heading == heading and _value(a, key) != _value(b, key)
         )
         if keys:
             affected = {rule for key in keys for rule in _affected_rules(key, a, b)}
@@ -81,6 +81,10 @@ def diff_policies(a: Policy, b: Policy) -> Iterator[Difference]:
                 describe_section(heading, b),
                 rules,
             )
+
+
+def _value(policy: Policy, key: str) -> object:
+    return policy.discard_variants if key == "covers_discards" else getattr(policy, key)
 
 
 def _affected_rules(key: str, a: Policy, b: Policy) -> tuple[Rule, ...]:

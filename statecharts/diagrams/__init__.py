@@ -1,8 +1,8 @@
-"""Generate diagrams and reference tables from the transition table.
+"""Generate diagrams and reference tables from the statechart and the decision table.
 
-`analysis` selects the entries that apply under a policy, `labels` describes them, and `graph`
-arranges them as nodes and edges. `drawing` writes a graph as DOT or Mermaid, and `exports` writes
-the entries as Markdown or SCXML. Graphviz itself is run by `actors.policy.diagrams`.
+`graph` selects what applies under a policy, and `labels` describes it. `drawing` writes a graph as
+DOT or Mermaid, and `exports` writes every transition as Markdown or SCXML. Graphviz itself is run
+by `actors.policy.diagrams`.
 
 Throughout this package, a `policy` of None means "any policy".
 """

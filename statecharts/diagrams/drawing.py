@@ -4,12 +4,11 @@ import re
 import textwrap
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Sequence
-from dataclasses import replace
 from html import escape
 
 from statecharts.base.states import State
-from statecharts.chart import GRACE_VARIANTS, MAIN_PATH
-from statecharts.diagrams.graph import ANY_STATE, TURN_END, Change, Edge, Graph, Node
+from statecharts.diagrams.graph import Change, Edge, Graph, Row, Vertex
+from statecharts.diagrams.labels import VERDICT_COLUMNS
 
 # The console's diagram.css maps these colours to its dark theme.
 _TEXT = "#1f2933"
@@ -18,51 +17,51 @@ _ACCENT = "#0b57a4"
 _FILL = "#f4f6f8"
 _CHANGE_COLORS = {Change.ADDED: "#0b6e4f", Change.REMOVED: "#b3261e", Change.RETIMED: "#a15c00"}
 
-_EDGE_COLUMNS = 20
-_COLUMNS_PER_LABEL = 7
-"""An arrow with many labels gets longer lines, to limit its height."""
-_NODE_COLUMNS = 28
-_MAIN_PATH_IDS = frozenset(entry.id for entry in (*MAIN_PATH, *GRACE_VARIANTS))
-_STATE_ORDER = {state.value: index for index, state in enumerate(State)}
-_SPACER = '<tr><td height="4"></td></tr>'
-_NOTATION = (
-    "Labels: event [guard] / action. A comma means AND. Thick arrows are the main path. "
-    "Events that do not change the state are not shown."
+_COLUMNS = 28
+"""The length at which text is wrapped in states and on arrows."""
+_SEQUENCE = (
+    *(State.IDLE, State.ACTING, State.TIME_BANK, State.DISCARDING, "end_of_turn", State.BUFFER),
+    *("extra_time", State.DISCONNECTION_GRACE, State.STORM_HOLD, State.RETURNED, "grace", "open"),
+    State.AUTO_ACTION,
 )
-_EXCEPTIONS = "Dashed arrows apply only after an outage or a delayed event, and then take priority:"
+"""The order in which time runs, from top to bottom."""
+_SPACER = '<tr><td height="3"></td></tr>'
+_NOTATION = (
+    "Arrows: signal [guard] / action. A comma means AND. An arrow from a frame applies to every "
+    "state in it. Timers are blue."
+)
 _DIFF_KEY = ", ".join(change.value + change.name.lower() for change in _CHANGE_COLORS)
 
 
 def to_dot(graph: Graph) -> str:
-    """Return DOT source. The `id` of a node names its state, and that of an edge its transitions.
-
-    Exceptional edges are dashed and labelled in footnotes, to keep the ordinary paths readable.
-    """
-    footnotes = list(dict.fromkeys(edge.label for edge in graph.edges if edge.is_exceptional))
+    """Return DOT source. A node's `id` names its state, and an edge's its transitions."""
     statements = [
-        'graph [fontname="Arial", fontsize=13, nodesep=0.15, ranksep=0.3, pad=0.15, labeljust=l]',
-        f"graph [label={_dot_legend(graph, footnotes)}]",
-        f'node [fontname="Arial", fontsize=13, shape=box, fillcolor="{_FILL}"]',
-        f'edge [fontname="Arial", fontsize=14, color="{_TEXT}", arrowsize=0.8]',
+        'graph [fontname="Arial", nodesep=0.3, ranksep=0.25, pad=0.15, compound=true, labeljust=l]',
+        f'node [fontname="Arial", fontsize=14, shape=box, fillcolor="{_FILL}"]',
+        'edge [fontname="Arial", arrowsize=0.8]',
         f'initial [shape=point, width=0.15, color="{_TEXT}", fillcolor="{_TEXT}"]',
-        *map(_dot_node, graph.nodes),
-        f"initial -> {State.IDLE}",
-        *(_dot_edge(edges, footnotes) for edges in _group_parallel(graph.edges)),
+        *(_dot_vertex(graph, vertex) for vertex in graph.children(None)),
+        f"{{rank=same; initial -> {State.IDLE}}}",
+        *(_dot_arrow(graph, edges) for edges in _group_parallel(graph.edges)),
+        f"graph [label={_dot_legend(graph)}]",
     ]
     return "digraph seat {\n" + "".join(f"  {statement};\n" for statement in statements) + "}\n"
 
 
 def to_mermaid(graph: Graph) -> str:
-    """Return a Mermaid state diagram."""
+    """Return a Mermaid state diagram, with the decision table as a note."""
     title = f"{graph.title} ({_DIFF_KEY})" if graph.is_diff else graph.title
-    lines = [line for node in graph.nodes for line in _mermaid_node(node)]
-    lines.append(f"[*] --> {State.IDLE}")
+    lines = [*_mermaid_vertices(graph, None), f"[*] --> {State.IDLE}"]
     for edges in _group_parallel(graph.edges):
-        texts = [edge.label for edge in edges]
-        if edges[0].is_exceptional:
-            texts.append("(exception, takes priority)")
-        arrow, label = f"{edges[0].source} --> {edges[0].target}", _mermaid_text(texts)
-        lines.append(f"{arrow}: {label}" if label else arrow)
+        texts = [_with_remark(edge.label, edge.clause) for edge in edges]
+        label = _mermaid_text([*texts, "(recovery)"] if edges[0].is_recovery else texts)
+        lines.append(f"{edges[0].source} --> {edges[0].target}" + (label and f": {label}"))
+    rows = [f"{VERDICT_COLUMNS[0]}:"]
+    for row in graph.verdicts:
+        condition, action, *references = row.cells
+        remark = ", ".join(filter(None, references))
+        rows.append(_with_remark(f"{row.change.value}[{condition}] / {action}", remark))
+    lines.append(f"note right of {State.AUTO_ACTION}: {_mermaid_text(rows)}")
     body = "".join(f"    {line}\n" for line in lines)
     return f"---\ntitle: {title}\n---\nstateDiagram-v2\n{body}"
 
@@ -71,103 +70,147 @@ def _group_parallel(edges: Iterable[Edge]) -> Iterable[list[Edge]]:
     """Group the edges that share one arrow."""
     groups: dict[tuple[str, str, bool], list[Edge]] = defaultdict(list)
     for edge in edges:
-        groups[edge.source, edge.target, edge.is_exceptional].append(edge)
+        groups[edge.source, edge.target, edge.is_recovery].append(edge)
     return groups.values()
 
 
-def _dot_node(node: Node) -> str:
-    color = _CHANGE_COLORS.get(node.change, _TEXT)
-    if node.is_choice:
-        label = "turn end" if node.name == TURN_END else ""
-        return f'{node.name} [shape=diamond, width=0.3, height=0.3, margin=0.03, label="{label}"]'
-    if node.name == ANY_STATE:
-        return f'{node.name} [style="rounded,dotted", label="any other state"]'
-    rows = [_html_row(node.change.value + node.name, color, size=17, bold=True, align="center")]
-    for detail in node.details:
+def _with_remark(text: str, remark: str) -> str:
+    return f"{text} ({remark})" if remark else text
+
+
+# -- Graphviz
+
+
+def _dot_vertex(graph: Graph, vertex: Vertex) -> str:
+    name, color = vertex.name, _CHANGE_COLORS.get(vertex.change, _TEXT)
+    title = vertex.change.value + name
+    if vertex.is_choice:
+        label = title.replace("_", " ")
+        return f'{name} [shape=diamond, margin=0.02, color="{color}", label="{label}"]'
+    heading = _font(title, color, size=17, bold=True)
+    if children := graph.children(name):
+        label = _table([_row(f"{heading}  {_font(vertex.details[0].label, _MUTED)}")])
+        content = "".join(f"{_dot_vertex(graph, child)}; " for child in children)
+        style = f'style=rounded, color="{color}", margin=14, label=<{label}>'
+        return f"subgraph cluster_{name} {{ graph [{style}]; {content}}}"
+    has_verdicts = name == State.AUTO_ACTION
+    rows = [_row(heading, "center")]
+    for detail in vertex.details:
         detail_color = _CHANGE_COLORS.get(detail.change, _ACCENT if detail.is_timer else _MUTED)
+        lines = textwrap.wrap(detail.label, 3 * _COLUMNS if has_verdicts else _COLUMNS)
+        rows += [_row(_font(line, detail_color, bold=detail.is_timer), "center") for line in lines]
         rows.append(_SPACER)
-        rows += [
-            _html_row(line, detail_color, size=14, bold=detail.is_timer, align="center")
-            for line in textwrap.wrap(detail.label, _NODE_COLUMNS)
-        ]
-    return (
-        f'{node.name} [id="state {node.name}", style="rounded,filled", color="{color}", '
-        f"label={_html_table(rows)}]"
-    )
+    if has_verdicts:
+        rows.append(_row(_dot_verdicts(graph.verdicts), "center"))
+    style = f'style="rounded,filled", color="{color}"'
+    return f'{name} [id="state {name}", {style}, label=<{_table(rows)}>]'
 
 
-def _dot_edge(edges: Sequence[Edge], footnotes: Sequence[str]) -> str:
+def _dot_verdicts(verdicts: Sequence[Row]) -> str:
+    rows = [[_font(column, _MUTED, bold=True) for column in VERDICT_COLUMNS]]
+    for row in verdicts:
+        condition, action, *references = row.cells
+        color = _CHANGE_COLORS.get(row.change)
+        rows.append(
+            [
+                _font(row.change.value + condition, color or _TEXT),
+                _font(action, color or _TEXT, bold=True),
+                *(_font(text, color or _MUTED) for text in references),
+            ]
+        )
+    if not any(row.cells[-1] for row in verdicts):
+        rows = [cells[:-1] for cells in rows]
+    lines = ("".join(f'<td align="left">{cell}</td>' for cell in cells) for cells in rows)
+    style = f'border="0" cellborder="1" cellspacing="0" cellpadding="4" color="{_MUTED}"'
+    return f"<table {style}>{''.join(f'<tr>{line}</tr>' for line in lines)}</table>"
+
+
+def _dot_arrow(graph: Graph, edges: Sequence[Edge]) -> str:
     first = edges[0]
     ids = dict.fromkeys(name for edge in edges for name in edge.transition_ids)
-    color = _MUTED if first.is_exceptional else _TEXT
+    color = _MUTED if first.is_recovery else _TEXT
     if all(edge.change is first.change for edge in edges):
         color = _CHANGE_COLORS.get(first.change, color)
     attributes = [f'id="transitions {" ".join(ids)}"', f'color="{color}"']
-    if first.is_exceptional:
-        numbers = " ".join(f"({footnotes.index(edge.label) + 1})" for edge in edges)
-        rows = [_html_row(numbers, color, size=13)]
+    if rows := [row for edge in edges for row in _dot_label(edge)]:
+        attributes.append(f"label=<{_table(rows)}>")
+    if first.is_recovery:
         attributes.append("style=dashed")
-    else:
-        columns = max(_EDGE_COLUMNS, _COLUMNS_PER_LABEL * len(edges))
-        rows = [row for edge in edges for row in _label_rows(edge, columns)]
-        if first.source != ANY_STATE and not _MAIN_PATH_IDS.isdisjoint(ids):
-            attributes.append("penwidth=2, weight=2")
-    if rows:
-        attributes.append(f"label={_html_table(rows)}")
-    if _leads_back(first):  # reversed for the layout, so that time runs from top to bottom
-        return f"{first.target} -> {first.source} [dir=back, {', '.join(attributes)}]"
-    return f"{first.source} -> {first.target} [{', '.join(attributes)}]"
+    # An arrow that leads back is reversed for the layout, so that time runs from top to bottom.
+    leads_back = _SEQUENCE.index(first.target) < _SEQUENCE.index(first.source)
+    source = first.source
+    if children := [child.name for child in graph.children(source) if not child.is_choice]:
+        # Graphviz connects only nodes, but can clip an arrow at the frame around one.
+        source = children[0] if leads_back else max(children, key=_SEQUENCE.index)
+        while graph.children(source):
+            source = graph.children(source)[-1].name
+        is_inner = first.target in children
+        if is_inner:
+            source = next(child for child in children if child != first.target)
+        attributes.append(f"{'lhead' if leads_back else 'ltail'}=cluster_{first.source}")
+    if leads_back:
+        return f"{first.target} -> {source} [dir=back, {', '.join(attributes)}]"
+    return f"{source} -> {first.target} [{', '.join(attributes)}]"
 
 
-def _leads_back(edge: Edge) -> bool:
-    if edge.source in _STATE_ORDER and edge.target in _STATE_ORDER:
-        return _STATE_ORDER[edge.target] < _STATE_ORDER[edge.source]
-    return edge.target == State.IDLE and edge.source != ANY_STATE
-
-
-def _label_rows(edge: Edge, columns: int) -> Iterator[str]:
+def _dot_label(edge: Edge) -> Iterator[str]:
     """Yield a label's rows. Long labels break before the guard and between its terms."""
-    color = _CHANGE_COLORS.get(edge.change)
-    if edge.source == ANY_STATE:
-        yield _html_row(edge.label, color or _MUTED, size=13)
-        return
-    text = replace(edge, action="").label
-    parts = [text] if len(text) <= columns else re.split(r"(?<=,) |(?<=\w) (?=\[)", text)
-    for part in parts:
-        yield from (_html_row(line, color or _TEXT) for line in textwrap.wrap(part, columns))
-    if edge.action:
-        yield _html_row(f"/ {edge.action}", color or _ACCENT, bold=True)
-    yield _SPACER
+    color = _CHANGE_COLORS.get(edge.change, _MUTED if edge.is_recovery else _TEXT)
+    parts = [edge.label]
+    if len(edge.label) > _COLUMNS:
+        parts = re.split(r"(?<=,) |(?<=\w) (?=\[)| (?=/)", edge.label)
+    lines = [_font(line, color) for part in parts for line in textwrap.wrap(part, _COLUMNS)]
+    if edge.clause:
+        lines.append(_font(edge.clause, _MUTED, size=13, italic=True))
+    yield from map(_row, lines)
+    if lines:
+        yield _SPACER
 
 
-def _dot_legend(graph: Graph, footnotes: Sequence[str]) -> str:
-    lines = [_DIFF_KEY, _NOTATION] if graph.is_diff else [_NOTATION]
-    if footnotes:
-        lines.append(_EXCEPTIONS)
-        lines += [f"({number}) {label}" for number, label in enumerate(footnotes, 1)]
-    rows = [_html_row(graph.title, _TEXT, size=17, bold=True)]
-    return _html_table([*rows, *(_html_row(line, _MUTED, size=13) for line in lines)])
+def _dot_legend(graph: Graph) -> str:
+    has_recovery = any(edge.is_recovery for edge in graph.edges)
+    lines = [
+        *([_DIFF_KEY] if graph.is_diff else []),
+        _NOTATION,
+        "Dashed arrows are recovery paths, for outages and delayed events. They take priority."
+        if has_recovery
+        else "Recovery paths for outages and delayed events are shown by: seatwarden diagram --all",
+    ]
+    rows = [_font(graph.title, _TEXT, size=17, bold=True)]
+    rows += [_font(line, _MUTED, size=13) for line in lines]
+    return f"<{_table(map(_row, rows))}>"
 
 
-def _html_row(
-    text: str, color: str, *, size: int = 15, bold: bool = False, align: str = "left"
+def _font(
+    text: str, color: str, size: int = 14, *, bold: bool = False, italic: bool = False
 ) -> str:
-    content = f"<b>{escape(text)}</b>" if bold else escape(text)
-    font = f'<font color="{color}" point-size="{size}">{content}</font>'
-    margin = '<td width="6"></td>'
-    return f'<tr>{margin}<td align="{align}">{font}</td>{margin}</tr>'
+    content = escape(text or " ")
+    content = f"<b>{content}</b>" if bold else f"<i>{content}</i>" if italic else content
+    return f'<font color="{color}" point-size="{size}">{content}</font>'
 
 
-def _html_table(rows: Iterable[str]) -> str:
-    return f'<<table border="0" cellspacing="1" cellpadding="0">{"".join(rows)}</table>>'
+def _row(content: str, align: str = "left") -> str:
+    return f'<tr><td width="3"></td><td align="{align}">{content}</td><td width="3"></td></tr>'
 
 
-def _mermaid_node(node: Node) -> Iterator[str]:
-    if node.is_choice:
-        yield f"state {node.name} <<choice>>"
-        return
-    details = [detail.label for detail in node.details]
-    yield f"{node.name}: {_mermaid_text([node.change.value + node.name, *details])}"
+def _table(rows: Iterable[str]) -> str:
+    return f'<table border="0" cellspacing="1" cellpadding="0">{"".join(rows)}</table>'
+
+
+# -- Mermaid
+
+
+def _mermaid_vertices(graph: Graph, parent: str | None) -> Iterator[str]:
+    for vertex in graph.children(parent):
+        lines = [vertex.change.value + vertex.name, *(detail.label for detail in vertex.details)]
+        if vertex.is_choice:
+            yield f"state {vertex.name} <<choice>>"
+        elif graph.children(vertex.name):
+            yield f'state "{_mermaid_text([": ".join(lines)])}" as {vertex.name} {{'
+            yield from (f"    {line}" for line in _mermaid_vertices(graph, vertex.name))
+            yield "}"
+        else:
+            yield f"{vertex.name}: {_mermaid_text(lines)}"
 
 
 def _mermaid_text(lines: Iterable[str]) -> str:

@@ -1,21 +1,18 @@
-"""A policy's statechart as nodes and edges, independent of layout and output format."""
+"""The part of the statechart that applies under a policy, independent of layout and format."""
 
 from collections import defaultdict
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, field, replace
+from difflib import SequenceMatcher
 from enum import Enum
 from typing import TypeVar
 
-from statecharts.base.states import STATE_DESCRIPTIONS, TURN_TIME_STATES, State, Trigger
-from statecharts.diagrams import analysis, labels
-from statecharts.guards.timeouts import Kind, Player, TimeBank
-from statecharts.model.transitions import Guard, TableEntry, Transition
+from statecharts.base.states import State
+from statecharts.chart import PATHS, TRANSITIONS
+from statecharts.diagrams import labels
+from statecharts.notation import Branch, Choice, Guard, Transition
 from statecharts.policies.policy import Policy
-
-ANY_STATE = "any_other_state"
-"""The source node of transitions that every state except `idle` has."""
-TURN_END = "turn_end"
-"""The choice node that is reached when the turn timer and any time bank have expired."""
+from statecharts.verdict import VERDICTS, Verdict
 
 
 class Change(Enum):
@@ -42,38 +39,44 @@ class Detail:
 
 
 @dataclass(frozen=True)
-class Node:
-    """A state, a choice pseudostate or `ANY_STATE`. Nodes are compared by name."""
+class Vertex:
+    """A state or a choice pseudostate. Vertices are compared by name."""
 
     name: str
+    parent: str | None
+    """The composite state that encloses it."""
+    is_choice: bool = False
     details: tuple[Detail, ...] = field(default=(), compare=False)
     change: Change = field(default=Change.NONE, compare=False)
-
-    @property
-    def is_choice(self) -> bool:
-        """Whether this is a branching point within a transition."""
-        return self.name.startswith(TURN_END)
 
 
 @dataclass(frozen=True)
 class Edge:
-    """One or more transitions with the same label, or their segment next to a choice node."""
+    """A branch that changes the state or leads to a choice."""
 
     source: str
     target: str
-    event: str = ""
-    guard: str = ""
-    action: str = ""
-    is_exceptional: bool = False
-    """Whether the edge is taken only after an outage or a delayed event."""
+    text: str
+    """The label in UML notation: `signal [guard] / action`."""
+    clause: str = ""
+    is_recovery: bool = False
     transition_ids: tuple[str, ...] = field(default=(), compare=False)
+    """The transitions that include this branch."""
     change: Change = Change.NONE
 
     @property
     def label(self) -> str:
-        """The label in UML notation: `event [guard] / action`."""
-        parts = (self.event, self.guard and f"[{self.guard}]", self.action and f"/ {self.action}")
-        return self.change.value + " ".join(filter(None, parts))
+        """The text with the sign of its change."""
+        return self.change.value + self.text
+
+
+@dataclass(frozen=True)
+class Row:
+    """A row of the decision table."""
+
+    cells: tuple[str, ...]
+    """The values of `labels.VERDICT_COLUMNS`."""
+    change: Change = Change.NONE
 
 
 @dataclass(frozen=True)
@@ -81,110 +84,161 @@ class Graph:
     """The content of a diagram."""
 
     title: str
-    nodes: tuple[Node, ...]
+    vertices: tuple[Vertex, ...]
     edges: tuple[Edge, ...]
+    verdicts: tuple[Row, ...]
     is_diff: bool = False
 
-
-def build_graph(policy: Policy | None) -> Graph:
-    """Return the state changes that are reachable under a policy, or under any if it is None."""
-    entries = analysis.reachable_entries(policy)
-    states = analysis.reachable_states(entries)
-    segments = [
-        (edge, entry.id)
-        for entry in entries
-        if isinstance(entry, Transition) and entry.target is not None
-        for edge in _split_transition(entry, entries, policy)
-    ]
-    distinct = {edge for edge, _ in segments}
-    ids_by_edge: dict[Edge, list[str]] = defaultdict(list)
-    for edge, transition_id in segments:
-        if all(replace(edge, source=state) in distinct for state in states - {State.IDLE}):
-            ids_by_edge[replace(edge, source=ANY_STATE)].append(transition_id)
-        else:
-            ids_by_edge[edge].append(transition_id)
-    edges = tuple(replace(edge, transition_ids=tuple(ids)) for edge, ids in ids_by_edge.items())
-    nodes = [
-        Node(state.value, tuple(_details(state, policy))) for state in State if state in states
-    ]
-    nodes += dict.fromkeys(Node(edge.source) for edge in edges if edge.source not in states)
-    return Graph(f"Policy {policy.name}" if policy else "All policies", tuple(nodes), edges)
+    def children(self, parent: str | None) -> list[Vertex]:
+        """Return the vertices directly inside a state, or those at the top level for None."""
+        return [vertex for vertex in self.vertices if vertex.parent == parent]
 
 
-def build_diff(old_policy: Policy, new_policy: Policy) -> Graph:
-    """Return both policies in one graph, marking what the new one adds, removes or retimes."""
-    old, new = build_graph(old_policy), build_graph(new_policy)
-    old_nodes = {node.name: node for node in old.nodes}
-    nodes = tuple(
-        _compare_node(old_nodes[node.name], node) if node.change is Change.NONE else node
-        for node in _mark_changes(old.nodes, new.nodes)
-    )
-    title = f"Changes from {old_policy.name} to {new_policy.name}"
-    return Graph(title, nodes, _mark_changes(old.edges, new.edges), is_diff=True)
+# -- What a policy leaves of the chart
+
+_Alternative = TypeVar("_Alternative", Transition, Verdict)
 
 
-def _split_transition(
-    transition: Transition, entries: Sequence[TableEntry], policy: Policy | None
-) -> Iterator[Edge]:
-    """Yield a transition's edges from source to target.
+def reachable_transitions(policy: Policy | None) -> list[Transition]:
+    """Return the transitions that a policy does not rule out, in the chart's order."""
+    alternatives = defaultdict(list)
+    for transition in TRANSITIONS:
+        alternatives[transition.source.name, transition.signal].append(transition)
+    enabled = [item for group in alternatives.values() for item in _enabled(group, policy)]
+    reached: list[Transition] = []
+    while True:
+        states = states_of(reached)
+        found = [transition for transition in enabled if transition.source.name in states]
+        if len(found) == len(reached):
+            return found
+        reached = found
 
-    The many timeouts at the turn end share their first conditions, so they are routed through
-    choice nodes. Every other transition is a single edge.
+
+def states_of(transitions: Iterable[Transition]) -> list[str]:
+    """Return `idle`, the targets of some transitions and the states that enclose them."""
+    targets = {State.IDLE, *(item.target for item in transitions if item.target)}
+    names = {node.name for target in targets for node in PATHS[target]}
+    return [name for name in PATHS if name in names]
+
+
+def reachable_verdicts(policy: Policy | None) -> list[Verdict]:
+    """Return the rows of the decision table that a policy does not rule out, in order."""
+    return list(_enabled(VERDICTS, policy))
+
+
+def variable_guards(guards: Iterable[Guard], policy: Policy | None) -> list[Guard]:
+    """Return the guards that still have to be tested under a policy."""
+    return [guard for guard in guards if not (policy and guard.certain(policy))]
+
+
+def _enabled(alternatives: Iterable[_Alternative], policy: Policy | None) -> Iterator[_Alternative]:
+    """Yield the possible alternatives, up to the first that always applies."""
+    for item in alternatives:
+        if policy is None or all(guard.possible(policy) for guard in item.guards):
+            yield item
+            if not variable_guards(item.guards, policy):
+                return
+
+
+# -- Graphs
+
+
+def build_graph(policy: Policy | None, *, recovery: bool = False, clauses: bool = False) -> Graph:
+    """Return the state changes and verdicts that are reachable under a policy.
+
+    Args:
+        policy: The policy, or None for every optional feature.
+        recovery: Whether to include the paths that follow an outage or a delayed event.
+        clauses: Whether to cite the clauses of `policies/adda52.md`.
     """
-    source, trigger = transition.source.value, transition.trigger
-    ends_turn_time = (
-        trigger is Trigger.DEADLINE
-        and transition.source in TURN_TIME_STATES
-        and transition.target not in TURN_TIME_STATES
-    )
-    keep = (TimeBank, Kind, Player) if ends_turn_time else ()
-    simplified = analysis.simplify_guard(transition, entries, policy, keep)
-    event, guard = labels.describe_event(trigger, simplified)
-    remaining = dict(guard)
-
-    def describe(conditions: Guard) -> str:
-        variable = {
-            condition: accepted
-            for condition, accepted in conditions.items()
-            if accepted != condition.possible(transition.source, trigger, policy)
-        }
-        return labels.describe_guard(variable, policy)
-
-    if ends_turn_time:
-        yield Edge(source, TURN_END, event, describe({TimeBank: remaining.pop(TimeBank)}))
-        source, event = TURN_END, ""
-        if Player in remaining:
-            source = f"{TURN_END}_{remaining[Player][0].name.lower()}"
-            branch: Guard = {Kind: remaining.pop(Kind), Player: remaining.pop(Player)}
-            yield Edge(TURN_END, source, guard=describe(branch))
-    yield Edge(
-        source,
-        str(transition.target),
-        event,
-        describe(remaining),
-        labels.describe_action(transition),
-        analysis.is_exceptional(transition),
+    transitions = [
+        transition
+        for transition in reachable_transitions(policy)
+        if transition.target and (recovery or not transition.is_recovery)
+    ]
+    vertices = {name: _state(name, policy) for name in states_of(transitions)}
+    ids: dict[Edge, list[str]] = defaultdict(list)
+    guarded: set[tuple[str, str]] = set()
+    for transition in transitions:
+        source, signal = str(transition.source.name), transition.signal.value
+        for branch in transition.branches:
+            target = _target_name(branch)
+            vertices.setdefault(target, Vertex(target, vertices[source].parent, is_choice=True))
+            guard = labels.describe_guards(variable_guards(branch.when, policy), policy)
+            if guard:
+                guarded.add((source, signal))
+            elif (source, signal) in guarded:
+                guard = "else"
+            text = labels.describe_branch(branch, signal, guard)
+            clause = (clauses and branch.clause) or ""
+            ids[Edge(source, target, text, clause, branch.recovery)].append(transition.id)
+            source, signal = target, ""
+    return Graph(
+        f"Policy {policy.name}" if policy else "All policies",
+        tuple(vertices.values()),
+        tuple(replace(edge, transition_ids=tuple(names)) for edge, names in ids.items()),
+        tuple(
+            Row(labels.describe_verdict(verdict, policy, clauses=clauses))
+            for verdict in reachable_verdicts(policy)
+        ),
     )
 
 
-def _details(state: State, policy: Policy | None) -> Iterator[Detail]:
-    yield Detail(STATE_DESCRIPTIONS[state])
-    if policy is not None:
-        yield from (Detail(text, is_timer=True) for text in labels.describe_timer(state, policy))
-        yield from map(Detail, labels.describe_settings(state, policy))
+def build_diff(old_policy: Policy, new_policy: Policy, *, recovery: bool = False) -> Graph:
+    """Return both policies in one graph, marking what the new one adds, removes or retimes."""
+    old, new = (build_graph(policy, recovery=recovery) for policy in (old_policy, new_policy))
+    previous = {vertex.name: vertex for vertex in old.vertices}
+    vertices = tuple(
+        _compare_details(previous[item.name], item) if item.change is Change.NONE else item
+        for item in _compare_sets(old.vertices, new.vertices)
+    )
+    # Whether a rule is published is a fact about the room's text, not a change of behaviour.
+    old_rows, new_rows = ([Row((*row.cells[:-1], "")) for row in g.verdicts] for g in (old, new))
+    return Graph(
+        f"Changes from {old_policy.name} to {new_policy.name}",
+        vertices,
+        _compare_sets(old.edges, new.edges),
+        tuple(_compare_lists(old_rows, new_rows)),
+        is_diff=True,
+    )
 
 
-_Element = TypeVar("_Element", Node, Edge, Detail)
+def _target_name(branch: Branch) -> str:
+    return branch.target.name if isinstance(branch.target, Choice) else str(branch.target)
 
 
-def _mark_changes(old: Sequence[_Element], new: Sequence[_Element]) -> tuple[_Element, ...]:
-    kept = [element for element in new if element in old]
-    removed = [replace(element, change=Change.REMOVED) for element in old if element not in new]
-    added = [replace(element, change=Change.ADDED) for element in new if element not in old]
-    return tuple(kept + removed + added)
+def _state(name: str, policy: Policy | None) -> Vertex:
+    *ancestors, node = PATHS[name]
+    details = (
+        Detail(node.description),
+        *(Detail(text, is_timer=True) for text in labels.describe_timer(node, policy)),
+        *map(Detail, labels.describe_settings(node, policy) if policy else ()),
+    )
+    return Vertex(str(name), ancestors[-1].name if ancestors else None, details=details)
 
 
-def _compare_node(old: Node, new: Node) -> Node:
-    details = _mark_changes(old.details, new.details)
+_Member = TypeVar("_Member", Vertex, Edge)
+_Line = TypeVar("_Line", Detail, Row)
+
+
+def _compare_sets(old: Sequence[_Member], new: Sequence[_Member]) -> tuple[_Member, ...]:
+    return (
+        *(item if item in old else replace(item, change=Change.ADDED) for item in new),
+        *(replace(item, change=Change.REMOVED) for item in old if item not in new),
+    )
+
+
+def _compare_lists(old: Sequence[_Line], new: Sequence[_Line]) -> Iterator[_Line]:
+    """Merge two lists and keep their order, which decides which verdict applies."""
+    for tag, old_start, old_end, start, end in SequenceMatcher(None, old, new).get_opcodes():
+        if tag == "equal":
+            yield from new[start:end]
+        else:
+            yield from (replace(item, change=Change.REMOVED) for item in old[old_start:old_end])
+            yield from (replace(item, change=Change.ADDED) for item in new[start:end])
+
+
+def _compare_details(old: Vertex, new: Vertex) -> Vertex:
+    details = tuple(_compare_lists(old.details, new.details))
     is_retimed = any(detail.is_timer and detail.change is not Change.NONE for detail in details)
     return replace(new, details=details, change=Change.RETIMED if is_retimed else Change.NONE)

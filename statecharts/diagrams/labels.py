@@ -1,89 +1,76 @@
 """The text of a diagram, with a policy's own conditions, durations and thresholds."""
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 
-from statecharts.base.states import PRESENCE_TRIGGERS, State, Trigger
+from statecharts import guards
+from statecharts.base.states import State
 from statecharts.base.time import SECOND
-from statecharts.effects import timeouts
-from statecharts.guards.timeouts import Bet, ConnectedBuffer, Decider, Grace, GraceUses, Player
-from statecharts.model.transitions import Condition, Guard, Transition
-from statecharts.policies.policy import Policy
-from statecharts.policies.rules import Rule
+from statecharts.notation import Branch, Guard, Node
+from statecharts.policies.policy import Policy, is_assumed
+from statecharts.policies.rules import ASSUMPTION, RATIONALES, Rule
+from statecharts.verdict import Verdict
 
-_TIMER_NAMES = {Trigger.DEADLINE: "timeout", Trigger.AWAY_TIMER: "marked away"}
-_DISCARDS = {Rule.CHOSEN_CARD: "discard it", Rule.RIGHTMOST_CARD: "discard rightmost"}
+VERDICT_COLUMNS = ("First row that applies", "Action", "Rule", "Source")
 
-
-def describe_event(trigger: Trigger, guard: Guard) -> tuple[str, Guard]:
-    """Return the name of an event, and the part of the guard that the name does not imply."""
-    if trigger in PRESENCE_TRIGGERS and Player in guard:
-        name = "reconnect" if Player.CONNECTED in guard[Player] else "disconnect"
-        return name, {key: accepted for key, accepted in guard.items() if key is not Player}
-    return _TIMER_NAMES.get(trigger, trigger.value), guard
+_ACTIONS = {"left-to-engine": "leave to the engine", "too-many-disconnects": "end the grace period"}
+"""The effects that the target of a branch does not imply."""
+_DISCARDS = {Rule.CHOSEN_CARD: "discard that card", Rule.RIGHTMOST_CARD: "discard rightmost card"}
 
 
-def describe_action(transition: Transition) -> str:
-    """Return the action of a transition, or an empty string if its target state says enough."""
-    if transition.decision:
-        action, rule = transition.decision
-        return _DISCARDS.get(rule, action.value.replace("_", " "))
-    if transition.effect is timeouts.end_grace:
-        return "end grace period"
-    if transition.redispatch:
-        return "start the new turn"
-    if (transition.trigger, transition.target) == (Trigger.DEADLINE, State.IDLE):
-        return "leave to engine"
-    return ""
+def describe_branch(branch: Branch, signal: str, guard: str) -> str:
+    """Return a label in UML notation: `signal [guard] / action`. Any part may be empty."""
+    action = _ACTIONS.get(branch.name)
+    return " ".join(filter(None, (signal, guard and f"[{guard}]", action and f"/ {action}")))
 
 
-def describe_guard(guard: Guard, policy: Policy | None) -> str:
-    """Return a guard as a comma-separated list of terms that must all hold."""
-    policy_terms = _policy_terms(policy, guard) if policy else {}
-    terms: list[str] = []
-    for condition, accepted in guard.items():
-        texts = [", ".join(policy_terms.get(value, [value.value])) for value in accepted]
-        if len(accepted) == 1:
-            terms += texts[0].split(", ")
-        elif condition is Grace and set(accepted) == _reasons_for_no_grace(policy):
-            terms.append("no grace period")
-        else:
-            terms.append(" or ".join(f"({text})" if "," in text else text for text in texts))
-    return ", ".join(dict.fromkeys(filter(None, terms)))
+def describe_guards(conditions: Iterable[Guard], policy: Policy | None) -> str:
+    """Return a comma-separated list of terms that must all hold."""
+    wording = _wording(policy) if policy else {}
+    return ", ".join(wording.get(guard, guard.label) for guard in conditions)
 
 
-def describe_timer(state: State, policy: Policy) -> Iterator[str]:
-    """Yield the lines that say how long a state lasts, if the policy determines that."""
-    if state is State.BUFFER:
+def describe_verdict(verdict: Verdict, policy: Policy | None, *, clauses: bool) -> tuple[str, ...]:
+    """Return the cells of a row of the decision table. `clauses` cites those of adda52."""
+    if not clauses:
+        source = ASSUMPTION if policy is None or is_assumed(policy, verdict.keys) else "published"
+    elif policy or RATIONALES[verdict.rule].source != ASSUMPTION:
+        source = RATIONALES[verdict.rule].source
+    else:
+        source = ""  # it depends on the policy
+    action = _DISCARDS.get(verdict.rule, verdict.action.replace("_", " "))
+    return describe_guards(verdict.guards, policy), action, verdict.rule.value, source
+
+
+def describe_timer(node: Node, policy: Policy | None) -> Iterator[str]:
+    """Yield the lines that say how long a state lasts."""
+    if node.timer is None:
+        return
+    if policy and node.name is State.BUFFER:
         yield from _describe_buffer(policy)
-    elif state is State.DISCONNECTION_GRACE:
+    elif policy and node.name is State.DISCONNECTION_GRACE:
         yield from _describe_tiers(policy)
         yield from _describe_grace_adjustments(policy)
-    elif state is State.RETURNED:
-        minimum, maximum = policy.min_seconds_after_return, policy.max_seconds_after_return
-        if minimum == maximum:
-            yield f"{minimum:g} s from the first reconnect"
-            return
-        yield "until the grace period ends"
-        if minimum:
-            yield f"at least {minimum:g} s from the first reconnect"
-        if maximum:
-            yield f"at most {maximum:g} s from the first reconnect"
+    elif policy and node.name is State.RETURNED:
+        yield from _describe_return(policy)
+    elif policy and node.name is State.STORM_HOLD:
+        yield f"up to {policy.storm.hold_seconds:g} s"
+    else:
+        yield node.timer.label
 
 
-def describe_settings(state: State, policy: Policy) -> Iterator[str]:
+def describe_settings(node: Node, policy: Policy) -> Iterator[str]:
     """Yield the other policy settings that affect a state."""
-    if state is State.IDLE:
+    if node.name is State.IDLE:
         yield f"covers {' and '.join(policy.covers_formats)} games"
-    elif state is State.DISCARDING:
-        yield f"if the variant is {_either(*policy.covers_discards, 'not specified')}"
-    elif state is State.TIME_BANK:
-        eligibility = ", ".join(_eligibility_terms(policy))
-        availability = {
-            "if_grace_eligible": f"only if {eligibility}" if eligibility else "in betting turns",
-            "with_money_in_pot": f"only with {_money_in_pot(policy)}",
-        }.get(policy.time_bank_while_disconnected, policy.time_bank_while_disconnected)
-        yield f"available when disconnected: {availability}"
-    elif state is State.AUTO_ACTION:
+    elif node.name is State.DISCARDING:
+        yield f"in {' or '.join(policy.covers_discards) or 'games without a named variant'}"
+    elif node.name is State.STORM_HOLD:
+        storm = policy.storm
+        yield (
+            f"a storm: over {storm.share * 100:g}% of players (at least {storm.at_least_players}) "
+            f"disconnect within {storm.within_seconds:g} s"
+        )
+    elif node.name is State.AUTO_ACTION:
         if protection := policy.all_in_protection:
             reasons = ", ".join(protection.not_for_reasons)
             exceptions = f"; excluded disconnect reasons: {reasons}" if reasons else ""
@@ -96,68 +83,57 @@ def describe_settings(state: State, policy: Policy) -> Iterator[str]:
             yield f"advise {advice.advise} after {threshold}{when}{limit}"
 
 
-def _policy_terms(policy: Policy, guard: Guard) -> Mapping[Condition, list[str]]:
-    """Spell out the conditions whose meaning depends on the policy. Empty terms always hold."""
-    eligible = _eligibility_terms(policy)
-    needs_bet = policy.free_check == "at_turn_end"
-    can_forfeit = policy.disconnected_before_turn != "same"
-    not_forfeited = "was connected this turn" if can_forfeit else ""
-    forfeited = "disconnected all turn" if can_forfeit else ""
-    grace_left = "grace left" if Grace.USED_UP.is_enabled(policy, State.ACTING) else ""
-    no_money = {
-        "any_chip": "nothing in the pot",
-        "voluntary_chip": "no voluntary bet in the pot",
-        "nothing": "",
-    }[policy.grace_eligibility]
-    # With `free_check: at_turn_end`, being able to check already rules out a grace period.
-    # Other policies that offer one deny it for a further reason, which the label must name.
-    denied = _either(no_money, forfeited) if policy.grace and not needs_bet else ""
-    benefits = [[*eligible, grace_left] if grace_left else eligible] if policy.grace else []
-    if policy.all_in_protection:
-        benefits.append(["all-in protection available"])
-    if policy.storm.hold_seconds:
-        benefits.append(["storm hold"])
-    buffer = benefits[0] if len(benefits) == 1 else ["a disconnect would give time or protection"]
-    if not policy.report_wait:
-        buffer, no_buffer = [*eligible, grace_left, "just reconnected"], ["no minimum time owed"]
-    elif benefits != [eligible]:
-        no_buffer = ["a disconnect would give no time or protection"]
-    elif not needs_bet or guard.get(Bet) == (Bet.FACING,):
-        no_buffer = [*(value.value for value in guard.get(Bet, ())), no_money]
-    else:
-        no_buffer = ["can check" if Bet in guard else _either("can check", no_money)]
-    grace_uses = _count(policy.grace_uses_per_turn or 0, "disconnect")
+def _wording(policy: Policy) -> Mapping[Guard, str]:
+    """Spell out the guards whose meaning depends on the policy."""
+    is_voluntary = policy.grace_eligibility == "voluntary_chip"
+    money = "voluntary bet in the pot" if is_voluntary else "money in the pot"
+    eligible = _all_of(
+        policy.free_check == "at_turn_end" and "facing a bet",
+        policy.grace_eligibility != "nothing" and money,
+    )
+    bank_condition = {
+        "always": "",
+        "never": "connected",
+        "with_money_in_pot": f"connected or {money}",
+        "if_grace_eligible": eligible and f"connected or ({eligible})",
+    }[policy.time_bank_while_disconnected]
+    buffer_cases = ["grace period follows"] if policy.buffer else []
+    if policy.buffer_if_connected:
+        buffer_cases.append("connected")
+    elif policy.report_wait:
+        buffer_cases.append("a disconnect report would matter")
+    no_money = f"no {money}" if is_voluntary else "nothing in the pot"
     return {
-        Grace.ELIGIBLE: [*eligible, not_forfeited, grace_left],
-        Grace.USED_UP: [*eligible, not_forfeited, "grace used up"],
-        Grace.CAN_CHECK: ["can check", denied],
-        Grace.CHECK_FORBIDDEN: ["nothing to call", denied],
-        Grace.NOTHING_IN_POT: ["facing a bet", no_money],
-        Grace.DISCONNECTED_BEFORE_TURN: ["facing a bet", *eligible, forfeited],
-        Grace.NOT_OFFERED: ["facing a bet"],
-        ConnectedBuffer.APPLIES: buffer,
-        ConnectedBuffer.SKIPPED: no_buffer,
-        Decider.SERVICE: ["disconnected"],
-        Decider.ENGINE: ["connected"],
-        GraceUses.REMAINING: [f"within limit of {grace_uses}"],
-        GraceUses.EXHAUSTED: [f"over limit of {grace_uses}"],
+        guards.has_bank: _all_of(guards.has_bank.label, bank_condition),
+        guards.has_buffer: " or ".join(buffer_cases),
+        guards.nothing_in_pot: f"facing a bet, {no_money}",
+        guards.protected: f"not connected, facing a bet, {money}, all-in protection left",
+        guards.grace_owed: _all_of(
+            "was not connected at end of turn",
+            eligible,
+            policy.disconnected_before_turn == "no_grace" and "was connected in this turn",
+            policy.can_use_up_grace and "grace time left",
+        ),
+        guards.too_many_disconnects: (
+            f"over the limit of {_count(policy.grace_uses_per_turn or 0, 'disconnect')}"
+        ),
     }
 
 
-def _eligibility_terms(policy: Policy) -> list[str]:
-    terms = ["facing a bet"] if policy.free_check == "at_turn_end" else []
-    if policy.grace_eligibility != "nothing":
-        terms.append(_money_in_pot(policy))
-    return terms
+def _all_of(*terms: str | bool) -> str:
+    return ", ".join(str(term) for term in terms if term)
 
 
-def _money_in_pot(policy: Policy) -> str:
-    is_voluntary = policy.grace_eligibility == "voluntary_chip"
-    return "voluntary bet in the pot" if is_voluntary else "money in the pot"
-
-
-def _reasons_for_no_grace(policy: Policy | None) -> set[Grace]:
-    return set(Grace.possible(State.ACTING, Trigger.DEADLINE, policy)) - {Grace.ELIGIBLE}
+def _describe_return(policy: Policy) -> Iterator[str]:
+    minimum, maximum = policy.min_seconds_after_return, policy.max_seconds_after_return
+    if minimum == maximum:
+        yield f"{minimum:g} s from the first reconnect"
+        return
+    yield "rest of the grace period" if policy.grace else "rest of the storm hold"
+    if minimum:
+        yield f"at least {minimum:g} s from the first reconnect"
+    if maximum:
+        yield f"at most {maximum:g} s from the first reconnect"
 
 
 def _describe_buffer(policy: Policy) -> Iterator[str]:
@@ -165,9 +141,11 @@ def _describe_buffer(policy: Policy) -> Iterator[str]:
         yield f"{policy.buffer_seconds:g} s"
         return
     if policy.buffer:
-        yield f"{policy.buffer_seconds:g} s if disconnected"
+        yield f"{policy.buffer_seconds:g} s" + (
+            "" if policy.buffer_if_connected else " if disconnected"
+        )
     if policy.report_wait:
-        yield f"{policy.report_wait / SECOND:g} s wait for a disconnect report"
+        yield f"{policy.report_wait / SECOND:g} s if a disconnect report would matter"
 
 
 def _describe_tiers(policy: Policy) -> Iterator[str]:
@@ -198,15 +176,6 @@ def _describe_grace_adjustments(policy: Policy) -> Iterator[str]:
         if budget.refill_every_hands:
             refill = budget.refill_seconds or budget.seconds
             yield f"refill: {refill:g} s per {_count(budget.refill_every_hands, 'hand')}"
-    if (storm := policy.storm).hold_seconds:
-        yield (
-            f"storm hold: up to {storm.hold_seconds:g} s if over {storm.share * 100:g}% of players "
-            f"(at least {storm.at_least_players}) disconnect within {storm.within_seconds:g} s"
-        )
-
-
-def _either(*terms: str) -> str:
-    return " or ".join(filter(None, terms))
 
 
 def _count(number: int, noun: str) -> str:

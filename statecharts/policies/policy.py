@@ -47,13 +47,21 @@ METADATA_KEYS = ("name", "source", "assumed")
 SECTIONS = ("budget", "all_in_protection", "storm")
 """Sections whose keys can be listed under `assumed` with a dotted name."""
 
-Variant = Annotated[str, Field(min_length=1, max_length=256), AfterValidator(normalize_variant)]
-
 
 def _check_one_line(text: str, info: ValidationInfo) -> str:
     if not is_from_journal(info) and not text.isprintable():
         raise ValueError("must be one line of text, without control characters")
     return text
+
+
+def _check_variants(names: tuple[str, ...], info: ValidationInfo) -> tuple[str, ...]:
+    check_unique(tuple(map(normalize_variant, names)), info)
+    return names
+
+
+Variant = Annotated[str, Field(min_length=1, max_length=256), AfterValidator(_check_one_line)]
+Variants = Annotated[tuple[Variant, ...], AfterValidator(_check_variants), UNIQUE_ITEMS]
+DEFAULT_VARIANTS = ("Crazy Pineapple", "Crazy Pineapple Hi/Lo")
 
 
 def _check_assumable(name: str) -> str:
@@ -101,10 +109,7 @@ class Policy(Section):
     covers_draws: Annotated[bool, Field(strict=True)] = False
     """In draw games, stand pat for a player who times out."""
 
-    covers_discards: Annotated[tuple[Variant, ...], AfterValidator(check_unique), UNIQUE_ITEMS] = (
-        "crazypineapple",
-        "crazypineapplehilo",
-    )
+    covers_discards: Variants = DEFAULT_VARIANTS
     """The game variants in which a card is discarded for a player who times out. Case, spaces,
     punctuation and a betting structure such as `NL` or `Pot-Limit` are ignored. A discard turn
     without a `variant` is always covered."""
@@ -220,8 +225,16 @@ class Policy(Section):
     def digest(self) -> str:
         """A fingerprint of the policy's name and rules."""
         # Defaults are excluded so that adding a key does not change existing digests.
-        content = self.model_dump_json(exclude={"source", "assumed"}, exclude_defaults=True)
+        is_default = self.discard_variants == tuple(map(normalize_variant, DEFAULT_VARIANTS))
+        variants = DEFAULT_VARIANTS if is_default else self.discard_variants
+        rules = self.model_copy(update={"covers_discards": variants})  # spelling is not a rule
+        content = rules.model_dump_json(exclude={"source", "assumed"}, exclude_defaults=True)
         return digest128(content)[:16]
+
+    @property
+    def discard_variants(self) -> tuple[str, ...]:
+        """The normalized names in `covers_discards`, which keeps the author's spelling."""
+        return tuple(map(normalize_variant, self.covers_discards))
 
     @cached_property
     def buffer(self) -> int:
@@ -300,7 +313,11 @@ class Policy(Section):
             kind == "draw" and not self.covers_draws
         ):
             return "kind"
-        if kind == "discard" and variant and normalize_variant(variant) not in self.covers_discards:
+        if (
+            kind == "discard"
+            and variant
+            and normalize_variant(variant) not in self.discard_variants
+        ):
             return "variant"
         return None
 
