@@ -1,18 +1,16 @@
-"""Diagnostic checks of the broker, topology, workers and recent decisions."""
+"""Diagnostic checks of the broker, topology, workers and backend."""
 
 import asyncio
 import re
-import shlex
 from collections.abc import AsyncIterator, Awaitable, Callable, Mapping
-from enum import StrEnum
-from typing import NamedTuple
 from uuid import uuid4
 
 from actors.admin import owners, topology
 from actors.admin.connection import BROKER_ERRORS, BrokerBlockedError, with_connection
+from actors.admin.findings import MAX_AUDIT_MESSAGES, RECENTLY, CheckContext, Finding, Level
 from actors.admin.formatting import pluralize
+from actors.admin.integration import check_integration
 from actors.admin.owners import Ownership, ShardStatus
-from actors.broker.clock import Clock
 from actors.broker.streams import StreamMissingError
 from actors.broker.topology import AUDIT, DEAD_LETTERS, EVENTS, LAYOUT, PROBE_TYPE
 from actors.broker.transport import (
@@ -29,15 +27,10 @@ from actors.broker.transport import (
     VhostAccessError,
 )
 from actors.shard import timeline
-from actors.shard.shard import ENGINE_TIMEOUT, find_unapplied
 from actors.worker import layout
-from actors.worker.journal import JournalError
-from actors.worker.options import Options
 from actors.worker.ticks import MAX_CLOCK_SKEW
 from statecharts.base.states import Trigger
 from statecharts.base.time import MILLISECOND, SECOND
-from statecharts.messages.payloads import Producer
-from statecharts.policies.policy import Policies
 
 MIN_VERSION = (3, 10)
 TIMESTAMP_VERSION = (3, 12)
@@ -46,9 +39,6 @@ CHECK_TIMEOUT_SECONDS = 10.0
 SKEW_WARNING = SECOND // 2
 STALLED_SECONDS = 10
 """A shard counts as stalled after this long without processing a clock tick."""
-LOOKBACK_MINUTES = 10
-MAX_AUDIT_MESSAGES = 20_000
-MAX_SEATS_SHOWN = 5
 _ACCESS_REFUSED = "ACCESS_REFUSED"
 _TIMESTAMP_HEADER = "timestamp_in_ms"
 _FORGED_TIMESTAMP = 1
@@ -62,36 +52,7 @@ _TRUST_SETTING = "SEATWARDEN_TRUST_BROKER_TIMESTAMPS"
 _TIMESTAMP_RISK = "a slow or restarting worker can affect whether an action counts as on time"
 _SYNC_CLOCKS = "Synchronize the clocks of the workers, the broker and this machine with NTP."
 _SEE_LOG = "Check the broker's log."
-_LOOKBACK = f"in the last {LOOKBACK_MINUTES} minutes"
-_UNAPPLIED = f"unapplied after {ENGINE_TIMEOUT // SECOND} s"
 _BROKER, _USER, _VHOST = "broker", "credentials", "virtual host"
-
-
-class Level(StrEnum):
-    """The severity of a finding."""
-
-    OK = "ok"
-    WARNING = "warning"
-    """The service works, but a guarantee is weakened or something needs attention."""
-    ERROR = "error"
-    """The service cannot work correctly."""
-
-
-class Finding(NamedTuple):
-    """The result of a check, with a suggested fix for warnings and errors."""
-
-    check: str
-    level: Level
-    message: str
-    remedy: str = ""
-
-
-class CheckContext(NamedTuple):
-    """The worker configuration that the broker is checked against."""
-
-    options: Options
-    policies: Policies
-    clock: Clock
 
 
 Check = Callable[[Connection, CheckContext], Awaitable[list[Finding]]]
@@ -405,57 +366,13 @@ def _topology_remedy(line: str) -> str:
     )
 
 
-async def check_decisions(connection: Connection, context: CheckContext) -> list[Finding]:
-    """Check that engines have closed the turns that were decided."""
-    active = await layout.find(connection)
-    if active is None:
-        return []
-    by_engine: dict[str, list[str]] = {}
-    findings = []
-    for journal in map(active.journal, range(active.shards)):
-        try:
-            state = await topology.read_journal(connection, journal, context.policies)
-        except JournalError:
-            remedy = "Resolve the journal errors above."
-            findings.append(Finding("decisions", Level.WARNING, f"{journal} not checked", remedy))
-            continue
-        seats = (entry.value for entry in state.changes.seats.values() if entry)
-        for engine, waiting in find_unapplied(seats, state.last_heartbeat or 0).items():
-            subjects = (f"{seat.table_id}/{seat.number}" for seat in waiting)
-            by_engine.setdefault(engine, []).extend(subjects)
-    findings += [await _diagnose_engine(connection, *item) for item in sorted(by_engine.items())]
-    return findings or [Finding("decisions", Level.OK, f"none {_UNAPPLIED}")]
-
-
-async def _diagnose_engine(connection: Connection, engine: str, subjects: list[str]) -> Finding:
-    queue = topology.backend_queue(Producer.ENGINE, engine)
-    stats = await connection.queue_stats(queue)
-    add = f"`seatwarden topology add-engine {shlex.quote(engine)}`"
-    if stats is None:
-        cause, remedy = "does not exist", f"Run {add}."
-    elif not stats.consumers:
-        cause, remedy = "has no consumer", "Start the engine, or have another claim its tables."
-    else:
-        cause = f"has {pluralize(stats.consumers, 'consumer')}"
-        remedy = (
-            "Check that only one process uses this source, and that it publishes `turn.acted`.\n"
-            f"To restore the queue's binding, run {add}."
-        )
-    message = (
-        f"engine {engine} has {pluralize(len(subjects), 'decision')} {_UNAPPLIED},"
-        f" including at {', '.join(subjects[:MAX_SEATS_SHOWN])};\nits queue {queue} {cause}"
-    )
-    remedy += "\nThen have the engine query its tables for the decisions that it missed."
-    return Finding("decisions", Level.ERROR, message, remedy)
-
-
 async def check_policies(connection: Connection, context: CheckContext) -> list[Finding]:
     """Check that recently recorded turns used the configured policies."""
-    since = context.clock.now() - LOOKBACK_MINUTES * 60 * SECOND
+    since = context.lookback_start()
     used, defaults = set[tuple[str, str]](), set[tuple[str, str]]()
     try:
         async for record in topology.read_audit(
-            connection, since, timeline.NAME, {"policy", "entries"}, MAX_AUDIT_MESSAGES
+            connection, since, {timeline.TYPE}, {"policy", "entries"}, MAX_AUDIT_MESSAGES
         ):
             policy = record["data"]["policy"]
             used.add(key := (policy["name"], policy["digest"]))
@@ -468,7 +385,7 @@ async def check_policies(connection: Connection, context: CheckContext) -> list[
         return []  # reported by check_topology
     check = "policy usage"
     if not used:
-        return [Finding(check, Level.OK, f"not checked: no turns recorded {_LOOKBACK}")]
+        return [Finding(check, Level.OK, f"not checked: no turns recorded {RECENTLY}")]
     policies, default = context.policies, context.policies.default
     unknown = sorted(
         f"{name} ({digest})" for name, digest in used if digest not in policies.by_digest
@@ -485,7 +402,7 @@ async def check_policies(connection: Connection, context: CheckContext) -> list[
     )
     if other_defaults:
         message = (
-            f"workers used {', '.join(other_defaults)} as the default policy {_LOOKBACK},"
+            f"workers used {', '.join(other_defaults)} as the default policy {RECENTLY},"
             f" but the default here is {default.name} ({default.digest})"
         )
         return [Finding(check, Level.WARNING, message, remedy)]
@@ -501,6 +418,6 @@ CHECKS: Mapping[str, Check] = {
     "journals": check_journals,
     "workers": check_workers,
     "dead letters": check_dead_letters,
-    "decisions": check_decisions,
     "policy usage": check_policies,
+    "integration": check_integration,
 }

@@ -1,7 +1,7 @@
 """Describe, create and verify the broker topology, and recreate lost journals."""
 
 import re
-from collections.abc import AsyncIterator, Iterator
+from collections.abc import AsyncIterator, Collection, Iterator
 from hashlib import sha256
 from typing import Any, NamedTuple
 
@@ -317,9 +317,13 @@ def describe_loss(loss: DataLoss) -> Iterator[str]:
 
 
 async def read_audit(
-    connection: Connection, since: int, name: str, fields: set[str], limit: int | None = None
+    connection: Connection,
+    since: int,
+    types: Collection[str],
+    fields: Collection[str] = (),
+    limit: int | None = None,
 ) -> AsyncIterator[Event]:
-    """Yield the audit records of one type that have all `fields`, from at most `limit` messages.
+    """Yield the audit records of these types that have all `fields`, from up to `limit` messages.
 
     Raises:
         StreamMissingError: If the audit stream does not exist.
@@ -333,8 +337,8 @@ async def read_audit(
                 records = []  # A marker, or a damaged message, which the archiver reports.
             for record in records:
                 match record:
-                    case {"type": type_, "data": dict(data)} if type_ == full_type(name):
-                        if data.keys() >= fields:
+                    case {"type": str(type_), "data": dict(data)} if type_ in types:
+                        if all(name in data for name in fields):
                             yield record
             if delivery.tag == limit:
                 return
@@ -343,6 +347,7 @@ async def read_audit(
 async def _find_open_turns(connection: Connection, now: int) -> list[Event]:
     """Return the latest state change of every seat with an open turn."""
     seats: dict[tuple[str, int], Event] = {}
-    async for change in read_audit(connection, now - LOOKBACK, SeatChanged.name, _CHANGE_FIELDS):
+    types = {full_type(SeatChanged.name)}
+    async for change in read_audit(connection, now - LOOKBACK, types, _CHANGE_FIELDS):
         seats[change["data"]["table_id"], change["data"]["seat"]] = change
     return [seats[key] for key in sorted(seats) if seats[key]["data"]["to"] not in _CLOSED_STATES]

@@ -11,7 +11,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 from typing import Any
 
-from actors.audit.facts import STORM_HOLDS, Ending, find_decision, find_ending
+from actors.audit.facts import STORM_HOLDS, Ending, find_decision, find_ending, has_no_session
 from actors.shard.late_reports import ENTRY_KIND, TOO_LATE
 from actors.shard.timeline import session_digest
 from statecharts.base.digests import digest64
@@ -53,6 +53,17 @@ _REASONS: Mapping[str, str] = {
     Rule.STOOD_PAT: "the player did not draw in time",
     Rule.CHOSEN_CARD: "time ran out, and the player had selected this card",
     Rule.RIGHTMOST_CARD: "time ran out with no card selected, and this was the rightmost card",
+}
+_UNDECIDED_ENDINGS = {
+    "player": "The player acted in time{action} at {time}, so no decision was needed.",
+    "engine": "The engine acted for the player{action} at {time}, before any decision.",
+    "fallback": "The engine had received no decision, and applied its fallback{action} at {time}.",
+    "decision": "The engine reported applying a decision{action} at {time}, but none was made.",
+}
+_REPLACEMENTS = {
+    "player": "the player's action",
+    "engine": "its own action",
+    "fallback": "its fallback",
 }
 _GRACE_RULES = (Rule.GRACE_EXPIRED, Rule.CHECK_AFTER_GRACE)
 _MINIMUM_TIME = "minimum-time"
@@ -96,6 +107,8 @@ def explain_sentences(data: TurnData) -> list[str]:
             *_describe_postponements(entries),
             *_describe_delivery(decision, ending),
         ]
+    if has_no_session(data) and (decision or (ending and ending.by in {"engine", "fallback"})):
+        sentences.append("No gateway had reported a connection for this player at this seat.")
     return [escape_unprintable(sentence) for sentence in sentences]
 
 
@@ -106,14 +119,9 @@ def _describe_undecided(entries: list[Entry], ending: Ending | None) -> str:
     if ending is None:
         # Only the first uncovered turn of a hand has an `uncovered` entry.
         return "The turn was left to the engine: the policy does not cover it."
-    time, action = format_time_of_day(ending.at), _action_suffix(ending)
-    match ending.by:
-        case "player":
-            return f"The player acted in time{action} at {time}, so no decision was needed."
-        case "engine":
-            return f"The engine acted for the player{action} at {time}, before any decision."
-        case "decision":
-            return f"The engine reported applying a decision{action} at {time}, but none was made."
+    time, action = format_time_of_day(ending.time), _action_suffix(ending)
+    if sentence := _UNDECIDED_ENDINGS.get(ending.by):
+        return sentence.format(action=action, time=time)
     last = next(entry for entry in reversed(entries) if entry["kind"] == "transition")
     return f"The turn closed at {time} without a decision: {last['reason'] or ending.by}."
 
@@ -132,9 +140,8 @@ def _describe_decision(
     if ending is None or ending.by == "decision":
         yield f"{_HEADLINES.get(action, action)}{card} at {deadline}: {reason}."
         return
-    if ending.by in {"player", "engine"}:
-        owner = "the player's" if ending.by == "player" else "its own"
-        yield f"The engine applied {owner} action{_action_suffix(ending)} instead of the decision."
+    if origin := _REPLACEMENTS.get(ending.by):
+        yield f"The engine applied {origin}{_action_suffix(ending)} instead of the decision."
         yield f"Its report arrived {_format_late_arrival(ending.at, decision)}."
     else:
         yield (

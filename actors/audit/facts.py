@@ -11,7 +11,7 @@ from statecharts.base.time import MILLISECOND, from_rfc3339
 
 Event = Mapping[str, Any]
 
-ACKNOWLEDGED = ("decision", "player", "engine")
+ACKNOWLEDGED = ("decision", "player", "engine", "fallback")
 """The values of `Ending.by` for which the engine has reported an action."""
 STORM_HOLDS = ("storm-hold-in-grace", "storm-hold-at-turn-end")
 """The prefixes of the recorded transition ids that start a storm hold."""
@@ -25,6 +25,13 @@ class Ending(NamedTuple):
     at: str
     action: str | None = None
     """The action that the engine reported, if any."""
+    applied_at: str | None = None
+    """When the engine applied it, by its own clock."""
+
+    @property
+    def time(self) -> str:
+        """The time to show. A fallback may be reported long after it was applied."""
+        return self.applied_at if self.by == "fallback" and self.applied_at else self.at
 
 
 class Decision(NamedTuple):
@@ -53,9 +60,21 @@ def find_ending(entries: list[Event]) -> Ending | None:
         if entry["kind"] == "transition" and entry["to"] == State.IDLE:
             if cause.get("type") == entry["trigger"] == "turn.acted":
                 payload = cause["payload"]
-                return Ending(payload["by"], entry["at"], payload.get("action"))
+                return Ending(payload["by"], entry["at"], payload.get("action"), cause["time"])
             return Ending(entry["trigger"], entry["at"])
     return None
+
+
+def has_no_session(data: Event) -> bool:
+    """Return whether no gateway had reported a session for the player by the end of a record."""
+    reported = (
+        entry["payload"].get("player_id")
+        for entry in data["entries"]
+        if entry["kind"] == "event" and "session_id" in entry["payload"]
+    )
+    # "gone" marks a session from before the player last left the seat.
+    has_earlier = any(session["status"] != "gone" for session in data["sessions"])
+    return not has_earlier and data["player_id"] not in reported
 
 
 def extract_facts(event: Event) -> dict[str, Any]:

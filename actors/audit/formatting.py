@@ -55,6 +55,7 @@ _ACTION_ORIGINS = {
     "decision": "as decided",
     "player": "chosen by the player",
     "engine": "chosen by the engine",
+    "fallback": "the engine's fallback",
 }
 
 
@@ -307,9 +308,11 @@ def format_decision(decision: Decision) -> str:
 def _format_response(decision: Decision) -> str:
     if decision.ending is None:
         return "unconfirmed"
-    by, time = decision.ending.by, format_time_of_day(decision.ending.at)
+    by, time = decision.ending.by, format_time_of_day(decision.ending.time)
     if by == "decision":
         return f"applied at {time}"
+    if by == "fallback":
+        return f"replaced by the engine's fallback at {time}"
     if decision.is_acknowledged:
         return f"replaced by the {by}'s action at {time}"
     return f"unconfirmed, closed by {by} at {time}"

@@ -13,7 +13,8 @@ from rich.table import Table
 
 from actors import policy as policies
 from actors.admin import owners, topology
-from actors.admin.doctor import CheckContext, Finding, Level, run_checks
+from actors.admin.doctor import run_checks
+from actors.admin.findings import CheckContext, Finding, Level
 from actors.admin.formatting import pluralize
 from actors.admin.resharding import Resharder, ReshardError
 from actors.admin.topology import TopologySpec

@@ -1,17 +1,14 @@
-"""The `doctor` checks of decisions and policies, on the in-memory broker."""
+"""The `doctor` check of policies, on the in-memory broker."""
 
 from __future__ import annotations
 
-import pytest
-
 from actors import policy as policies
-from actors.admin.doctor import CheckContext, Finding, Level, check_decisions, check_policies
-from actors.admin.topology import backend_topology
+from actors.admin.doctor import check_policies
+from actors.admin.findings import CheckContext, Level
 from actors.broker.memory import MemoryBroker, MemoryTransport
 from actors.shard.shard import Shard
 from actors.worker.options import Options
 from statecharts.base.time import SECOND
-from statecharts.messages.payloads import Producer
 from statecharts.policies.policy import Policies
 from tests.support.audit import audit_with
 from tests.support.clock import VirtualClock
@@ -23,8 +20,6 @@ from tests.support.histories import (
     TimedEvent,
     play,
 )
-from tests.support.telemetry import samples, scrape
-from tests.support.workers import JOURNAL, WorkerHarness, running_worker
 
 
 def context(seconds: float = 120, policy_set: Policies | None = None) -> CheckContext:
@@ -38,42 +33,6 @@ def context(seconds: float = 120, policy_set: Policies | None = None) -> CheckCo
 def with_custom_default(name: str = "night") -> Policies:
     policy = policies.parse(f"name: {name}\ngrace: [{{seconds: 9}}]\n", "custom.yaml")
     return Policies({**policies.load_bundled().by_name, policy.name: policy}, policy.name)
-
-
-async def unapplied(harness: WorkerHarness) -> tuple[Finding, list[str]]:
-    """Return doctor's finding, and the engines that the alert's metric names."""
-    [finding] = await check_decisions(await MemoryTransport(harness.broker).connect(), context())
-    page = samples(await scrape(harness.worker))
-    return finding, [dict(labels)["engine"] for name, labels in page if "unapplied" in name]
-
-
-@pytest.mark.parametrize("closing", ["turn.acted", "turn.cancelled", "hand.ended", "table.closed"])
-async def test_decision_is_reported_until_its_turn_is_closed(closing: str) -> None:
-    async with running_worker() as harness:  # Its queue is bound to `#`, like a reader's.
-        await harness.start_turn(to_call=0, turn_seconds=1)
-        await harness.advance(30)
-        finding, engines = await unapplied(harness)
-        assert (finding.level, engines) == (Level.OK, [])
-        await harness.advance(5)
-        finding, engines = await unapplied(harness)
-        assert (finding.level, engines) == (Level.ERROR, ["/engine"])
-        assert "t1/1" in finding.message
-        assert "add-engine /engine" in finding.remedy
-        await harness.declare(backend_topology(Producer.ENGINE, "/engine"))
-        assert "add-engine" not in (await unapplied(harness))[0].remedy
-
-        data = {"hand_id": "h1", "turn_id": "u1", "action": "fold", "by": "engine"}
-        await harness.publish(closing, data, subject="t1/1" if "turn" in closing else "t1")
-        await harness.advance(1)
-        finding, engines = await unapplied(harness)
-        assert (finding.level, engines) == (Level.OK, [])
-
-
-async def test_decisions_are_not_ok_without_a_journal() -> None:
-    async with running_worker() as harness:
-        await harness.stop()
-        harness.broker.delete(JOURNAL)
-        assert (await unapplied(harness))[0].level is Level.WARNING
 
 
 async def test_unknown_policy_is_a_warning() -> None:
@@ -127,4 +86,3 @@ async def test_empty_or_missing_audit_stream() -> None:
     assert "not checked" in finding.message
     connection = await MemoryTransport(MemoryBroker()).connect()
     assert not await check_policies(connection, context())
-    assert not await check_decisions(connection, context())

@@ -112,6 +112,29 @@ def test_turn_without_decision(closing: TimedEvent, expected: str) -> None:
     assert "20:15:03.000" in text
 
 
+@pytest.mark.parametrize(
+    ("reports", "is_noted"),
+    [
+        ([], True),
+        ([TimedEvent("player.connected", 1, {**SESSION, "player_id": "other"})], True),
+        ([TimedEvent("player.connected", -1, SESSION, subject="t1/5")], True),
+        (
+            [
+                TimedEvent("player.connected", -9, SESSION),
+                TimedEvent("seat.vacated", -5, {"player_id": "p9"}),
+            ],
+            True,
+        ),
+        ([TimedEvent("player.connected", -1, SESSION)], False),
+        ([TimedEvent("player.connected", 1, SESSION)], False),
+        ([TimedEvent("player.disconnected", 1, SESSION)], False),
+    ],
+)
+def test_missing_session_is_noted(reports: list[TimedEvent], is_noted: bool) -> None:
+    events = sorted([STARTED, *reports], key=lambda event: event.seconds)
+    assert ("No gateway had reported" in answer(*events)) == is_noted
+
+
 def test_action_for_another_turn_is_not_the_outcome() -> None:
     other = TimedEvent("turn.acted", 2, {**RAISE, "turn_id": "other", "action": "call"})
     assert "(raise)" in answer(STARTED, other, TimedEvent("turn.acted", 3, RAISE))

@@ -1,0 +1,45 @@
+"""The input and the results of `doctor`'s checks."""
+
+from enum import StrEnum
+from typing import NamedTuple
+
+from actors.broker.clock import Clock
+from actors.worker.options import Options
+from statecharts.base.time import SECOND
+from statecharts.policies.policy import Policies
+
+LOOKBACK_MINUTES = 10
+"""How much of the audit stream the checks read."""
+RECENTLY = f"in the last {LOOKBACK_MINUTES} minutes"
+MAX_AUDIT_MESSAGES = 20_000
+
+
+class Level(StrEnum):
+    """The severity of a finding."""
+
+    OK = "ok"
+    WARNING = "warning"
+    """The service works, but a guarantee is weakened or something needs attention."""
+    ERROR = "error"
+    """The service cannot work correctly."""
+
+
+class Finding(NamedTuple):
+    """The result of a check, with a suggested fix for warnings and errors."""
+
+    check: str
+    level: Level
+    message: str
+    remedy: str = ""
+
+
+class CheckContext(NamedTuple):
+    """The worker configuration that the broker is checked against."""
+
+    options: Options
+    policies: Policies
+    clock: Clock
+
+    def lookback_start(self) -> int:
+        """Return the start of the period to check, in microseconds since the Unix epoch."""
+        return self.clock.now() - LOOKBACK_MINUTES * 60 * SECOND

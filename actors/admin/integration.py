@@ -1,0 +1,349 @@
+"""`doctor`'s checks of the engines and gateways, from the journals and the recent audit stream.
+
+The audit stream omits uneventful turns, so the journals supply the seats and the open turns.
+Times are microseconds since the Unix epoch.
+"""
+
+import shlex
+from collections import Counter, defaultdict, deque
+from collections.abc import Iterable, Iterator
+from contextlib import suppress
+from dataclasses import dataclass, field
+from functools import partial
+
+from actors.admin import topology
+from actors.admin.dead_letters import get_remedy
+from actors.admin.findings import MAX_AUDIT_MESSAGES, RECENTLY, CheckContext, Finding, Level
+from actors.admin.formatting import pluralize
+from actors.audit.facts import Event, find_decision, find_ending, has_no_session
+from actors.broker.streams import StreamMissingError
+from actors.broker.transport import Connection
+from actors.shard import late_reports, timeline
+from actors.shard.shard import ENGINE_TIMEOUT, find_unapplied
+from actors.worker import layout
+from actors.worker.journal import JournalError, Record
+from statecharts.base.states import Trigger
+from statecharts.base.time import SECOND, from_rfc3339
+from statecharts.messages.outputs import EventRefused
+from statecharts.messages.payloads import EVENT_TYPES, Producer, full_type
+from statecharts.model.presence import latest_session
+from statecharts.model.seat import Seat
+from statecharts.policies.policy import Policy
+
+MAX_EXAMPLES = 5
+MAX_FINDINGS = 10
+"""The most findings that one check reports."""
+MAX_SKEW = SECOND
+SKEW_SAMPLES = 20
+"""A clock is judged by this many of its source's latest events, so that a correction shows soon."""
+MIN_OCCURRENCES = 3
+"""Fewer occurrences may be no more than delayed or reordered events."""
+APPLY_WITHIN = 2 * SECOND
+"""A turn that closes in another way within this time of its decision may have crossed it."""
+_REFUSAL = full_type(EventRefused.name)
+_UNDATED = (None, Trigger.PLAYER_DISCONNECTED, Trigger.GATEWAY_EXPIRED, Trigger.TABLE_PAUSED)
+"""Events whose time is missing or may be backdated, and so says nothing about a clock."""
+
+
+@dataclass
+class Traffic:
+    """What the service has seen of the backend since `since`. Seats are `<table>/<seat>`.
+
+    Attributes:
+        since: The start of the period.
+        sources: The role and `source` of each engine and gateway.
+        refusals: The number of rejected events, by source and code.
+        refusal_details: The latest reason for each of those.
+        delays: By source, how long after their own time its latest events were processed.
+        sessionless: The seats at which a player had a turn without any reported session.
+        acted_while_disconnected: The seat of each turn that a disconnected player played.
+        late_reports: By gateway, the seat of each late report that cost a player something.
+        ignored: By engine, the seat of each turn that it closed without applying the decision.
+        stuck: By engine, the seats whose decided turn is still open after `ENGINE_TIMEOUT`.
+        tables: The number of active tables in each shard.
+        policies: The policies of the open turns, by digest.
+        unreadable: The number of journals and audit records that could not be read.
+    """
+
+    since: int
+    sources: set[tuple[Producer, str]] = field(default_factory=set)
+    refusals: Counter[tuple[str, str]] = field(default_factory=Counter)
+    refusal_details: dict[tuple[str, str], str] = field(default_factory=dict)
+    delays: defaultdict[str, deque[int]] = field(
+        default_factory=lambda: defaultdict(partial(deque, maxlen=SKEW_SAMPLES))
+    )
+    sessionless: set[str] = field(default_factory=set)
+    acted_while_disconnected: list[str] = field(default_factory=list)
+    late_reports: defaultdict[str, list[str]] = field(default_factory=lambda: defaultdict(list))
+    ignored: defaultdict[str, list[str]] = field(default_factory=lambda: defaultdict(list))
+    stuck: defaultdict[str, list[str]] = field(default_factory=lambda: defaultdict(list))
+    tables: list[int] = field(default_factory=list)
+    policies: dict[str, Policy] = field(default_factory=dict)
+    unreadable: int = 0
+
+    def add_record(self, record: Event) -> None:
+        """Add a refusal, late report or turn history from the audit stream."""
+        data = record["data"]
+        if from_rfc3339(record["time"]) < self.since:
+            return  # A stream cannot be read from an exact time.
+        if record["type"] == _REFUSAL:
+            key = data["refused_source"] or "an unknown source", data["code"]
+            self.refusal_details[key] = data["detail"]
+            self.refusals[key] += 1
+        elif record["type"] == late_reports.TYPE:
+            if data["missed"] != "nothing":
+                self.late_reports[data["gateway"]].append(record["subject"])
+        elif find_ending(data["entries"]):  # A decided turn is written again when it closes.
+            self._add_turn(record["subject"], data)
+
+    def add_shard(self, state: Record) -> None:
+        """Add a shard's committed state."""
+        entries = [entry for entry in state.changes.seats.values() if entry]
+        seats = [entry.value for entry in entries]
+        for engine, waiting in find_unapplied(seats, state.last_heartbeat or 0).items():
+            self.stuck[engine] += map(_subject, waiting)
+        active = [entry.value for entry in entries if entry.last_arrival >= self.since]
+        self.tables.append(len({seat.table_id for seat in active}))
+        self.sources.update((Producer.GATEWAY, item.source) for item in state.changes.gateways)
+        for seat in active:
+            if _lacks_session(seat):
+                self.sessionless.add(_subject(seat))
+            if turn := seat.turn:
+                self.sources.add((Producer.ENGINE, turn.engine))
+                self.policies[turn.policy.digest] = turn.policy
+
+    def _add_turn(self, seat: str, data: Event) -> None:
+        entries = data["entries"]
+        events = [entry for entry in entries if entry["kind"] == "event"]
+        for event in events:
+            self._add_event(event)
+        if has_no_session(data):
+            self.sessionless.add(seat)
+        decision, ending = find_decision(entries), find_ending(entries)
+        assert ending is not None  # noqa: S101 - checked by the caller
+        statuses = [entry["connected"] for entry in entries if "connected" in entry]
+        if ending.by == "player" and not statuses[-1]:
+            self.acted_while_disconnected.append(seat)
+        start = next((event for event in events if event["type"] == Trigger.TURN_STARTED), None)
+        if decision and start and ending.by != "decision" and not start["payload"].get("shadow"):
+            waited = from_rfc3339(ending.at) - from_rfc3339(decision["processed_at"])
+            if waited > APPLY_WITHIN:
+                self.ignored[start["source"]].append(seat)
+
+    def _add_event(self, event: Event) -> None:
+        if (declared := EVENT_TYPES.get(event["type"])) and len(declared.producers) == 1:
+            self.sources.update((role, event["source"]) for role in declared.producers)
+        if event["type"] not in _UNDATED:
+            delay = from_rfc3339(event["processed_at"]) - from_rfc3339(event["time"])
+            self.delays[event["source"]].append(delay)
+
+
+def _subject(seat: Seat) -> str:
+    return f"{seat.table_id}/{seat.number}"
+
+
+def _lacks_session(seat: Seat) -> bool:
+    """Return whether the player of the open or latest turn has no reported session."""
+    if seat.turn is not None:
+        return latest_session(seat.sessions, seat.player) is None
+    # The player may have left since, but that keeps a trace of their sessions.
+    return bool(seat.player) and all(session.player != seat.player for session in seat.sessions)
+
+
+async def check_integration(connection: Connection, context: CheckContext) -> list[Finding]:
+    """Check the recent behaviour of the engines and gateways."""
+    traffic = await _observe(connection, context)
+    if traffic is None:
+        return []
+    stuck = [await _diagnose_stuck(connection, *item) for item in sorted(traffic.stuck.items())]
+    findings = [
+        *_find_refusals(traffic),
+        *_find_missing_sessions(traffic),
+        *await _find_shared_sources(connection, traffic),
+        *stuck,
+        *_find_ignored_decisions(traffic),
+        *_find_late_reports(traffic),
+        *_find_skewed_clocks(traffic),
+        *_find_unreachable_storms(traffic, context.policies.default),
+    ]
+    if traffic.unreadable:
+        message = f"journals and audit records that could not be checked: {traffic.unreadable}"
+        remedy = "Resolve any journal errors above, and run the same version as the workers."
+        findings.append(Finding("integration", Level.WARNING, message, remedy))
+    tables = sum(traffic.tables)
+    result = f"no mistakes at {pluralize(tables, 'table')}" if tables else "not checked: no turns"
+    return [*_limit(findings)] or [Finding("integration", Level.OK, f"{result} {RECENTLY}")]
+
+
+async def _observe(connection: Connection, context: CheckContext) -> Traffic | None:
+    """Read the audit stream and the journals, or return None if the service has never run."""
+    active = await layout.find(connection)
+    if active is None:
+        return None
+    traffic = Traffic(context.lookback_start())
+    types = {_REFUSAL, late_reports.TYPE, timeline.TYPE}
+    with suppress(StreamMissingError):  # The topology check reports it.
+        async for record in topology.read_audit(
+            connection, traffic.since, types, limit=MAX_AUDIT_MESSAGES
+        ):
+            try:
+                traffic.add_record(record)
+            except (AttributeError, LookupError, TypeError, ValueError):
+                traffic.unreadable += 1
+    for journal in map(active.journal, range(active.shards)):
+        try:
+            traffic.add_shard(await topology.read_journal(connection, journal, context.policies))
+        except JournalError:
+            traffic.unreadable += 1
+    return traffic
+
+
+def _limit(findings: Iterable[Finding]) -> Iterator[Finding]:
+    """Shorten the report of a mistake that many sources share."""
+    counts = Counter[str]()
+    for finding in findings:
+        counts[finding.check] += 1
+        if counts[finding.check] <= MAX_FINDINGS:
+            yield finding
+        elif counts[finding.check] == MAX_FINDINGS + 1:
+            remedy = "Fix those above, then run doctor again."
+            yield finding._replace(message="further findings are not shown", remedy=remedy)
+
+
+def _format_seats(seats: Iterable[str]) -> str:
+    unique = sorted(set(seats))
+    more = f" and {len(unique) - MAX_EXAMPLES} more" if unique[MAX_EXAMPLES:] else ""
+    return ", ".join(unique[:MAX_EXAMPLES]) + more
+
+
+def _find_refusals(traffic: Traffic) -> Iterator[Finding]:
+    for (source, code), count in traffic.refusals.most_common():
+        message = (
+            f"{pluralize(count, 'event')} from {source} rejected as {code} {RECENTLY};\n"
+            f"the latest: {traffic.refusal_details[source, code]}"
+        )
+        remedy = f"{get_remedy(code)}\nThe events are listed by `seatwarden dead-letters show`."
+        yield Finding("refusals", Level.WARNING, message, remedy)
+
+
+def _find_missing_sessions(traffic: Traffic) -> Iterator[Finding]:
+    if seats := traffic.sessionless:
+        message = (
+            f"players with no reported session had turns at {_format_seats(seats)};\n"
+            "if their gateway fails, they count as connected and get no grace period"
+        )
+        remedy = (
+            "Publish `player.connected` for every seat that a player takes (`join` in the"
+            " clients),\nalso after a change of seat or table. Set `connected` in `turn.started`."
+        )
+        yield Finding("sessions", Level.WARNING, message, remedy)
+    if len(turns := traffic.acted_while_disconnected) >= MIN_OCCURRENCES:
+        message = (
+            f"players acted in {len(turns)} turns while they counted as disconnected,"
+            f" at {_format_seats(turns)}"
+        )
+        remedy = (
+            "Publish `player.connected` after every reconnect.\nGive each gateway process its own"
+            " `source`, because `gateway.reset` ends all the sessions of a source."
+        )
+        yield Finding("sessions", Level.WARNING, message, remedy)
+
+
+async def _find_shared_sources(connection: Connection, traffic: Traffic) -> list[Finding]:
+    findings = []
+    for role, source in sorted(traffic.sources, key=lambda item: item[1]):
+        queue = topology.backend_queue(role, source)
+        stats = await connection.queue_stats(queue)
+        if stats is not None and stats.consumers > 1:
+            message = (
+                f"{stats.consumers} processes share the source {source};\n"
+                f"each message in the queue {queue} reaches only one of them"
+            )
+            remedy = (
+                "Give each process its own `source`, also each worker of a pre-fork server,\n"
+                f"and create its queue with `seatwarden topology add-{role.value} SOURCE`."
+            )
+            findings.append(Finding("sources", Level.ERROR, message, remedy))
+    return findings
+
+
+async def _diagnose_stuck(connection: Connection, engine: str, seats: list[str]) -> Finding:
+    queue = topology.backend_queue(Producer.ENGINE, engine)
+    stats = await connection.queue_stats(queue)
+    add = f"`seatwarden topology add-engine {shlex.quote(engine)}`"
+    if stats is None:
+        cause, remedy = "does not exist", f"Run {add}."
+    elif not stats.consumers:
+        cause, remedy = "has no consumer", "Start the engine, or have another claim its tables."
+    else:
+        cause = f"has {pluralize(stats.consumers, 'consumer')}"
+        remedy = (
+            "Check that only one process uses this source, and that it publishes `turn.acted`.\n"
+            f"To restore the queue's binding, run {add}."
+        )
+    message = (
+        f"engine {engine} has {pluralize(len(seats), 'decision')} unapplied after"
+        f" {ENGINE_TIMEOUT // SECOND} s, at {_format_seats(seats)};\nits queue {queue} {cause}"
+    )
+    remedy += "\nThen have the engine query its tables for the decisions that it missed."
+    return Finding("decisions", Level.ERROR, message, remedy)
+
+
+def _find_ignored_decisions(traffic: Traffic) -> Iterator[Finding]:
+    for engine, seats in sorted(traffic.ignored.items()):
+        message = (
+            f"engine {engine} did not apply {pluralize(len(seats), 'decision')} {RECENTLY},"
+            f" at {_format_seats(seats)}"
+        )
+        remedy = (
+            f"Consume {topology.backend_queue(Producer.ENGINE, engine)} in one process, apply each"
+            " decision and publish `turn.acted` with `by: decision`.\n"
+            "If the engine's own timers are meant to be in charge, set `shadow` in `turn.started`."
+        )
+        yield Finding("decisions", Level.WARNING, message, remedy)
+
+
+def _find_late_reports(traffic: Traffic) -> Iterator[Finding]:
+    for gateway, seats in sorted(traffic.late_reports.items()):
+        message = (
+            f"gateway {gateway} reported {pluralize(len(seats), 'disconnect')} too late for a grace"
+            f" period or all-in protection {RECENTLY}, at {_format_seats(seats)}"
+        )
+        remedy = (
+            "Ping every socket each second, and report a silent one within the policy's"
+            " disconnect_report_seconds.\nKeep the heartbeat's ttl_seconds below that too, or"
+            " raise it in the policy."
+        )
+        yield Finding("late reports", Level.WARNING, message, remedy)
+
+
+def _find_skewed_clocks(traffic: Traffic) -> Iterator[Finding]:
+    for source, delays in sorted(traffic.delays.items()):
+        # Transit only adds to a delay, so the smallest is the best estimate of the clock's offset.
+        offset = min(delays)
+        remedy = "Synchronize its clock and the workers' with NTP, and check its UTC offset."
+        if offset < -MAX_SKEW:
+            message = f"the clock of {source} is {-offset / SECOND:.1f} s ahead of the workers'"
+            yield Finding("clock skew", Level.WARNING, message, remedy)
+        elif offset > MAX_SKEW and len(delays) >= MIN_OCCURRENCES:
+            message = (
+                f"the clock of {source} is {offset / SECOND:.1f} s behind the workers',"
+                " or all its events are that late"
+            )
+            remedy += "\nPublish events at once, and check `seatwarden shards` for a backlog."
+            yield Finding("clock skew", Level.WARNING, message, remedy)
+
+
+def _find_unreachable_storms(traffic: Traffic, default: Policy) -> Iterator[Finding]:
+    largest = max(traffic.tables, default=0)
+    for policy in traffic.policies.values() or [default]:
+        if 0 < largest < (threshold := policy.storm.at_least_players):
+            message = (
+                f"under {policy.name}, a disconnect storm needs {threshold} players with an open"
+                f" turn in one shard,\nbut the busiest shard has {pluralize(largest, 'table')},"
+                " so no storm would be detected"
+            )
+            remedy = f"Set storm.at_least_players to about {(largest + 1) // 2} in the policy"
+            if len(traffic.tables) > 1 and sum(traffic.tables) >= threshold:
+                remedy += ", or use fewer shards (`seatwarden reshard N`)"
+            yield Finding("storms", Level.WARNING, message, f"{remedy}.")

@@ -1,0 +1,241 @@
+"""`doctor` names each mistake of a backend that plays against a worker in virtual time."""
+
+from __future__ import annotations
+
+from collections.abc import AsyncIterator
+from typing import Any
+
+import pytest
+
+from actors import policy as policies
+from actors.admin.dead_letters import get_remedy
+from actors.admin.findings import CheckContext, Finding, Level
+from actors.admin.integration import MAX_FINDINGS, check_integration
+from actors.admin.topology import backend_topology
+from actors.broker.memory import MemoryBroker, MemoryTransport
+from actors.broker.slots import BROADCAST_KEY
+from actors.shard import audit_messages, timeline
+from statecharts.base.time import SECOND
+from statecharts.messages.payloads import Producer
+from statecharts.policies.policy import Policies
+from tests.support.telemetry import samples, scrape
+from tests.support.workers import JOURNAL, START, TURN, WorkerHarness, running_worker
+
+GATEWAY = {"source": "/gateway"}
+SESSION = {"player_id": "p1", "session_id": "s1"}
+
+
+def with_storm_threshold(players: int) -> Policies:
+    text = f"name: house\ngrace: [{{seconds: 9}}]\nstorm: {{at_least_players: {players}}}\n"
+    policy = policies.parse(text, "house.yaml")
+    return Policies({policy.name: policy}, policy.name)
+
+
+@pytest.fixture
+async def harness() -> AsyncIterator[WorkerHarness]:
+    async with running_worker(policy_set=with_storm_threshold(1)) as running:
+        yield running
+
+
+async def diagnose(harness: WorkerHarness) -> list[Finding]:
+    """Return the warnings and errors, once the worker has committed everything."""
+    await harness.advance(2)
+    connection = await MemoryTransport(harness.broker).connect()
+    context = CheckContext(harness.options, harness.policies, harness.clock)
+    findings = await check_integration(connection, context)
+    assert findings
+    problems = [finding for finding in findings if finding.level is not Level.OK]
+    assert all(finding.remedy for finding in problems)
+    return problems
+
+
+def now(harness: WorkerHarness) -> float:
+    return (harness.clock.now() - START) / SECOND
+
+
+async def connect(harness: WorkerHarness, subject: str = "t1/1") -> None:
+    await harness.publish("player.connected", SESSION, subject=subject, attributes=GATEWAY)
+
+
+async def act(harness: WorkerHarness, by: str, turn: str = "u1", subject: str = "t1/1") -> None:
+    data = {"hand_id": "h1", "turn_id": turn, "action": "check", "by": by}
+    await harness.publish("turn.acted", data, subject=subject)
+
+
+async def time_out(harness: WorkerHarness, turn: str = "u1", **changes: Any) -> None:
+    """Start a turn, and wait for its decision."""
+    decided = len(harness.decisions())
+    await harness.start_turn(turn, to_call=0, turn_seconds=1, **changes)
+    while len(harness.decisions()) == decided:
+        await harness.advance(0.25)
+
+
+async def test_correct_backend_has_no_findings(harness: WorkerHarness) -> None:
+    await connect(harness)
+    for turn in ("u1", "u2", "u3"):
+        await time_out(harness, turn)
+        await act(harness, "decision", turn)
+    await time_out(harness, "u4")
+    await act(harness, "player", "u4")  # The action crossed the decision.
+    await harness.publish("seat.vacated", {"player_id": "p1"})
+    assert await diagnose(harness) == []
+
+
+async def test_refusals_are_counted_by_source_and_code(harness: WorkerHarness) -> None:
+    await harness.start_turn("u1", to_call=1.5)
+    await harness.start_turn("u2", to_call=2.5)
+    await harness.publish("player.sneezed", SESSION, attributes=GATEWAY)
+    invalid, unknown = await diagnose(harness)
+    assert invalid.check == unknown.check == "refusals"
+    assert all(part in invalid.message for part in ("2 events", "/engine", "invalid", "to_call"))
+    assert all(part in unknown.message for part in ("1 event", "/gateway", "unknown-type"))
+    assert get_remedy("unknown-type") in unknown.remedy
+
+
+async def test_findings_are_limited_and_expire(harness: WorkerHarness) -> None:
+    for number in range(2 * MAX_FINDINGS):
+        await harness.publish("player.sneezed", SESSION, attributes={"source": f"/g{number}"})
+    await harness.start_turn()
+    await act(harness, "player")
+    checks = [finding.check for finding in await diagnose(harness)]
+    assert checks == ["refusals"] * (MAX_FINDINGS + 1) + ["sessions"]
+    harness.clock.advance(601 * SECOND)
+    assert await diagnose(harness) == []
+
+
+@pytest.mark.parametrize("ending", ["open", "played", "decided and vacated"])
+async def test_player_who_changed_seat_has_no_session(harness: WorkerHarness, ending: str) -> None:
+    await connect(harness, "t1/2")
+    if ending == "decided and vacated":
+        await time_out(harness)
+        await act(harness, "decision")
+        await harness.publish("seat.vacated", {"player_id": "p1"})
+    else:
+        await harness.start_turn()
+    if ending == "played":  # Such a turn has no audit record.
+        await act(harness, "player")
+    [finding] = await diagnose(harness)
+    assert (finding.check, finding.level) == ("sessions", Level.WARNING)
+    assert "t1/1" in finding.message
+    assert "player.connected" in finding.remedy
+
+
+async def test_players_who_act_after_another_process_reset_their_source(
+    harness: WorkerHarness,
+) -> None:
+    await connect(harness)
+    await harness.advance(1)
+    reset = {"gateway": "/gateway"}
+    await harness.publish("gateway.reset", reset, key=BROADCAST_KEY, attributes=GATEWAY)
+    for turn in ("u1", "u2", "u3"):
+        assert await diagnose(harness) == []
+        await harness.start_turn(turn)
+        await act(harness, "player", turn)
+    [finding] = await diagnose(harness)
+    assert finding.check == "sessions"
+    assert "own `source`" in finding.remedy
+
+
+@pytest.mark.parametrize("role", Producer)
+async def test_shared_source(harness: WorkerHarness, role: Producer) -> None:
+    required = backend_topology(role, f"/{role.value}")
+    await harness.declare(required)
+    await connect(harness)
+    heartbeat = {"ttl_seconds": 60}
+    await harness.publish("gateway.heartbeat", heartbeat, key=BROADCAST_KEY, attributes=GATEWAY)
+    await harness.start_turn()
+    for _ in range(2):
+        assert await diagnose(harness) == []
+        process = await MemoryTransport(harness.broker).connect()
+        await process.consume(required.queues[0].name, lambda _: None, prefetch=1)
+    [finding] = await diagnose(harness)
+    assert (finding.check, finding.level) == ("sources", Level.ERROR)
+    assert f"/{role.value}" in finding.message
+    assert f"add-{role.value}" in finding.remedy
+
+
+async def alerted_engines(harness: WorkerHarness) -> list[str]:
+    page = samples(await scrape(harness.worker))
+    return [dict(labels)["engine"] for name, labels in page if "unapplied" in name]
+
+
+@pytest.mark.parametrize("closing", ["turn.acted", "turn.cancelled", "hand.ended", "table.closed"])
+async def test_unapplied_decision_is_an_error_until_its_turn_closes(
+    harness: WorkerHarness, closing: str
+) -> None:
+    await connect(harness)
+    await time_out(harness)
+    await harness.advance(25)
+    assert (await diagnose(harness), await alerted_engines(harness)) == ([], [])
+    await harness.advance(5)
+    [finding] = await diagnose(harness)
+    assert (finding.check, finding.level) == ("decisions", Level.ERROR)
+    assert await alerted_engines(harness) == ["/engine"]
+    assert "t1/1" in finding.message
+    assert "add-engine /engine" in finding.remedy
+    await harness.declare(backend_topology(Producer.ENGINE, "/engine"))
+    assert "add-engine" not in (await diagnose(harness))[0].remedy
+
+    data = {"hand_id": "h1", "turn_id": "u1", "action": "fold", "by": "engine"}
+    await harness.publish(closing, data, subject="t1/1" if "turn" in closing else "t1")
+    [finding] = await diagnose(harness)
+    assert (finding.check, finding.level) == ("decisions", Level.WARNING)
+    assert "/engine did not apply 1 decision" in finding.message
+    assert await alerted_engines(harness) == []
+
+
+@pytest.mark.parametrize(("to_call", "checks"), [(100, ["late reports"]), (0, [])])
+async def test_late_report_counts_if_it_cost_the_player(
+    harness: WorkerHarness, to_call: int, checks: list[str]
+) -> None:
+    await connect(harness)
+    await harness.start_turn(turn_seconds=2, to_call=to_call)
+    await harness.advance(6)
+    await act(harness, "decision")
+    await harness.publish("player.disconnected", SESSION, seconds=1, attributes=GATEWAY)
+    findings = await diagnose(harness)
+    assert [finding.check for finding in findings] == checks
+    assert all("/gateway" in finding.message for finding in findings)
+
+
+@pytest.mark.parametrize(
+    ("offset", "expected"), [(5, "5.0 s ahead"), (-5, "5.0 s behind"), (0.5, None), (-0.5, None)]
+)
+async def test_engine_clock(harness: WorkerHarness, offset: float, expected: str | None) -> None:
+    await connect(harness)
+    for turn in ("u1", "u2"):
+        acted = {"hand_id": "h1", "turn_id": turn, "by": "engine"}
+        for name, data in (("turn.started", {**TURN, "turn_id": turn}), ("turn.acted", acted)):
+            await harness.advance(1.5)
+            await harness.publish(name, data, seconds=now(harness) + offset)
+    findings = await diagnose(harness)
+    assert [finding.check for finding in findings] == (["clock skew"] if expected else [])
+    assert all(f"/engine is {expected}" in finding.message for finding in findings)
+
+
+@pytest.mark.parametrize(("shards", "checks"), [(8, ["storms"]), (1, [])])
+async def test_storm_threshold_must_be_reachable(shards: int, checks: list[str]) -> None:
+    async with running_worker(shards=shards) as harness:
+        for table in range(60):
+            await connect(harness, f"t{table}/1")
+            await harness.start_turn(subject=f"t{table}/1")
+        findings = await diagnose(harness)
+        assert [finding.check for finding in findings] == checks
+        assert all("storm.at_least_players" in finding.remedy for finding in findings)
+
+
+async def test_unreadable_data_is_not_ok(harness: WorkerHarness) -> None:
+    await harness.stop()
+    harness.broker.delete(JOURNAL)
+    connection = await MemoryTransport(harness.broker).connect()
+    for message in audit_messages.encode([{"type": timeline.TYPE, "data": {"entries": 1}}], {}):
+        await connection.publish(message)
+    [finding] = await diagnose(harness)
+    assert finding.level is Level.WARNING
+    assert finding.message.endswith(": 2")
+
+
+async def test_nothing_is_checked_before_the_first_worker(harness: WorkerHarness) -> None:
+    connection = await MemoryTransport(MemoryBroker()).connect()
+    context = CheckContext(harness.options, harness.policies, harness.clock)
+    assert await check_integration(connection, context) == []
