@@ -33,7 +33,7 @@ IS_BEST_RECORD = ~sa.exists().where(
     _other.c.kind == records.c.kind,
     sa.tuple_(_other.c.entry_count, _other.c.seq) > sa.tuple_(records.c.entry_count, records.c.seq),
 )
-"""Selects one history or late report per turn: the most complete, and then the last written."""
+"""Selects one record of each kind per turn: the most complete, and then the last written."""
 
 
 @dataclass(frozen=True)

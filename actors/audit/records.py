@@ -10,7 +10,7 @@ import sqlalchemy as sa
 from actors.audit.chain import Record, find_players
 from actors.audit.facts import Event, extract_facts
 from actors.audit.schema import Kind, records
-from actors.shard import audit_messages, late_reports, timeline
+from actors.shard import audit_messages, late_reports, shadow, timeline
 from statecharts.base.digests import digest128
 from statecharts.base.states import Trigger
 from statecharts.base.time import from_rfc3339
@@ -19,6 +19,7 @@ from statecharts.messages.payloads import MAX_STRING_LENGTH
 _KINDS = {
     timeline.TYPE: Kind.TURN,
     late_reports.TYPE: Kind.LATE_REPORT,
+    shadow.TYPE: Kind.COMPARISON,
     audit_messages.POLICY_TYPE: Kind.POLICY,
     "seatwarden.decision.made.v1": Kind.DECISION,
     "seatwarden.seat.changed.v1": Kind.MOVED_DEADLINE,
@@ -46,6 +47,7 @@ _REQUIRED: dict[Kind, dict[str, type]] = {
         "disconnected_at": str,
         "missed": str,
     },
+    Kind.COMPARISON: {**_IDS, "policy": dict, "result": str, "returned": bool, "revision": int},
     Kind.MOVED_DEADLINE: {**_IDS, "to": str, "until": object},
     Kind.REFUSAL: {"turn_id": str, "code": str, "detail": str},
     Kind.POLICY: {"name": str, "digest": str, "text": str},
@@ -82,16 +84,26 @@ def to_record(event: Event, now: int = 0) -> Record | None:
     if kind not in {Kind.POLICY, Kind.STORM}:
         row |= {name: data.get(name) for name in _IDS} | extract_facts(event)
         row["turn_key"] = digest128(row["table_id"], row["seat"], row["hand_id"], row["turn_id"])
-    if kind is Kind.DECISION:
-        row |= {"time": from_rfc3339(data["deadline"]), "late_ms": data["late_ms"]}
-    if kind in {Kind.POLICY, Kind.TURN, Kind.DECISION}:
-        policy = data.get("policy", data)
-        row |= {"policy": policy["name"], "policy_digest": policy["digest"]}
+    row |= _own_columns(kind, data)
     players = [("player_id", id_) for id_ in find_players(pydantic_core.to_json(event))]
     for name, value in (*row.items(), *players):
         if value is not None or name == "id":
             _check_value(name, value)
     return {**row, "kind": kind.value, "body": event}
+
+
+def _own_columns(kind: Kind, data: Event) -> dict[str, Any]:
+    """Return the columns that only some kinds of record have."""
+    row: dict[str, Any] = {}
+    if kind is Kind.DECISION:
+        row |= {"time": from_rfc3339(data["deadline"]), "late_ms": data["late_ms"]}
+    if kind is Kind.COMPARISON:
+        row |= {"comparison": data["result"], "engine_action": data["engine_action"]}
+        row |= {"returned": int(data["returned"]), "entry_count": data["revision"]}
+    if kind in {Kind.POLICY, Kind.TURN, Kind.DECISION, Kind.COMPARISON}:
+        policy = data.get("policy", data)
+        row |= {"policy": policy["name"], "policy_digest": policy["digest"]}
+    return row
 
 
 def _check_value(name: str, value: object) -> None:

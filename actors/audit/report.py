@@ -2,18 +2,44 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from dataclasses import dataclass
 from typing import Any
 
 import sqlalchemy as sa
 
 from actors.audit.chain import ERASED
-from actors.audit.queries import IS_BEST_RECORD, TurnFilter, coverage
+from actors.audit.queries import IS_BEST_RECORD, Condition, TurnFilter, coverage
 from actors.audit.schema import Kind, players, records
+from actors.shard.shadow import Result
 from statecharts.base.time import SECOND, to_rfc3339
 
 Rows = list[dict[str, Any]]
 _DAY = 86_400 * SECOND
+
+
+@dataclass(frozen=True)
+class ShadowReport:
+    """How the engines' own timeouts compare with the policy.
+
+    Attributes:
+        timeouts: The number of timeouts compared, which is the sum of the next three.
+        same_action: Those at which the policy also acts, in the same way.
+        other_action: Those at which the policy also acts, in another way.
+        cut_off: Those at which the policy would have given the player more time.
+        back_in_time: The players among `cut_off` who reconnected within that time.
+        acted_late: The turns that a player played after the policy's decision.
+        actions: The `count` of timeouts by `comparison`, `engine_action`, and the policy's `action`
+            and `rule`, most frequent first. Each of the last three may be None.
+    """
+
+    timeouts: int
+    same_action: int
+    other_action: int
+    cut_off: int
+    back_in_time: int
+    acted_late: int
+    actions: Rows
 
 
 @dataclass(frozen=True)
@@ -31,6 +57,8 @@ class Report:
         actions: The `count` of decisions by `rule` and `action`, most frequent first.
         late_reports: The `count` of late reports by `gateway`, most frequent first.
         grace_users: `grace_ms`, the `turns` that used it and `returned`, by `player_id`.
+        fallbacks: The turns that an engine ended with its fallback, because no decision reached it.
+        shadow: The comparison with the engines' own timeouts, if they reported any.
     """
 
     since: str | None
@@ -43,6 +71,8 @@ class Report:
     actions: Rows
     late_reports: Rows
     grace_users: Rows
+    fallbacks: int
+    shadow: ShadowReport | None
 
 
 def build_report(
@@ -65,6 +95,28 @@ def build_report(
     def count_by(kind: Kind, *keys: sa.ColumnElement[str]) -> Rows:
         count = sa.func.count().label("count")
         return fetch(kind, sa.select(*keys, count).group_by(*keys).order_by(count.desc(), *keys))
+
+    def total(kind: Kind, *conditions: Condition) -> int:
+        [row] = fetch(kind, sa.select(sa.func.count().label("total")).where(*conditions))
+        return int(row["total"])
+
+    def compare_timeouts() -> ShadowReport | None:
+        column = records.c
+        keys = column.comparison, column.engine_action, column.action, column.rule
+        if not (actions := count_by(Kind.COMPARISON, *keys)):
+            return None
+        results = Counter[str]()
+        for row in actions:
+            results[row["comparison"]] += row["count"]
+        return ShadowReport(
+            timeouts=results.total(),
+            same_action=results[Result.SAME_ACTION],
+            other_action=results[Result.OTHER_ACTION],
+            cut_off=results[Result.CUT_OFF],
+            back_in_time=total(Kind.COMPARISON, column.returned > 0),
+            acted_late=total(Kind.TURN, column.ended_by == "player", column.rule.is_not(None)),
+            actions=actions,
+        )
 
     turns = sa.func.count().label("turns")
     disconnects = sa.func.count().filter(records.c.disconnects > 0).label("disconnects")
@@ -93,4 +145,6 @@ def build_report(
         actions=count_by(Kind.DECISION, records.c.rule, records.c.action),
         late_reports=count_by(Kind.LATE_REPORT, records.c.gateway),
         grace_users=fetch(Kind.TURN, grace_users.limit(top)),
+        fallbacks=total(Kind.TURN, records.c.ended_by == "fallback"),
+        shadow=compare_timeouts(),
     )

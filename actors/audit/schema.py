@@ -13,11 +13,12 @@ REVISION = "0001"
 
 
 class Kind(StrEnum):
-    """The kinds of record. The first five concern one turn."""
+    """The kinds of record. The first six concern one turn."""
 
     TURN = "turn"
     DECISION = "decision"
     LATE_REPORT = "late_report"
+    COMPARISON = "comparison"
     MOVED_DEADLINE = "moved_deadline"
     REFUSAL = "refusal"
     STORM = "storm"
@@ -71,6 +72,8 @@ records = sa.Table(
     sa.Column("late_ms", sa.BigInteger),
     sa.Column("grace_ms", sa.BigInteger),
     sa.Column("gateway", EscapedText),
+    sa.Column("comparison", EscapedText),  # a `shadow.Result`
+    sa.Column("engine_action", EscapedText),
     sa.Column("body", sa.LargeBinary, nullable=False),
     sa.Column("prev_hash", sa.LargeBinary, nullable=False),
     sa.Column("hash", sa.LargeBinary, nullable=False),

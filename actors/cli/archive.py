@@ -28,7 +28,7 @@ from actors.audit.archiver import Archiver
 from actors.audit.database import Archive, ArchiveError, open_archive
 from actors.audit.export import Format, export
 from actors.audit.queries import TurnFilter, coverage
-from actors.audit.report import Report, build_report
+from actors.audit.report import Report, Rows, build_report
 from actors.audit.schema import Kind, records
 from actors.broker.clock import SystemClock
 from actors.broker.streams import StreamMissingError
@@ -160,7 +160,7 @@ def report(
     archive: ArchiveOption = None,
     amqp_url: AmqpOption = None,
 ) -> None:
-    """Report disconnects, automatic actions, late reports and the use of grace time."""
+    """Report disconnects, automatic actions, late reports, grace time and shadow mode."""
     start, end = parse_range(since, until)
     with read_archive(archive, amqp_url) as db:
         result = build_report(db, start, end, top)
@@ -177,20 +177,33 @@ def _print_report(result: Report) -> None:
         f"This report is from {result.since or 'its start'} to {result.until or 'its end'}.\n\n"
         f"Recorded turns:    {result.turns}\n"
         f"With a disconnect: {result.disconnects}\n"
-        f"Returned in time:  {result.returned}{share}"
+        f"Returned in time:  {result.returned}{share}\n"
+        f"Engine fallbacks:  {result.fallbacks}"
     )
     users = [{**row, "grace_ms": f"{row['grace_ms'] / 1000:.1f} s"} for row in result.grace_users]
-    for title, headers, rows in (
-        ("Automatic actions by rule", ("RULE", "ACTION", "COUNT"), result.actions),
-        ("Late reports by gateway", ("GATEWAY", "COUNT"), result.late_reports),
-        ("Most grace time used", ("PLAYER", "TURNS", "RETURNED", "GRACE TIME"), users),
-    ):
-        typer.echo(f"\n{title}:{'' if rows else ' none'}")
-        table = Table(*(Column(header, overflow="fold") for header in headers), box=None)
-        for row in rows:
-            table.add_row(*map(escape_unprintable, row.values()))
-        if rows:
-            Console(markup=False, emoji=False).print(table)
+    _print_table("Automatic actions by rule", ("RULE", "ACTION", "COUNT"), result.actions)
+    _print_table("Late reports by gateway", ("GATEWAY", "COUNT"), result.late_reports)
+    _print_table("Most grace time used", ("PLAYER", "TURNS", "RETURNED", "GRACE TIME"), users)
+    if shadow := result.shadow:
+        typer.echo(
+            f"\nTimeouts by the engine: {shadow.timeouts}\n"
+            f"  Same action:          {shadow.same_action}\n"
+            f"  Another action:       {shadow.other_action}\n"
+            f"  Cut off early:        {shadow.cut_off}\n"
+            f"    Back in time:       {shadow.back_in_time}\n"
+            f"Acted after the policy's deadline: {shadow.acted_late}"
+        )
+        headers = "RESULT", "ENGINE", "POLICY", "RULE", "COUNT"
+        _print_table("Timeouts by action", headers, shadow.actions)
+
+
+def _print_table(title: str, headers: tuple[str, ...], rows: Rows) -> None:
+    typer.echo(f"\n{title}:{'' if rows else ' none'}")
+    table = Table(*(Column(header, overflow="fold") for header in headers), box=None)
+    for row in rows:
+        table.add_row(*("-" if cell is None else escape_unprintable(cell) for cell in row.values()))
+    if rows:
+        Console(markup=False, emoji=False).print(table)
 
 
 @archive_app.command()

@@ -12,6 +12,11 @@ const DEFAULT_DAYS = 7;
 const LABEL_WIDTH = 80;
 const MAX_BAR_WIDTH = 80;
 const RETURNED = { label: "Returned in time", render: (row) => formatNumber(row.returned) };
+const RESULTS = {
+  same_action: "Same action",
+  other_action: "Another action",
+  cut_off: "Cut off early",
+};
 
 const defaultStart = new Date(Date.now() - (DEFAULT_DAYS - 1) * DAY_MS).toISOString().slice(0, 10);
 const period = new URLSearchParams(location.search || { since: `${defaultStart}T00:00` });
@@ -26,11 +31,13 @@ async function showReport() {
     "Returned in time": disconnects > 0 ? share : NO_VALUE,
     "Automatic actions": formatNumber(sum(actions.map((row) => row.count))),
     "Late reports": formatNumber(sum(lateReports.map((row) => row.count))),
+    "Engine fallbacks": formatNumber(report.fallbacks),
   };
   setChildren(
     byId("report"),
     renderProperties(totals, "stats"),
     el("p", { class: "muted" }, report.coverage),
+    report.shadow && renderShadow(report.shadow),
     el("h2", {}, "Disconnects per day"),
     disconnects > 0 ? renderDays(report.days) : el("p", { class: "empty" }, "None"),
     renderSection("Automatic actions by rule", actions, [
@@ -49,6 +56,32 @@ async function showReport() {
     ]),
   );
   announce(`Report on ${pluralize(disconnects, "disconnect")}`);
+}
+
+/** Render the comparison of the engines' own timeouts with the policy. */
+function renderShadow(shadow) {
+  const totals = {
+    "Timeouts by the engine": formatNumber(shadow.timeouts),
+    "Same action": formatNumber(shadow.same_action),
+    "Another action": formatNumber(shadow.other_action),
+    "Cut off early": formatNumber(shadow.cut_off),
+    "Of those, back in time": formatNumber(shadow.back_in_time),
+    "Acted after the policy's deadline": formatNumber(shadow.acted_late),
+  };
+  const columns = [
+    { label: "Result", render: (row) => RESULTS[row.comparison] ?? renderId(row.comparison) },
+    {
+      label: "Engine",
+      render: (row) => (row.engine_action ? renderId(row.engine_action) : NO_VALUE),
+    },
+    { label: "Policy", render: (row) => (row.action ? renderDecision(row) : NO_VALUE) },
+    barColumn("Count", shadow.actions, "count"),
+  ];
+  return [
+    el("h2", {}, "Shadow mode"),
+    renderProperties(totals, "stats"),
+    renderTable("Timeouts by action", columns, shadow.actions),
+  ];
 }
 
 function renderSection(title, rows, columns) {

@@ -13,7 +13,7 @@ from datetime import UTC, datetime, timedelta
 from itertools import cycle
 
 from actors.admin.dead_letters import RETRYABLE_CODES
-from actors.audit.report import Report
+from actors.audit.report import Report, ShadowReport
 from actors.console.views import Json
 from statecharts.base.states import State
 from statecharts.policies.rules import RATIONALES, Rule
@@ -107,7 +107,18 @@ class Dataset:
             {"player_id": player, "turns": 9, "returned": 7, "grace_ms": 240_000 // rank}
             for rank, player in enumerate(players, 1)
         ]
-        return Report(None, None, COVERAGE, 200, 140, 105, days, actions, late, users)
+        keys = "comparison", "engine_action", "action", "rule", "count"
+        timeouts = [
+            dict(zip(keys, row, strict=True))
+            for row in (
+                ("cut_off", "fold", "fold", "grace-expired", 23),
+                ("cut_off", "fold", None, None, 31),
+                ("same_action", "fold", "fold", "turn-timeout", 19),
+                ("other_action", None, "check", "check-available", 8),
+            )
+        ]
+        shadow = ShadowReport(81, 19, 8, 54, 31, 2, timeouts)
+        return Report(None, None, COVERAGE, 200, 140, 105, days, actions, late, users, 3, shadow)
 
 
 def timestamp(at: datetime) -> str:

@@ -96,6 +96,7 @@ async def open_turn(tab: Tab) -> None:
 async def open_report(tab: Tab) -> None:
     await tab.open("/report")
     await tab.expect_stat("Returned in time", "105 (75%)")
+    await tab.expect_stat("Cut off early", "54")
     await tab.page.get_by_role("img", name="140 disconnects by day").wait_for()
 
 

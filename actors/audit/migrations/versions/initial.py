@@ -35,6 +35,8 @@ def upgrade() -> None:
         sa.Column("late_ms", sa.BigInteger),
         sa.Column("grace_ms", sa.BigInteger),
         sa.Column("gateway", sa.Text),
+        sa.Column("comparison", sa.Text),
+        sa.Column("engine_action", sa.Text),
         sa.Column("body", sa.LargeBinary, nullable=False),
         sa.Column("prev_hash", sa.LargeBinary, nullable=False),
         sa.Column("hash", sa.LargeBinary, nullable=False),
