@@ -1,0 +1,147 @@
+"""The shadow mode report, from a backend's events through a worker to the CLI and the console."""
+
+from __future__ import annotations
+
+import json
+from collections import Counter
+from collections.abc import Iterator
+from itertools import product
+from typing import Any, NamedTuple
+
+import pytest
+
+from actors.admin.findings import CheckContext
+from actors.admin.integration import check_integration
+from actors.broker.memory import MemoryTransport
+from statecharts.base.time import SECOND
+from tests.support.cli import invoke
+from tests.support.console.client import Client
+from tests.support.workers import START, TURN, WorkerHarness
+
+TURN_SECONDS, BUFFER_SECONDS = 10, 3
+STAKES: dict[str, tuple[dict[str, Any], int]] = {
+    "free check": ({"to_call": 0}, 0),
+    "nothing in the pot": ({"contributed": 0}, 0),
+    "small pot": ({"pots": [150]}, 15),
+    "large pot": ({"pots": [900]}, 25),
+}
+"""Each situation's amounts, and its grace period in seconds under the published default policy."""
+
+
+class Bot(NamedTuple):
+    """A player who never acts. Times are in seconds after the start of their turn."""
+
+    stakes: str
+    lost_at: float | None
+    """When they lose their connection. The gateway reports it 2 s later."""
+    back_at: float | None
+    folded_at: float
+    """When the engine's report of its own timeout arrives."""
+
+    def events(self) -> Iterator[tuple[float, float, str, dict[str, Any]]]:
+        """Yield the arrival time, date, type and data of each of the backend's events."""
+        turn = {**TURN, "turn_id": "u1", "turn_seconds": TURN_SECONDS, "shadow": True}
+        session = {"player_id": "p1", "session_id": "s1"}
+        folded = {"hand_id": "h1", "turn_id": "u1", "action": "fold", "by": "engine"}
+        yield 0, 0, "player.connected", session
+        yield 0, 0, "turn.started", {**turn, **STAKES[self.stakes][0]}
+        yield self.folded_at, self.folded_at, "turn.acted", folded
+        yield self.folded_at, self.folded_at, "hand.ended", {"hand_id": "h1"}
+        if self.lost_at is not None:
+            yield self.lost_at + 2, self.lost_at, "player.disconnected", session
+        if self.back_at is not None:
+            yield self.back_at, self.back_at, "player.connected", {**session, "session_id": "s2"}
+
+    def record(self) -> Iterator[str]:
+        """Yield the figures of the report that this turn counts towards."""
+        yield "timeouts"
+        grace = STAKES[self.stakes][1]
+        was_away = self.lost_at is not None and (self.back_at or 99) > TURN_SECONDS
+        if not (was_away and grace):
+            yield "other_action" if self.stakes == "free check" else "same_action"
+            return
+        yield "cut_off"
+        if self.back_at and self.back_at < TURN_SECONDS + BUFFER_SECONDS + grace:
+            yield "back_in_time"
+
+
+CONNECTIONS = [
+    (None, None),
+    (2, 6),
+    *product([2, 9.5], [None, 12, 20, 27.75, 28.25, 37.75, 38.25]),
+]
+BOTS = [
+    Bot(stakes, lost_at, back_at, folded_at)
+    for stakes, (lost_at, back_at), folded_at in product(STAKES, CONNECTIONS, [9.75, 10.25])
+]
+
+
+async def advance_to(harness: WorkerHarness, seconds: float) -> None:
+    await harness.advance(seconds - (harness.clock.now() - START) / SECOND)
+
+
+async def read_report(harness: WorkerHarness, console: Client) -> Any:
+    await harness.advance(2)
+    await console.update_archive()
+    return (await console.get("/api/report")).json
+
+
+@pytest.mark.parametrize("restart_at", [None, 11], ids=["steady", "restarted"])
+async def test_counts_equal_the_bots_record(
+    harness: WorkerHarness, console: Client, restart_at: float | None
+) -> None:
+    events = [(f"t{number}", event) for number, bot in enumerate(BOTS) for event in bot.events()]
+    for table, (arrival, date, name, data) in sorted(events, key=lambda item: item[1][0]):
+        if restart_at and arrival > restart_at:
+            await advance_to(harness, restart_at)
+            await harness.kill()
+            harness.start()
+            restart_at = None
+        await advance_to(harness, arrival)
+        subject = table if name == "hand.ended" else f"{table}/1"
+        await harness.publish(name, data, subject=subject, seconds=date)
+
+    shadow = (await read_report(harness, console))["shadow"]
+    expected = Counter(figure for bot in BOTS for figure in bot.record())
+    assert len(expected) == 5
+    assert {figure: shadow[figure] for figure in expected} == expected
+    assert sum(row["count"] for row in shadow["actions"]) == len(BOTS)
+
+    assert console.monitor.archive
+    command = "archive", "report", "--archive", console.monitor.archive.name
+    assert json.loads(invoke(*command, "--json").stdout)["shadow"] == shadow
+    text = " ".join(invoke(*command).stdout.split())
+    assert f"Cut off early: {expected['cut_off']} Back in time: {expected['back_in_time']}" in text
+
+
+@pytest.mark.parametrize(
+    ("by", "figure"), [("engine", "other_action"), ("player", "acted_late")]
+)
+async def test_engine_with_a_longer_timer_raises_no_alarm(
+    harness: WorkerHarness, console: Client, by: str, figure: str
+) -> None:
+    async def problems() -> set[str]:
+        context = CheckContext(harness.options, harness.policies, harness.clock)
+        findings = await check_integration(await MemoryTransport(harness.broker).connect(), context)
+        return {finding.check for finding in findings} - {"storms"}
+
+    await harness.publish("player.connected", {"player_id": "p1", "session_id": "s1"})
+    await harness.start_turn(to_call=0, turn_seconds=1, shadow=True)
+    await harness.advance(40)
+    assert len(harness.decisions()) == 1
+    assert not await problems()
+    assert not any(shard.unapplied for shard in harness.worker.supervisors)
+    await harness.publish("turn.acted", {"hand_id": "h1", "turn_id": "u1", "action": "fold", "by": by})
+    assert (await read_report(harness, console))["shadow"][figure] == 1
+    assert not await problems()
+
+
+async def test_fallback_is_not_compared(harness: WorkerHarness, console: Client) -> None:
+    await harness.start_turn()
+    await harness.advance(5)
+    data = {"hand_id": "h1", "turn_id": "u1", "action": "fold", "by": "fallback"}
+    await harness.publish("turn.acted", data, seconds=2)
+    report = await read_report(harness, console)
+    assert (report["fallbacks"], report["shadow"]) == (1, None)
+    headline = (await console.get("/api/turn?table=t1&turn=u1")).json["explanation"][0]
+    assert "fallback (fold) at 12:00:02.000" in headline
