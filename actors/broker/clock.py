@@ -12,7 +12,7 @@ MAX_OFFSET_NS = 100_000_000
 
 
 class ClockStep(NamedTuple):
-    """A jump of a clock from `start` to `start + size`."""
+    """A jump of a clock from `start` to `start + size`, which may be negative."""
 
     start: int
     size: int
@@ -22,21 +22,17 @@ class Clock(Protocol):
     """A source of time that tasks can wait on."""
 
     steps: Sequence[ClockStep] = ()
-    """The forward steps so far. New ones are appended to the same sequence."""
+    """The steps so far. New ones are appended to the same sequence."""
 
     def now(self) -> int:
-        """Return the current time. It never decreases."""
+        """Return the current time. It decreases only by a recorded step."""
 
     async def wait(self, wakeup: asyncio.Event, until: int | None) -> None:
         """Wait until `wakeup` is set or the time `until` is reached. None means no time limit."""
 
 
 class SystemClock(Clock):
-    """The system time, made monotonic.
-
-    It follows a forward step at once and records it. After a backward step it runs 10% slow until
-    the system time has caught up, which can only give players more time.
-    """
+    """The system time. It advances with the monotonic clock, and records when it has to jump."""
 
     def __init__(self) -> None:
         self.steps = self._steps = list[ClockStep]()
@@ -44,15 +40,14 @@ class SystemClock(Clock):
         self._monotonic_ns = time.monotonic_ns()
 
     def now(self) -> int:
-        wall, monotonic = time.time_ns(), time.monotonic_ns()
+        before, wall, monotonic = time.monotonic_ns(), time.time_ns(), time.monotonic_ns()
         elapsed, self._monotonic_ns = monotonic - self._monotonic_ns, monotonic
         self._now_ns += elapsed
         behind = wall - self._now_ns
-        if behind > MAX_OFFSET_NS:
+        # The process may have been suspended between the readings.
+        if abs(behind) > MAX_OFFSET_NS + monotonic - before:
             self._steps.append(ClockStep(self._now_ns // 1_000, behind // 1_000))
             self._now_ns = wall
-        elif behind < -MAX_OFFSET_NS:
-            self._now_ns -= min(-behind, elapsed // 10)
         return self._now_ns // 1_000
 
     async def wait(self, wakeup: asyncio.Event, until: int | None) -> None:

@@ -46,13 +46,6 @@ def run(
     prefetch: Annotated[
         int | None, typer.Option(help="Maximum unacknowledged messages per shard.")
     ] = None,
-    trust_broker_timestamps: Annotated[
-        bool | None,
-        typer.Option(
-            "--trust-broker-timestamps",
-            help="Use the broker's timestamp_in_ms header as the arrival time.",
-        ),
-    ] = None,
     all_changes: Annotated[
         bool | None,
         typer.Option(
@@ -74,7 +67,6 @@ def run(
         policy=policy,
         policies=policy_directory,
         prefetch=prefetch,
-        trust_broker_timestamps=trust_broker_timestamps,
         all_changes=all_changes,
         log_format=log_format,
         log_level=log_level,

@@ -17,13 +17,12 @@ from actors.console.archive import HOUR, MINUTE, Statistics, TurnKey
 from actors.console.projections.journal import JournalFollower, ShardState
 from actors.console.projections.monitor import Monitor
 from actors.policy import DEFAULT, load_bundled
-from statecharts.base.digests import digest64
-from statecharts.base.states import State
+from statecharts.base.states import GRACE_STATES, State
 from statecharts.base.time import SECOND, to_rfc3339
 from statecharts.machine import forecast_decision
 from statecharts.messages.outputs import DecisionMade
-from statecharts.model.context import Outage
-from statecharts.model.presence import is_connected
+from statecharts.model.clock import Interval
+from statecharts.model.presence import Presence
 from statecharts.model.seat import Seat
 from statecharts.policies.rules import Basis, explain_to_player
 
@@ -33,7 +32,7 @@ MAX_SEATS = 200
 RECENT_MINUTES = 10
 MAX_OUTAGE_TABLES = 10
 IN_TURN_TIME = (State.ACTING, State.DISCARDING)
-PAST_TURN_TIME = (State.TIME_BANK, State.BUFFER, State.DISCONNECTION_GRACE, State.RETURNED)
+PAST_TURN_TIME = (State.TIME_BANK, State.BUFFER, *GRACE_STATES)
 
 
 def overview(monitor: Monitor) -> Json:
@@ -123,13 +122,12 @@ def describe_seat(shard: ShardState, seat: Seat) -> Json:
         "hand_id": turn.hand_id,
         "turn_id": turn.turn_id,
         "policy": turn.policy.name,
-        "since": to_rfc3339(turn.started),
-        "pot_big_blinds": _in_big_blinds(turn.pot, turn.big_blind),
-        "to_call": None if turn.to_call is None else str(turn.to_call),
+        "since": to_rfc3339(turn.clock.started),
+        "pot_big_blinds": _in_big_blinds(turn.stakes.pot, turn.stakes.big_blind),
+        "to_call": None if turn.stakes.to_call is None else str(turn.stakes.to_call),
         "pending": None if decision is None else _describe_forecast(decision),
-        "paused": turn.paused_at is not None,
-        # A storm hold no longer applies once the player has reconnected.
-        "held": turn.is_held and seat.state is State.DISCONNECTION_GRACE,
+        "paused": turn.clock.paused_at is not None,
+        "held": seat.state is State.STORM_HOLD,
     }
 
 
@@ -158,13 +156,13 @@ def _describe_forecast(decision: DecisionMade) -> Json:
 def _is_connected(seat: Seat) -> bool | None:
     if seat.turn is None:
         return None
-    return is_connected(seat.sessions, digest64(seat.turn.player_id), seat.turn.engine_connected)
+    return seat.presence() is Presence.CONNECTED
 
 
 def _urgency(entry: tuple[ShardState, Seat]) -> tuple[bool, bool, float, str, int]:
     """Sort seats past their turn time first and paused seats last, each by deadline."""
     _, seat = entry
-    is_paused = seat.turn is not None and seat.turn.paused_at is not None
+    is_paused = seat.turn is not None and seat.turn.clock.paused_at is not None
     deadline = math.inf if seat.deadline is None else seat.deadline
     return is_paused, seat.state in IN_TURN_TIME, deadline, seat.table_id, seat.number
 
@@ -216,7 +214,7 @@ class _Outage:
 
 
 def describe_outages(
-    by_shard: Mapping[int, Sequence[Outage]], postponed: Mapping[TurnKey, int], now: int
+    by_shard: Mapping[int, Sequence[Interval]], postponed: Mapping[TurnKey, int], now: int
 ) -> list[Json]:
     """Return the last hour's outages, newest first, merging those that overlap across shards.
 
@@ -226,10 +224,10 @@ def describe_outages(
         now: The current time in microseconds.
     """
     intervals = sorted(
-        (outage.start, outage.end, shard)
+        (start, end, shard)
         for shard, outages in by_shard.items()
-        for outage in outages
-        if outage.end > now - HOUR
+        for start, end in outages
+        if end > now - HOUR
     )
     merged: list[_Outage] = []
     for start, end, shard in intervals:

@@ -10,10 +10,12 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any, Literal
 
-from msgspec import Struct, ValidationError, convert
+from msgspec import ValidationError, convert
 from msgspec.structs import replace
 
-from statecharts.model.seat import Turn
+from statecharts.model.presence import Presence
+from statecharts.model.stored import Stored
+from statecharts.model.turn import Turn
 
 MAX_ENTRIES = 64
 PROTECTED_ENTRIES = MAX_ENTRIES // 2
@@ -24,11 +26,11 @@ Payload = Mapping[str, Any]
 """The recorded fields of an event's `data`. Lists are stored as tuples."""
 
 
-class _Stored(Struct, frozen=True, array_like=True, tag=True, gc=False):
-    """A value that snapshots encode as an array, starting with the name of its class."""
+class _Entry(Stored, frozen=True, tag=True):
+    """An entry. Its encoding starts with the name of its class."""
 
 
-class EventEntry(_Stored, frozen=True):
+class EventEntry(_Entry, frozen=True):
     """An incoming event and how the seat handled it.
 
     `name` and `timestamp` are None for a message that was rejected before it reached the shard.
@@ -40,23 +42,21 @@ class EventEntry(_Stored, frozen=True):
     timestamp: int | None
     """The event time, set by the producer."""
     arrival: int
-    """The arrival time, which determines whether the event met a deadline."""
-    processed_at: int | None
-    """When the worker processed the event. None in a simulation."""
+    """When the worker took the event from its queue."""
     effective_time: int
     """The event time, corrected for clock skew. Never later than the arrival time."""
     verdict: Verdict
     transition: str | None
-    """The id of the transition table entry that applied or ignored the event, if any."""
+    """The id of the `Admission` that applied or ignored the event, if any."""
     reason: str | None
     """Why the event was not applied, if `transition` is None."""
     code: str | None
-    connected: bool | None
-    """For a connection event, whether the player is connected afterwards."""
+    presence: Presence | None
+    """For a connection event, the player's presence afterwards."""
     payload: Payload
 
 
-class TransitionEntry(_Stored, frozen=True):
+class TransitionEntry(_Entry, frozen=True):
     """A change of state or deadline. `processed_at` is set only if a timer caused it."""
 
     at: int
@@ -65,21 +65,21 @@ class TransitionEntry(_Stored, frozen=True):
     trigger: str
     until: int | None
     transition: str
-    connected: bool
+    presence: Presence
     processed_at: int | None
     budget_left_ms: int | None = None
 
 
-class OutageEntry(_Stored, frozen=True):
+class OutageEntry(_Entry, frozen=True):
     """An outage from `start` to `end` that postponed the deadline to `until`."""
 
     at: int
-    start: int | None
-    end: int | None
+    start: int
+    end: int
     until: int | None
 
 
-class DecisionEntry(_Stored, frozen=True):
+class DecisionEntry(_Entry, frozen=True):
     """The action decided for the player. `at` is the deadline."""
 
     at: int
@@ -94,7 +94,7 @@ class DecisionEntry(_Stored, frozen=True):
     protection_left: int | None = None
 
 
-class AdviceEntry(_Stored, frozen=True):
+class AdviceEntry(_Entry, frozen=True):
     """Advice to sit a player out or vacate their seat after repeated automatic decisions."""
 
     at: int
@@ -104,7 +104,7 @@ class AdviceEntry(_Stored, frozen=True):
     hands: int
 
 
-class UncoveredEntry(_Stored, frozen=True):
+class UncoveredEntry(_Entry, frozen=True):
     """A notice that the service will not decide this turn."""
 
     at: int
@@ -114,17 +114,28 @@ class UncoveredEntry(_Stored, frozen=True):
 Entry = EventEntry | TransitionEntry | OutageEntry | DecisionEntry | AdviceEntry | UncoveredEntry
 
 
-class SessionSummary(_Stored, frozen=True):
+class SessionSummary(Stored, frozen=True):
     """One of the player's sessions at one instant. `id` is a digest of the session id."""
 
     id: int
-    timestamp: int
     since: int
     status: int
     """A `SessionStatus` value."""
 
 
-class TurnHistory(_Stored, frozen=True):
+class Facts(Stored, frozen=True):
+    """Totals for a turn up to its decision or closing. They hold even if entries were dropped."""
+
+    presence: Presence
+    disconnects: int
+    reconnects: int
+    grace_used: int
+    """The grace time after the turn that was not caused by the operator."""
+    disconnected_at: int | None
+    """When the player's last session ended, if they were not connected throughout."""
+
+
+class TurnHistory(Stored, frozen=True):
     """An immutable, bounded history of one turn."""
 
     turn_id: str
@@ -141,6 +152,7 @@ class TurnHistory(_Stored, frozen=True):
     """The player's sessions when their time ran out, if they counted as connected."""
     timed_out_at: int | None = None
     """When the player's time ran out, if they counted as connected."""
+    facts: Facts | None = None
 
     def add(self, *entries: Entry) -> TurnHistory:
         """Return a copy with entries appended, dropping the least important beyond the limit."""
@@ -152,26 +164,10 @@ class TurnHistory(_Stored, frozen=True):
         return replace(self, entries=tuple(kept), omitted=omitted)
 
 
-class TurnStart(_Stored, frozen=True):
-    """Stands in for the history of a turn in which nothing has happened since an ordinary start.
-
-    It holds the parts of the start's `EventEntry` that the seat does not.
-    """
-
-    id: str
-    source: str
-    timestamp: int
-    arrival: int
-    processed_at: int | None
-    transition: str
-    values: tuple[Any, ...]
-    """The values of the event type's `audit_fields`."""
-
-
 def empty_history(turn: Turn) -> TurnHistory:
     """Return an empty history for a turn whose start was not recorded."""
     policy = (turn.policy.name, turn.policy.digest)
-    return TurnHistory(turn.turn_id, turn.hand_id, turn.player_id, turn.started, policy)
+    return TurnHistory(turn.turn_id, turn.hand_id, turn.player_id, turn.clock.started, policy)
 
 
 def _importance(entry: Entry) -> int:
@@ -181,18 +177,16 @@ def _importance(entry: Entry) -> int:
     return int(entry.verdict == "applied")
 
 
-def load(data: object) -> TurnHistory | TurnStart | None:
+def load(data: object) -> TurnHistory | None:
     """Rebuild a history from its decoded JSON, or return None if it is unreadable.
 
     An unreadable history must not prevent the turn from being restored and decided.
     """
     try:
-        history: TurnHistory | TurnStart = convert(data, TurnHistory | TurnStart)
+        history = convert(data, TurnHistory)
     except ValidationError:
         return None
-    if isinstance(history, TurnHistory):
-        return replace(history, entries=tuple(map(_freeze_payload, history.entries)))
-    return replace(history, values=tuple(map(_freeze, history.values)))
+    return replace(history, entries=tuple(map(_freeze_payload, history.entries)))
 
 
 def _freeze_payload(entry: Entry) -> Entry:

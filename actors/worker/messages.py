@@ -9,7 +9,6 @@ from msgspec.structs import replace
 from actors.broker.slots import BROADCAST_KEY, GROUPS, SLOTS, routing_key, slot_of
 from actors.broker.topology import DEAD_LETTER_EXCHANGE, DECISIONS, EVENTS
 from actors.broker.transport import ORIGINAL_PUBLISHER_HEADER, Delivery, Headers, Message
-from statecharts.base.states import State, Trigger
 from statecharts.base.time import to_rfc3339
 from statecharts.messages import batches, events
 from statecharts.messages.errors import EventRejectedError
@@ -34,18 +33,6 @@ PUBLISHER = "publisher"
 
 _BOUND_PREFIXES = {*GROUPS, *map(str, range(SLOTS))}
 _SOURCE = re.compile(rb'"source"\s*:\s*("(?:[^"\\]|\\.){1,2048}+")')
-_ROUTINE_CHANGES = ({State.IDLE, State.ACTING}, {State.IDLE, State.DISCARDING})
-
-
-def should_publish(output: Output, *, all_changes: bool) -> bool:
-    """Return whether to publish an output. Routine turn starts and ends require `all_changes`."""
-    return (
-        all_changes
-        or not isinstance(output, SeatChanged)
-        or {output.from_, output.to} not in _ROUTINE_CHANGES
-        or output.trigger is Trigger.DEADLINE  # The engine must now handle the timeout.
-        or output.starts_late  # Otherwise the engine would time the turn out too early.
-    )
 
 
 def output_message(output: Output) -> Message:

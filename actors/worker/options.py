@@ -1,6 +1,5 @@
 """Worker options."""
 
-import math
 from dataclasses import dataclass
 
 from actors.broker.topology import DEFAULT_RETENTION, Retention
@@ -8,8 +7,6 @@ from actors.worker.permissions import Publishers
 
 COMMIT_INTERVAL_SECONDS = 0.1
 """The default of `seatwarden run`. A bare `Options()` commits without delay."""
-STALL_THRESHOLD_SECONDS = 0.2
-"""The value used by `seatwarden run`. A bare `Options()` disables stall detection."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -19,7 +16,6 @@ class Options:
     prefetch: int = 1000
     commit_batch_size: int = 256
     commit_interval_seconds: float = 0.0
-    trust_broker_timestamps: bool = False
     max_clock_lag: float = 2.0
     lease_seconds: float = 5.0
     shards: int = 8
@@ -29,8 +25,6 @@ class Options:
     all_changes: bool = False
     reconnect_timeout_seconds: float = 300.0
     publishers: Publishers | None = None
-    stall_threshold_seconds: float = math.inf
-    """A longer pause of the process is a stall, after which deliveries are treated as a backlog."""
 
     @property
     def max_retained(self) -> int:

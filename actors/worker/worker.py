@@ -22,7 +22,6 @@ from actors.shard.spans import Exporter
 from actors.worker import layout
 from actors.worker.layout import LayoutError
 from actors.worker.lease import ActivePolicies, WorkerContext
-from actors.worker.mailbox import StallDetector
 from actors.worker.options import Options
 from actors.worker.replies import ReplyPublisher
 from actors.worker.supervisor import (
@@ -177,7 +176,6 @@ class Worker:
                 setting=options.shards,
                 hint="run `seatwarden reshard` to change the number of shards",
             )
-        stall_detector = StallDetector(self._clock, options.stall_threshold_seconds)
         context = WorkerContext(
             connection,
             self._active,
@@ -186,7 +184,6 @@ class Worker:
             self._log,
             self.metrics,
             self._name,
-            stall_detector,
             self._replies,
             exporter=self._exporter,
         )
@@ -206,7 +203,6 @@ class Worker:
                 background = [
                     tasks.create_task(self._fail_when_lost(connection)),
                     tasks.create_task(rebalance(connection, self.supervisors)),
-                    tasks.create_task(stall_detector.run()),
                     tasks.create_task(self._maintain_topology(connection, active_layout)),
                 ]
                 await asyncio.gather(
