@@ -19,14 +19,17 @@ from actors.audit.facts import Event, find_decision, find_ending, has_no_session
 from actors.broker.streams import StreamMissingError
 from actors.broker.transport import Connection
 from actors.shard import late_reports, timeline
+from actors.shard.gateways import GatewayStatus
+from actors.shard.history import EventEntry
 from actors.shard.shard import ENGINE_TIMEOUT, find_unapplied
 from actors.worker import layout
 from actors.worker.journal import JournalError, Record
+from statecharts.base.digests import digest64
 from statecharts.base.states import Trigger
 from statecharts.base.time import SECOND, from_rfc3339
 from statecharts.messages.outputs import EventRefused
 from statecharts.messages.payloads import EVENT_TYPES, Producer, full_type
-from statecharts.model.presence import latest_session
+from statecharts.model.presence import Presence, SessionResets, SessionStatus
 from statecharts.model.seat import Seat
 from statecharts.policies.policy import Policy
 
@@ -38,11 +41,11 @@ SKEW_SAMPLES = 20
 """A clock is judged by this many of its source's latest events, so that a correction shows soon."""
 MIN_OCCURRENCES = 3
 """Fewer occurrences may be no more than delayed or reordered events."""
-APPLY_WITHIN = 2 * SECOND
-"""A turn that closes in another way within this time of its decision may have crossed it."""
+MAX_DELAY = 2 * SECOND
+"""Two things that happen within this time of each other may have crossed in transit."""
 _REFUSAL = full_type(EventRefused.name)
-_UNDATED = (None, Trigger.PLAYER_DISCONNECTED, Trigger.GATEWAY_EXPIRED, Trigger.TABLE_PAUSED)
-"""Events whose time is missing or may be backdated, and so says nothing about a clock."""
+_BACKDATED = (Trigger.PLAYER_DISCONNECTED, Trigger.GATEWAY_EXPIRED, Trigger.TABLE_PAUSED)
+"""Events whose time may be backdated, and so says nothing about a clock."""
 
 
 @dataclass
@@ -54,9 +57,10 @@ class Traffic:
         sources: The role and `source` of each engine and gateway.
         refusals: The number of rejected events, by source and code.
         refusal_details: The latest reason for each of those.
-        delays: By source, how long after their own time its latest events were processed.
+        delays: By source, how long after their own time its latest events arrived.
         sessionless: The seats at which a player had a turn without any reported session.
         acted_while_disconnected: The seat of each turn that a disconnected player played.
+        outlived_resets: By gateway digest, the seats of sessions that were active after its reset.
         late_reports: By gateway, the seat of each late report that cost a player something.
         ignored: By engine, the seat of each turn that it closed without applying the decision.
         stuck: By engine, the seats whose decided turn is still open after `ENGINE_TIMEOUT`.
@@ -74,6 +78,7 @@ class Traffic:
     )
     sessionless: set[str] = field(default_factory=set)
     acted_while_disconnected: list[str] = field(default_factory=list)
+    outlived_resets: defaultdict[int, list[str]] = field(default_factory=lambda: defaultdict(list))
     late_reports: defaultdict[str, list[str]] = field(default_factory=lambda: defaultdict(list))
     ignored: defaultdict[str, list[str]] = field(default_factory=lambda: defaultdict(list))
     stuck: defaultdict[str, list[str]] = field(default_factory=lambda: defaultdict(list))
@@ -102,40 +107,60 @@ class Traffic:
         seats = [entry.value for entry in entries]
         for engine, waiting in find_unapplied(seats, state.last_heartbeat or 0).items():
             self.stuck[engine] += map(_subject, waiting)
-        active = [entry.value for entry in entries if entry.last_arrival >= self.since]
-        self.tables.append(len({seat.table_id for seat in active}))
-        self.sources.update((Producer.GATEWAY, item.source) for item in state.changes.gateways)
-        for seat in active:
-            if _lacks_session(seat):
-                self.sessionless.add(_subject(seat))
-            if turn := seat.turn:
-                self.sources.add((Producer.ENGINE, turn.engine))
-                self.policies[turn.policy.digest] = turn.policy
+        active = [entry for entry in entries if entry.last_arrival >= self.since]
+        self.tables.append(len({entry.value.table_id for entry in active}))
+        resets = state.changes.resets_by_gateway()
+        for entry in active:
+            self._add_seat(entry.value, resets)
+            for event in entry.history.entries if entry.history else ():
+                if isinstance(event, EventEntry) and event.name and event.timestamp:
+                    self._add_event(event.name, event.source, event.arrival - event.timestamp)
+        for gateway in state.changes.gateways:
+            self.sources.add((Producer.GATEWAY, gateway.source))
+            if gateway.status is GatewayStatus.LIVE and gateway.expires_at and gateway.published:
+                ttl_start = gateway.expires_at - gateway.ttl  # No later than the arrival.
+                self.delays[gateway.source].append(ttl_start - gateway.published)
+
+    def _add_seat(self, seat: Seat, resets: SessionResets) -> None:
+        if _lacks_session(seat):
+            self.sessionless.add(_subject(seat))
+        if turn := seat.turn:
+            self.sources.add((Producer.ENGINE, turn.engine))
+            self.policies[turn.policy.digest] = turn.policy
+        for session in seat.sessions:
+            # A disconnect is dated at the session's last activity.
+            if session.connected_at is not None and any(
+                session.opened < reset.date < end.date - MAX_DELAY and end.arrival >= self.since
+                for reset in resets.get(session.source, ())
+                for end in session.disconnects
+            ):
+                self.outlived_resets[session.source].append(_subject(seat))
 
     def _add_turn(self, seat: str, data: Event) -> None:
         entries = data["entries"]
         events = [entry for entry in entries if entry["kind"] == "event"]
         for event in events:
-            self._add_event(event)
+            if event["type"]:  # An undecodable message has no type or time.
+                delay = from_rfc3339(event["arrival"]) - from_rfc3339(event["time"])
+                self._add_event(event["type"], event["source"], delay)
         if has_no_session(data):
             self.sessionless.add(seat)
         decision, ending = find_decision(entries), find_ending(entries)
         assert ending is not None  # noqa: S101 - checked by the caller
-        statuses = [entry["connected"] for entry in entries if "connected" in entry]
-        if ending.by == "player" and not statuses[-1]:
+        presence = [entry["presence"] for entry in entries if "presence" in entry][-1]
+        if ending.by == "player" and presence == Presence.DISCONNECTED:
             self.acted_while_disconnected.append(seat)
         start = next((event for event in events if event["type"] == Trigger.TURN_STARTED), None)
         if decision and start and ending.by != "decision" and not start["payload"].get("shadow"):
             waited = from_rfc3339(ending.at) - from_rfc3339(decision["processed_at"])
-            if waited > APPLY_WITHIN:
+            if waited > MAX_DELAY:
                 self.ignored[start["source"]].append(seat)
 
-    def _add_event(self, event: Event) -> None:
-        if (declared := EVENT_TYPES.get(event["type"])) and len(declared.producers) == 1:
-            self.sources.update((role, event["source"]) for role in declared.producers)
-        if event["type"] not in _UNDATED:
-            delay = from_rfc3339(event["processed_at"]) - from_rfc3339(event["time"])
-            self.delays[event["source"]].append(delay)
+    def _add_event(self, name: str, source: str, delay: int) -> None:
+        if (declared := EVENT_TYPES.get(name)) and len(declared.producers) == 1:
+            self.sources.update((role, source) for role in declared.producers)
+        if name not in _BACKDATED:
+            self.delays[source].append(delay)
 
 
 def _subject(seat: Seat) -> str:
@@ -144,10 +169,11 @@ def _subject(seat: Seat) -> str:
 
 def _lacks_session(seat: Seat) -> bool:
     """Return whether the player of the open or latest turn has no reported session."""
+    statuses = {session.status for session in seat.sessions if session.player == seat.player}
     if seat.turn is not None:
-        return latest_session(seat.sessions, seat.player) is None
-    # The player may have left since, but that keeps a trace of their sessions.
-    return bool(seat.player) and all(session.player != seat.player for session in seat.sessions)
+        return statuses <= {SessionStatus.GONE}
+    # The player may have left since their turn, so a session that is gone counts.
+    return bool(seat.player) and not statuses
 
 
 async def check_integration(connection: Connection, context: CheckContext) -> list[Finding]:
@@ -259,12 +285,22 @@ async def _find_shared_sources(connection: Connection, traffic: Traffic) -> list
                 f"{stats.consumers} processes share the source {source};\n"
                 f"each message in the queue {queue} reaches only one of them"
             )
-            remedy = (
-                "Give each process its own `source`, also each worker of a pre-fork server,\n"
-                f"and create its queue with `seatwarden topology add-{role.value} SOURCE`."
-            )
-            findings.append(Finding("sources", Level.ERROR, message, remedy))
+            findings.append(Finding("sources", Level.ERROR, message, _own_source(role)))
+    names = {digest64(source): source for _, source in traffic.sources}
+    for digest, seats in traffic.outlived_resets.items():
+        message = (
+            f"several processes seem to share the source {names.get(digest, 'of a gateway')};\n"
+            f"its sessions at {_format_seats(seats)} were still active after its `gateway.reset`"
+        )
+        findings.append(Finding("sources", Level.WARNING, message, _own_source(Producer.GATEWAY)))
     return findings
+
+
+def _own_source(role: Producer) -> str:
+    return (
+        "Give each process its own `source`, also each worker of a pre-fork server,\n"
+        f"and create its queue with `seatwarden topology add-{role.value} SOURCE`."
+    )
 
 
 async def _diagnose_stuck(connection: Connection, engine: str, seats: list[str]) -> Finding:

@@ -7,6 +7,7 @@ from typing import Any
 
 from msgspec.structs import replace
 
+from actors.shard import shadow
 from actors.shard.history import (
     AdviceEntry,
     DecisionEntry,
@@ -42,11 +43,11 @@ _OTHER_TURN_FIELDS = ("hand_id", "turn_id")
 
 def record_step(
     actor: SeatActor, outcome: Outcome, *, skip_uneventful: bool
-) -> Iterator[Timeline | LateReport]:
+) -> Iterator[Timeline | LateReport | shadow.Comparison]:
     """Add a step to its seat's history, and yield the audit records that it completes.
 
     Args:
-        actor: The seat's actor, whose `history` and `timeouts` are updated.
+        actor: The seat's actor, whose `history`, `timeouts` and `shadows` are updated.
         outcome: The record of the step.
         skip_uneventful: Whether to discard a turn that a connected player played in time.
     """
@@ -60,6 +61,9 @@ def record_step(
         yield from _append(actor, actor.history, outcome)
     if outcome.admission is Admission.TURN_STARTED:
         yield from _append(actor, _new_history(outcome), outcome)
+    if actor.shadows or shadow.is_engine_timeout(outcome):
+        actor.shadows, comparisons = shadow.follow(actor.shadows, outcome)
+        yield from comparisons
 
 
 def record_rejection(

@@ -4,6 +4,7 @@ from msgspec import Struct
 
 from actors.shard.history import TurnHistory
 from actors.shard.late_reports import Timeout
+from actors.shard.shadow import Shadow
 from actors.shard.storms import Player
 from statecharts.model.seat import Seat
 
@@ -18,5 +19,7 @@ class SeatActor(Struct, gc=False):
     """History of the current turn, if the shard records histories."""
     timeouts: tuple[Timeout, ...] = ()
     """Recent timeouts for which a disconnect may still be reported."""
+    shadows: tuple[Shadow, ...] = ()
+    """Recent turns that the engine timed out, and that would still be open under the policy."""
     player: Player | None = None
     """The player as last counted by the storm detector."""

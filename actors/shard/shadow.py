@@ -1,8 +1,42 @@
-"""Compare an engine's own timeouts with the policy, for the shadow mode report."""
+"""Compare an engine's own timeouts with the policy, for the shadow mode report.
 
+When an engine times a player out, a copy of the seat keeps that turn open. The copy's forecast is
+the policy's answer. Later connection events are applied to the copy too, and if one changes the
+answer, a new revision of the audit record is written. Copies need no timers, publish nothing and
+affect no decision. Times are microseconds since the Unix epoch.
+"""
+
+import math
+from collections.abc import Iterator, Mapping, Sequence
 from enum import StrEnum
+from typing import Any, NamedTuple
+
+from msgspec import convert
+from msgspec.structs import replace
+
+from statecharts import machine
+from statecharts.base.digests import digest128
+from statecharts.base.states import OPEN_STATES, PRESENCE_TRIGGERS, State, Trigger
+from statecharts.base.time import SECOND, to_rfc3339
+from statecharts.machine import Outcome
+from statecharts.messages.events import Event
+from statecharts.messages.outputs import SOURCE
+from statecharts.messages.payloads import TurnActed
+from statecharts.model import seat as seats
+from statecharts.model.context import ShardContext
+from statecharts.model.presence import Presence
+from statecharts.model.seat import Seat
+from statecharts.model.step import TimerFired
+from statecharts.model.stored import Stored
+from statecharts.model.turn import Turn
+from statecharts.policies.policy import Policy
 
 TYPE = "seatwarden.turn.comparison.v1"
+MAX_SHADOWS = 16
+"""The number of timeouts that are followed at one seat at a time."""
+TOLERANCE = SECOND // 2
+"""An engine's timer and the service's never expire at quite the same instant."""
+_FOLLOWED = {*PRESENCE_TRIGGERS, Trigger.TABLE_PAUSED, Trigger.TABLE_RESUMED}
 
 
 class Result(StrEnum):
@@ -12,3 +46,156 @@ class Result(StrEnum):
     OTHER_ACTION = "other_action"
     CUT_OFF = "cut_off"
     """The policy would have given the player more time."""
+
+
+class Finding(Stored, frozen=True):
+    """The result for one timeout, with the policy's decision if it would have made one."""
+
+    result: Result
+    returned: bool = False
+    """Whether a player who was cut off reconnected in time. They then need no decision."""
+    action: str | None = None
+    rule: str | None = None
+    deadline: int | None = None
+
+
+class Shadow(Stored, frozen=True):
+    """A turn that its engine closed at `closed_at`, continued under the policy."""
+
+    seat: Seat
+    closed_at: int
+    engine_action: str | None
+    time_ended: int = 0
+    """The last expiry, since `closed_at`, of a timer that was the player's time to act."""
+    finding: Finding | None = None
+    """The finding of the latest record."""
+    revision: int = 0
+
+
+class Comparison(NamedTuple):
+    """The audit record of a finding. Readers keep the greatest `revision` for each turn."""
+
+    turn: Turn
+    shadow: Shadow
+    finding: Finding
+
+    def as_json(self) -> dict[str, Any]:
+        """Return the CloudEvent, as JSON types."""
+        turn, shadow, finding = self
+        table_id, number = shadow.seat.table_id, shadow.seat.number
+        identity = table_id, number, turn.turn_id, shadow.closed_at, shadow.revision
+        return {
+            "specversion": "1.0",
+            "id": digest128(TYPE, *identity),
+            "source": SOURCE,
+            "type": TYPE,
+            "time": to_rfc3339(shadow.closed_at),
+            "subject": f"{table_id}/{number}",
+            "datacontenttype": "application/json",
+            "data": {
+                "table_id": table_id,
+                "seat": number,
+                "hand_id": turn.hand_id,
+                "turn_id": turn.turn_id,
+                "player_id": turn.player_id,
+                "started_at": to_rfc3339(turn.clock.started),
+                "policy": {"name": turn.policy.name, "digest": turn.policy.digest},
+                "revision": shadow.revision,
+                "engine_action": shadow.engine_action,
+                "result": finding.result.value,
+                "returned": finding.returned,
+                **_encode_decision(finding),
+            },
+        }
+
+
+def _encode_decision(finding: Finding) -> dict[str, Any]:
+    if finding.deadline is None:
+        return {}
+    deadline = to_rfc3339(finding.deadline)
+    return {"action": finding.action, "rule": finding.rule, "deadline": deadline}
+
+
+def is_engine_timeout(outcome: Outcome) -> bool:
+    """Return whether a step closed a turn with an action that the engine chose."""
+    data = outcome.cause.data if isinstance(outcome.cause, Event) else None
+    is_closed = outcome.before.turn is not None and outcome.seat.turn is None
+    return is_closed and isinstance(data, TurnActed) and data.by == "engine"
+
+
+def load(values: Sequence[Any], policies: Mapping[str, Policy]) -> Shadow:
+    """Restore a shadow from its decoded JSON. The arguments and errors are those of `seat.load`."""
+    seat, *others = values
+    return convert([seats.load(seat, policies), *others], Shadow)
+
+
+def follow(
+    shadows: tuple[Shadow, ...], outcome: Outcome
+) -> tuple[tuple[Shadow, ...], list[Comparison]]:
+    """Apply a step of the real seat to its shadows.
+
+    Returns:
+        The shadows whose finding can still change, and the audit records to write.
+    """
+    remaining, records = [], []
+    for shadow, is_changed in _step_all(shadows, outcome):
+        turn = shadow.seat.turn
+        if turn and is_changed and (finding := _judge(shadow, outcome.context)) != shadow.finding:
+            revised = replace(shadow, finding=finding, revision=shadow.revision + 1)
+            records.append(Comparison(turn, revised, finding))
+        else:
+            revised = shadow
+        if revised.seat.state in OPEN_STATES and not (revised.finding and revised.finding.returned):
+            remaining.append(revised)
+    return tuple(remaining[-MAX_SHADOWS:]), records
+
+
+def _step_all(shadows: tuple[Shadow, ...], outcome: Outcome) -> Iterator[tuple[Shadow, bool]]:
+    """Yield each shadow after a step, including a new one, and whether it received an event."""
+    event, context = outcome.cause, outcome.context
+    if not isinstance(event, Event):
+        yield from ((shadow, False) for shadow in shadows)
+        return
+    for earlier in shadows:
+        # An event that waited in the queue is in time if it happened before the deadline.
+        shadow = _advance(earlier, max(outcome.date, context.last_tick or 0), context)
+        turn = shadow.seat.turn
+        if turn and event.name in _FOLLOWED and shadow.seat.state in OPEN_STATES:
+            seat = machine.step(shadow.seat, event, outcome.at, turn.policy, context).seat
+            yield replace(shadow, seat=seat), True
+        else:
+            yield shadow, False
+    if is_engine_timeout(outcome):
+        seat = replace(outcome.before, closed_turns=())
+        yield Shadow(seat, outcome.at, event.payload(TurnActed).action), True
+
+
+def _advance(shadow: Shadow, before: float, context: ShardContext) -> Shadow:
+    """Fire a shadow's deadlines that are earlier than a time."""
+    seat, time_ended = shadow.seat, shadow.time_ended
+    while seat.turn and (due := seat.deadline) is not None and due < before:
+        if seat.state is not State.BUFFER:  # The buffer only waits for events in transit.
+            time_ended = due
+        seat = machine.step(seat, TimerFired(due), due, seat.turn.policy, context).seat
+    return replace(shadow, seat=seat, time_ended=time_ended)
+
+
+def _judge(shadow: Shadow, context: ShardContext) -> Finding:
+    """Return the finding if no more events arrive."""
+    seat, end = shadow.seat, _advance(shadow, math.inf, context)
+    is_paused = end.seat.state in OPEN_STATES
+    decision = end.seat.turn and end.seat.turn.decision
+    if is_paused or end.time_ended > shadow.closed_at + TOLERANCE:
+        was_lost = seat.state is State.RETURNED or (seat.turn and seat.turn.disconnects)
+        if was_lost and seat.presence() is Presence.CONNECTED:
+            return Finding(Result.CUT_OFF, returned=True)
+        result = Result.CUT_OFF
+    elif not decision or decision.action == (shadow.engine_action or "").lower():
+        result = Result.SAME_ACTION  # Without a decision, the policy leaves it to the engine.
+    else:
+        result = Result.OTHER_ACTION
+    if not decision:
+        return Finding(result)
+    return Finding(
+        result, action=decision.action.value, rule=decision.rule.value, deadline=decision.at
+    )

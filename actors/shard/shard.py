@@ -19,6 +19,7 @@ from actors.shard.history import empty_history
 from actors.shard.late_reports import LateReport
 from actors.shard.queries import describe_seat
 from actors.shard.seat_actor import SeatActor
+from actors.shard.shadow import Comparison
 from actors.shard.snapshots import SeatKey, ShardSnapshot
 from actors.shard.store import SWEEP_INTERVAL, DeadlineQueue, Seats, SeatStore, Tables
 from actors.shard.storms import DISCONNECT_TRIGGERS, StormDetector
@@ -79,7 +80,7 @@ class GatewayExpired(NamedTuple):
     source: str
 
 
-Observation = Outcome | Timeline | LateReport | GatewayExpired | Exception
+Observation = Outcome | Timeline | LateReport | Comparison | GatewayExpired | Exception
 """A step, an audit record that it completed, an expiry or an internal error."""
 
 
@@ -412,7 +413,7 @@ class Shard:
         self.observer(outcome)
         if self._histories == "none":
             return
-        if actor.history or actor.timeouts:
+        if actor.history or actor.timeouts or actor.shadows:
             self._store.mark_changed(_key(actor))
         skip = self._histories == "eventful"
         try:
@@ -420,7 +421,7 @@ class Shard:
                 *recorder.record_step(actor, outcome, skip_uneventful=skip)
             ]
         except Exception as error:  # noqa: BLE001 - recording must never prevent a decision
-            actor.history, records = None, [error]
+            actor.history, actor.shadows, records = None, (), [error]
         for record in records:
             self.observer(record)
 
@@ -498,7 +499,7 @@ def find_unapplied(seats: Iterable[Seat], now: int) -> dict[str, list[Seat]]:
     """Return, by engine, the seats whose turn is still open `ENGINE_TIMEOUT` after its decision."""
     by_engine: dict[str, list[Seat]] = {}
     for seat in seats:
-        if seat.turn and (decision := seat.turn.decision):
+        if seat.turn and not seat.turn.is_shadow and (decision := seat.turn.decision):
             made_at = decision.at + decision.late_ms * MILLISECOND
             if now - made_at >= ENGINE_TIMEOUT:
                 by_engine.setdefault(seat.turn.engine, []).append(seat)

@@ -10,10 +10,11 @@ from typing import Any, Generic, TypeVar
 
 from msgspec import Struct, convert
 
-from actors.shard import history
+from actors.shard import history, shadow
 from actors.shard.gateways import Gateway
 from actors.shard.history import TurnHistory
 from actors.shard.late_reports import Timeout
+from actors.shard.shadow import Shadow
 from statecharts.model import seat as seats
 from statecharts.model.clock import Interval
 from statecharts.model.context import ShardContext, Storm
@@ -37,6 +38,8 @@ class SnapshotEntry(Struct, Generic[Value], frozen=True, array_like=True, gc=Fal
     """The history of a seat's current turn, if the shard records histories."""
     timeouts: tuple[Timeout, ...] = ()
     """A seat's recent timeouts for which a disconnect may still be reported."""
+    shadows: tuple[Shadow, ...] = ()
+    """A seat's recent turns that are still being compared with the policy."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -84,10 +87,12 @@ def load_seat(data: Sequence[Any], policies: Mapping[str, Policy]) -> SnapshotEn
     Raises:
         SnapshotError: If the seat cannot be restored.
     """
-    seat_data, last_arrival, history_data, timeout_data, *_ = data
+    seat_data, last_arrival, history_data, timeout_data, shadow_data, *_ = data
     turn_history = None if history_data is None else history.load(history_data)
     timeouts = convert(timeout_data, tuple[Timeout, ...]) if timeout_data else ()
-    return SnapshotEntry(seats.load(seat_data, policies), last_arrival, turn_history, timeouts)
+    shadows = tuple(shadow.load(values, policies) for values in shadow_data)
+    seat = seats.load(seat_data, policies)
+    return SnapshotEntry(seat, last_arrival, turn_history, timeouts, shadows)
 
 
 def dumped_seat_key(data: Sequence[Any]) -> SeatKey:

@@ -162,7 +162,7 @@ class SeatStore:
         for key in seat_entries:
             if (table := self.tables.get(key[0])) and (actor := table.seats.get(key[1])):
                 seat_entries[key] = SnapshotEntry(
-                    actor.seat, actor.last_arrival, actor.history, actor.timeouts
+                    actor.seat, actor.last_arrival, actor.history, actor.timeouts, actor.shadows
                 )
         table_entries: Tables = dict.fromkeys(tables)
         for table_id in table_entries:
@@ -187,6 +187,7 @@ class SeatStore:
                 actor = SeatActor(seat.value, seat.last_arrival)
                 if keep_histories:
                     actor.history, actor.timeouts = seat.history, seat.timeouts
+                    actor.shadows = seat.shadows
                 self.tables[table_id].seats[number] = actor
                 yield (table_id, number), actor
 

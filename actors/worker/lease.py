@@ -26,6 +26,7 @@ from actors.shard import audit_messages
 from actors.shard.spans import Commit, Exporter, SpanCollector
 from actors.worker.journal import Journal, LeaseLossReason, LeaseLostError, Owner, Record
 from actors.worker.journal.reader import garbage_collector
+from actors.worker.journal.records import policies_in_use
 from actors.worker.mailbox import AdaptiveBatcher, Mailbox
 from actors.worker.options import Options
 from actors.worker.outbox import Outbox
@@ -196,8 +197,7 @@ class Lease:
     def _restore(self, restored: Record) -> None:
         context = self._context
         options, clock = context.options, context.clock
-        turns = (seat.value.turn for seat in restored.changes.seats.values() if seat)
-        self._known_policies = {turn.policy.digest: turn.policy for turn in turns if turn}
+        self._known_policies = policies_in_use(restored.changes)
         """Every policy that a turn may have, including those since replaced, by digest."""
         self._processor = DeliveryProcessor(
             context.active.policies,

@@ -17,6 +17,7 @@ from actors.broker.slots import SLOTS, is_routed_correctly
 from actors.broker.topology import is_probe
 from actors.broker.transport import Delivery, Message
 from actors.shard.late_reports import LateReport
+from actors.shard.shadow import Comparison
 from actors.shard.shard import (
     EventResult,
     GatewayExpired,
@@ -92,7 +93,7 @@ class DeliveryProcessor:
         )
         self.shard.restore(restored.changes)
         self.spans = spans
-        self.audit: list[Timeline | LateReport] = []
+        self.audit: list[Timeline | LateReport | Comparison] = []
         """Audit records. The caller commits them and clears the list."""
         self._slots = slots
         self.last_heartbeat = restored.last_heartbeat
@@ -427,7 +428,7 @@ class DeliveryProcessor:
             case Outcome():
                 if self.spans is not None:
                     self.spans.record_step(observation)
-            case Timeline():
+            case Timeline() | Comparison():
                 self.audit.append(observation)
             case LateReport():
                 self.audit.append(observation)

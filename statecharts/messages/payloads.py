@@ -166,7 +166,7 @@ class SessionPayload(PlayerPayload):
     audit_fields=(
         "hand_id", "turn_id", "player_id", "turn_seconds", "format", "kind", "variant", "street",
         "policy", "connected", "to_call", "contributed", "contributed_voluntarily", "pots",
-        "big_blind", "stack", "time_bank_seconds", "chosen", "protection_left",
+        "big_blind", "stack", "time_bank_seconds", "chosen", "protection_left", "shadow",
     ),
     example={
         "hand_id": "h77", "turn_id": "h77-12", "player_id": "p9", "turn_seconds": 20,
@@ -202,6 +202,9 @@ class TurnStarted(PlayerPayload, TurnPayload, HandPayload):
 
     stack: Amount | None = None
     """The player's remaining chips. A betting turn with a stack of 0 is rejected."""
+
+    shadow: bool | None = None
+    """Whether the engine's own timer is in charge, so that it will not apply the decision."""
 
 
 class TimeBankTurn(TurnStarted):

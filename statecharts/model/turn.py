@@ -125,6 +125,8 @@ class Turn(Struct, array_like=True, gc=False):
     """The decision, kept for queries until the engine closes the turn."""
     refund: Account | None = None
     """The player's account before this turn was charged to it."""
+    is_shadow: bool = False
+    """Whether the engine has announced that it will not apply the decision."""
 
     @property
     def timer_end(self) -> int:

@@ -167,7 +167,9 @@ class Checkpoint:
 
 def policies_in_use(snapshot: ShardSnapshot) -> dict[str, Policy]:
     """Return the policies of a snapshot's turns, by digest."""
-    turns = (entry.value.turn for entry in snapshot.seats.values() if entry)
+    entries = [entry for entry in snapshot.seats.values() if entry]
+    turns = [entry.value.turn for entry in entries]
+    turns += (shadow.seat.turn for entry in entries for shadow in entry.shadows)
     return {turn.policy.digest: turn.policy for turn in turns if turn}
 
 

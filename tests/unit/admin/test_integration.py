@@ -135,6 +135,11 @@ async def test_players_who_act_after_another_process_reset_their_source(
     assert finding.check == "sessions"
     assert "own `source`" in finding.remedy
 
+    await harness.publish("player.disconnected", SESSION, attributes=GATEWAY)
+    _, shared = await diagnose(harness)
+    assert shared.check == "sources"
+    assert "/gateway" in shared.message
+
 
 @pytest.mark.parametrize("role", Producer)
 async def test_shared_source(harness: WorkerHarness, role: Producer) -> None:
@@ -211,6 +216,29 @@ async def test_engine_clock(harness: WorkerHarness, offset: float, expected: str
     findings = await diagnose(harness)
     assert [finding.check for finding in findings] == (["clock skew"] if expected else [])
     assert all(f"/engine is {expected}" in finding.message for finding in findings)
+
+
+@pytest.mark.parametrize(("offset", "expected"), [(5, "ahead"), (-5, "behind"), (0, None)])
+async def test_clocks_are_checked_without_any_recorded_turn(
+    offset: float, expected: str | None
+) -> None:
+    async with running_worker(shards=3, policy_set=with_storm_threshold(1)) as harness:
+        await harness.advance(1)
+        for table in ("t1", "t2", "t3"):
+            await connect(harness, f"{table}/1")
+        date = now(harness) + offset
+        for table in ("t1", "t2", "t3"):
+            turn = {**TURN, "turn_id": "u1"}
+            await harness.publish("turn.started", turn, subject=f"{table}/1", seconds=date)
+        heartbeat = {"ttl_seconds": 60}
+        await harness.publish(
+            "gateway.heartbeat", heartbeat, key=BROADCAST_KEY, seconds=date, attributes=GATEWAY
+        )
+        messages = [finding.message for finding in await diagnose(harness)]
+    assert len(messages) == (2 if expected else 0)
+    for source, message in zip(("/engine", "/gateway"), messages, strict=False):
+        assert source in message
+        assert f" s {expected}" in message
 
 
 @pytest.mark.parametrize(("shards", "checks"), [(8, ["storms"]), (1, [])])

@@ -114,9 +114,7 @@ async def test_counts_equal_the_bots_record(
     assert f"Cut off early: {expected['cut_off']} Back in time: {expected['back_in_time']}" in text
 
 
-@pytest.mark.parametrize(
-    ("by", "figure"), [("engine", "other_action"), ("player", "acted_late")]
-)
+@pytest.mark.parametrize(("by", "figure"), [("engine", "other_action"), ("player", "acted_late")])
 async def test_engine_with_a_longer_timer_raises_no_alarm(
     harness: WorkerHarness, console: Client, by: str, figure: str
 ) -> None:
@@ -126,12 +124,16 @@ async def test_engine_with_a_longer_timer_raises_no_alarm(
         return {finding.check for finding in findings} - {"storms"}
 
     await harness.publish("player.connected", {"player_id": "p1", "session_id": "s1"})
+    await harness.start_turn("u0", shadow=True)
+    await harness.publish("turn.acted", {"hand_id": "h1", "turn_id": "u0", "by": "engine"})
     await harness.start_turn(to_call=0, turn_seconds=1, shadow=True)
     await harness.advance(40)
     assert len(harness.decisions()) == 1
     assert not await problems()
     assert not any(shard.unapplied for shard in harness.worker.supervisors)
-    await harness.publish("turn.acted", {"hand_id": "h1", "turn_id": "u1", "action": "fold", "by": by})
+    await harness.publish(
+        "turn.acted", {"hand_id": "h1", "turn_id": "u1", "action": "fold", "by": by}
+    )
     assert (await read_report(harness, console))["shadow"][figure] == 1
     assert not await problems()
 
