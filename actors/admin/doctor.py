@@ -29,7 +29,6 @@ from actors.broker.transport import (
 from actors.shard import timeline
 from actors.worker import layout
 from statecharts.base.states import Trigger
-from statecharts.base.time import SECOND
 
 MIN_VERSION = (3, 10)
 CHECK_TIMEOUT_SECONDS = 10.0

@@ -33,7 +33,9 @@ _GZIP_LEVEL = 3
 """Much faster than the default, which matters in a storm, for up to a fifth more bytes."""
 
 
-def collect(outgoing: Iterable[Message], turns: Iterable[Timeline | LateReport | Comparison]) -> list[Any]:
+def collect(
+    outgoing: Iterable[Message], turns: Iterable[Timeline | LateReport | Comparison]
+) -> list[Any]:
     """Return a commit's CloudEvents. A decision is included even if its history was lost."""
     # Binding the stream to the exchange instead of copying the outputs would make every decision
     # routable, and so hide a missing engine queue.

@@ -124,6 +124,8 @@ async def test_players_who_act_after_another_process_reset_their_source(
     harness: WorkerHarness,
 ) -> None:
     await connect(harness)
+    heartbeat = {"ttl_seconds": 60}
+    await harness.publish("gateway.heartbeat", heartbeat, key=BROADCAST_KEY, attributes=GATEWAY)
     await harness.advance(1)
     reset = {"gateway": "/gateway"}
     await harness.publish("gateway.reset", reset, key=BROADCAST_KEY, attributes=GATEWAY)

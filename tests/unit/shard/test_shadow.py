@@ -1,0 +1,129 @@
+"""Comparisons of an engine's own timeouts with the policy."""
+
+from __future__ import annotations
+
+import json
+from itertools import product
+from typing import Any
+
+import msgspec
+import pytest
+
+from actors import policy as policies
+from actors.shard import snapshots
+from actors.shard.shadow import Comparison, Result
+from actors.shard.shard import Observation, Shard
+from actors.worker.journal.records import policies_in_use
+from statecharts.base.time import from_seconds, to_rfc3339
+from statecharts.messages.events import decode
+from statecharts.messages.outputs import DecisionMade, Output
+from statecharts.model.seat import dump_model
+from tests.support.workers import START, TURN, encode_event
+
+POLICIES = policies.load_bundled()
+TimedEvent = tuple[float, str, dict[str, Any]]
+"""The time in seconds after `START`, the type and the data."""
+CONNECTED: TimedEvent = (-1, "player.connected", {"player_id": "p1", "session_id": "s1"})
+LOST: TimedEvent = (5, "player.disconnected", CONNECTED[2])
+
+
+def started(at: float = 0, turn: str = "u1", **changes: Any) -> TimedEvent:
+    return at, "turn.started", {**TURN, "turn_id": turn, "turn_seconds": 10, **changes}
+
+
+def timed_out(at: float, turn: str = "u1", action: str | None = "fold") -> TimedEvent:
+    return at, "turn.acted", {"hand_id": "h1", "turn_id": turn, "action": action, "by": "engine"}
+
+
+def back(at: float, player: str = "p1") -> TimedEvent:
+    return at, "player.connected", {"player_id": player, "session_id": "s2"}
+
+
+class Run:
+    """A shard that has applied these events in order of time, and fired all its deadlines."""
+
+    def __init__(self, *events: TimedEvent) -> None:
+        observed: list[Observation] = []
+        self.shard = Shard(POLICIES, histories="eventful", observer=observed.append)
+        outputs: list[Output] = []
+        for number, (seconds, name, data) in enumerate(sorted(events, key=lambda item: item[0])):
+            at, subject = START + from_seconds(seconds), "t1" if "table" in name else "t1/1"
+            outputs += self.shard.fire(at)
+            event = decode(encode_event(name, f"e{number}", data, subject, at))
+            outputs += self.shard.apply(event, at).outputs
+        outputs += self.shard.fire(START + from_seconds(3600))
+        assert not [item for item in observed if isinstance(item, Exception)]
+        self.decisions = [item for item in outputs if isinstance(item, DecisionMade)]
+        self.records = [item.as_json() for item in observed if isinstance(item, Comparison)]
+        self.latest = {record["data"]["turn_id"]: record["data"] for record in self.records}
+
+
+@pytest.mark.parametrize("name", POLICIES.by_name)
+def test_comparison_has_the_decision_of_a_turn_that_stays_open(name: str) -> None:
+    game = POLICIES.by_name[name].covers_formats[0]
+    stakes = [{"to_call": 0}, {"contributed": 0}, {}, {"pots": [9000], "time_bank_seconds": 7}]
+    connections = [[], [LOST], [LOST, back(8)], [(11, *LOST[1:])], [LOST, back(400)]]
+    for changes, events, at in product(stakes, connections, [9, 10.1, 14, 300]):
+        turn = [CONNECTED, started(policy=name, format=game, **changes), *events]
+        expected = [(item.action, item.rule, to_rfc3339(item.at)) for item in Run(*turn).decisions]
+        data = Run(*turn, timed_out(at)).latest.get("u1", {})
+        if not data.get("returned"):
+            actual = [(data["action"], data["rule"], data["deadline"])] if "rule" in data else []
+            assert actual == expected
+
+
+@pytest.mark.parametrize(
+    ("events", "result", "returned"),
+    [
+        ([started(), timed_out(10, action="Fold")], Result.SAME_ACTION, False),
+        ([started(), timed_out(10, action=None)], Result.OTHER_ACTION, False),
+        ([started(), timed_out(9)], Result.CUT_OFF, False),
+        ([started(time_bank_seconds=30), timed_out(10)], Result.CUT_OFF, False),
+        ([started(), LOST, timed_out(27.9)], Result.SAME_ACTION, False),
+        ([started(), LOST, back(12), timed_out(15)], Result.CUT_OFF, True),
+        ([started(), LOST, timed_out(10), back(12, "p2")], Result.CUT_OFF, False),
+        ([started(), timed_out(10), back(12)], Result.CUT_OFF, True),
+        ([started(), (5, "table.paused", {}), timed_out(10)], Result.CUT_OFF, False),
+        (
+            [started(), LOST, timed_out(10), (11, "seat.vacated", {"player_id": "p1"}), back(20)],
+            Result.CUT_OFF,
+            True,
+        ),
+    ],
+    ids=[
+        "case-insensitive",
+        "unreported-action",
+        "short-timer",
+        "time-bank",
+        "end-of-grace",
+        "back-before-the-timeout",
+        "another-player",
+        "half-open-socket",
+        "paused",
+        "vacated",
+    ],
+)
+def test_result(events: list[TimedEvent], result: Result, returned: bool) -> None:
+    data = Run(CONNECTED, *events).latest["u1"]
+    assert (data["result"], data["returned"]) == (result, returned)
+
+
+def test_return_counts_for_each_turn_whose_time_was_left() -> None:
+    turns = [(started(at, f"u{at}"), timed_out(at + 10, f"u{at}")) for at in (0, 11, 22)]
+    run = Run(CONNECTED, LOST, *(event for turn in turns for event in turn), back(35))
+    assert [data["returned"] for data in run.latest.values()] == [False, True, True]
+    assert len({record["id"] for record in run.records}) == len(run.records) == 5
+    assert not policies_in_use(run.shard.snapshot()), "nothing is followed any longer"
+
+
+def test_repeated_report_is_compared_once() -> None:
+    assert len(Run(CONNECTED, started(), LOST, timed_out(10), timed_out(11)).records) == 1
+
+
+def test_shadow_is_restored_with_a_policy_that_is_no_longer_loaded() -> None:
+    snapshot = Run(CONNECTED, started(), LOST, timed_out(10)).shard.snapshot()
+    [entry] = snapshot.seats.values()
+    assert entry
+    assert entry.shadows
+    data = json.loads(msgspec.json.encode(entry, enc_hook=dump_model))
+    assert snapshots.load_seat(data, policies_in_use(snapshot)) == entry
