@@ -8,7 +8,7 @@ from statecharts.base.digests import digest64
 from statecharts.base.time import from_seconds
 from statecharts.model.clock import TurnClock
 from statecharts.model.context import ANY_GATEWAY
-from statecharts.model.presence import GATEWAY_RESET, Presence, SessionEnd, last_ended_session
+from statecharts.model.presence import GATEWAY_RESET, Presence, last_ended_session
 from statecharts.model.step import Step
 from statecharts.model.turn import Turn
 
@@ -53,21 +53,17 @@ def may_have_missed_end(step: Step) -> bool:
     return presence_at_end(step) is not Presence.CONNECTED or is_in_doubt(step)
 
 
-def last_disconnect(step: Step) -> SessionEnd | None:
-    """Return how the player's last session ended, or None if none has."""
-    session = last_ended_session(step.seat.sessions, step.seat.player)
-    return session.end if session else None
-
-
 def disconnect_reason(step: Step) -> str | None:
     """Return the reason for the disconnect that the player's time ran out on, if it is known."""
-    seat, end = step.seat, last_disconnect(step)
-    if end is None:
+    seat, turn = step.seat, step.turn
+    until = step.at if turn.grace else turn_end_date(turn)
+    own = [item for item in seat.sessions if item.player == seat.player]
+    earlier = [item for item in own if (item.connected_at or 0) <= until]
+    if any(item.end is None for item in earlier):  # only a reconnect revealed the disconnect
         return None
-    turn_end = turn_end_date(step.turn)
-    connects = (item.connected_at or 0 for item in seat.sessions if item.player == seat.player)
-    # If the player has connected since, only a reconnect revealed the disconnect that matters.
-    return None if any(end.date < date <= turn_end for date in connects) else end.reason
+    ended = [item for item in earlier if item.since <= until]
+    session = last_ended_session(ended or earlier, seat.player)
+    return session.end.reason if session and session.end else None
 
 
 def is_operator_at_fault(step: Step) -> bool:
@@ -188,9 +184,11 @@ def _disconnect_reading(step: Step) -> int:
     turn = step.turn
     if step.seat.presence() is Presence.CONNECTED:
         return turn.end
-    if (end := last_disconnect(step)) is None:  # only the engine reported it
+    session = last_ended_session(step.seat.sessions, step.seat.player)
+    if session is None or session.end is None:  # only the engine reported it
         return 0
-    return min(turn.end, _full_clock(step).reading(end.counts_from(turn.policy.report_wait)))
+    date = session.end.counts_from(turn.policy.report_wait)
+    return min(turn.end, _full_clock(step).reading(date))
 
 
 def _full_clock(step: Step) -> TurnClock:
