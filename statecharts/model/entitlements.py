@@ -59,11 +59,12 @@ def disconnect_reason(step: Step) -> str | None:
     until = step.at if turn.grace else turn_end_date(turn)
     own = [item for item in seat.sessions if item.player == seat.player]
     earlier = [item for item in own if (item.connected_at or 0) <= until]
-    if any(item.end is None for item in earlier):  # only a reconnect revealed the disconnect
-        return None
-    ended = [item for item in earlier if item.since <= until]
-    session = last_ended_session(ended or earlier, seat.player)
-    return session.end.reason if session and session.end else None
+    session = last_ended_session(earlier, seat.player)
+    if session is None or session.end is None or any(item.end is None for item in earlier):
+        return None  # only the engine or a reconnect revealed the disconnect
+    # A reason that arose afterwards does not count against the player.
+    is_relevant = session.since <= until or session.end.reason == GATEWAY_RESET
+    return session.end.reason if is_relevant else None
 
 
 def is_operator_at_fault(step: Step) -> bool:
