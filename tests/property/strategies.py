@@ -11,7 +11,6 @@ from pydantic import ValidationError
 
 from statecharts.policies.policy import Policy
 from tests.property.harness import policy_file
-from tests.support.histories import DISCARD, TURN
 
 ADDA52_TIERS = [{"pot_below_big_blinds": 5, "seconds": 15}, {"seconds": 25}]
 OTHER_TIERS: list[list[dict[str, float]]] = [
@@ -43,7 +42,7 @@ KEY_VALUES: Mapping[str, list[Any]] = {
     "buffer_for": ["everyone", "disconnected"],
     "disconnect_report_seconds": [3, 0, 8],
     "free_check": ["at_turn_end", "after_grace", "never"],
-    "time_bank_while_disconnected": ["if_grace_eligible", "always", "never", "with_money_in_pot"],
+    "time_bank_while_disconnected": ["always", "if_grace_eligible", "never", "with_money_in_pot"],
     "min_seconds_after_return": [0, 5],
     "max_seconds_after_return": [None, 5, 20],
     "disconnected_before_turn": ["same", "no_grace"],
@@ -60,9 +59,6 @@ KEY_VALUES: Mapping[str, list[Any]] = {
 }
 """The values to try for each key. The first is the default. Nested keys have dotted names."""
 SECTIONS = ("budget", "all_in_protection", "storm", "advice")
-NOT_MODELLED = ("covers_discards", "storm")
-NO_GRACE_DEFAULTS = {"buffer_seconds": 0, "time_bank_while_disconnected": "never"}
-"""The defaults when `grace` is empty, which the reference model needs stated explicitly."""
 
 
 def nest_keys(config: Mapping[str, Any]) -> dict[str, Any]:
@@ -83,15 +79,6 @@ def nest_keys(config: Mapping[str, Any]) -> dict[str, Any]:
     return keys
 
 
-def uses_disconnect_details(config: Mapping[str, Any]) -> bool:
-    """Return whether the policy depends on the time or the reason of a disconnect.
-
-    After a gateway reset, these depend on the order of arrival, which the model does not reproduce.
-    """
-    protection = config.get("all_in_protection") or {}
-    return config.get("grace_starts_at") == "disconnect" or bool(protection.get("not_for_reasons"))
-
-
 def _is_valid(config: Mapping[str, Any]) -> bool:
     try:
         Policy.model_validate(policy_file(config))
@@ -105,18 +92,14 @@ def policy_configs(keys: list[str]) -> st.SearchStrategy[dict[str, Any]]:
     return (
         st.fixed_dictionaries({}, optional={key: st.sampled_from(KEY_VALUES[key]) for key in keys})
         .map(nest_keys)
-        .map(
-            lambda config: {**NO_GRACE_DEFAULTS, **config} if config.get("grace") == [] else config
-        )
         .filter(_is_valid)
     )
 
 
-MODELLED_CONFIGS = policy_configs(
-    [key for key in KEY_VALUES if key.partition(".")[0] not in NOT_MODELLED]
-)
-
-
+TURN = {
+    "player_id": "p9", "to_call": 100, "contributed": 50, "pots": [450, 120], "big_blind": 100,
+}  # fmt: skip
+DISCARD = {"player_id": "p9", "kind": "discard", "cards": ["As", "Kd", "7c"]}
 TURNS = st.builds(
     lambda base, turn, **overrides: {**base, **overrides, "turn_id": turn, "hand_id": turn[:2]},
     st.sampled_from([TURN, {**TURN, "to_call": 0}, {**TURN, "contributed": 0}, DISCARD]),

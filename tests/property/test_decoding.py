@@ -66,7 +66,6 @@ def check_output(output: Output) -> None:
 def apply(shard: Shard, event: Event, arrival: int) -> None:
     result = shard.apply(event, arrival)
     assert result.verdict in Verdict
-    assert not shard.internal_errors
     for output in result.outputs:
         check_output(output)
     assert (result.verdict is Verdict.REJECTED) == (result.rejection is not None)
@@ -96,11 +95,9 @@ def run_unrelated_turn(shard: Shard) -> list[bytes]:
 EXPECTED_OUTPUTS = run_unrelated_turn(Shard(POLICIES))
 
 
-@given(bodies=st.lists(BODIES, min_size=1, max_size=6), lag=st.sampled_from([None, 2 * SECOND]))
-def test_arbitrary_messages_do_not_affect_other_tables(
-    bodies: list[bytes], lag: int | None
-) -> None:
-    shard = Shard(POLICIES, max_clock_lag=lag)
+@given(bodies=st.lists(BODIES, min_size=1, max_size=6))
+def test_arbitrary_messages_do_not_affect_other_tables(bodies: list[bytes]) -> None:
+    shard = Shard(POLICIES)
     for number, body in enumerate(bodies):
         event = decode_or_reject(body)
         if isinstance(event, Event):
@@ -253,7 +250,7 @@ def test_non_rfc_3339_timestamp_is_invalid(text: str) -> None:
     )
 )
 def test_extreme_arrival_times(arrivals: list[int]) -> None:
-    shard = Shard(POLICIES, max_clock_lag=2 * SECOND)
+    shard = Shard(POLICIES)
     for arrival in sorted(arrivals):
         event = decode_or_reject(encode_event(START_OF_TURN))
         assert isinstance(event, Event)

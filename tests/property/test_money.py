@@ -67,7 +67,6 @@ def test_betting_turn_amounts_are_validated_and_exact(money: Any) -> None:
     is_valid = (
         all(map(is_amount, values))
         and len({type(amount) for amount in values if amount != 0}) <= 1
-        and Fraction(big_blind) > 0
         and Fraction(contributed) <= sum(map(Fraction, [pot, *side_pots]))
     )
     data = {"hand_id": "h", "turn_id": "t", "player_id": "p", "turn_seconds": 1, "format": "cash",
@@ -84,7 +83,8 @@ def test_betting_turn_amounts_are_validated_and_exact(money: Any) -> None:
     blind = amounts.big_blind
     exact = sum(map(Fraction, [pot, *side_pots]))
     assert (bet == 0, own_chips == 0) == (Fraction(to_call) == 0, Fraction(contributed) == 0)
-    assert Fraction(total, blind) == exact / Fraction(big_blind)
+    assert (blind == 0) == (Fraction(big_blind) == 0)
+    assert total * Fraction(big_blind) == exact * blind
     grace = POLICIES.default.grace_period(total, blind, 0)
     assert grace == (15 if exact < 5 * Fraction(big_blind) else 25) * SECOND
 

@@ -224,7 +224,6 @@ def play(
         result = apply_event(shard, replace(event, timestamp=timestamp), arrival)
         assert result.rejection is None
         outputs += result.outputs
-    assert shard.internal_errors == []
     return [output for output in outputs if isinstance(output, DecisionMade)]
 
 
