@@ -12,7 +12,7 @@ INSTALL := .venv/bin/uv pip install --quiet --python .venv
 COMPILE := .venv/bin/uv pip compile --quiet --universal --python-version 3.11 --generate-hashes \
 	--no-emit-index-url --custom-compile-command "make lock" pyproject.toml
 
-.PHONY: help demo reference test test-all clients browser chaos sim fuzz bench lint audit lock diagrams schemas clean
+.PHONY: help demo dev reference test test-all clients browser chaos sim fuzz bench lint audit lock diagrams schemas clean
 
 help: ## Show this list
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "make %-9s %s\n", $$1, $$2 }' Makefile
@@ -20,7 +20,13 @@ help: ## Show this list
 demo: .venv/demo ## Play the demo; needs only Python (ARGS=--console adds the web console)
 	@.venv/bin/seatwarden demo $(ARGS)
 
-reference: .venv/demo ## Run the reference backend; needs Node.js and RabbitMQ
+# With CI=true, setup.sh fails if it cannot install something.
+dev: .venv/demo ## Run the service for your own backend, installing RabbitMQ if necessary
+	@CI=true tests/setup.sh rabbitmq >&2
+	@.venv/bin/seatwarden dev $(ARGS)
+
+reference: .venv/demo ## Run the reference backend, installing RabbitMQ and Node.js if necessary
+	@CI=true tests/setup.sh rabbitmq node >&2
 	@cd deploy/clients/reference && npm ci --no-audit --no-fund --loglevel=error >&2 && \
 		PATH="$(CURDIR)/.venv/bin:$$PATH" node run.js $(ARGS)
 
@@ -31,15 +37,15 @@ test: .venv/ready ## Run the fast tests, installing RabbitMQ and PostgreSQL if n
 # Chaos tests run separately: on an overloaded machine a slow worker looks like a failed one.
 test-all: export SEATWARDEN_TEST_LONG = 1
 test-all: .venv/ready ## Run every test, on RabbitMQ 4.2 and 3.10
-	@tests/setup.sh rabbitmq-4.2 rabbitmq-3.10 postgresql browser clients tools
+	@tests/setup.sh rabbitmq-4.2 rabbitmq-3.10 postgresql browser node go tools
 	SEATWARDEN_TEST_RABBITMQ=4.2 $(PYTEST) --ignore tests/system/chaos
 	SEATWARDEN_TEST_RABBITMQ=4.2 $(PYTEST) tests/system/chaos
 	SEATWARDEN_TEST_RABBITMQ=3.10 $(PYTEST) -m broker tests/integration tests/system/deployment
 	SEATWARDEN_TEST_RABBITMQ=3.10 $(PYTEST) tests/system/chaos
 
 clients: .venv/ready ## Test the Node.js client, AMQP 1.0, the examples and the reference backend
-	@tests/setup.sh rabbitmq clients
-	$(PYTEST) tests/system/clients tests/system/contract tests/system/contract $(ARGS)
+	@tests/setup.sh rabbitmq node go
+	$(PYTEST) tests/system/clients tests/system/contract $(ARGS)
 
 browser: .venv/ready ## Test the web console in Chromium
 	@tests/setup.sh rabbitmq browser

@@ -8,7 +8,8 @@
 #   rabbitmq-3.10   Debian 12's package
 #   postgresql      Debian's package for root, otherwise from conda-forge
 #   browser         Chromium, Graphviz and a font with Arial's metrics
-#   clients         Node.js, Go and Go's AMQP library
+#   node            Node.js and npm
+#   go              Go and Go's AMQP library
 #   tools           Graphviz, Node.js, promtool and systemd-analyze
 #
 # Debian packages are installed only for root. A component that cannot be installed is reported and
@@ -141,9 +142,11 @@ for component; do
         has_font || apt_install fontconfig fonts-liberation ||
             missing "A font with Arial's metrics" "install the package fonts-liberation"
         ;;
-    clients)
+    node)
         has_node || conda_install node nodejs=22 || { apt_install npm && has_node; } ||
             missing "Node.js 20.15 or later" "install it, or install micromamba and run this again"
+        ;;
+    go)
         require go golang-go
         library=golang-github-rabbitmq-amqp091-go-dev
         [ -d /usr/share/gocode/src/github.com/rabbitmq ] || apt_install $library ||

@@ -12,7 +12,7 @@ import subprocess
 import sys
 import tempfile
 import time
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
@@ -34,6 +34,7 @@ _ERLANG_ARGS = "-kernel inet_dist_use_interface {127,0,0,1} +sbwt none +sbwtdcpu
 
 _HOMEBREW_PREFIXES = ("/opt/homebrew", "/usr/local", "/home/linuxbrew/.linuxbrew")
 _NOT_INSTALLED = """RabbitMQ is not installed. Use an existing broker with --amqp, or install it:
+  make dev                                       (in a checkout of seatwarden)
   conda install -c conda-forge rabbitmq-server   (no root needed)
   brew install rabbitmq
   sudo apt-get install rabbitmq-server"""
@@ -85,8 +86,9 @@ class Installation:
         return os.pathsep.join([*map(str, directories), os.defpath, *os.get_exec_path()])
 
 
-def installations(extra_roots: Iterable[Path] = ()) -> Iterator[Installation]:
-    """Yield the installations on `PATH`, then those of conda, Homebrew and the system."""
+def installations() -> Iterator[Installation]:
+    """Yield the installations on `PATH`, then those of conda, Homebrew, the system and `make`."""
+    cache = Path(os.environ.get("SEATWARDEN_TEST_CACHE") or Path.home() / ".cache" / "seatwarden")
     prefixes = [Path(os.environ.get("CONDA_PREFIX") or sys.prefix)]
     if server := shutil.which("rabbitmq-server"):
         prefixes.insert(0, Path(server).resolve().parent.parent)
@@ -95,7 +97,7 @@ def installations(extra_roots: Iterable[Path] = ()) -> Iterator[Installation]:
         *(Path(prefix, "opt/rabbitmq") for prefix in _HOMEBREW_PREFIXES),
         # Debian's command on PATH is a wrapper that switches to the rabbitmq user.
         *Path("/usr/lib/rabbitmq/lib").glob("rabbitmq_server-*"),
-        *extra_roots,
+        *sorted(cache.glob("rabbitmq-*/lib/rabbitmq"), reverse=True),  # see tests/setup.sh
     ):
         for application in root.glob("plugins/rabbit-*.*.*") if os.access(root, os.X_OK) else ():
             major, minor, *_ = application.name.removeprefix("rabbit-").split(".")

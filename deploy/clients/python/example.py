@@ -11,27 +11,19 @@ TABLE, SEAT, PLAYER = "example-python", 1, "p9"
 
 async def main(url: str) -> None:
     """Act as both the engine and the gateway."""
-    hand_id, turn_id = uuid4().hex, uuid4().hex
-    turn_closed = asyncio.Event()
-
-    async def apply(decision: sw.Decision) -> None:
-        if decision.turn_id != turn_id or turn_closed.is_set():
-            return  # Ignore decisions for turns that are already closed.
-        print(f"{decision.action}, by the rule {decision.rule}")
-        await engine.publish(decision.applied())
-        turn_closed.set()
-
+    hand_id = uuid4().hex
     async with (
-        sw.Engine(url, "/engines/example-python", on_decision=apply) as engine,
+        sw.Engine(url, "/engines/example-python") as engine,
         sw.Gateway(url, "/gateways/example-python") as gateway,
     ):
-        session = gateway.connect(TABLE, SEAT, PLAYER)
-        await engine.publish(
+        session = gateway.session(PLAYER)  # With a socket: gateway.watch(PLAYER, ping)
+        session.join(TABLE, SEAT)
+        turn = engine.start_turn(
             sw.BettingTurn(
                 table_id=TABLE,
                 seat=SEAT,
                 hand_id=hand_id,
-                turn_id=turn_id,
+                turn_id=uuid4().hex,
                 player_id=PLAYER,
                 turn_seconds=2,
                 format="cash",
@@ -41,10 +33,12 @@ async def main(url: str) -> None:
                 big_blind=100,
             )
         )
-        await session.disconnect()
+        session.close()
 
-        await turn_closed.wait()
-        await engine.publish(sw.HandEnded(table_id=TABLE, hand_id=hand_id))
+        outcome = await turn
+        rule = outcome.decision.rule if outcome.decision else outcome.by
+        print(f"{outcome.action}, by the rule {rule}")
+        engine.publish(sw.HandEnded(table_id=TABLE, hand_id=hand_id))
 
 
 if __name__ == "__main__":

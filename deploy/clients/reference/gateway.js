@@ -57,7 +57,6 @@ const seatwarden = new Gateway({
     if (type !== 'seat.changed') return;
     broadcast({ type: 'countdown', table_id, seat, seq, state: to, until });
   },
-  onRefusal: ({ code, detail }) => console.error(`${source}: event refused (${code}): ${detail}`),
 });
 
 process.on('disconnect', () => process.exit());

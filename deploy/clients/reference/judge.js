@@ -4,7 +4,7 @@ const BUFFER_MS = 3000;
 // The longest turn takes 32 seconds, and a restart can add to that.
 const HUNG_MS = 75_000;
 // Disconnects this close to the end of a turn are not judged: on an overloaded machine their
-// reports can miss the timing limits in the integration guide.
+// reports can miss the timing limits in the protocol reference.
 const MARGIN_MS = 2000;
 
 /** The situations that a run must include. */
@@ -72,7 +72,7 @@ function* checkTurn(turn, entries, counts) {
   if (!closing) return;
   const { action, by, at } = closing;
   const requested = all(by === 'player' ? 'sent' : 'decision').some((it) => it.action === action);
-  if (by === 'engine') yield 'hung_table';
+  if (by === 'fallback') yield 'hung_table';
   else if (repeated || !requested || !turn.legal.includes(action)) yield 'illegal_action';
   const interrupted = entries.some((it) => it.type === 'restart' && turn.at < it.at && it.at < at);
   if (interrupted && by === 'decision') yield 'timeout_while_engine_down';

@@ -30,9 +30,7 @@ def find(version: str | None = None) -> Installation:
         BrokerMissingError: If there is no such installation.
     """
     version = version or os.environ.get("SEATWARDEN_TEST_RABBITMQ")
-    cache = Path(os.environ.get("SEATWARDEN_TEST_CACHE") or Path.home() / ".cache" / "seatwarden")
-    available = installations(cache.glob("rabbitmq-*/lib/rabbitmq"))
-    matches = [found for found in available if not version or str(found) == version]
+    matches = [found for found in installations() if not version or str(found) == version]
     if not matches:
         name = f"RabbitMQ {version}" if version else "RabbitMQ"
         raise BrokerMissingError(f"{name} is not installed; run `tests/setup.sh rabbitmq`")

@@ -1,4 +1,5 @@
 import { once } from 'node:events';
+import { setTimeout as sleep } from 'node:timers/promises';
 import amqp from 'amqplib';
 import { ClientError, withTimeout } from './errors.js';
 import { bindingKeys, queueName } from './routing.js';
@@ -6,8 +7,10 @@ import { bindingKeys, queueName } from './routing.js';
 const EVENTS = 'seatwarden.events';
 const OUTPUTS = 'seatwarden.decisions';
 const REPLIES = 'amq.rabbitmq.reply-to';
-const PREFETCH = 1000;
 const ACCESS_REFUSED = 403;
+const RETRY_MS = 500;
+export const PREFETCH = 1000;
+export const SHARING_FIX = 'give each process its own source, or pass a list of sources to choose from';
 
 /** Return a ClientError if reconnecting cannot fix an AMQP error, or else undefined. */
 export function permanentError(error, { role, isStarting }) {
@@ -43,6 +46,8 @@ export class Connection {
   /** Resolves with the error that ended the connection. */
   ended = once(this.#abort.signal, 'abort').then(() => this.#abort.signal.reason);
   isOpen = false;
+  /** The source whose queue this connection consumes. */
+  source;
 
   constructor(url, options) {
     this.#url = url;
@@ -55,10 +60,26 @@ export class Connection {
     this.#abort.abort(error ?? new Error('The connection closed'));
   };
 
-  /** Connect and subscribe. A failure is reported through `ended`. */
-  async open(onDelivery, onReply) {
-    await this.#guard(this.#setUp(onDelivery, onReply), 'connection').catch(this.destroy);
+  /**
+   * Connect and subscribe, as `source` or else as the first source that is free.
+   * A failure is reported through `ended`.
+   */
+  async open(source, onDelivery, onReply) {
+    try {
+      await this.#guard(this.#connect(onReply), 'connection');
+      if (source) await this.#withQueue(source, () => this.#subscribe(source, onDelivery));
+      this.source = source ?? (await this.#acquireSource(onDelivery));
+    } catch (error) {
+      this.destroy(error);
+    }
     this.isOpen = !this.#abort.signal.aborted;
+  }
+
+  async countConsumers(source) {
+    const channel = await this.#openChannel();
+    const { consumerCount } = await channel.checkQueue(queueName(this.#options.role, source));
+    await channel.close();
+    return consumerCount;
   }
 
   /** Publish once, and resolve when the message is routed and confirmed. */
@@ -99,10 +120,10 @@ export class Connection {
     });
   }
 
-  async #setUp(onDelivery, onReply) {
+  async #connect(onReply) {
     this.#model = await amqp.connect(this.#url.href, {
       noDelay: true,
-      clientProperties: { connection_name: this.#options.source },
+      clientProperties: { connection_name: this.#options.sources[0] },
       ...this.#options.socketOptions,
       signal: this.#abort.signal,
     });
@@ -111,16 +132,53 @@ export class Connection {
     this.#publisher.on('error', this.destroy);
     this.#publisher.on('return', (message) => this.#returned.add(message.properties.messageId));
     await this.#publisher.consume(REPLIES, onReply, { noAck: true });
+  }
 
-    const queue = queueName(this.#options.role, this.#options.source);
-    try {
-      await this.#consume(queue, onDelivery);
-    } catch (error) {
+  /**
+   * A source is free if its queue has no consumer. Quorum queues have no exclusive consumers, so
+   * they are counted before and after subscribing. Only a client's first connection does this: after
+   * a change of node, the other consumer may be its own, which that node has yet to give up.
+   */
+  async #acquireSource(onDelivery) {
+    const { sources, sourceWaitMs } = this.#options;
+    for (const deadline = performance.now() + sourceWaitMs; ; await sleep(RETRY_MS)) {
+      for (const source of sources) {
+        const subscribe = () => this.#subscribeIfFree(source, onDelivery);
+        if (await this.#withQueue(source, subscribe)) return source;
+      }
+      if (performance.now() >= deadline) {
+        const problem = `Another process is running as ${sources.join(', ')}: ${SHARING_FIX}`;
+        throw new ClientError('source-in-use', problem);
+      }
+    }
+  }
+
+  async #subscribeIfFree(source, onDelivery) {
+    while ((await this.countConsumers(source)) === 0) {
+      const early = [];
+      let receive = (...delivery) => early.push(delivery);
+      await this.#subscribe(source, (...delivery) => receive(...delivery));
+      if ((await this.countConsumers(source)) <= 1) {
+        receive = onDelivery;
+        for (const delivery of early) onDelivery(...delivery);
+        return true;
+      }
+      // Two processes subscribed at once, and both may withdraw. This returns the early messages.
+      await this.#consumer.close();
+      await sleep(Math.random() * RETRY_MS);
+    }
+    return false;
+  }
+
+  /** Run an operation on a source's queue, declaring the queue only if it does not exist. */
+  #withQueue(source, operation) {
+    const attempt = operation().catch(async (error) => {
       // The code 404 alone could also mean that the queue's node is down.
       if (!/NOT_FOUND - no queue/.test(error.message)) throw error;
-      await this.#declare(queue);
-      await this.#consume(queue, onDelivery);
-    }
+      await this.#declare(source);
+      return operation();
+    });
+    return this.#guard(attempt, 'subscription');
   }
 
   async #openChannel() {
@@ -128,7 +186,8 @@ export class Connection {
     return channel.on('error', () => {}); // The failed call rejects with the same error.
   }
 
-  async #consume(queue, onDelivery) {
+  async #subscribe(source, onDelivery) {
+    const queue = queueName(this.#options.role, source);
     const channel = await this.#openChannel();
     await channel.prefetch(PREFETCH);
     await channel.consume(queue, (message) => {
@@ -144,8 +203,9 @@ export class Connection {
     this.#consumer = channel.on('error', this.destroy);
   }
 
-  async #declare(queue) {
-    const { role, source } = this.#options;
+  async #declare(source) {
+    const { role } = this.#options;
+    const queue = queueName(role, source);
     const channel = await this.#openChannel();
     try {
       await channel.checkExchange(OUTPUTS); // Otherwise the queue would be left without bindings.

@@ -8,6 +8,14 @@ export class ClientError extends Error {
   }
 }
 
+/** Return a promise with its `resolve` and `reject`. Awaiting it is optional. */
+export function deferred() {
+  const result = {};
+  result.promise = new Promise((resolve, reject) => Object.assign(result, { resolve, reject }));
+  result.promise.catch(() => {});
+  return result;
+}
+
 /** Wait for a promise, but reject with the result of `makeError` if it takes too long. */
 export function withTimeout(promise, milliseconds, makeError) {
   let timer;

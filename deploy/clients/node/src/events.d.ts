@@ -39,6 +39,8 @@ export interface DiscardTurn extends TurnSettings {
   chosen?: string;
 }
 
+export type TurnStarted = BettingTurn | DiscardTurn | (TurnSettings & { kind: 'bring_in' | 'draw' });
+
 /** The events that either role can publish. */
 export interface PlayerEvents {
   'player.away': Player;
@@ -47,9 +49,6 @@ export interface PlayerEvents {
 }
 
 export interface EngineEvents extends PlayerEvents {
-  'turn.started': BettingTurn | DiscardTurn | (TurnSettings & { kind: 'bring_in' | 'draw' });
-  'turn.acted': Turn & { action?: string; by?: 'player' | 'decision' | 'engine' };
-  'turn.cancelled': Seat & { turn_id: string; hand_id?: string };
   'turn.extended': Seat & { turn_id: string; seconds: number; hand_id?: string };
   'seat.vacated': Player;
   'hand.ended': Table & { hand_id: string; players?: readonly string[] };
@@ -66,6 +65,7 @@ export type State = Extensible<
   | 'buffer'
   | 'disconnection_grace'
   | 'returned'
+  | 'storm_hold'
   | 'discarding'
   | 'auto_action'
 >;
@@ -91,6 +91,7 @@ export interface SeatChanged extends TurnOutput {
   to: State;
   trigger: string;
   until: string | null;
+  act_by: string | null;
   connected: boolean;
   time_bank_used_ms?: number;
   budget_left_ms?: number;
@@ -119,6 +120,8 @@ export interface Refusal extends Partial<Turn & Player> {
 
 /** The arguments of `onEvent`. Ignore types that are not listed here. */
 export type Output =
+  | [type: 'decision.made', data: Decision]
+  | [type: 'event.refused', data: Refusal]
   | [type: 'seat.changed', data: SeatChanged]
   | [type: 'seat.advice', data: SeatAdvice]
   | [type: 'turn.uncovered', data: TurnUncovered];
@@ -143,6 +146,9 @@ export interface SeatState {
 export interface TableState extends Table {
   paused: boolean;
   seats: SeatState[];
+  default_policy: string;
+  /** The most that each policy adds: `seconds + turn_time_factor * turn_seconds`. */
+  allowances: Record<string, { seconds: number; turn_time_factor: number }>;
 }
 
 export {};

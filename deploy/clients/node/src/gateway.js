@@ -2,7 +2,7 @@ import { randomUUID } from 'node:crypto';
 import { Client } from './client.js';
 import { ClientError } from './errors.js';
 
-// See "Timing limits" in the integration guide.
+// See "Timing limits" in the protocol reference.
 const INTERVAL_MS = 1000;
 const TTL_MS = 2500;
 const SOCKET_OPEN = 1;
@@ -10,38 +10,59 @@ const SOCKET_OPEN = 1;
 /** One connection of one player, who may be seated at several tables. */
 class Session {
   #seats = new Map();
+  // Each report has a new session id, so no disconnect can be confused with an earlier one.
+  #reported = new Map();
   #abort = new AbortController();
-  #publish;
+  #playerId;
+  #queue;
 
-  id = randomUUID();
+  isAlive = true;
   signal = this.#abort.signal;
 
-  constructor(player_id, publish) {
-    this.#publish = (type, fields, time) =>
-      publish(type, { ...fields, player_id, session_id: this.id }, { time });
+  constructor(playerId, queue) {
+    this.#playerId = playerId;
+    this.#queue = queue;
   }
 
-  join(table_id, seat, { sole } = {}) {
-    // The socket may have closed while the player was being seated.
-    if (this.signal.aborted) return this.#publish('player.disconnected', { table_id, seat });
-    if (this.#seats.get(table_id) !== seat) this.leave(table_id);
-    const confirmed = this.#publish('player.connected', { table_id, seat, sole });
-    this.#seats.set(table_id, seat);
-    return confirmed;
+  join(tableId, seat, { sole } = {}) {
+    this.leave(tableId);
+    this.#connect(tableId, seat, sole && this.isAlive);
+    this.#seats.set(tableId, seat);
+    if (!this.isAlive) this.#disconnect(tableId); // It may have died while the player was being seated.
   }
 
-  leave(table_id, lastSeen) {
-    const seat = this.#seats.get(table_id);
-    if (!this.#seats.delete(table_id)) return Promise.resolve();
-    return this.#publish('player.disconnected', { table_id, seat }, lastSeen);
+  leave(tableId) {
+    this.#seats.delete(tableId);
+    this.#disconnect(tableId);
   }
 
   close(lastSeen) {
-    const tables = [...this.#seats.keys()];
-    const confirmed = Promise.all(tables.map((table) => this.leave(table, lastSeen)));
-    confirmed.catch(() => {}); // Awaiting is optional: the gateway also reports the failure.
+    this._lose(lastSeen);
     this.#abort.abort();
-    return confirmed;
+  }
+
+  _lose(lastSeen, reason) {
+    this.isAlive = false;
+    for (const tableId of this.#reported.keys()) this.#disconnect(tableId, lastSeen, reason);
+  }
+
+  _restore() {
+    this.isAlive = true;
+    for (const [tableId, seat] of this.#seats) {
+      if (!this.#reported.has(tableId)) this.#connect(tableId, seat);
+    }
+  }
+
+  #connect(table_id, seat, sole) {
+    const ids = { table_id, seat, player_id: this.#playerId, session_id: randomUUID() };
+    const { isDropped } = this.#queue('player.connected', { ...ids, sole });
+    if (!isDropped) this.#reported.set(table_id, ids); // Otherwise the next pong tries again.
+  }
+
+  #disconnect(tableId, time, reason) {
+    const ids = this.#reported.get(tableId);
+    this.#reported.delete(tableId);
+    if (ids) this.#queue('player.disconnected', { ...ids, reason }, { time, force: true });
   }
 }
 
@@ -49,6 +70,7 @@ class Session {
 export class Gateway extends Client {
   #sessions = new Set();
   #isRunning = false;
+  #isStopped = false;
   #isHeartbeatPending = false;
   #intervalMs;
   #ttlMs;
@@ -61,13 +83,19 @@ export class Gateway extends Client {
     this.#ttlMs = TTL_MS / timeScale;
   }
 
+  async start() {
+    await super.start();
+    this.#isRunning = !this.#isStopped;
+    return this;
+  }
+
   session(playerId) {
     if (!this.#isRunning) {
       throw new ClientError('closed', 'Accept players only after start() and before close()');
     }
     // Once the gateway has stopped, its reset or its missing heartbeats end all sessions.
-    const publish = (...event) => (this.#isRunning ? this.publish(...event) : Promise.resolve());
-    const session = new Session(playerId, publish);
+    const queue = (...event) => (this.#isRunning ? this._queue(...event) : { isDropped: true });
+    const session = new Session(playerId, queue);
     this.#sessions.add(session);
     session.signal.addEventListener('abort', () => this.#sessions.delete(session));
     return session;
@@ -83,13 +111,10 @@ export class Gateway extends Client {
       lastPong = new Date();
       clearTimeout(deadline);
       deadline = undefined;
+      session._restore();
     };
-    const expire = () => {
-      if (!deadline) return;
-      onClose();
-      socket.terminate();
-    };
-    // A stall of this process must not drop healthy sockets. The deadline therefore runs from the
+    const expire = () => deadline && session._lose(lastPong, 'ping-timeout');
+    // A stall of this process must not lose healthy sockets. The deadline therefore runs from the
     // first unanswered ping, and setImmediate lets waiting pongs be read before it is enforced.
     const pings = setInterval(() => {
       deadline ??= setTimeout(() => setImmediate(expire), this.#ttlMs - this.#intervalMs);
@@ -108,32 +133,42 @@ export class Gateway extends Client {
     return session;
   }
 
-  async _onStart(signal) {
-    await this.publish('gateway.reset', { gateway: this.source });
-    await this.#sendHeartbeat();
-    signal.throwIfAborted();
-    signal.addEventListener('abort', () => this.#stop());
+  async _onConnect() {
+    if (this.#isStopped) return;
+    this.#reset();
+    // The reset also ends the sessions that were opened while the broker was unreachable.
+    for (const session of [...this.#sessions].filter(({ isAlive }) => isAlive)) {
+      session._lose();
+      session._restore();
+    }
     this.#heartbeats = setInterval(() => this.#sendHeartbeat(), this.#intervalMs);
-    this.#isRunning = true;
+    await this.#sendHeartbeat();
   }
 
   async _onClose(flush) {
-    this.#stop();
+    this._onStop();
     await flush(); // The reset must not overtake a buffered connect.
-    await this.publish('gateway.reset', { gateway: this.source });
+    if (this.source) await this.#reset();
   }
 
-  #stop() {
+  _onStop() {
     this.#isRunning = false;
+    this.#isStopped = true;
     clearInterval(this.#heartbeats);
     for (const session of this.#sessions) session.close();
+  }
+
+  #reset() {
+    return this._queue('gateway.reset', { gateway: this.source }, { force: true }).confirmed;
   }
 
   async #sendHeartbeat() {
     // One at a time, so that they cannot accumulate in the socket of a stalled connection.
     if (this.#isHeartbeatPending) return;
     this.#isHeartbeatPending = true;
-    await this._publishOnce('gateway.heartbeat', { ttl_seconds: this.#ttlMs / 1000 });
+    await this._flush(); // A heartbeat keeps sessions open, so it must not overtake a disconnect.
+    const fields = { ttl_seconds: this.#ttlMs / 1000 };
+    if (!this.#isStopped) await this._publishOnce('gateway.heartbeat', fields);
     this.#isHeartbeatPending = false;
   }
 }

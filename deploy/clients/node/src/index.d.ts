@@ -1,23 +1,23 @@
-import type { Decision, EngineEvents, Output, PlayerEvents, Refusal, TableState } from './events.js';
+import type {
+  Decision, EngineEvents, Output, PlayerEvents, TableState, TurnStarted,
+} from './events.js';
 
 export type * from './events.js';
 
 export interface Options {
   /** The broker's URL, or several to try in turn. */
   url: string | readonly string[];
-  /** Identifies this process. It must be unique, and stay the same after a restart. */
-  source: string;
-  /** Receives outputs other than decisions and refusals. */
+  /** Identifies this process. From a list, it takes the first that no other process is using. */
+  source: string | readonly string[];
+  /** Receives outputs, such as countdowns and advice. It is retried if it throws. */
   onEvent?: (...output: Output) => unknown;
-  /** Receives the refusals of this source's events. By default they are logged as errors. */
-  onRefusal?: (refusal: Refusal) => unknown;
   /** Receives the error that stopped a running client. By default it is an uncaught exception. */
   onError?: (error: ClientError) => void;
   /** The limit for a connection attempt, a confirm, a query and `close`. Default: 10,000. */
   timeoutMs?: number;
-  /** The limit for `start`. Default: 30,000. */
-  startTimeoutMs?: number;
-  /** The number of unconfirmed events to buffer. Default: 10,000. */
+  /** How long to wait for another process to release a source. Default: 20,000. */
+  sourceWaitMs?: number;
+  /** The number of unconfirmed events to buffer. Default: 100,000. */
   maxPending?: number;
   /** The AMQP `user_id` property. Default: the user in the URL. */
   userId?: string;
@@ -28,8 +28,13 @@ export interface Options {
 }
 
 export interface EngineOptions extends Options {
-  /** Apply the decision and await `engine.applied`, or return if the turn is already closed. */
-  onDecision: (decision: Decision) => unknown;
+  /** Only report turns. Decisions are ignored and there is no fallback: your own timer must act. */
+  shadow?: boolean;
+  /**
+   * The most that your policies add after the turn and the time bank. It is used only until the
+   * service has answered once. The default, 300, covers the bundled policies.
+   */
+  allowanceSeconds?: number;
 }
 
 export interface GatewayOptions extends Options {
@@ -38,14 +43,20 @@ export interface GatewayOptions extends Options {
 }
 
 declare class Client<Events> {
-  readonly source: string;
-  /** Connect and subscribe. Handlers may be called before this resolves. */
+  /** The source that this process has acquired, once it has reached the broker. */
+  readonly source: string | undefined;
+  /** Whether the service has answered a query in the last 5 seconds. One is sent every 2. */
+  readonly isAnswering: boolean;
+  /**
+   * Connect and subscribe. If the broker or the service is down, this resolves anyway and the client
+   * keeps trying. Handlers may be called before it resolves.
+   */
   start(): Promise<this>;
   /**
    * Publish an event after the table's earlier events, retrying until the broker confirms it.
    *
-   * @returns The confirm. Awaiting it is optional.
-   * @throws {ClientError} Immediately, if the event cannot be buffered.
+   * @returns The confirm. Awaiting it is optional. With a full buffer it rejects, which is logged.
+   * @throws {ClientError} Immediately, if the event is invalid or the client is not running.
    */
   publish<Type extends keyof Events>(
     type: Type,
@@ -53,52 +64,93 @@ declare class Client<Events> {
     options?: { time?: Date },
   ): Promise<void>;
   /** Return a table's state, including the effect of this client's earlier events. */
-  query(tableId: string): Promise<TableState>;
+  query(tableId: string, options?: { timeoutMs?: number }): Promise<TableState>;
   /** Wait for running handlers and buffered events, then disconnect. */
   close(): Promise<void>;
 }
 
-/** Reports turns and receives their decisions. */
+/** Starts turns and ends each of them exactly once, even while the service is down. */
 export class Engine extends Client<EngineEvents> {
   constructor(options: EngineOptions);
-  /** Close a turn whose decision you have applied. */
-  applied(decision: Decision): Promise<void>;
-  /** Take over a table's open turns and return its state. Apply any decisions in that state. */
-  claim(tableId: string): Promise<TableState>;
+  /** Report a turn and start its timeout. This never waits for the broker. */
+  startTurn(event: TurnStarted): Turn;
+  /**
+   * Take over a table after a restart, or from an engine that has stopped.
+   *
+   * A turn keeps the time that it had at `downSince`, and a decision from before then still applies.
+   * Any other turn starts again with a new `turn_id`. The table's other turns are cancelled.
+   *
+   * @param turns The `event` of each turn that is open according to your own storage.
+   * @param options `downSince` is when actions were last accepted. `paused` leaves the table paused.
+   * @returns One turn for each of `turns`, in order. Store their `event` again.
+   */
+  recover(
+    tableId: string,
+    turns?: readonly TurnStarted[],
+    options?: { downSince?: Date; paused?: boolean },
+  ): Promise<Turn[]>;
 }
+
+export interface Turn {
+  readonly event: TurnStarted;
+  /** How the turn ended, which the client has already reported. Rejects if the engine stops first. */
+  readonly outcome: Promise<Outcome>;
+  /** The earliest time for a fallback, or null while the table is paused. */
+  readonly fallbackAt: Date | null;
+  /**
+   * End the turn with an action that you have validated, but not yet applied.
+   *
+   * @param options `data` is passed on in the outcome. Set `by` for your own timeout.
+   * @returns Whether the action counts. It does not if the turn has already ended.
+   */
+  act(action: string, options?: { data?: unknown; by?: 'player' | 'engine' }): boolean;
+  /** End the turn without an action, and return whether it was still open. */
+  cancel(): boolean;
+  extend(seconds: number): void;
+  /** Select the card to discard if time runs out, or clear the selection. */
+  choose(card: string | null): void;
+}
+
+export type Outcome =
+  | { by: 'player' | 'engine'; action: string; data?: unknown }
+  | { by: 'decision'; action: Decision['action']; card?: string; decision: Decision }
+  | { by: 'fallback'; action: string; card?: string; reason: 'uncovered' | 'refused' | 'unavailable' }
+  | { by: 'cancelled'; action?: undefined };
 
 /** Reports presence and receives countdowns. It sends its own resets and heartbeats. */
 export class Gateway extends Client<PlayerEvents> {
   constructor(options: GatewayOptions);
-  /** Open a session that ends, as of the last pong, when the socket closes or stops answering. */
+  /** Open a session that is lost while a pong is overdue, and ends when the socket closes. */
   watch(socket: Socket, playerId: string): Session;
   /** Open a session for another transport. You must detect a dead connection and close it. */
   session(playerId: string): Session;
 }
 
-/** One connection of one player. Awaiting the methods, which return confirms, is optional. */
+/** One connection of one player. Its methods do not wait for the broker. */
 export interface Session {
-  readonly id: string;
+  /** Whether the session is neither closed nor waiting for an overdue pong. */
+  readonly isAlive: boolean;
   /** Report the player as connected at a seat. `sole` ends their other sessions there. */
-  join(tableId: string, seat: number, options?: { sole?: boolean }): Promise<void>;
+  join(tableId: string, seat: number, options?: { sole?: boolean }): void;
   /** End the session at one table. */
-  leave(tableId: string): Promise<void>;
+  leave(tableId: string): void;
   /** End the session at all its tables, as of `lastSeen` or else now. */
-  close(lastSeen?: Date): Promise<unknown>;
+  close(lastSeen?: Date): void;
 }
 
 /** The part of a `ws` WebSocket that `watch` uses. */
 export interface Socket {
   readonly readyState: number;
   ping(): void;
-  terminate(): void;
   on(event: 'pong' | 'close', listener: () => void): unknown;
   off(event: 'pong' | 'close', listener: () => void): unknown;
 }
 
 export class ClientError extends Error {
   private constructor();
-  readonly code: 'authentication' | 'permission' | 'invalid' | 'buffer-full' | 'timeout' | 'closed';
+  readonly code:
+    | 'authentication' | 'permission' | 'source-in-use'
+    | 'invalid' | 'buffer-full' | 'timeout' | 'closed';
 }
 
 /** Return the name of a source's queue. */

@@ -56,6 +56,11 @@ export function encode({ role, source }, type, { table_id, seat, ...data }, time
   return { id: event.id, routingKey, group, body, count: 1 };
 }
 
+/** Change the source of an event that was encoded before the client had acquired one. */
+export function setSource(event, source) {
+  event.body = Buffer.from(JSON.stringify({ ...JSON.parse(event.body), source }));
+}
+
 /** Return one message with as many of a slot group's oldest events as fit. */
 export function encodeBatch(events) {
   const bodies = [];
@@ -72,7 +77,7 @@ export function encodeBatch(events) {
 
 /** Decode an output, shortening its type to a name such as `decision.made`. */
 export function decode(body) {
-  const { id, type, data } = JSON.parse(body);
+  const { id, type, time, data } = JSON.parse(body);
   if (!id || !type || !data) throw new Error('id, type or data is missing');
-  return { id, type: type.replace(/^seatwarden\.|\.v1$/g, ''), data };
+  return { id, type: type.replace(/^seatwarden\.|\.v1$/g, ''), time, data };
 }

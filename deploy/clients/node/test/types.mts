@@ -1,23 +1,25 @@
 // Compiled, but never run.
-import { Engine, Gateway, type Decision } from 'seatwarden-client';
+import { Engine, Gateway } from 'seatwarden-client';
 import { WebSocket } from 'ws';
 
-const options = { url: ['amqp://a', 'amqp://b'], source: '/test' };
+const options = { url: ['amqp://a', 'amqp://b'], source: ['/test/1', '/test/2'] };
 const turn = { table_id: 't1', seat: 0, hand_id: 'h', turn_id: 't', player_id: 'p' };
-const engine = await new Engine({ ...options, onDecision: (_: Decision) => {} }).start();
+const engine = await new Engine({ ...options, shadow: true }).start();
 const gateway = new Gateway({
   ...options,
-  onEvent: (type, data) => type === 'seat.changed' && data.until?.length,
+  onEvent: (type, data) => type === 'seat.changed' && data.act_by?.length,
 });
 
-await gateway.watch(new WebSocket('ws://a'), 'p').join('t1', 0);
-for (const { decision } of (await engine.claim('t1')).seats) {
-  if (decision) await engine.applied(decision.data);
+gateway.watch(new WebSocket('ws://a'), 'p').join('t1', 0);
+const draw = engine.startTurn({ ...turn, kind: 'draw', format: 'cash', turn_seconds: 1 });
+for (const recovered of await engine.recover('t1', [draw.event], { downSince: new Date() })) {
+  const outcome = await recovered.outcome;
+  if (outcome.by === 'decision') console.log(outcome.decision.rule);
 }
 
 // @ts-expect-error A betting turn needs amounts.
-engine.publish('turn.started', { ...turn, format: 'cash', turn_seconds: 1 });
-// @ts-expect-error A gateway cannot close a turn.
-gateway.publish('turn.acted', turn);
-// @ts-expect-error An engine must handle decisions.
-new Engine(options);
+engine.startTurn({ ...turn, format: 'cash', turn_seconds: 1 });
+// @ts-expect-error A gateway cannot pause a table.
+gateway.publish('table.paused', { table_id: 't1' });
+// @ts-expect-error Only its own methods close a turn.
+engine.publish('turn.acted', turn);

@@ -1,12 +1,14 @@
 """Publish events to seatwarden and consume its decisions."""
 
-from seatwarden_client._consumer import IdStore, MemoryIdStore
-from seatwarden_client.client import Engine, Gateway, Options, Session
+from seatwarden_client._turns import Outcome
+from seatwarden_client.client import Options
+from seatwarden_client.engine import Engine, Turn
 from seatwarden_client.errors import (
     AccessDeniedError,
     BufferFullError,
     ClientClosedError,
     ClientError,
+    SourceInUseError,
     UnavailableError,
 )
 from seatwarden_client.events import (
@@ -27,7 +29,9 @@ from seatwarden_client.events import (
     TurnActed,
     TurnCancelled,
     TurnExtended,
+    TurnStarted,
 )
+from seatwarden_client.gateway import Gateway, Session
 from seatwarden_client.outputs import (
     Decision,
     EventRefused,
@@ -54,10 +58,9 @@ __all__ = [
     "EventRefused",
     "Gateway",
     "HandEnded",
-    "IdStore",
     "InputEvent",
-    "MemoryIdStore",
     "Options",
+    "Outcome",
     "OutputEvent",
     "PlayerAway",
     "PlayerBack",
@@ -67,13 +70,16 @@ __all__ = [
     "SeatState",
     "SeatVacated",
     "Session",
+    "SourceInUseError",
     "TableClosed",
     "TablePaused",
     "TableResumed",
     "TableState",
+    "Turn",
     "TurnActed",
     "TurnCancelled",
     "TurnExtended",
+    "TurnStarted",
     "TurnUncovered",
     "UnavailableError",
 ]

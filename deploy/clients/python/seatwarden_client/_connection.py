@@ -22,7 +22,7 @@ from aio_pika.exceptions import (
 )
 from aiormq.exceptions import ChannelAccessRefused
 
-from seatwarden_client.errors import AccessDeniedError
+from seatwarden_client.errors import AccessDeniedError, ClientError
 
 HEARTBEAT_SECONDS = 5
 CONNECT_TIMEOUT_SECONDS = 5
@@ -76,7 +76,12 @@ class Link:
 
 
 class Connector:
-    """Opens a link to the next URL whenever the previous one fails."""
+    """Opens a link to the next URL whenever the previous one fails.
+
+    Attributes:
+        last_error: The latest temporary failure.
+        settled: Set once start-up has succeeded, or has met a failure that may last.
+    """
 
     def __init__(self, url: str | Sequence[str], name: str) -> None:
         self.urls = [_prepare_url(item) for item in ([url] if isinstance(url, str) else url)]
@@ -86,6 +91,7 @@ class Connector:
         self._name = f"seatwarden client {name}"
         self._backoff = Backoff()
         self.last_error: str | None = None
+        self.settled = asyncio.Event()
 
     def mark_healthy(self) -> None:
         """Reset the backoff. Connecting is not enough, since the first operation may be denied."""
@@ -93,12 +99,12 @@ class Connector:
         self.last_error = None
 
     async def run(self, use_link: Callable[[Link], Awaitable[None]]) -> NoReturn:
-        """Call `use_link` for each connection, until cancelled or access is denied."""
+        """Call `use_link` for each connection, until cancelled or it raises `ClientError`."""
         while True:
             for url in self.urls:
                 try:
                     await self._connect(url, use_link)
-                except AccessDeniedError:
+                except ClientError:
                     raise
                 except (Exception, asyncio.CancelledError) as error:
                     raise_if_cancelled()
@@ -106,6 +112,7 @@ class Connector:
                         raise AccessDeniedError(reason) from error
                     expected = isinstance(error, (*CONNECTION_EXCEPTIONS, asyncio.CancelledError))
                     self.report(f"{type(error).__name__}: {error}", None if expected else error)
+            self.settled.set()
             await self._backoff.sleep()
 
     async def _connect(self, url: str, use_link: Callable[[Link], Awaitable[None]]) -> None:

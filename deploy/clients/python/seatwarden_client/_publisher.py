@@ -3,6 +3,7 @@
 import asyncio
 import json
 from collections import deque
+from collections.abc import Callable
 from contextlib import suppress
 from datetime import UTC, datetime, timedelta
 from itertools import accumulate, islice
@@ -19,17 +20,12 @@ from seatwarden_client._connection import (
     Connector,
     Link,
     cancel_all,
+    log,
     raise_if_cancelled,
 )
 from seatwarden_client.errors import BufferFullError, ClientError
-from seatwarden_client.events import (
-    MAX_STRING_LENGTH,
-    GatewayReset,
-    InputEvent,
-    PlayerDisconnected,
-    TableEvent,
-    TableQuery,
-)
+from seatwarden_client.events import MAX_STRING_LENGTH, InputEvent, TableEvent, TableQuery
+from seatwarden_client.outputs import OutputEvent, decode
 
 EXCHANGE = "seatwarden.events"
 REPLY_QUEUE = "amq.rabbitmq.reply-to"
@@ -42,6 +38,7 @@ GROUP_SIZE = 32
 MAX_EVENT_BYTES = 64 * 1024
 MAX_BATCH_BYTES = MAX_EVENT_BYTES  # A worker's prefetch limit counts messages, not bytes.
 MAX_BATCH_EVENTS = 256
+DROPS_PER_LOG_LINE = 1000
 
 Role = Literal["engine", "gateway"]
 
@@ -82,10 +79,19 @@ def encode(event: InputEvent, source: str, event_id: str, time: datetime) -> byt
     }
     if isinstance(event, TableEvent):
         envelope["subject"] = event.subject
-    body = json.dumps(envelope, ensure_ascii=False, separators=(",", ":")).encode()
+    body = _serialize(envelope)
     if len(body) > MAX_EVENT_BYTES:
         raise ValueError(f"the event has {len(body)} bytes; the limit is {MAX_EVENT_BYTES}")
     return body
+
+
+def _serialize(envelope: object) -> bytes:
+    return json.dumps(envelope, ensure_ascii=False, separators=(",", ":")).encode()
+
+
+def _reject(confirmation: asyncio.Future[str], error: ClientError) -> None:
+    confirmation.set_exception(error)
+    confirmation.exception()  # Awaiting is optional, so prevent "exception was never retrieved".
 
 
 class _PendingEvent(NamedTuple):
@@ -115,11 +121,14 @@ class Publisher:
         role: Role,
         source: str,
         *,
-        user_id: str | None = None,
-        confirm_seconds: float = 5,
-        max_pending: int = 10_000,
+        on_reply: Callable[[OutputEvent], None],
+        user_id: str | None,
+        confirm_seconds: float,
+        max_pending: int,
     ) -> None:
         self.pending = 0
+        self._dropped = 0
+        self._on_reply = on_reply
         self._connector = connector
         self._source = source
         self._role = role
@@ -128,12 +137,19 @@ class Publisher:
         self._max_pending = max_pending
         self._last_time = datetime.min.replace(tzinfo=UTC)
         self._buffers: dict[str, deque[_PendingEvent]] = {}
-        self._replies: dict[str, asyncio.Queue[bytes]] = {}
+        self._replies: dict[str, asyncio.Queue[OutputEvent]] = {}
         self._link: Link | None = None
         self._senders: set[asyncio.Task[None]] = set()
 
-    async def attach(self, link: Link) -> None:
-        """Start sending on a new link."""
+    async def attach(self, link: Link, source: str) -> None:
+        """Start sending on a new link, as the source that the consumer has acquired."""
+        if source != self._source:
+            self._source = source
+            for buffer in self._buffers.values():
+                for _ in range(len(buffer)):
+                    event = buffer.popleft()
+                    body = _serialize({**json.loads(event.body), "source": source})
+                    buffer.append(event._replace(body=body))
         replies = await link.channel.get_queue(REPLY_QUEUE, ensure=False)
         await replies.consume(self._receive_reply, no_ack=True)
         self._link = link
@@ -146,21 +162,34 @@ class Publisher:
         await cancel_all(self._senders)
 
     def publish(
-        self, event: InputEvent, *, time: datetime | None = None, event_id: str | None = None
+        self,
+        event: InputEvent,
+        *,
+        time: datetime | None = None,
+        event_id: str | None = None,
+        force: bool = False,
     ) -> asyncio.Future[str]:
-        """Queue an event behind the earlier events of its table."""
-        # A dropped disconnect would leave the player connected. Open sessions bound their number.
-        if self.pending >= self._max_pending and not isinstance(
-            event, PlayerDisconnected | GatewayReset
-        ):
-            cause = f" ({self._connector.last_error})" if self._connector.last_error else ""
-            raise BufferFullError(f"{self.pending} events are unconfirmed{cause}")
+        """Queue an event behind the earlier events of its table.
+
+        If the buffer is full, the returned future has already failed. `force` exceeds the limit,
+        for an event that closes what a queued event opened, which bounds their number.
+        """
         if event_id is None:
             event_id = uuid4().hex
         body = encode(event, self._source, event_id, time or self._now())
+        confirmation: asyncio.Future[str] = asyncio.Future()
+        if self.pending >= self._max_pending and not force:
+            error = BufferFullError(
+                f"dropped {event.name} because {self.pending} events are unconfirmed; check the"
+                f" broker or raise max_pending (last error: {self._connector.last_error})"
+            )
+            if self._dropped % DROPS_PER_LOG_LINE == 0:
+                log.error("%s: %s; %d dropped earlier", self._source, error, self._dropped)
+            self._dropped += 1
+            _reject(confirmation, error)
+            return confirmation
 
         table_id = event.table_id if isinstance(event, TableEvent) else None
-        confirmation: asyncio.Future[str] = asyncio.Future()
         group = group_key(table_id, self._role)
         buffer = self._buffers.setdefault(group, deque())
         buffer.append(_PendingEvent(event_id, table_id, body, confirmation, asyncio.Event()))
@@ -192,7 +221,7 @@ class Publisher:
             link.fail(error)
             return False
 
-    async def request(self, query: TableQuery) -> bytes:
+    async def request(self, query: TableQuery) -> OutputEvent:
         """Send a query after its table's queued events, and repeat it until there is a reply."""
         if buffer := self._buffers.get(group_key(query.table_id, self._role)):
             await buffer[-1].settled.wait()
@@ -208,8 +237,10 @@ class Publisher:
             del self._replies[correlation_id]
 
     async def _receive_reply(self, message: AbstractIncomingMessage) -> None:
+        reply = decode(message.body)
+        self._on_reply(reply)
         if replies := self._replies.get(message.correlation_id or ""):
-            replies.put_nowait(message.body)
+            replies.put_nowait(reply)
 
     def _now(self) -> datetime:
         # The service orders a source's events by time, so a small backward step is smoothed over.
@@ -275,6 +306,7 @@ class Publisher:
         else:
             self._connector.mark_healthy()
             return True
+        self._connector.settled.set()
         return False
 
     def fail_pending(self, error: ClientError) -> None:
@@ -283,8 +315,6 @@ class Publisher:
             for event in buffer:
                 event.settled.set()
                 if not event.confirmation.done():
-                    event.confirmation.set_exception(error)
-                    # Awaiting is optional, so prevent "exception was never retrieved".
-                    event.confirmation.exception()
+                    _reject(event.confirmation, error)
         self._buffers.clear()
         self.pending = 0

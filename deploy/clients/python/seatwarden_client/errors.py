@@ -6,15 +6,19 @@ class ClientError(Exception):
 
 
 class BufferFullError(ClientError):
-    """Too many events are unconfirmed. The new event was not queued."""
+    """Too many events are unconfirmed. The new event was dropped."""
 
 
 class ClientClosedError(ClientError):
-    """The client is not open, or was closed before the event was confirmed."""
+    """The client is not open, or was closed before the event was confirmed or the turn ended."""
 
 
 class AccessDeniedError(ClientError):
     """The broker refused the login, the virtual host, a routing key or the queue."""
+
+
+class SourceInUseError(ClientError):
+    """Other running processes use all of the client's sources."""
 
 
 class UnavailableError(ClientError, TimeoutError):

@@ -130,8 +130,6 @@ class BettingTurn(TurnStarted):
         amounts = (*required, self.stack, self.contributed_voluntarily)
         if len({isinstance(amount, str) for amount in amounts if amount not in (0, None)}) > 1:
             raise ValueError("amounts must be all integers or all decimal strings")
-        if Fraction(self.big_blind) == 0:
-            raise ValueError("big_blind must be positive")
         if Fraction(self.contributed) > sum(map(Fraction, self.pots)):
             raise ValueError("contributed must not exceed the sum of pots")
         return self
@@ -176,7 +174,7 @@ class TurnActed(SeatEvent):
     hand_id: Identifier
     turn_id: Identifier
     action: Identifier | None = None
-    by: Literal["player", "decision", "engine"] = "player"
+    by: Literal["player", "decision", "fallback", "engine"] = "player"
 
 
 class TurnCancelled(SeatEvent):

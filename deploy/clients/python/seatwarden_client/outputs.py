@@ -9,8 +9,6 @@ from typing import Any
 
 from pydantic import BaseModel, ConfigDict, Field, field_validator
 
-from seatwarden_client.events import TurnActed
-
 
 class OutputEvent(BaseModel):
     """Any event that the service publishes. `name` is its short type, such as `seat.changed`."""
@@ -46,25 +44,15 @@ class Decision(TurnOutput):
     to_call: int | str | None = None
     time_bank_used_ms: int = 0
 
-    def applied(self) -> TurnActed:
-        """Return the event to publish once the engine has applied this decision."""
-        return TurnActed(
-            table_id=self.table_id,
-            seat=self.seat,
-            hand_id=self.hand_id,
-            turn_id=self.turn_id,
-            action=self.action,
-            by="decision",
-        )
-
 
 class SeatChanged(TurnOutput):
-    """The seat's state or deadline changed. `until` is `None` if no timer is running."""
+    """The seat's state or deadline changed. `until` and `act_by` are as in `SeatState`."""
 
     from_: str = Field(alias="from")
     to: str
     trigger: str
     until: datetime | None
+    act_by: datetime | None = None
     connected: bool
     time_bank_used_ms: int | None = None
     budget_left_ms: int | None = None
@@ -81,7 +69,7 @@ class SeatAdvice(TurnOutput):
 
 
 class TurnUncovered(TurnOutput):
-    """The service will not decide this turn, so the engine must time it out."""
+    """The service will not decide this turn, so it ends with a fallback if time runs out."""
 
     reason: str
 
@@ -129,12 +117,23 @@ class SeatState(BaseModel):
         return _Envelope.model_validate(value).unwrap() if is_envelope else value
 
 
+class Allowance(BaseModel):
+    """A policy adds at most `seconds + turn_time_factor * turn_seconds` after the time bank."""
+
+    model_config = OutputEvent.model_config
+
+    seconds: float
+    turn_time_factor: float
+
+
 class TableState(OutputEvent):
-    """The reply to a query. An unknown table has no seats."""
+    """The reply to a query. An unknown table has no seats. `allowances` is keyed by policy."""
 
     table_id: str
     paused: bool
     seats: list[SeatState]
+    default_policy: str | None = None
+    allowances: dict[str, Allowance] = {}
 
 
 _MODELS: dict[str, type[OutputEvent]] = {

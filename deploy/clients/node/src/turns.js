@@ -1,0 +1,253 @@
+// The open turns of an engine, and the timeout that ends them if the service does not.
+// Times are on the monotonic clock. A pause moves all of a turn's times when it ends.
+import { deferred } from './errors.js';
+
+const OVERDUE_MS = 500; // How late a message may be before the table is queried.
+const QUERY_MS = 1000; // With OVERDUE_MS, the longest that a turn outlasts its fallback deadline.
+const RECHECK_MS = 2000;
+const MAX_TIMER_MS = 2 ** 31 - 1;
+const FORCED_ACTIONS = { bring_in: 'post', draw: 'stand_pat' };
+
+export const CANCELLED = Object.freeze({ by: 'cancelled' });
+
+const now = () => performance.now();
+const toMonotonic = (time, reference = Date.now()) => now() + (new Date(time) - new Date(reference));
+const decided = (decision) => {
+  const { action, card } = decision;
+  return { by: 'decision', action, ...(card && { card }), decision };
+};
+
+export const idsOf = ({ table_id, seat, hand_id, turn_id }) => ({ table_id, seat, hand_id, turn_id });
+
+class OpenTurn {
+  started = now();
+  actBy = -Infinity; // The latest deadline that the service has announced.
+  reason = 'unavailable'; // Why a fallback would apply. With any other, no decision will come.
+  result = deferred();
+  isOpen = true;
+  wake = () => {};
+
+  constructor(event, table, allowanceMs, start) {
+    Object.assign(this, { event, table, allowanceMs, start });
+    this.durationMs = (event.turn_seconds + (event.time_bank_seconds ?? 0)) * 1000;
+    this.ends = this.started + this.durationMs;
+    this.expected = this.started + event.turn_seconds * 1000; // When the next message is due.
+  }
+
+  /** The earliest time for a fallback, which is infinite during a pause. */
+  get deadline() {
+    if (this.table.pausedAt !== undefined) return Infinity;
+    return Math.max(this.actBy, this.ends + (this.reason === 'uncovered' ? 0 : this.allowanceMs));
+  }
+
+  postpone(milliseconds) {
+    this.ends += milliseconds;
+    this.actBy += milliseconds;
+    this.expected += milliseconds;
+  }
+
+  /** Record the service's deadlines. Its own reading of the time cancels out clock skew. */
+  announce({ until, act_by }, time) {
+    if (!until) return;
+    this.expected = toMonotonic(until, time);
+    this.actBy = Math.max(this.actBy, toMonotonic(act_by ?? until, time));
+  }
+
+  /** Wait until a time, or until `wake` is called. */
+  async sleepUntil(time) {
+    let timer;
+    await new Promise((resolve) => {
+      this.wake = resolve;
+      timer = setTimeout(resolve, Math.min(time - now(), MAX_TIMER_MS));
+    });
+    clearTimeout(timer);
+  }
+}
+
+/** Follows an engine's events and the service's outputs, and ends each turn exactly once. */
+export class OpenTurns {
+  #tables = new Map();
+  #policies;
+  #client;
+  #options;
+
+  constructor(client, options) {
+    this.#client = client;
+    this.#options = options;
+  }
+
+  /** Track a turn, which replaces any other at its seat. `start` is its buffered event, if any. */
+  add(event, start) {
+    const previous = this.#tables.get(event.table_id)?.turns.get(event.seat);
+    if (previous) this.end(previous, CANCELLED);
+    const table = this.#table(event.table_id);
+    const turn = new OpenTurn(event, table, this.#allowanceMs(event), start);
+    table.turns.set(event.seat, turn);
+    if (!start) turn.expected = now(); // Only the service knows how much time a recovered turn has.
+    if (!this.#options.shadow) this.#timeOut(turn);
+    return turn;
+  }
+
+  find({ table_id, seat, turn_id }) {
+    const turn = this.#tables.get(table_id)?.turns.get(seat);
+    return turn?.event.turn_id === turn_id ? turn : undefined;
+  }
+
+  /** End a turn and report how, or return false if it has already ended. */
+  end(turn, outcome) {
+    if (!turn.isOpen) return false;
+    const { by, action } = outcome;
+    const [type, fields] = by === 'cancelled' ? ['turn.cancelled'] : ['turn.acted', { action, by }];
+    if (!turn.start?.isDropped) {
+      this.#client._queue(type, { ...idsOf(turn.event), ...fields }, { force: true });
+    }
+    turn.result.resolve(outcome);
+    this.#remove(turn);
+    return true;
+  }
+
+  /** Reject every turn. They stay open in the service, for a successor. */
+  abandon(error) {
+    for (const turn of this.#allTurns()) {
+      turn.result.reject(error);
+      this.#remove(turn);
+    }
+  }
+
+  /** Apply an event that the engine has published. */
+  observeInput(type, fields, time) {
+    for (const turn of this.#tables.get(fields.table_id)?.turns.values() ?? []) {
+      if (!closes(type, fields, turn.event)) continue;
+      turn.result.resolve(CANCELLED);
+      this.#remove(turn);
+    }
+    const table = this.#table(fields.table_id);
+    if (type === 'turn.extended') this.find(fields)?.postpone(fields.seconds * 1000);
+    if (type === 'card.chosen') table.choices.set(fields.seat, fields);
+    for (const [seat, { hand_id }] of table.choices) {
+      if (closes(type, fields, { hand_id })) table.choices.delete(seat);
+    }
+    if (type === 'table.paused') {
+      table.pausedAt = Math.min(table.pausedAt ?? now(), time ? toMonotonic(time) : now());
+    }
+    if (['table.resumed', 'table.closed'].includes(type) && table.pausedAt !== undefined) {
+      for (const turn of table.turns.values()) {
+        turn.postpone(now() - Math.max(table.pausedAt, turn.started));
+        turn.wake();
+      }
+      table.pausedAt = undefined;
+    }
+    this.#forgetIfIdle(fields.table_id);
+  }
+
+  /** Apply a message from the service. Those for turns that have ended are ignored. */
+  observeOutput({ type, data }) {
+    if (type === 'table.state') this.#learnAllowances(data);
+    const turn = this.find(data);
+    if (this.#options.shadow || !turn || turn.event.hand_id !== data.hand_id) return;
+    if (type === 'decision.made') this.end(turn, decided(data));
+    if (type === 'turn.uncovered') turn.reason = 'uncovered';
+    if (type === 'event.refused' && data.refused_id === turn.start?.id) turn.reason = 'refused';
+    if (type === 'seat.changed') turn.announce(data);
+    if (type === 'seat.changed' && data.to === 'idle' && data.trigger === 'deadline') {
+      // The time is up, and the policy leaves a connected player to the engine.
+      Object.assign(turn, { reason: 'uncovered', actBy: -Infinity });
+    }
+    turn.wake();
+  }
+
+  async #timeOut(turn) {
+    for (let recheckMs = RECHECK_MS; turn.isOpen; ) {
+      const isDecidable = turn.reason === 'unavailable' && turn.deadline < Infinity;
+      const due = isDecidable ? Math.min(turn.deadline, turn.expected) + OVERDUE_MS : turn.deadline;
+      if (now() < due) {
+        await turn.sleepUntil(due);
+        continue;
+      }
+      if (isDecidable) await this.#catchUp(turn);
+      // Unanswered queries stay in the service's queue, so ask less and less often.
+      if (turn.expected < now()) {
+        turn.expected = now() + recheckMs;
+        recheckMs *= 2;
+      }
+      if (turn.isOpen && (!isDecidable || now() >= turn.deadline + OVERDUE_MS)) this.#fallBack(turn);
+    }
+  }
+
+  /** Query the table, in case a message was lost or went to another consumer. */
+  async #catchUp(turn) {
+    const { table_id, seat, turn_id } = turn.event;
+    // Without a reply, the fallback logs the problem.
+    const reply = await this.#client._query(table_id, QUERY_MS).catch(() => undefined);
+    const state = reply?.data.seats.find((it) => it.seat === seat && it.turn_id === turn_id);
+    if (!state) return;
+    if (state.decision) {
+      this.end(turn, decided(state.decision.data));
+    } else if (reply.data.paused && turn.deadline < Infinity) {
+      this.#client._log('warn', `Table ${table_id} is paused, but not by this engine: resume it`);
+      turn.actBy = Math.max(turn.actBy, now() + turn.durationMs + turn.allowanceMs);
+    } else {
+      turn.announce(state, reply.time);
+    }
+  }
+
+  #fallBack(turn) {
+    const { kind, to_call, cards, seat, hand_id, turn_id } = turn.event;
+    const { reason } = turn;
+    const outcome = { by: 'fallback', reason };
+    outcome.action = FORCED_ACTIONS[kind] ?? (Number(to_call) === 0 ? 'check' : 'fold');
+    if (kind === 'discard') {
+      const choice = turn.table.choices.get(seat);
+      const chosen = choice?.hand_id === hand_id ? choice.card : turn.event.chosen;
+      Object.assign(outcome, { action: kind, card: cards.includes(chosen) ? chosen : cards.at(-1) });
+    }
+    if (reason !== 'uncovered') {
+      this.#client._log('warn', `Turn ${turn_id} falls back to ${outcome.action}: ${reason}`);
+    }
+    this.end(turn, outcome);
+  }
+
+  /** Use the service's policies for new turns, and the first time also for open ones. */
+  #learnAllowances(state) {
+    const turns = this.#policies ? [] : this.#allTurns();
+    this.#policies = state;
+    for (const turn of turns) {
+      turn.allowanceMs = this.#allowanceMs(turn.event);
+      turn.wake();
+    }
+  }
+
+  #allowanceMs({ policy, turn_seconds }) {
+    const { allowances = {}, default_policy } = this.#policies ?? {};
+    const name = policy || default_policy;
+    if (!Object.hasOwn(allowances, name)) return this.#options.allowanceSeconds * 1000;
+    return (allowances[name].seconds + allowances[name].turn_time_factor * turn_seconds) * 1000;
+  }
+
+  #allTurns() {
+    return [...this.#tables.values()].flatMap(({ turns }) => [...turns.values()]);
+  }
+
+  #table(id) {
+    if (!this.#tables.has(id)) this.#tables.set(id, { turns: new Map(), choices: new Map() });
+    return this.#tables.get(id);
+  }
+
+  #remove(turn) {
+    turn.isOpen = false;
+    turn.table.turns.delete(turn.event.seat);
+    turn.wake();
+    this.#forgetIfIdle(turn.event.table_id);
+  }
+
+  #forgetIfIdle(id) {
+    const { turns, choices, pausedAt } = this.#tables.get(id);
+    if (!turns.size && !choices.size && pausedAt === undefined) this.#tables.delete(id);
+  }
+}
+
+/** Return whether an engine's event closes a turn of its table. */
+function closes(type, fields, turn) {
+  if (type === 'seat.vacated') return fields.seat === turn.seat && fields.player_id === turn.player_id;
+  return type === 'table.closed' || (type === 'hand.ended' && fields.hand_id === turn.hand_id);
+}

@@ -1,0 +1,192 @@
+"""The subscription to a source's queue, which is also the claim to that source.
+
+A source is free if its queue has no consumer. Quorum queues have no exclusive consumers, so the
+client counts them before and after subscribing. It does so only for its first connection: after a
+change of node, the other consumer may be its own, which an unreachable node has yet to give up.
+"""
+
+import asyncio
+import random
+import re
+import shlex
+from collections.abc import Callable, Sequence
+from hashlib import sha256
+from time import monotonic
+from typing import Any
+
+from aio_pika.abc import AbstractChannel, AbstractIncomingMessage
+from aio_pika.exceptions import CONNECTION_EXCEPTIONS, ChannelNotFoundEntity
+from aiormq.exceptions import ChannelAccessRefused
+
+from seatwarden_client._connection import Link, log
+from seatwarden_client._publisher import Role
+from seatwarden_client.errors import AccessDeniedError, SourceInUseError
+
+EXCHANGE = "seatwarden.decisions"
+PREFETCH = 256
+MAX_TOKEN_BYTES = 96
+SUBSCRIBE_SECONDS = 10
+RETRY_SECONDS = 0.5
+RECOUNT_SECONDS = 10
+_SHARING_FIX = "give each process its own source, or pass a list of sources to choose from"
+
+
+def token(value: str) -> str:
+    """Encode a value as one word of a routing key."""
+    escaped = re.sub(r"[%.*#]", lambda match: f"%{ord(match[0]):02X}", value)
+    if len(escaped.encode()) > MAX_TOKEN_BYTES:
+        return f"%%{_digest(value)}"
+    return escaped
+
+
+def queue_name(role: Role, source: str) -> str:
+    """Return the name of an engine's or gateway's queue."""
+    is_valid = re.fullmatch(r"[A-Za-z0-9_.:/@-]{1,96}", source)
+    return f"{role}.{source}" if is_valid else f"{role}.#{_digest(source)}"
+
+
+def _digest(value: str) -> str:
+    return sha256(value.encode()).hexdigest()[:32]
+
+
+class Subscription:
+    """Acquires the first free source, and subscribes to its queue on every link.
+
+    Attributes:
+        source: The acquired source, or `None` before the first connection.
+    """
+
+    def __init__(
+        self,
+        role: Role,
+        sources: Sequence[str],
+        wait_seconds: float,
+        receive: Callable[[AbstractIncomingMessage], None],
+    ) -> None:
+        self.source: str | None = None
+        self._role = role
+        self._sources = sources
+        self._wait_seconds = wait_seconds
+        self._receive = receive
+        self._undeclared: set[str] = set()
+
+    async def attach(self, link: Link) -> str:
+        """Subscribe and return the source.
+
+        Raises:
+            SourceInUseError: If no source becomes free in time.
+            AccessDeniedError: If the user may not read or create the queue.
+        """
+        deadline = monotonic() + self._wait_seconds
+        while True:
+            for source in [self.source] if self.source else self._sources:
+                if await self._try_source(link, source):
+                    return source
+            if monotonic() >= deadline:
+                names = ", ".join(self._sources)
+                raise SourceInUseError(f"another process is running as {names}; {_SHARING_FIX}")
+            await asyncio.sleep(RETRY_SECONDS)
+
+    async def monitor(self, link: Link, source: str) -> None:
+        """Report a process that took the source while this one was disconnected."""
+        was_shared = False
+        while not link.failed:
+            await asyncio.sleep(RECOUNT_SECONDS)
+            try:
+                is_shared = await self._count_consumers(link, source) > 1
+            except (*CONNECTION_EXCEPTIONS, AccessDeniedError) as error:
+                log.info("%s: cannot count the consumers of its queue: %r", source, error)
+                continue
+            if is_shared and was_shared:
+                log.error(
+                    "%s: its queue has another consumer. Unless a broker node has just become"
+                    " unreachable, two processes share this source: %s",
+                    source,
+                    _SHARING_FIX,
+                )
+            was_shared = is_shared
+
+    async def _try_source(self, link: Link, source: str) -> bool:
+        """Subscribe unless the source is taken, declaring the queue only if it does not exist."""
+        try:
+            async with asyncio.timeout(SUBSCRIBE_SECONDS):
+                try:
+                    return await self._subscribe_if_free(link, source)
+                except ChannelNotFoundEntity as error:
+                    # RabbitMQ also replies NOT_FOUND for a queue that is temporarily unavailable.
+                    if "no queue" not in str(error):
+                        raise
+                    self._undeclared.add(source)
+                    return await self._subscribe_if_free(link, source)
+        except ChannelAccessRefused as error:
+            command = f"seatwarden topology add-{self._role} {shlex.quote(source)}"
+            raise AccessDeniedError(
+                f"{error}; have an operator run `{command}`, "
+                f"and connect as a broker user with {self._role} permissions"
+            ) from error
+
+    async def _subscribe_if_free(self, link: Link, source: str) -> bool:
+        if source in self._undeclared:
+            async with link.connection.channel() as channel:
+                await self._declare_queue(channel, source)
+        while self.source or await self._count_consumers(link, source) == 0:
+            if await self._subscribe(link, source):
+                return True
+            # Two processes subscribed at once, and both may have withdrawn.
+            await asyncio.sleep(random.uniform(0, RETRY_SECONDS))  # noqa: S311 - only jitter
+        return False
+
+    async def _subscribe(self, link: Link, source: str) -> bool:
+        early: list[AbstractIncomingMessage] = []
+        receive: Callable[[AbstractIncomingMessage], None] = early.append
+
+        async def deliver(message: AbstractIncomingMessage) -> None:
+            if not link.failed:  # It would overtake messages that are waiting for redelivery.
+                receive(message)
+
+        channel = await link.connection.channel()
+        underlay = await channel.get_underlay_channel()
+        underlay.on_consumer_cancel_callbacks.add(
+            lambda _: link.fail(ConnectionError("the broker cancelled the consumer"))
+        )
+        await channel.set_qos(prefetch_count=PREFETCH)
+        queue = await channel.get_queue(queue_name(self._role, source), ensure=False)
+        await queue.consume(deliver)
+        if not self.source and await self._count_consumers(link, source) > 1:
+            await channel.close()  # This returns the early messages to their owner.
+            return False
+        channel.close_callbacks.add(lambda _, error: link.fail(error))
+        self._channel = channel  # aio-pika's close callbacks last only as long as this object.
+        self.source, receive = source, self._receive
+        for message in early:
+            receive(message)
+        return True
+
+    async def _count_consumers(self, link: Link, source: str) -> int:
+        try:
+            async with link.connection.channel() as channel:
+                queue = await channel.declare_queue(queue_name(self._role, source), passive=True)
+        except ChannelAccessRefused as error:
+            raise AccessDeniedError(
+                f"cannot check that {source} is free: {error}; connect as a broker user with"
+                f" {self._role} permissions, and avoid RabbitMQ 4.2.6 and 4.3.0, which refuse this"
+            ) from error
+        return queue.declaration_result.consumer_count or 0
+
+    async def _declare_queue(self, channel: AbstractChannel, source: str) -> None:
+        # Check the exchange first: a later run would use an unbound queue and receive nothing.
+        exchange = await channel.get_exchange(EXCHANGE)
+        arguments: dict[str, Any] = {"x-queue-type": "quorum"}
+        # RabbitMQ 4 drops a message after 20 redeliveries unless the limit is -1. RabbitMQ 3 has
+        # no limit by default and does not treat -1 as unlimited.
+        connection = (await channel.get_underlay_channel()).connection
+        if not str(connection.server_properties["version"]).startswith("3."):
+            arguments["x-delivery-limit"] = -1
+        name = queue_name(self._role, source)
+        queue = await channel.declare_queue(name, durable=True, arguments=arguments)
+        if self._role == "engine":
+            await queue.bind(exchange, f"*.*.*.*.{token(source)}")
+        else:
+            await queue.bind(exchange, "seat.changed.#")
+            await queue.bind(exchange, f"event.refused.*.*.{token(source)}")
+        self._undeclared.discard(source)

@@ -1,0 +1,338 @@
+"""The open turns of an engine, and the timeout that ends them if the service does not.
+
+Times are on the monotonic clock. A pause moves all of a turn's times when it ends.
+"""
+
+import asyncio
+import logging
+import math
+from collections.abc import Awaitable, Callable
+from contextlib import suppress
+from dataclasses import dataclass, field
+from datetime import UTC, datetime
+from time import monotonic
+from typing import Literal
+
+from seatwarden_client import events, outputs
+from seatwarden_client._connection import log
+from seatwarden_client._publisher import Publisher
+from seatwarden_client.errors import ClientError
+
+OVERDUE_SECONDS = 0.5
+"""How late a message may be before the table is queried."""
+QUERY_SECONDS = 1
+"""With `OVERDUE_SECONDS`, the longest that a turn outlasts its fallback deadline."""
+RECHECK_SECONDS = 2
+
+Reason = Literal["uncovered", "refused", "unavailable"]
+
+
+@dataclass(frozen=True)
+class Outcome:
+    """How a turn ended. The client has already reported it to the service.
+
+    Attributes:
+        by: `player` or `engine` after `Turn.act`, `decision` if the service decided, `fallback` if
+            the client did, or `cancelled` if the turn, hand or table was closed without an action.
+        action: The action to apply, or `None` if the turn was cancelled.
+        card: The card that a decision or fallback discards.
+        data: The value passed to `Turn.act`, such as the size of a raise.
+        decision: The service's message, with the rule and the time bank used.
+        reason: Why the client fell back.
+    """
+
+    by: Literal["player", "engine", "decision", "fallback", "cancelled"]
+    action: str | None = None
+    card: str | None = None
+    data: object = None
+    decision: outputs.Decision | None = None
+    reason: Reason | None = None
+
+
+CANCELLED = Outcome("cancelled")
+
+
+def decided(decision: outputs.Decision) -> Outcome:
+    """Return the outcome of applying a decision."""
+    return Outcome("decision", decision.action, decision.card, decision=decision)
+
+
+def _to_monotonic(time: datetime, now: datetime | None = None) -> float:
+    return monotonic() + (time - (now or datetime.now(UTC))).total_seconds()
+
+
+class OpenTurn:
+    """One turn's deadlines.
+
+    Attributes:
+        allowance: The most that the policy can add after the turn and the time bank.
+        ends: When the turn and the time bank end.
+        act_by: The latest deadline that the service has announced.
+        expected: When the service should send its next message.
+        reason: Why a fallback would apply. Unless it is `unavailable`, no decision will come.
+    """
+
+    def __init__(self, event: events.TurnStarted, allowance: float) -> None:
+        self.event = event
+        self.duration: float = event.turn_seconds + getattr(event, "time_bank_seconds", 0)
+        self.allowance = allowance
+        self.started = monotonic()
+        self.ends = self.started + self.duration
+        self.act_by = -math.inf
+        self.expected = self.started + event.turn_seconds
+        self.paused_at: float | None = None
+        self.reason: Reason = "unavailable"
+        self.start_id: str | None = None
+        self.is_reported = True
+        self.changed = asyncio.Event()
+        self.outcome: asyncio.Future[Outcome] = asyncio.Future()
+
+    @property
+    def deadline(self) -> float:
+        """The earliest time for a fallback, which is infinite during a pause."""
+        if self.paused_at is not None:
+            return math.inf
+        return max(self.act_by, self.ends + (0 if self.reason == "uncovered" else self.allowance))
+
+    def postpone(self, seconds: float) -> None:
+        """Move every time."""
+        self.ends += seconds
+        self.act_by += seconds
+        self.expected += seconds
+        self.changed.set()
+
+    def announce(
+        self, state: outputs.SeatChanged | outputs.SeatState, now: datetime | None = None
+    ) -> None:
+        """Record the service's deadlines. Its own reading of `now` cancels out clock skew."""
+        if until := state.until:
+            self.expected = _to_monotonic(until, now)
+            self.act_by = max(self.act_by, _to_monotonic(state.act_by or until, now))
+            self.changed.set()
+
+
+@dataclass
+class _Table:
+    turns: dict[int, OpenTurn] = field(default_factory=dict)
+    choices: dict[int, events.CardChosen] = field(default_factory=dict)
+    paused_at: float | None = None
+
+
+class OpenTurns:
+    """Follows an engine's events and the service's outputs, and ends each turn exactly once."""
+
+    def __init__(
+        self,
+        publisher: Publisher,
+        query: Callable[..., Awaitable[outputs.TableState]],
+        *,
+        allowance_seconds: float,
+        shadow: bool,
+    ) -> None:
+        self._publisher = publisher
+        self._query = query
+        self._default_allowance = allowance_seconds
+        self._shadow = shadow
+        self._policies: outputs.TableState | None = None
+        self._tables: dict[str, _Table] = {}
+        self._timers: set[asyncio.Task[None]] = set()
+
+    def add(self, event: events.TurnStarted) -> OpenTurn:
+        """Track a turn, which replaces any other at its seat."""
+        if previous := self._table(event.table_id).turns.get(event.seat):
+            self.end(previous, CANCELLED)
+        table = self._table(event.table_id)
+        turn = table.turns[event.seat] = OpenTurn(event, self._allowance(event))
+        turn.paused_at = table.paused_at
+        if not self._shadow:
+            timer = asyncio.create_task(self._time_out(turn))
+            self._timers.add(timer)
+            timer.add_done_callback(self._timers.discard)
+        return turn
+
+    def find(self, table_id: str | None, seat: int | None, turn_id: str | None) -> OpenTurn | None:
+        """Return a turn if it is open."""
+        table = self._tables.get(table_id or "")
+        turn = table.turns.get(seat) if table and seat is not None else None
+        return turn if turn and turn.event.turn_id == turn_id else None
+
+    def end(self, turn: OpenTurn, outcome: Outcome) -> bool:
+        """End a turn and report how, or return `False` if it has already ended."""
+        if turn.outcome.done():
+            return False
+        ids = turn.event.model_dump(include={"table_id", "seat", "hand_id", "turn_id"})
+        if outcome.by == "cancelled":
+            event: events.InputEvent = events.TurnCancelled(**ids)
+        else:
+            event = events.TurnActed(**ids, action=outcome.action, by=outcome.by)
+        if turn.is_reported:
+            self._publisher.publish(event, force=True)
+        self._remove(turn, outcome)
+        return True
+
+    def abandon(self, error: ClientError) -> None:
+        """Raise an error from every turn. They stay open in the service, for a successor."""
+        for turn in self._all_turns():
+            turn.outcome.set_exception(error)
+            turn.outcome.exception()  # Nothing may be waiting for it any more.
+        self._tables.clear()
+        for timer in self._timers:
+            timer.cancel()
+
+    def learn_allowances(self, state: outputs.TableState) -> None:
+        """Use the service's policies for new turns, and the first time also for open ones."""
+        is_first, self._policies = self._policies is None, state
+        for turn in self._all_turns() if is_first else ():
+            turn.allowance = self._allowance(turn.event)
+            turn.changed.set()
+
+    def observe_input(self, event: events.TableEvent, time: datetime | None) -> None:
+        """Apply an event that the engine has published."""
+        for turn in list(self._table(event.table_id).turns.values()):
+            if outcome := _outcome_after(event, turn.event):
+                self._remove(turn, outcome)
+        table = self._table(event.table_id)
+        match event:
+            case events.TurnExtended(seat=seat, turn_id=turn_id):
+                if extended := self.find(event.table_id, seat, turn_id):
+                    extended.postpone(event.seconds)
+            case events.CardChosen():
+                table.choices[event.seat] = event
+            case events.HandEnded(hand_id=hand_id):
+                table.choices = {k: v for k, v in table.choices.items() if v.hand_id != hand_id}
+            case events.TablePaused():
+                _pause(table, min(monotonic(), _to_monotonic(time) if time else math.inf))
+            case events.TableResumed():
+                _resume(table)
+            case events.TableClosed():
+                self._tables[event.table_id] = _Table()
+        self._forget_if_idle(event.table_id)
+
+    def observe_output(self, event: outputs.OutputEvent) -> None:
+        """Apply a message from the service. Those for turns that have ended are ignored."""
+        if self._shadow or not isinstance(event, outputs.TurnOutput | outputs.EventRefused):
+            return
+        turn = self.find(event.table_id, event.seat, event.turn_id)
+        if turn is None or event.hand_id != turn.event.hand_id:
+            return
+        match event:
+            case outputs.Decision():
+                self.end(turn, decided(event))
+            case outputs.TurnUncovered():
+                turn.reason = "uncovered"
+            case outputs.SeatChanged(to="idle", trigger="deadline"):
+                # The time is up, and the policy leaves a connected player to the engine.
+                turn.reason, turn.act_by = "uncovered", -math.inf
+            case outputs.SeatChanged():
+                turn.announce(event)
+            case outputs.EventRefused() if event.refused_id == turn.start_id:
+                turn.reason = "refused"
+        turn.changed.set()
+
+    async def _time_out(self, turn: OpenTurn) -> None:
+        recheck_seconds = RECHECK_SECONDS
+        while not turn.outcome.done():
+            turn.changed.clear()
+            is_decidable = turn.reason == "unavailable" and turn.paused_at is None
+            due = turn.deadline
+            if is_decidable:
+                due = min(due, turn.expected) + OVERDUE_SECONDS
+            if monotonic() < due:
+                with suppress(TimeoutError):
+                    async with asyncio.timeout(None if due == math.inf else due - monotonic()):
+                        await turn.changed.wait()
+                continue
+            if is_decidable:
+                await self._catch_up(turn)
+                # Unanswered queries stay in the service's queue, so ask less and less often.
+                if turn.expected < monotonic():
+                    turn.expected = monotonic() + recheck_seconds
+                    recheck_seconds *= 2
+            if not is_decidable or monotonic() >= turn.deadline + OVERDUE_SECONDS:
+                self._fall_back(turn)
+
+    async def _catch_up(self, turn: OpenTurn) -> None:
+        """Query the table, in case a message was lost or went to another consumer."""
+        table_id, ids = turn.event.table_id, (turn.event.seat, turn.event.turn_id)
+        try:
+            table = await self._query(table_id, timeout_seconds=QUERY_SECONDS)
+        except ClientError as error:
+            log.debug("turn %s is overdue: %s", turn.event.turn_id, error)
+            return
+        for state in (state for state in table.seats if (state.seat, state.turn_id) == ids):
+            if state.decision:
+                self.end(turn, decided(state.decision))
+            elif table.paused and turn.paused_at is None:
+                log.warning("table %s is paused, but not by this engine; resume it", table_id)
+                turn.act_by = max(turn.act_by, monotonic() + turn.duration + turn.allowance)
+            else:
+                turn.announce(state, table.time)
+
+    def _fall_back(self, turn: OpenTurn) -> None:
+        if turn.outcome.done():
+            return
+        event, card = turn.event, None
+        if isinstance(event, events.BettingTurn):
+            action = "fold" if float(event.to_call) else "check"
+        elif isinstance(event, events.DiscardTurn):
+            choice = self._table(event.table_id).choices.get(event.seat)
+            chosen = choice.card if choice and choice.hand_id == event.hand_id else event.chosen
+            action, card = "discard", chosen if chosen in event.cards else event.cards[-1]
+        else:
+            action = "post" if isinstance(event, events.BringInTurn) else "stand_pat"
+        level = logging.INFO if turn.reason == "uncovered" else logging.WARNING
+        log.log(level, "turn %s falls back to %s: %s", event.turn_id, action, turn.reason)
+        self.end(turn, Outcome("fallback", action, card, reason=turn.reason))
+
+    def _allowance(self, event: events.TurnStarted) -> float:
+        state = self._policies
+        known = state.allowances.get(event.policy or state.default_policy or "") if state else None
+        if known is None:
+            return self._default_allowance
+        return known.seconds + known.turn_time_factor * event.turn_seconds
+
+    def _all_turns(self) -> list[OpenTurn]:
+        return [turn for table in self._tables.values() for turn in table.turns.values()]
+
+    def _table(self, table_id: str) -> _Table:
+        return self._tables.setdefault(table_id, _Table())
+
+    def _remove(self, turn: OpenTurn, outcome: Outcome) -> None:
+        del self._tables[turn.event.table_id].turns[turn.event.seat]
+        self._forget_if_idle(turn.event.table_id)
+        turn.outcome.set_result(outcome)
+        turn.changed.set()
+
+    def _forget_if_idle(self, table_id: str) -> None:
+        if self._tables[table_id] == _Table():
+            del self._tables[table_id]
+
+
+def _outcome_after(event: events.TableEvent, turn: events.TurnStarted) -> Outcome | None:
+    """Return how an engine's event ends a turn of its table, if it does."""
+    match event:
+        case events.TurnActed(seat=turn.seat, turn_id=turn.turn_id):
+            return Outcome(event.by, event.action)
+        case (
+            events.TurnCancelled(seat=turn.seat, turn_id=turn.turn_id)
+            | events.SeatVacated(seat=turn.seat, player_id=turn.player_id)
+            | events.HandEnded(hand_id=turn.hand_id)
+            | events.TableClosed()
+        ):
+            return CANCELLED
+    return None
+
+
+def _pause(table: _Table, time: float) -> None:
+    table.paused_at = time if table.paused_at is None else min(time, table.paused_at)
+    for turn in table.turns.values():
+        turn.paused_at = table.paused_at
+        turn.changed.set()
+
+
+def _resume(table: _Table) -> None:
+    if table.paused_at is not None:
+        for turn in table.turns.values():
+            turn.paused_at = None
+            turn.postpone(monotonic() - max(table.paused_at, turn.started))
+    table.paused_at = None

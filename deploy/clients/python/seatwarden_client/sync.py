@@ -1,0 +1,376 @@
+"""Blocking versions of `Engine` and `Gateway`, for threaded, gevent and pre-fork servers.
+
+Each client runs the asynchronous one in a thread of its own, and may be used from any thread or
+greenlet. Callbacks run in other threads, or in greenlets under gevent, so they may block and may
+call the client. Start a client after forking. The asynchronous classes document the methods.
+"""
+
+import _thread
+import asyncio
+import os
+import sys
+import threading
+from collections.abc import Awaitable, Callable, Iterable, Sequence
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import suppress
+from datetime import datetime
+from functools import partial
+from importlib import import_module
+from typing import Any, Generic, Literal, Self, TypeVar, Unpack
+
+from seatwarden_client import client, engine, events, gateway
+from seatwarden_client._turns import Outcome
+from seatwarden_client.errors import ClientClosedError, ClientError, UnavailableError
+from seatwarden_client.outputs import OutputEvent, TableState
+
+_T = TypeVar("_T")
+_Client = TypeVar("_Client", bound=client.Client)
+_MAX_CALLBACK_THREADS = 1024  # They start on demand. A blocked socket must not delay the others.
+_WAIT_SECONDS = 3600
+
+
+def _gevent() -> Any:  # noqa: ANN401 - an optional module
+    """Return gevent if it has replaced threads with greenlets."""
+    monkey = sys.modules.get("gevent.monkey")
+    return import_module("gevent") if monkey and monkey.is_module_patched("threading") else None
+
+
+def _caller() -> Callable[[Callable[[], object]], object]:
+    """Return a function with which another thread can act on this thread's primitives."""
+    if gevent := _gevent():
+        schedule: Callable[..., object] = gevent.get_hub().loop.run_callback_threadsafe
+        return schedule
+    return lambda function: function()
+
+
+class _Loop:
+    """An event loop in an operating system thread.
+
+    In a greenlet, it would count as the running loop of every other greenlet too.
+    """
+
+    def __init__(self) -> None:
+        self._pid = os.getpid()
+        self._is_stopping = False
+        self._pool = ThreadPoolExecutor(_MAX_CALLBACK_THREADS, "seatwarden")
+        self._in_owner = _caller()
+        self._waiters: set[threading.Event] = set()
+        started = threading.Event()
+
+        async def serve() -> None:
+            self._loop, self._stop = asyncio.get_running_loop(), asyncio.Event()
+            self._in_owner(started.set)
+            await self._stop.wait()
+
+        start: Callable[..., object] = _thread.start_new_thread
+        if gevent := _gevent():
+            start = gevent.monkey.get_original("_thread", "start_new_thread")
+        start(asyncio.run, (serve(),))
+        _wait(started)
+
+    def call(self, function: Callable[[], Awaitable[_T]]) -> _T:
+        """Await a function's result on the loop, and block the caller until it is ready."""
+        if os.getpid() != self._pid:
+            raise ClientClosedError("the client was started before the fork; start it afterwards")
+        done, in_caller = threading.Event(), _caller()
+        tasks: list[asyncio.Future[_T]] = []
+
+        def begin() -> None:
+            tasks.append(asyncio.ensure_future(function()))
+            tasks[0].add_done_callback(lambda _: in_caller(done.set))
+
+        self._waiters.add(done)
+        try:
+            if not self._is_stopping:
+                with suppress(RuntimeError):  # The loop has closed, and `stop` wakes the caller.
+                    self._loop.call_soon_threadsafe(begin)
+                _wait(done)
+        finally:
+            self._waiters.discard(done)
+        if not tasks or not tasks[0].done() or tasks[0].cancelled():
+            raise ClientClosedError("the client is closed")
+        return tasks[0].result()
+
+    def run(self, function: Callable[..., _T], /, *args: object, **options: object) -> _T:
+        """Call a function on the loop, and return its result."""
+
+        async def call() -> _T:
+            return function(*args, **options)
+
+        return self.call(call)
+
+    async def call_back(self, function: Callable[..., object], *args: object) -> object:
+        """Run the backend's code outside the loop."""
+        if not (gevent := _gevent()):
+            return await self._loop.run_in_executor(self._pool, function, *args)
+        result = self._loop.create_future()
+
+        def settle(setter: Callable[[Any], None], value: object) -> None:
+            if not result.done():
+                setter(value)
+
+        def run() -> None:
+            try:
+                finish = partial(settle, result.set_result, function(*args))
+            except Exception as error:  # noqa: BLE001 - raised on the loop
+                finish = partial(settle, result.set_exception, error)
+            with suppress(RuntimeError):  # The loop has closed.
+                self._loop.call_soon_threadsafe(finish)
+
+        self._in_owner(partial(gevent.spawn, run))
+        return await result
+
+    def stop(self) -> None:
+        """End the thread, and wake the callers that are still waiting."""
+        if self._is_stopping or os.getpid() != self._pid:
+            return
+        self._is_stopping = True
+        self._loop.call_soon_threadsafe(self._stop.set)
+        self._pool.shutdown(wait=False, cancel_futures=True)
+        for waiter in list(self._waiters):
+            waiter.set()
+
+
+def _wait(event: threading.Event) -> None:
+    # Without a timer, gevent concludes that nothing can wake a program's only greenlet.
+    while not event.wait(_WAIT_SECONDS):
+        pass
+
+
+class _BlockingClient(Generic[_Client]):
+    """Base class of the blocking clients. Use one in a `with` block, or call `start`."""
+
+    _client: _Client
+    _running: _Loop | None = None
+
+    def __enter__(self) -> Self:
+        return self.start()
+
+    def __exit__(self, *_: object) -> None:
+        self.close()
+
+    def start(self) -> Self:
+        """Connect, or keep trying in the background if the broker is down.
+
+        Raises:
+            AccessDeniedError: If the broker refuses the login or the queue.
+            SourceInUseError: If other processes use all the sources.
+        """
+        if self._running:
+            raise RuntimeError("a client can be started only once; create a new one")
+        self._running = _Loop()
+        try:
+            self._running.call(self._open)
+        except BaseException:
+            self._running.stop()
+            raise
+        return self
+
+    def close(self) -> None:
+        """Wait briefly for unconfirmed events, and disconnect."""
+        with suppress(ClientClosedError):
+            try:
+                self._loop.call(self._close)
+            finally:
+                self._loop.stop()
+
+    @property
+    def source(self) -> str | None:
+        """The source that this process has acquired, or `None` until it has reached the broker."""
+        return self._client.source
+
+    @property
+    def is_answering(self) -> bool:
+        """Whether the service has answered a query in the last 5 seconds."""
+        return self._client.is_answering
+
+    def publish(self, event: events.InputEvent, *, time: datetime | None = None) -> None:
+        """Queue an event, without waiting for the broker."""
+        self._loop.run(self._client.publish, event, time=time)
+
+    def flush(self, timeout_seconds: float = 10) -> None:
+        """Wait until the events published so far are confirmed, or raise `UnavailableError`."""
+        try:
+            self._loop.call(lambda: asyncio.wait_for(self._client.flush(), timeout_seconds))
+        except TimeoutError:
+            raise UnavailableError(f"events are unconfirmed: {self._client.last_error}") from None
+
+    def query(self, table_id: str, *, timeout_seconds: float = 10) -> TableState:
+        """Return a table's state, or raise `UnavailableError`."""
+        return self._loop.call(
+            lambda: self._client.query(table_id, timeout_seconds=timeout_seconds)
+        )
+
+    @property
+    def _loop(self) -> _Loop:
+        if self._running is None:
+            raise ClientClosedError("call start() first")
+        return self._running
+
+    def _with_blocking_handler(self, options: client.Options) -> client.Options:
+        if (handler := options.get("on_event")) is None:
+            return options
+
+        def on_event(event: OutputEvent) -> object:
+            return self._loop.call_back(handler, event)
+
+        return {**options, "on_event": on_event}
+
+    async def _open(self) -> None:
+        opened, self._closing = asyncio.Future[None](), asyncio.Event()
+
+        async def hold() -> None:
+            try:
+                async with self._client:
+                    opened.set_result(None)
+                    await self._closing.wait()
+            except ClientError as error:
+                # A later failure has been logged, and every further call raises it.
+                if not opened.done():
+                    opened.set_exception(error)
+
+        self._holder = asyncio.create_task(hold())
+        await opened
+
+    async def _close(self) -> None:
+        self._closing.set()
+        await self._holder
+
+
+class Turn:
+    """An open turn.
+
+    Attributes:
+        event: The event that started it.
+    """
+
+    def __init__(self, loop: _Loop, turn: engine.Turn) -> None:
+        self.event = turn.event
+        self._loop = loop
+        self._turn = turn
+
+    @property
+    def fallback_at(self) -> datetime | None:
+        """The earliest time for a fallback, or `None` while the table is paused."""
+        return self._turn.fallback_at
+
+    def wait(self) -> Outcome:
+        """Block until the turn ends, or raise `ClientError` if the engine is closed first."""
+        return self._loop.call(self._turn.wait)
+
+    def act(
+        self, action: str, data: object = None, *, by: Literal["player", "engine"] = "player"
+    ) -> bool:
+        """End the turn with a valid action, and return whether it was still open."""
+        return self._loop.run(self._turn.act, action, data, by=by)
+
+    def cancel(self) -> bool:
+        """End the turn without an action, and return whether it was still open."""
+        return self._loop.run(self._turn.cancel)
+
+    def extend(self, seconds: float) -> None:
+        """Add time to the turn."""
+        self._loop.run(self._turn.extend, seconds)
+
+    def choose(self, card: str | None) -> None:
+        """Select the card to discard if time runs out, or clear the selection."""
+        self._loop.run(self._turn.choose, card)
+
+
+class Engine(_BlockingClient[engine.Engine]):
+    """A blocking `seatwarden_client.Engine`, with the same arguments."""
+
+    def __init__(
+        self,
+        url: str | Sequence[str],
+        source: str | Sequence[str],
+        *,
+        shadow: bool = False,
+        allowance_seconds: float = engine.DEFAULT_ALLOWANCE_SECONDS,
+        **options: Unpack[client.Options],
+    ) -> None:
+        options = self._with_blocking_handler(options)
+        self._client = engine.Engine(
+            url, source, shadow=shadow, allowance_seconds=allowance_seconds, **options
+        )
+
+    def start_turn(self, event: events.TurnStarted) -> Turn:
+        """Report a turn and start its timeout, without waiting for the broker."""
+        return Turn(self._loop, self._loop.run(self._client.start_turn, event))
+
+    def recover(
+        self,
+        table_id: str,
+        turns: Iterable[events.TurnStarted] = (),
+        *,
+        down_since: datetime | None = None,
+        paused: bool = False,
+    ) -> list[Turn]:
+        """Take over a table after a restart, and return one turn for each of `turns`."""
+        recover = partial(
+            self._client.recover, table_id, list(turns), down_since=down_since, paused=paused
+        )
+        return [Turn(self._loop, turn) for turn in self._loop.call(recover)]
+
+
+class Session:
+    """One connection of one player. As a context manager, it closes on exit."""
+
+    def __init__(self, loop: _Loop, session: gateway.Session) -> None:
+        self._loop = loop
+        self._session = session
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.close()
+
+    @property
+    def is_alive(self) -> bool:
+        """Whether the session is neither closed nor waiting for an overdue pong."""
+        return self._session.is_alive
+
+    def join(self, table_id: str, seat: int, *, sole: bool = False) -> None:
+        """Report the player at a seat."""
+        self._run(self._session.join, table_id, seat, sole=sole)
+
+    def leave(self, table_id: str) -> None:
+        """End the session at one table."""
+        self._run(self._session.leave, table_id)
+
+    def pong(self) -> None:
+        """Record that the socket is alive."""
+        self._run(self._session.pong)
+
+    def close(self, reason: str | None = None) -> None:
+        """End the session at all its tables."""
+        self._run(self._session.close, reason)
+
+    def _run(self, method: Callable[..., None], *args: object, **options: object) -> None:
+        with suppress(ClientClosedError):  # Closing the gateway has ended the session.
+            self._loop.run(method, *args, **options)
+
+
+class Gateway(_BlockingClient[gateway.Gateway]):
+    """A blocking `seatwarden_client.Gateway`, with the same arguments."""
+
+    def __init__(
+        self,
+        url: str | Sequence[str],
+        source: str | Sequence[str],
+        *,
+        heartbeat_seconds: float = 1,
+        **options: Unpack[client.Options],
+    ) -> None:
+        options = self._with_blocking_handler(options)
+        self._client = gateway.Gateway(url, source, heartbeat_seconds=heartbeat_seconds, **options)
+
+    def session(self, player_id: str) -> Session:
+        """Open a session for a transport that detects dead connections itself."""
+        return Session(self._loop, self._loop.run(self._client.session, player_id))
+
+    def watch(self, player_id: str, ping: Callable[[], object]) -> Session:
+        """Open a session that calls `ping` every second, and is lost while a pong is overdue."""
+        callback = partial(self._loop.call_back, ping)
+        return Session(self._loop, self._loop.run(self._client.watch, player_id, callback))
