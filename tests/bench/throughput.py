@@ -19,6 +19,7 @@ from actors.broker.rabbitmq import RabbitTransport
 from actors.broker.topology import EVENTS
 from actors.broker.transport import Message
 from actors.worker.ticks import Tick
+from seatwarden_client.client import Client
 from seatwarden_client.events import PlayerConnected, PlayerDisconnected
 from statecharts.base.time import SECOND, from_seconds
 from tests.bench import harness
@@ -91,7 +92,9 @@ def _publish_with_client(publisher: client.Engine, event: TimedEvent) -> Awaitab
     envelope = json.loads(event.body)
     table_id, seat = envelope["subject"].split("/")
     fields = {**envelope["data"], "table_id": table_id, "seat": int(seat)}
-    return publisher.publish(
+    # A recorded workload has its own timing, so this bypasses the engine's timeouts.
+    return Client.publish(
+        publisher,
         CLIENT_MODELS[envelope["type"]].model_validate(fields),
         time=datetime.fromisoformat(envelope["time"]),
         event_id=envelope["id"],

@@ -6,13 +6,15 @@ import subprocess
 import sys
 from collections.abc import Callable
 from pathlib import Path
-from typing import Unpack
-from unittest.mock import AsyncMock
+from typing import Any, Unpack
 
-from seatwarden_client import Engine, Options
+import yaml
+
+from seatwarden_client import BettingTurn, Engine, Options
 
 CLIENTS = Path(__file__).parents[2] / "deploy" / "clients"
 EXAMPLE_OUTPUT = "fold, by the rule nothing-in-pot\n"
+FALLBACK_CASES = yaml.safe_load(Path(__file__).with_name("fallbacks.yaml").read_text())
 
 
 async def until(condition: Callable[[], object]) -> None:
@@ -23,8 +25,18 @@ async def until(condition: Callable[[], object]) -> None:
 
 
 def open_engine(url: str | list[str], **options: Unpack[Options]) -> Engine:
-    """Return an engine that discards its decisions."""
-    return Engine(url, "/engine/1", on_decision=AsyncMock(), **options)
+    """Return an engine with a fixed source."""
+    return Engine(url, "/engine/1", **options)
+
+
+def betting_turn(**fields: Any) -> BettingTurn:
+    """Return the turn of a player who has contributed and faces a bet."""
+    defaults: dict[str, Any] = {
+        "table_id": "t1", "seat": 1, "hand_id": "h1", "turn_id": "u1", "player_id": "p1",
+        "turn_seconds": 20, "format": "cash",
+        "to_call": 100, "contributed": 50, "pots": [150], "big_blind": 100,
+    }  # fmt: skip
+    return BettingTurn(**defaults | fields)
 
 
 def run(*command: str | Path, cwd: Path) -> str:

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from actors.broker.node import Installation, NodeError, find_installation, wait_until
+from actors.broker.node import Installation, NodeError, find_installation, installations, wait_until
 from tests.support.rabbitmq.nodes import BrokerMissingError, Node, find, is_in_use
 from tests.support.service import ROOT
 
@@ -32,6 +32,8 @@ def test_newest_version_is_the_default(tmp_path: Path, monkeypatch: pytest.Monke
     assert find().version == (9, 9)
     with pytest.raises(BrokerMissingError):
         find("9.1")
+    # `seatwarden dev` also finds what `make test` has installed.
+    assert {(9, 9), (9, 10)} <= {found.version for found in installations()}
 
 
 @pytest.mark.parametrize("layout", ["Cellar/rabbitmq/9.1.0", "lib/rabbitmq"], ids=["brew", "conda"])

@@ -12,8 +12,11 @@ from tests.support.rabbitmq.proxy import Proxy
 
 
 @pytest.fixture
-async def channel(broker: Broker) -> AsyncIterator[AbstractChannel]:
-    """Provide a direct channel to a virtual host that has the service's exchanges."""
+async def channel(
+    broker: Broker, monkeypatch: pytest.MonkeyPatch
+) -> AsyncIterator[AbstractChannel]:
+    """Provide a direct channel to a virtual host that has the service's exchanges but no worker."""
+    monkeypatch.setattr("seatwarden_client.client.FIRST_REPLY_SECONDS", 0)
     async with await aio_pika.connect(broker.url) as connection:
         channel = await connection.channel()
         for exchange in (EVENTS, DECISIONS):

@@ -1,9 +1,8 @@
-"""The client's decision consumer against RabbitMQ."""
+"""The client's consumer against RabbitMQ."""
 
 import asyncio
 import json
 from importlib.resources import files
-from unittest.mock import AsyncMock
 
 import pytest
 from aio_pika import Message
@@ -11,11 +10,10 @@ from aio_pika.abc import AbstractChannel
 
 from actors.broker.topology import DECISIONS, EVENTS
 from seatwarden_client import (
-    Decision,
     Engine,
-    MemoryIdStore,
     OutputEvent,
     TableClosed,
+    _consumer,
 )
 from tests.support.clients import open_engine, until
 from tests.support.rabbitmq.proxy import Proxy
@@ -34,7 +32,7 @@ class Handler:
         self.release = asyncio.Event()
         self._errors = list(errors)
 
-    async def __call__(self, decision: Decision) -> None:
+    async def __call__(self, decision: OutputEvent) -> None:
         self.started.append(decision.event_id)
         if self._errors:
             raise self._errors.pop()
@@ -60,9 +58,9 @@ async def send(
 async def test_duplicates_are_acknowledged_and_skipped(
     url: str, channel: AbstractChannel, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("seatwarden_client._consumer.PREFETCH", 1)
+    monkeypatch.setattr("seatwarden_client._subscription.PREFETCH", 1)
     handler = Handler()
-    async with Engine(url, SOURCE, on_decision=handler):
+    async with Engine(url, SOURCE, on_event=handler):
         await send(channel, "a", "a", "b", "a", "c")
         await handler.wait_for("c")
     assert handler.started == ["a", "b", "c"]
@@ -70,7 +68,7 @@ async def test_duplicates_are_acknowledged_and_skipped(
 
 async def test_plain_functions_are_called_once(url: str, channel: AbstractChannel) -> None:
     handled: list[OutputEvent] = []
-    async with Engine(url, SOURCE, on_decision=handled.append, on_event=handled.append):
+    async with Engine(url, SOURCE, on_event=handled.append):
         await send(channel, "a", name="seat.changed")
         await send(channel, "b", "c")
         await until(lambda: len(handled) >= 3)
@@ -79,7 +77,7 @@ async def test_plain_functions_are_called_once(url: str, channel: AbstractChanne
 
 async def test_slow_handler_blocks_only_its_table(url: str, channel: AbstractChannel) -> None:
     handler = Handler()
-    async with Engine(url, SOURCE, on_decision=handler):
+    async with Engine(url, SOURCE, on_event=handler):
         await send(channel, "slow", "next")
         await send(channel, "other", table="t2")
         await handler.wait_for("other")
@@ -92,7 +90,7 @@ async def test_connection_loss_neither_repeats_nor_reorders(
     url: str, proxy: Proxy, channel: AbstractChannel
 ) -> None:
     handler = Handler()
-    async with Engine(url, SOURCE, on_decision=handler):
+    async with Engine(url, SOURCE, on_event=handler):
         await send(channel, "slow", "a", "b")
         await until(lambda: handler.started)
         proxy.cut()
@@ -107,30 +105,41 @@ async def test_failing_handler_is_retried_in_order(
     url: str, channel: AbstractChannel, caplog: pytest.LogCaptureFixture
 ) -> None:
     handler = Handler(RuntimeError("engine is busy"), asyncio.CancelledError())
-    async with Engine(url, SOURCE, on_decision=handler):
+    async with Engine(url, SOURCE, on_event=handler):
         await send(channel, "a", "b")
         await handler.wait_for("b")
     assert handler.started == ["a", "a", "a", "b"]
     assert "engine is busy" in caplog.text
 
 
-async def test_failing_store_does_not_repeat_a_decision(url: str, channel: AbstractChannel) -> None:
-    handler, store = Handler(), AsyncMock(MemoryIdStore)
-    store.contains.return_value = False
-    store.add.side_effect = [OSError(), None]
-    async with Engine(url, SOURCE, on_decision=handler, store=store):
-        await send(channel, "a")
-        await until(lambda: store.add.await_count == 2)
-    assert handler.started == ["a"]
+async def test_failing_table_does_not_block_the_others(
+    url: str,
+    channel: AbstractChannel,
+    caplog: pytest.LogCaptureFixture,
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    monkeypatch.setattr(_consumer, "MAX_BACKLOG", 300)
+    handled = []
+
+    def handle(event: OutputEvent) -> None:
+        if event.table_id == "t1":
+            raise RuntimeError("the table is broken")
+        handled.append(event.event_id)
+
+    async with Engine(url, SOURCE, on_event=handle):
+        await send(channel, *map(str, range(302)))  # More than the prefetch limit.
+        await send(channel, "other", table="t2")
+        await until(lambda: handled)
+    assert caplog.text.count("dropping") == 1
 
 
 async def test_restart_handles_only_unfinished_events(url: str, channel: AbstractChannel) -> None:
-    first, second, store = Handler(), Handler(), MemoryIdStore()
-    async with Engine(url, SOURCE, on_decision=first, store=store):
+    first, second = Handler(), Handler()
+    async with Engine(url, SOURCE, on_event=first):
         await send(channel, "a", "slow", "a", "b")
         await until(lambda: "slow" in first.started)
     second.release.set()
-    async with Engine(url, SOURCE, on_decision=second, store=store):
+    async with Engine(url, SOURCE, on_event=second):
         await second.wait_for("slow")
         await second.wait_for("b")
     assert sorted(second.started) == ["b", "slow"]
@@ -139,13 +148,12 @@ async def test_restart_handles_only_unfinished_events(url: str, channel: Abstrac
 async def test_other_outputs_and_malformed_messages(
     url: str, channel: AbstractChannel, caplog: pytest.LogCaptureFixture
 ) -> None:
-    handler, events = Handler(), asyncio.Queue[OutputEvent]()
-    async with Engine(url, SOURCE, on_decision=handler, on_event=events.put):
+    events = asyncio.Queue[OutputEvent]()
+    async with Engine(url, SOURCE, on_event=events.put):
         await channel.default_exchange.publish(Message(b"\xff"), QUEUE)
         await send(channel, "a", name="seat.changed")
         await until(events.qsize)
     assert events.get_nowait().name == "seat.changed"
-    assert handler.started == []
     assert "malformed" in caplog.text
 
 
@@ -153,7 +161,7 @@ async def test_deleted_queue_is_declared_again(
     url: str, channel: AbstractChannel, caplog: pytest.LogCaptureFixture
 ) -> None:
     handler = Handler()
-    async with Engine(url, SOURCE, on_decision=handler) as engine:
+    async with Engine(url, SOURCE, on_event=handler) as engine:
         await (await channel.declare_queue(exclusive=True)).bind(EVENTS, "#")
         await channel.queue_delete(QUEUE)
         await until(lambda: "cancelled the consumer" in caplog.text)

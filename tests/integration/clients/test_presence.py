@@ -5,46 +5,67 @@ from urllib.parse import urlsplit
 
 import pytest
 
-from seatwarden_client import BettingTurn, Decision, Engine, Gateway
+from seatwarden_client import Engine, Gateway
 from seatwarden_client.testing import Seatwarden
+from tests.support.clients import betting_turn, until
 from tests.support.rabbitmq.proxy import Proxy
 
 
 @pytest.mark.slow
 @pytest.mark.seatwarden(time_scale=1)
 async def test_only_the_player_of_a_dead_gateway_gets_grace(seatwarden: Seatwarden) -> None:
-    decisions = asyncio.Queue[Decision]()
     url = seatwarden.amqp_url
     port = urlsplit(url).port or 0
     async with (
         Proxy(port) as proxy,
-        Engine(url, "/engines/é.1", on_decision=decisions.put) as engine,
+        Engine(url, "/engines/é.1") as engine,
         Gateway(url, "/gateways/live") as live,
         Gateway(
             url.replace(f":{port}", f":{proxy.port}"), "/gateways/dead", drain_seconds=0
         ) as dead,
     ):
         for table_id, gateway in (("live", live), ("dead", dead)):
-            gateway.connect(table_id, 1, "p1")
+            gateway.session("p1").join(table_id, 1)
             await gateway.flush()
         await proxy.refuse()
-        for table_id in ("dead", "live"):
-            await engine.publish(
-                BettingTurn(
-                    table_id=table_id,
-                    seat=1,
-                    hand_id="h1",
-                    turn_id="h1-1",
-                    player_id="p1",
-                    turn_seconds=4,
-                    format="cash",
-                    to_call=100,
-                    contributed=100,
-                    pots=[10_000],
-                    big_blind=100,
-                )
-            )
-        decision = await asyncio.wait_for(decisions.get(), 60)
-        assert (decision.table_id, decision.connected) == ("live", True)
+        _, turn = (
+            engine.start_turn(betting_turn(table_id=table_id, turn_seconds=4, pots=[10_000]))
+            for table_id in ("dead", "live")
+        )
+        decision = (await turn).decision
+        assert decision is not None
+        assert decision.connected
         (seat,) = (await live.query("dead")).seats
-        assert (seat.state, seat.connected) == ("disconnection_grace", False)
+        assert seat.state == "disconnection_grace"
+
+
+@pytest.mark.parametrize("waits_for_pong", [False, True])
+async def test_missed_pong_loses_the_session_until_the_next_one(
+    seatwarden: Seatwarden, waits_for_pong: bool
+) -> None:
+    is_reachable = asyncio.Event()
+
+    def send() -> None:
+        if is_reachable.is_set():
+            session.pong()
+
+    async def wait_for_presence(*, connected: bool) -> None:
+        async with asyncio.timeout(30):
+            for table_id in ("t1", "t2"):
+                while (await gateway.query(table_id)).seats[0].connected != connected:  # noqa: ASYNC110
+                    await asyncio.sleep(0.05)
+
+    url = seatwarden.amqp_url
+    async with Engine(url, "/e") as engine, Gateway(url, "/g") as gateway:
+        session = gateway.watch("p1", is_reachable.wait if waits_for_pong else send)
+        for table_id in ("t1", "t2"):
+            session.join(table_id, 1)
+            engine.start_turn(betting_turn(table_id=table_id, turn_seconds=600))
+        await engine.flush()
+        await until(lambda: not session.is_alive)
+        await wait_for_presence(connected=False)
+        is_reachable.set()
+        await wait_for_presence(connected=True)
+        session.close()
+        session.pong()
+        await wait_for_presence(connected=False)

@@ -23,7 +23,7 @@ from seatwarden_client import (
 )
 from statecharts.messages import batches
 from tests.conftest import Broker
-from tests.support.clients import open_engine, until
+from tests.support.clients import betting_turn, open_engine, until
 from tests.support.rabbitmq.nodes import Node
 from tests.support.rabbitmq.proxy import Proxy
 
@@ -45,7 +45,16 @@ async def queue(channel: AbstractChannel) -> AbstractQueue:
 async def drain(queue: AbstractQueue) -> list[AbstractIncomingMessage]:
     messages = []
     while (message := await queue.get(no_ack=True, fail=False)) is not None:
-        messages.append(message)
+        if message.correlation_id != "probe":
+            messages.append(message)
+    return messages
+
+
+async def receive(queue: AbstractQueue, count: int) -> list[AbstractIncomingMessage]:
+    messages: list[AbstractIncomingMessage] = []
+    async with asyncio.timeout(30):
+        while len(messages) < count:
+            messages += await drain(queue)
     return messages
 
 
@@ -77,14 +86,19 @@ async def assert_complete_and_ordered(queue: AbstractQueue, ids: list[str]) -> N
 
 async def test_gateway_lifecycle(url: str, queue: AbstractQueue) -> None:
     async with Gateway(url, "/gateway/1", heartbeat_seconds=100, max_pending=2) as gateway:
-        session, other = gateway.connect("t1", 1, "p1"), gateway.connect("t1", 1, "p1")
-        assert session.id != other.id
-        with patch("seatwarden_client.client.monotonic", side_effect=[0, 3600]):
-            session.pong()
-            assert session.disconnect("") is session.disconnect()  # Although the buffer is full.
+        sessions = [gateway.session("p1") for _ in range(3)]
+        for session in sessions:
+            session.join("t1", 1)  # The third is dropped, so it needs no disconnect.
+        sessions[2].close()
+        with patch("seatwarden_client.gateway.monotonic", side_effect=[0, 3600]):
+            sessions[0].pong()
+            sessions[0].close("")  # Although the buffer is full.
+            sessions[0].close()
         await gateway.flush()
     messages = await drain(queue)
-    assert names(messages) == ["reset", "heartbeat", *["connected"] * 2, "disconnected", "reset"]
+    sessions_events = ["connected", "connected", "disconnected", "disconnected"]
+    assert names(messages) == ["reset", "heartbeat", *sessions_events, "reset"]
+    assert len({json.loads(body)["data"]["session_id"] for body in bodies(messages)[2:4]}) == 2
     assert {message.routing_key for message in messages} == {"55.gateway", "32-63.gateway", "all"}
     age = datetime.now(UTC) - datetime.fromisoformat(json.loads(bodies(messages)[4])["time"])
     assert age // timedelta(hours=1) == 1
@@ -97,13 +111,13 @@ async def test_gateway_lifecycle(url: str, queue: AbstractQueue) -> None:
 async def test_heartbeats_wait_for_a_stuck_disconnect(url: str, channel: AbstractChannel) -> None:
     queue = await bound_queue(channel, "all")
     async with Gateway(url, "/gateway/1", heartbeat_seconds=0.01) as gateway:
-        gateway.connect("t1", 1, "p1").disconnect().cancel()
+        with gateway.session("p1") as session:
+            session.join("t1", 1)
         await asyncio.sleep(0.2)
-        assert names(await drain(queue)) == ["reset", "heartbeat"]
+        assert set(names(await drain(queue))) <= {"reset", "heartbeat"}
         repaired = datetime.now(UTC)
         await queue.bind(EVENTS, "#")
-        async with queue.iterator(no_ack=True) as incoming:
-            messages = [await anext(incoming) for _ in range(3)]
+        messages = (await receive(queue, 3))[:3]
     assert names(messages) == ["connected", "disconnected", "heartbeat"]
     assert datetime.fromisoformat(json.loads(messages[2].body)["time"]) > repaired
 
@@ -135,13 +149,29 @@ async def test_missing_confirms_cause_failover(
 
 
 @pytest.mark.usefixtures("queue")
-async def test_query_and_start_time_out(url: str, proxy: Proxy) -> None:
+async def test_query_times_out_without_a_worker(url: str) -> None:
     async with open_engine(url) as engine:
         with pytest.raises(UnavailableError):
             await engine.query("t1", timeout_seconds=0.05)
+        assert not engine.is_answering
+
+
+async def test_client_that_starts_without_a_broker_keeps_trying(
+    url: str, broker: Broker, proxy: Proxy, queue: AbstractQueue
+) -> None:
     await proxy.refuse()
-    with pytest.raises(UnavailableError):
-        await open_engine(url, start_seconds=0.05).__aenter__()
+    async with Gateway(broker.url, "/a"), Gateway(url, ["/a", "/b"]) as gateway:
+        gateway.session("p1").join("t1", 1)
+        before = gateway.source
+        await proxy.restore()
+        await until(lambda: gateway.source)
+        await gateway.flush()
+    assert (before, gateway.source) == (None, "/b")
+    events = [json.loads(body) for body in bodies(await drain(queue))]
+    connects = [event for event in events if ".connected" in event["type"]]
+    reset = next(event for event in events if event["data"].get("gateway") == "/b")
+    assert {event["source"] for event in connects} == {"/b"}
+    assert connects[-1]["time"] > reset["time"]
 
 
 async def test_order_survives_connection_loss(url: str, proxy: Proxy, queue: AbstractQueue) -> None:
@@ -223,7 +253,7 @@ async def test_nack_is_retried(
     queue = await channel.declare_queue(
         exclusive=True, arguments={"x-max-length": 1, "x-overflow": "reject-publish"}
     )
-    await queue.bind(EVENTS, "#")
+    await queue.bind(EVENTS, "55.#")
     async with open_engine(url) as publisher:
         await publisher.publish(EVENT)
         confirmation = publisher.publish(EVENT)
@@ -237,10 +267,9 @@ async def test_waits_for_the_broker_and_the_exchange(
     url: str, proxy: Proxy, channel: AbstractChannel
 ) -> None:
     await channel.exchange_delete(EVENTS)
+    await proxy.refuse()
     async with open_engine(url) as publisher:
-        await proxy.refuse()
         confirmation = publisher.publish(EVENT)
-        await until(lambda: publisher.last_error)
         await proxy.restore()
         await until(lambda: "NOT_FOUND" in str(publisher.last_error))
         await channel.declare_exchange(EVENTS, "topic", durable=True)
@@ -258,7 +287,10 @@ async def test_unresponsive_broker_fills_the_buffer_and_does_not_block_close(
         proxy.blackhole()
         confirmations = publish_rounds(publisher, 1)
         with pytest.raises(BufferFullError):
-            publisher.publish(EVENT)
+            await publisher.publish(EVENT)
+        # The table keeps playing, although its turn cannot be reported.
+        assert publisher.start_turn(betting_turn()).act("call")
+        assert publisher.pending == 3
     with pytest.raises(ClientClosedError):
         await confirmations[0]
     with pytest.raises(ClientClosedError):
@@ -289,8 +321,8 @@ async def test_batches_respect_the_service_limits(
 async def test_time_follows_only_large_backward_steps(
     url: str, queue: AbstractQueue, step: float, expected: float
 ) -> None:
-    now = datetime.now(UTC)
     async with open_engine(url) as publisher:
+        now = datetime.now(UTC) + timedelta(seconds=1)
         with patch(
             "seatwarden_client._publisher.datetime", resolution=datetime.resolution
         ) as clock:

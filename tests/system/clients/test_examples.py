@@ -1,5 +1,6 @@
 """The example backends and the Node.js client, against the real service."""
 
+import json
 import os
 import re
 import shutil
@@ -13,7 +14,7 @@ import pytest
 from actors.broker.node import Installation
 from seatwarden_client.testing import Seatwarden
 from tests.support.cli import invoke
-from tests.support.clients import CLIENTS, EXAMPLE_OUTPUT, run
+from tests.support.clients import CLIENTS, EXAMPLE_OUTPUT, FALLBACK_CASES, run
 from tests.support.service import Service
 from tests.system.deployment.broker import DeployedBroker, deploy
 
@@ -108,6 +109,11 @@ async def test_node_client(
     monkeypatch.setenv("VECTORS", str(CLIENTS / "slots.json"))
     run("npm", "ci", *NPM_OPTIONS, cwd=node_package)
     run("node", "test/client.test.mjs", cwd=node_package)
+
+
+def test_node_timeouts(node_package: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("CASES", json.dumps(FALLBACK_CASES))
+    run("node", "test/turns.test.mjs", cwd=node_package)
 
 
 def test_go_example(go_binary: Path, url: str) -> None:

@@ -1,24 +1,26 @@
-"""Run the recipes in the failover guide with the shipped broker users."""
+"""Recovery and takeover with the shipped broker users."""
 
 import asyncio
-import re
 from collections.abc import AsyncIterator
 from datetime import UTC, datetime, timedelta
-from pathlib import Path
-from typing import Any
 
 import aio_pika
 import pytest
 
 from actors.broker.topology import EVENTS
-from seatwarden_client import BettingTurn, Decision, Engine, Gateway, TablePaused
+from seatwarden_client import (
+    BettingTurn,
+    ClientClosedError,
+    Decision,
+    Engine,
+    Gateway,
+    OutputEvent,
+    TablePaused,
+)
+from tests.support.clients import betting_turn
 from tests.support.service import Service
-from tests.support.workers import TURN, encode_event
+from tests.support.workers import encode_event
 from tests.system.deployment.broker import DeployedBroker
-
-GUIDE = Path(__file__).parents[3] / "deploy" / "clients" / "failover.md"
-RECIPES: dict[str, Any] = {}
-exec("".join(re.findall(r"```python\n(.*?)```", GUIDE.read_text(), re.DOTALL)), RECIPES)  # noqa: S102
 
 
 @pytest.fixture(autouse=True)
@@ -32,20 +34,22 @@ async def worker(deployed: DeployedBroker) -> AsyncIterator[Service]:
 
 
 def turn(seat: int, seconds: float, to_call: int = 0) -> BettingTurn:
-    fields: dict[str, Any] = {**TURN, "turn_seconds": seconds, "to_call": to_call}
-    return BettingTurn(table_id="t1", seat=seat, turn_id=f"u{seat}", connected=False, **fields)
+    return betting_turn(
+        seat=seat, turn_id=f"u{seat}", connected=False, turn_seconds=seconds, to_call=to_call
+    )
 
 
 async def test_countdown_after_a_reconnect(deployed: DeployedBroker) -> None:
-    decisions = asyncio.Queue[Decision]()
     async with (
-        Engine(deployed.url("engine"), "/engine/1", on_decision=decisions.put) as engine,
+        Engine(deployed.url("engine"), "/engine/1") as engine,
         Gateway(deployed.url("gateway"), "/gateway/1") as gateway,
     ):
-        await engine.publish(turn(1, 0.1, to_call=100))
+        engine.start_turn(turn(1, 0.1, to_call=100))
+        await engine.flush()
         while (waiting := (await gateway.query("t1")).seats[0]).state == "acting":  # noqa: ASYNC110
             await asyncio.sleep(0.05)
-        _, seat = await RECIPES["reconnect"](gateway, "t1", 1, "p1")
+        gateway.session("p1").join("t1", 1)
+        (seat,) = (await gateway.query("t1")).seats
         assert (seat.state, seat.connected) == ("returned", True)
         assert seat.until == seat.act_by == waiting.act_by
 
@@ -53,36 +57,50 @@ async def test_countdown_after_a_reconnect(deployed: DeployedBroker) -> None:
 @pytest.mark.parametrize("source", ["/engine/1", "/engine/2"], ids=["restart", "takeover"])
 async def test_recovery_after_a_crash(deployed: DeployedBroker, source: str) -> None:
     url, decisions = deployed.url("engine"), asyncio.Queue[Decision]()
-    turns = {1: turn(1, 0.1), 2: turn(2, 0.5), 3: turn(3, 300)}
-    async with Engine(url, "/engine/1", on_decision=decisions.put) as old:
-        for event in (turns[1], turns[3], turn(4, 300)):
-            await old.publish(event)
+    stored = [turn(1, 0.1), turn(2, 0.5), turn(3, 300), turn(5, 300)]
+
+    def collect(event: OutputEvent) -> None:
+        if isinstance(event, Decision):
+            decisions.put_nowait(event)
+
+    # In shadow mode, an engine leaves decisions unapplied as if it had crashed.
+    async with Engine(url, "/engine/1", shadow=True, on_event=collect) as old:
+        for event in (stored[0], stored[2], turn(4, 300)):
+            old.start_turn(event)
         before_crash = await decisions.get()
-        await old.publish(turns[2])
+        old.start_turn(stored[1])
         deadline = (await old.query("t1")).seats[2].until
         down_since = (await decisions.get()).deadline - timedelta(seconds=0.25)
-    async with Engine(url, source, on_decision=decisions.put) as new:
+    async with Engine(url, source) as new:
         downtime = datetime.now(UTC) - down_since
-        assert await RECIPES["recover"](new, "t1", turns, down_since) == [before_crash]
-        _, restarted, undecided, closed = (await new.query("t1")).seats
-    assert restarted.turn_id == turns[2].turn_id != "u2"
-    assert (undecided.turn_id, undecided.engine, closed.state) == ("u3", source, "idle")
+        decided, restarted, continued, unreported = await new.recover(
+            "t1", stored, down_since=down_since
+        )
+        assert (await decided).decision == before_crash
+        assert (await restarted).by == "decision"
+        seats = (await new.query("t1")).seats
+    assert restarted.event.turn_id != "u2"
+    assert [seat.turn_id for seat in seats] == [None, None, "u3", None, unreported.event.turn_id]
+    assert (continued.event, seats[2].engine) == (stored[2], source)
     assert deadline is not None
-    assert undecided.until is not None
-    assert undecided.until >= deadline + downtime
+    assert seats[2].until is not None
+    assert seats[2].until >= deadline + downtime
 
 
 async def test_takeover_after_a_planned_stop(deployed: DeployedBroker) -> None:
-    url, decisions = deployed.url("engine"), asyncio.Queue[Decision]()
-    turns = {1: turn(1, 2)}
-    async with Engine(url, "/engine/1", on_decision=decisions.put) as old:
-        await asyncio.gather(old.publish(turns[1]), old.publish(TablePaused(table_id="t1")))
+    url = deployed.url("engine")
+    async with Engine(url, "/engine/1") as old:
+        abandoned = old.start_turn(turn(1, 2))
+        old.publish(TablePaused(table_id="t1"))
         down_since = datetime.now(UTC)
+    with pytest.raises(ClientClosedError):
+        await abandoned
     await asyncio.sleep(2.5)
-    async with Engine(url, "/engine/2", on_decision=decisions.put) as new:
+    async with Engine(url, "/engine/2") as new:
         assert (await new.query("t1")).paused
-        assert await RECIPES["recover"](new, "t1", turns, down_since) == []
-        decision = await decisions.get()
+        (continued,) = await new.recover("t1", [abandoned.event], down_since=down_since)
+        decision = (await continued).decision
+    assert decision is not None
     assert decision.turn_id == "u1"
     assert decision.deadline > down_since + timedelta(seconds=2.5)
 

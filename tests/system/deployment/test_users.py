@@ -12,7 +12,7 @@ import pytest
 
 from actors.broker.slots import slot_of
 from actors.broker.topology import EVENTS
-from seatwarden_client import AccessDeniedError, BettingTurn, Decision, Engine, Gateway
+from seatwarden_client import AccessDeniedError, BettingTurn, Engine, Gateway
 from seatwarden_client.events import GatewayReset
 from tests.support.cli import invoke
 from tests.support.clients import open_engine
@@ -94,22 +94,21 @@ async def test_full_turn_with_restricted_users(deployed: DeployedBroker) -> None
         "SEATWARDEN_TRUST_BROKER_TIMESTAMPS": str(deployed.node.installation.has_timestamps),
     }
     start = datetime.now(UTC).isoformat()
-    decisions: asyncio.Queue[Decision] = asyncio.Queue()
     async with (
         running_worker(deployed, settings),
-        Engine(deployed.url("engine"), "/engine/1", on_decision=decisions.put) as engine,
+        Engine(deployed.url("engine"), "/engine/1") as engine,
         Gateway(deployed.url("gateway"), "/gateway/1") as gateway,
     ):
-        await gateway.connect("t1", 1, "p1").disconnect()
-        await engine.publish(BettingTurn(table_id="t1", seat=1, **TURN))
-        decision = await asyncio.wait_for(decisions.get(), 60)
-        async with Engine(deployed.url("engine"), "/engine/2", on_decision=decisions.put) as other:
-            (seat,) = (await other.claim("t1")).seats
-            assert (seat.engine, seat.decision) == ("/engine/2", decision)
-            await other.publish(decision.applied())
+        with gateway.session("p1") as session:
+            session.join("t1", 1)
+        decision = (await engine.start_turn(BettingTurn(table_id="t1", seat=1, **TURN))).decision
+        assert decision is not None
+        await engine.flush()
+        async with Engine(deployed.url("engine"), ["/engine/1", "/engine/2"]) as other:
+            assert await other.recover("t1") == []
         assert (await gateway.query("t1")).seats[0].state == "idle"
         for seat_number in range(3):  # The last two form a batch.
-            gateway.connect("t5", seat_number, f"p{seat_number}")
+            gateway.session(f"p{seat_number}").join("t5", seat_number)
         assert len((await gateway.query("t5")).seats) == 3
         assert decision.rule == "nothing-in-pot"
         await receive(deployed, "decision.made", action="fold")

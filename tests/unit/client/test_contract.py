@@ -11,8 +11,8 @@ from pydantic import ValidationError
 
 from actors.broker.slots import group_of, slot_of
 from seatwarden_client import Decision, HandEnded, InputEvent, OutputEvent, events, outputs
-from seatwarden_client._consumer import queue_name, token
 from seatwarden_client._publisher import encode, group_key, routing_key
+from seatwarden_client._subscription import queue_name, token
 from statecharts.messages.errors import EventRejectedError
 from statecharts.messages.events import decode
 from tests.support.clients import CLIENTS
@@ -44,7 +44,7 @@ BOUNDARY_VALUES: list[object] = [
         "x" * 256,
         "x" * 257,
     ),
-    *("cash", "tournament", "player", "decision", "engine"),
+    *("cash", "tournament", "player", "decision", "fallback", "engine"),
     *([], [1], [1000], [1000.0], ["1000"], ["As", "As"], ["As", "Kd"], list("abcdef")),
 ]
 NOW = datetime(2026, 3, 1, tzinfo=UTC)
@@ -145,9 +145,6 @@ def test_decisions_tolerate_new_fields_and_rules(example: dict[str, Any]) -> Non
     assert isinstance(decision, Decision)
     fields = decision.model_dump(exclude={"event_id", "name", "time", "deadline"})
     assert fields == {field: data.get(field) for field in fields}
-    acted = decision.applied()
-    assert (acted.subject, acted.turn_id) == (example["subject"], data["turn_id"])
-    assert (acted.action, acted.by) == (data["action"], "decision")
 
 
 def test_slots_match_the_published_vectors() -> None:

@@ -2,7 +2,7 @@
 
 import pytest
 
-from seatwarden_client import Gateway, MemoryIdStore
+from seatwarden_client import Gateway
 
 
 @pytest.mark.parametrize("url", ["http://u:secret@host", "amqp://u:secret/x@host", "amqp://", ""])
@@ -11,10 +11,3 @@ def test_invalid_url_is_rejected_without_showing_the_password(url: str) -> None:
         Gateway(["amqp://host", url], "/gateways/1")
     assert "secret" not in str(raised.value)
     assert raised.value.__context__ is None
-
-
-async def test_memory_store_evicts_the_oldest_id() -> None:
-    store = MemoryIdStore(capacity=2)
-    for event_id in "abc":
-        await store.add(event_id)
-    assert [await store.contains(event_id) for event_id in "abc"] == [False, True, True]

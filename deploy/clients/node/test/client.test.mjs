@@ -24,6 +24,7 @@ beforeEach(async () => {
     await operator.bindQueue(queue, 'seatwarden.events', key);
   }
   await operator.consume(queue, ({ content, fields }) => {
+    if (JSON.parse(content).subject === 'probe') return;
     keys.push(fields.routingKey);
     published.push(...[JSON.parse(content)].flat());
   });
@@ -49,7 +50,7 @@ async function start(Role, options) {
 }
 
 const startEngine = (options) =>
-  start(Engine, { url: ENGINE_URL, source: '/engines/1', onDecision() {}, ...options });
+  start(Engine, { url: ENGINE_URL, source: '/engines/1', ...options });
 const startGateway = (options) =>
   start(Gateway, { url: GATEWAY_URL, source: '/gateways/1', ...options });
 
@@ -87,35 +88,90 @@ test('routing matches the test vectors', () => {
   }
 });
 
-test('an engine that claims a table receives and applies its decision', async () => {
-  const [misrouted, decisions, states] = [[], [], []];
-  const first = await startEngine({ onDecision: (decision) => misrouted.push(decision) });
-  const onDecision = (decision) => decisions.push(decision);
-  const second = await startEngine({ source: '/engines/é.2', onDecision });
-  const gateway = await startGateway({ onEvent: (_, data) => states.push(data.to) });
-  first.publish('table.paused', { table_id });
-  await first.publish('turn.started', turn());
-  assert.equal((await second.claim(table_id)).seats[0].engine, second.source);
-  assert.equal((await gateway.query(table_id)).paused, true);
+test('a turn ends once, with the action, the decision or a fallback', async () => {
+  const states = [];
+  const engine = await startEngine();
+  await startGateway({ onEvent: (_, data) => states.push(data.to) });
+  const played = engine.startTurn(turn({ turn_seconds: 600 }));
+  assert.throws(() => engine.startTurn(played.event), { code: 'invalid' });
+  assert.throws(() => engine.publish('turn.started', turn()), { code: 'invalid' });
+  assert.deepEqual([played.act('raise', { data: 5 }), played.act('fold')], [true, false]);
+  assert.deepEqual(await played.outcome, { by: 'player', action: 'raise', data: 5 });
 
-  second.publish('table.resumed', { table_id });
-  await until(() => decisions.length && states.includes('auto_action'));
-  assert.equal(decisions[0].to_call, '0.10');
-  assert.deepEqual((await second.query(table_id)).seats[0].decision.data, decisions[0]);
-  second.applied(decisions[0]);
-  assert.equal((await second.query(table_id)).seats[0].state, 'idle');
-  assert.deepEqual(misrouted, []);
+  const { by, decision } = await engine.startTurn(turn({ turn_id: 't2', connected: false })).outcome;
+  assert.deepEqual([by, decision.to_call, engine.isAnswering], ['decision', '0.10', true]);
+  const uncovered = engine.startTurn(turn({ turn_id: 't3', format: 'tournament' }));
+  assert.deepEqual(await uncovered.outcome, { by: 'fallback', action: 'fold', reason: 'uncovered' });
+  assert.equal((await engine.query(table_id)).seats[0].state, 'idle');
+  await until(() => sent('turn.acted').length === 3 && states.includes('auto_action'));
+  assert.deepEqual(sent('turn.acted').map(({ data }) => data.by), ['player', 'decision', 'fallback']);
+});
+
+test('a successor applies, restarts, continues or cancels each turn', async () => {
+  const decisions = [];
+  const onEvent = (type, data) => type === 'decision.made' && decisions.push(data);
+  // In shadow mode, an engine leaves decisions unapplied as if it had crashed.
+  const first = await startEngine({ shadow: true, onEvent });
+  const [early, late, open, closed] = [0.1, 1, 600, 600].map((turn_seconds, seat) =>
+    first.startTurn(turn({ seat, turn_id: `t${seat}`, turn_seconds, connected: false })),
+  );
+  await until(() => decisions.length === 2);
+  await first.close();
+  await assert.rejects(closed.outcome, { code: 'closed' });
+
+  const second = await startEngine({ source: '/engines/é.2' });
+  const downSince = new Date(Date.parse(decisions[1].deadline) - 1);
+  const turns = await second.recover(table_id, [early.event, late.event, open.event], { downSince });
+  assert.deepEqual((await turns[0].outcome).decision, decisions[0]);
+  assert.notEqual((await turns[1].outcome).decision.turn_id, 't1');
+  const { paused, seats } = await second.query(table_id);
+  assert.deepEqual(seats.map(({ turn_id }) => turn_id), [null, null, 't2', null]);
+  assert.deepEqual([paused, seats[2].engine], [false, second.source]);
+});
+
+test('processes never share a source', async () => {
+  const source = ['/engines/1', '/engines/é.2'];
+  const engines = await Promise.all([startEngine({ source }), startEngine({ source })]);
+  assert.deepEqual(engines.map((engine) => engine.source).sort(), source);
+  await assert.rejects(startEngine({ source, sourceWaitMs: 0 }), { code: 'source-in-use' });
+  const successor = startEngine({ source });
+  await engines[0].close();
+  assert.equal((await successor).source, engines[0].source);
+});
+
+test('a client that starts without a broker keeps trying', async () => {
+  const proxy = await startProxy(ENGINE_URL);
+  proxy.isDown = true;
+  await startEngine();
+  const source = ['/engines/1', '/engines/é.2'];
+  const engine = await startEngine({ url: proxy.url, source, allowanceSeconds: 0 });
+  assert.equal((await engine.startTurn(turn()).outcome).by, 'fallback');
+  assert.equal(engine.isAnswering, false);
+  proxy.isDown = false;
+  await until(() => engine.isAnswering && sent('turn.acted').length);
+  assert.equal(sent('turn.acted')[0].source, source[1]);
+});
+
+test('a handler that keeps failing does not block other tables', async () => {
+  const handled = [];
+  const onEvent = (_, data) => (data.table_id === table_id && !handled.length ? data.fail() : handled.push(data));
+  await startEngine({ onEvent });
+  for (const table of [...Array(1001).fill(table_id), 'other']) {
+    const event = { id: randomUUID(), type: 'seatwarden.seat.changed.v1', data: { table_id: table } };
+    operator.sendToQueue('engine./engines/1', Buffer.from(JSON.stringify(event)));
+  }
+  await until(() => handled.length >= 1002);
 });
 
 test('outputs are handled once and in order, despite duplicates and failures', async () => {
   const proxy = await startProxy(ENGINE_URL);
   const calls = [];
-  const onDecision = ({ id }) => {
-    if (calls.push(id) > 1) return;
+  const onEvent = (_, { id }) => {
+    if (!id || calls.push(id) > 1) return;
     proxy.cut();
     throw new Error('the database is down');
   };
-  const engine = await startEngine({ url: proxy.url, onDecision });
+  const engine = await startEngine({ url: proxy.url, onEvent });
   const deliver = (id) => {
     const event = { id, type: 'seatwarden.decision.made.v1', data: { table_id, id } };
     operator.sendToQueue('engine./engines/1', Buffer.from(JSON.stringify(event)));
@@ -127,7 +183,7 @@ test('outputs are handled once and in order, despite duplicates and failures', a
   await engine.close();
   assert.deepEqual(calls, ['a', 'a', 'b', 'c']);
 
-  await startEngine({ onDecision }); // It would receive anything left unacknowledged.
+  await startEngine({ onEvent }); // It would receive anything left unacknowledged.
   deliver('d');
   await until(() => calls.includes('d'));
   assert.deepEqual(calls.slice(4), ['d']);
@@ -155,7 +211,7 @@ test('waiting events of a slot group form a batch, which a query follows', async
   await until(() => sent('table.query').length);
   assert.deepEqual(keys.slice(0, 3), ['55.engine', '32-63.engine', '46.engine']);
   const oversized = turn({ hand_id: 'h'.repeat(65_536) });
-  assert.throws(() => engine.publish('turn.started', oversized), { code: 'invalid' });
+  assert.throws(() => engine.startTurn(oversized), { code: 'invalid' });
 });
 
 test('an outage skips heartbeats, but keeps disconnects even with a full buffer', async () => {
@@ -166,7 +222,8 @@ test('an outage skips heartbeats, but keeps disconnects even with a full buffer'
   const from = Date.now() + 1;
   const session = gateway.session('p1');
   session.join(table_id, 1);
-  assert.throws(() => session.join('other', 1), { code: 'buffer-full' });
+  await assert.rejects(gateway.publish('player.away', { table_id }), { code: 'buffer-full' });
+  session.join('other', 1);
   session.close();
   await sleep(1000);
   const to = Date.now();
@@ -183,7 +240,7 @@ test('an outage skips heartbeats, but keeps disconnects even with a full buffer'
   assert.deepEqual(others, ['reset', 'connected', 'disconnected', 'reset']);
 });
 
-test('a half-open socket is reported at every table, dated at its last pong', async () => {
+test('a half-open socket is reported at every table, until it answers again', async () => {
   const gateway = await startGateway();
   const server = new WebSocketServer({ host: '127.0.0.1', port: 0 });
   await once(server, 'listening');
@@ -206,24 +263,29 @@ test('a half-open socket is reported at every table, dated at its last pong', as
   await until(() => sent('player.disconnected').length === 2);
   for (const { time, data } of sent('player.disconnected')) {
     assert.ok(before <= Date.parse(time) && Date.parse(time) <= after);
-    assert.equal(data.session_id, session.id);
+    assert.equal(data.reason, 'ping-timeout');
   }
-  assert.equal(socket.readyState, WebSocket.CLOSED);
-  await session.join(table_id, 0);
-  await until(() => sent('player.disconnected').length === 3);
-  assert.equal(sent('player.connected').length, 2);
+  assert.deepEqual([socket.readyState, session.isAlive], [WebSocket.OPEN, false]);
+  player.resume();
+  await until(() => sent('player.connected').length === 4);
+  player.close();
+  await until(() => sent('player.disconnected').length === 4);
+  const ids = (type) => sent(type).map(({ data }) => data.session_id).sort();
+  assert.deepEqual(ids('player.disconnected'), ids('player.connected'));
+  session.join(table_id, 0);
+  await until(() => sent('player.disconnected').length === 5);
 });
 
-test('inexact amounts throw, and refusals are handled or logged', async () => {
+test('inexact amounts throw, and refusals are handled and logged', async () => {
   const codes = [];
-  const engine = await startEngine({ onRefusal: ({ code }) => codes.push(code) });
+  const engine = await startEngine({ onEvent: (_, { code }) => code && codes.push(code) });
   for (const amount of [0.1, 2 ** 53, NaN, 1n]) {
     const fields = turn({ pots: [amount] });
-    assert.throws(() => engine.publish('turn.started', fields), { code: 'invalid' });
+    assert.throws(() => engine.startTurn(fields), { code: 'invalid' });
   }
-  engine.publish('turn.started', turn({ turn_seconds: -1 }));
+  engine.startTurn(turn({ turn_seconds: 601 }));
   (await startGateway()).publish('player.away', { table_id, seat: 1 });
-  await until(() => codes.length && logged.some((line) => line.includes('"code":"invalid"')));
+  await until(() => codes.length && logged.some((line) => /gateways.*"code":"invalid"/.test(line)));
   assert.deepEqual(codes, ['invalid']);
   await assert.rejects(engine.query('x'.repeat(65)), { code: 'invalid' });
 });
@@ -235,7 +297,6 @@ test('start rejects with the cause', async () => {
     [{ url: GATEWAY_URL }, { code: 'permission' }],
     [{ source: '/new' }, { code: 'permission', message: /topology add-engine \/new/ }],
     [{ url: 'localhost' }, { code: 'invalid' }],
-    [{ url: UNREACHABLE, startTimeoutMs: 1000 }, { code: 'timeout' }],
   ]) {
     await assert.rejects(startEngine(options), expected);
   }

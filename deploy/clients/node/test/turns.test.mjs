@@ -1,0 +1,58 @@
+// The client's timeout, in virtual time. tests/system/clients/test_examples.py passes the cases.
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { OpenTurns } from '../src/turns.js';
+
+const STEP_MS = 50;
+const IDS = { table_id: 't1', seat: 1, hand_id: 'h1', turn_id: 'u1', player_id: 'p1' };
+const allowances = {
+  house: { seconds: 28, turn_time_factor: 0 },
+  double: { seconds: 10, turn_time_factor: 2 },
+};
+
+function withDates(data) {
+  const times = ['time', 'until', 'act_by'].filter((key) => key in data);
+  return { ...data, ...Object.fromEntries(times.map((key) => [key, new Date(data[key] * 1000)])) };
+}
+
+function output(type, data = {}) {
+  const defaults = { action: 'fold', refused_id: 'start', default_policy: 'house', allowances };
+  return { type, time: new Date(), data: { ...IDS, ...defaults, ...withDates(data) } };
+}
+
+for (const { name, turn: fields, steps = [], ends, learned = true, shadow } of JSON.parse(process.env.CASES)) {
+  test(name, async ({ mock }) => {
+    mock.timers.enable({ apis: ['setTimeout', 'Date'] });
+    mock.method(performance, 'now', () => Date.now());
+    const reported = [];
+    let seat, ended;
+    const client = {
+      _log() {},
+      _queue: (_, { by, action }) => reported.push([by, action]),
+      async _query(_, timeoutMs) {
+        if (!seat) return new Promise((_, reject) => setTimeout(reject, timeoutMs));
+        const state = { ...IDS, ...withDates(seat), decision: seat.decision && output('decision.made') };
+        return output('table.state', { paused: seat.paused, seats: [state] });
+      },
+    };
+    const turns = new OpenTurns(client, { shadow, allowanceSeconds: 300 });
+    if (learned) turns.observeOutput(output('table.state'));
+    const turn = turns.add({ ...IDS, turn_seconds: 20, to_call: 100, ...fields }, { id: 'start' });
+    turn.result.promise.then((outcome) => (ended = { ...outcome, second: Date.now() / 1000 }));
+
+    for (; Date.now() < 450_000; mock.timers.tick(STEP_MS)) {
+      for (const [, kind, type, data] of steps.filter(([second]) => Math.round(second * 1000) === Date.now())) {
+        const { time, ...published } = withDates(data);
+        if (kind === 'state') seat = data;
+        if (kind === 'act') assert.equal(turns.end(turn, { by: 'player', action: type, ...data }), !ended);
+        if (kind === 'publish') turns.observeInput(type, { table_id: 't1', ...published }, time);
+        if (kind === 'receive') turns.observeOutput(output(type, data));
+      }
+      await new Promise(setImmediate);
+    }
+    const [second, ...expected] = ends;
+    assert.deepEqual([ended.by, ended.action, ended.card].filter(Boolean), expected);
+    assert.ok(Math.abs(ended.second - second) <= 0.2, `ended at ${ended.second}`);
+    assert.deepEqual(reported, ended.by === 'cancelled' ? [] : [[ended.by, ended.action]]);
+  });
+}

@@ -1,0 +1,80 @@
+"""The blocking client against a service. The example backend's tests add gevent and fork."""
+
+import asyncio
+import queue
+from concurrent.futures import ThreadPoolExecutor
+from unittest.mock import patch
+
+import pytest
+
+from seatwarden_client import (
+    ClientClosedError,
+    ClientError,
+    Decision,
+    Engine,
+    OutputEvent,
+    SourceInUseError,
+    TableClosed,
+    TablePaused,
+    sync,
+)
+from seatwarden_client.testing import Seatwarden
+from tests.support.clients import betting_turn
+
+
+def test_turns_from_many_threads(seatwarden: Seatwarden) -> None:
+    with sync.Engine(seatwarden.amqp_url, "/e") as engine, ThreadPoolExecutor(8) as threads:
+        assert (engine.source, engine.query("t1").seats, engine.is_answering) == ("/e", [], True)
+        turn = engine.start_turn(betting_turn(turn_seconds=600))
+        waiting = threads.submit(turn.wait)
+        accepted = list(threads.map(lambda amount: turn.act("raise", amount), range(20)))
+        assert accepted.count(True) == 1
+        assert waiting.result(30).data == accepted.index(True)
+
+        uncovered = engine.start_turn(
+            betting_turn(turn_id="u2", format="tournament", turn_seconds=1)
+        )
+        assert (uncovered.wait().by, uncovered.wait().reason) == ("fallback", "uncovered")
+        refused = engine.start_turn(betting_turn(turn_id="u3", stack=0, turn_seconds=1))
+        assert (refused.wait().by, refused.wait().reason) == ("fallback", "refused")
+
+        (recovered,) = engine.recover("t1", [turn.event], paused=True)
+        assert (recovered.fallback_at, engine.query("t1").paused) == (None, True)
+        waiting = threads.submit(recovered.wait)
+        engine.close()
+        assert isinstance(waiting.exception(30), ClientClosedError)
+    with pytest.raises(ClientClosedError):
+        engine.publish(TableClosed(table_id="t1"))
+
+
+def test_shadow_mode_and_a_handler_that_calls_the_client(seatwarden: Seatwarden) -> None:
+    states = queue.Queue[str]()
+
+    def handle(event: OutputEvent) -> None:
+        if isinstance(event, Decision):
+            states.put(engine.query("t1").seats[0].state)
+
+    with sync.Engine(seatwarden.amqp_url, "/e", shadow=True, on_event=handle) as engine:
+        turn = engine.start_turn(betting_turn(turn_seconds=0.1))
+        assert states.get(timeout=30) == "auto_action"
+        assert turn.act("fold", by="engine")
+        assert engine.query("t1").seats[0].state == "idle"
+
+
+def test_mistakes_are_named(seatwarden: Seatwarden) -> None:
+    event = TablePaused(table_id="t1")
+    with pytest.raises(ClientClosedError, match="start"):
+        sync.Engine(seatwarden.amqp_url, "/e").publish(event)
+    with sync.Engine(seatwarden.amqp_url, "/e") as engine:
+        with pytest.raises(SourceInUseError):
+            sync.Engine(seatwarden.amqp_url, "/e", source_wait_seconds=0).start()
+        with pytest.raises(TypeError, match="start_turn"):
+            engine.publish(betting_turn())
+        with patch("os.getpid", return_value=0), pytest.raises(ClientClosedError, match="fork"):
+            engine.publish(event)
+
+
+async def test_asynchronous_client_refuses_other_threads(seatwarden: Seatwarden) -> None:
+    async with Engine(seatwarden.amqp_url, "/e") as engine:
+        with pytest.raises(ClientError, match="sync"):
+            await asyncio.to_thread(engine.start_turn, betting_turn())

@@ -1,0 +1,119 @@
+"""The guide's threaded backend, with threads, with gevent and with forked workers."""
+
+import asyncio
+import os
+import re
+import signal
+import sys
+from asyncio.subprocess import PIPE
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager, closing
+from urllib.parse import urlsplit
+
+import pytest
+
+from seatwarden_client.testing import Seatwarden
+from tests.support.clients import CLIENTS
+from tests.support.rabbitmq.proxy import Proxy
+
+SERVE = "backend.serve(sys.argv[1], socket.create_server(('127.0.0.1', 0)))"
+PATCH = "from gevent import monkey; monkey.patch_all()"
+SERVERS = {
+    "threads": (1, ["backend.py", "URL", "0"]),
+    "gevent": (1, ["-c", f"{PATCH}; import backend, socket, sys; {SERVE}", "URL"]),
+    "fork": (4, ["-c", f"import backend, os, socket, sys; os.fork(); os.fork(); {SERVE}", "URL"]),
+}
+TURN_SECONDS = 2
+TIME_SCALE = 5
+GRACE_SECONDS = (3 + 15) / TIME_SCALE
+ALLOWANCE_SECONDS = (3 + 25) / TIME_SCALE
+
+pytestmark = pytest.mark.seatwarden(time_scale=TIME_SCALE)
+
+
+@asynccontextmanager
+async def running(server: str, url: str) -> AsyncIterator[dict[str, int]]:
+    """Run the backend, and yield the port of each process by its source."""
+    count, arguments = SERVERS[server]
+    process = await asyncio.create_subprocess_exec(
+        sys.executable,
+        *(url if argument == "URL" else argument for argument in arguments),
+        cwd=CLIENTS / "python",
+        env={**os.environ, "TURN_SECONDS": str(TURN_SECONDS)},
+        stdout=PIPE,
+        stderr=PIPE,
+        start_new_session=True,
+    )
+    try:
+        assert process.stdout
+        lines = [(await process.stdout.readline()).decode().split() for _ in range(count)]
+        ports = {words[0]: int(words[-1]) for words in lines}
+        assert len(ports) == count
+        yield ports
+    finally:
+        os.killpg(process.pid, signal.SIGKILL)
+        errors = (await process.communicate())[1].decode()
+        sys.stderr.write(errors)
+    assert "Traceback" not in errors
+
+
+class Bot:
+    """Plays seat 0 of a table."""
+
+    def __init__(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        self.reader, self.writer = reader, writer
+
+    async def next(self, pattern: str, *, pong: bool = True) -> str:
+        """Return the next line that matches, answering pings meanwhile."""
+        while not re.match(pattern, line := (await self.reader.readuntil()).decode().strip()):
+            if line == "ping" and pong:
+                self.writer.write(b"pong\n")
+        return line
+
+
+@asynccontextmanager
+async def seated(port: int, table_id: str) -> AsyncIterator[Bot]:
+    bot = Bot(*await asyncio.open_connection("127.0.0.1", port))
+    with closing(bot.writer):
+        bot.writer.write(f"{table_id} 0\n".encode())
+        await bot.next("turn .* 0")
+        yield bot
+
+
+@pytest.mark.parametrize("server", SERVERS)
+async def test_tables_keep_playing(server: str, seatwarden: Seatwarden) -> None:
+    async def act(port: int, table_id: str) -> None:
+        async with seated(port, table_id) as bot:
+            bot.writer.write(b"call\ncall\n")
+            assert (await bot.next("end")).endswith("call player")
+            assert (await bot.next("end")).endswith("check decision")
+
+    async def stall(port: int, table_id: str) -> None:
+        """Miss every pong. The socket stays open through the grace period."""
+        started = loop.time()
+        async with seated(port, table_id) as bot:
+            assert (await bot.next("end", pong=False)).endswith("fold decision")
+            assert loop.time() >= started + TURN_SECONDS + GRACE_SECONDS
+
+    async def fall_back(port: int, table_id: str) -> None:
+        started = loop.time()
+        async with seated(port, table_id) as bot:
+            assert (await bot.next("end")).endswith("fold fallback")
+            assert loop.time() >= started + TURN_SECONDS + ALLOWANCE_SECONDS
+            await proxy.restore()
+            await bot.next("end .* decision")
+
+    loop, broker_port = asyncio.get_running_loop(), urlsplit(seatwarden.amqp_url).port or 0
+    async with asyncio.timeout(180), Proxy(broker_port) as proxy:
+        url = seatwarden.amqp_url.replace(f":{broker_port}", f":{proxy.port}")
+        async with running(server, url) as ports:
+            await asyncio.gather(
+                *(
+                    play(port, f"{play.__name__}{port}x{number}")
+                    for port in ports.values()
+                    for play in (act, stall)
+                    for number in range(5)
+                )
+            )
+            await proxy.refuse()
+            await fall_back(min(ports.values()), "outage")

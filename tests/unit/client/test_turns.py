@@ -1,0 +1,101 @@
+"""The client's timeout, in virtual time."""
+
+import asyncio
+import random
+from contextlib import closing
+from datetime import UTC, datetime, timedelta
+from itertools import count
+from typing import Any
+from unittest.mock import Mock
+
+import pytest
+
+from seatwarden_client import Outcome, TableState, UnavailableError, _turns, events, outputs
+from tests.simulation.loop import SimLoop
+from tests.support.clients import FALLBACK_CASES
+from tests.unit.client.test_contract import to_model
+
+IDS = {"table_id": "t1", "seat": 1, "hand_id": "h1", "turn_id": "u1", "player_id": "p1"}
+AMOUNTS = {"to_call": 100, "contributed": 50, "pots": [150], "big_blind": 100}
+ALLOWANCES = {
+    "house": outputs.Allowance(seconds=28, turn_time_factor=0),
+    "double": outputs.Allowance(seconds=10, turn_time_factor=2),
+}
+OUTPUTS: dict[str, tuple[type[outputs.OutputEvent], dict[str, Any]]] = {
+    "decision.made": (outputs.Decision, {"action": "fold"}),
+    "event.refused": (outputs.EventRefused, {"refused_id": "start"}),
+    "seat.changed": (outputs.SeatChanged, {"to": "buffer", "until": None}),
+    "table.state": (TableState, {"default_policy": "house", "allowances": ALLOWANCES}),
+    "turn.uncovered": (outputs.TurnUncovered, {}),
+}
+
+
+def now() -> float:
+    return asyncio.get_running_loop().time()
+
+
+def with_dates(data: dict[str, Any]) -> dict[str, Any]:
+    start = datetime.now(UTC) - timedelta(seconds=now())
+    keys = data.keys() & {"time", "until", "act_by"}
+    return data | {key: start + timedelta(seconds=data[key]) for key in keys}
+
+
+def output(name: str, **data: Any) -> Any:
+    model, defaults = OUTPUTS[name]
+    fields: dict[str, Any] = IDS | defaults | with_dates(data)
+    return model.model_construct(**fields)
+
+
+async def play(case: dict[str, Any], publisher: Mock) -> tuple[float, Outcome]:
+    seat: dict[str, Any] = {}
+
+    async def query(_: str, timeout_seconds: float) -> Any:
+        if not seat:
+            await asyncio.sleep(timeout_seconds)
+            raise UnavailableError
+        decision = output("decision.made") if "decision" in seat else None
+        state = Mock(**{**IDS, "until": None, **with_dates(seat), "decision": decision})
+        return output("table.state", time=now(), paused="paused" in seat, seats=[state])
+
+    turns = _turns.OpenTurns(publisher, query, allowance_seconds=300, shadow="shadow" in case)
+    if case.get("learned", True):
+        turns.learn_allowances(output("table.state"))
+    fields = {**IDS, "format": "cash", "turn_seconds": 20, **case.get("turn", {})}
+    event = to_model("turn.started", {"data": fields if "kind" in fields else AMOUNTS | fields})
+    assert isinstance(event, events.TurnStarted)
+    turn, ended = turns.add(event), []
+    turn.start_id = "start"
+    turn.outcome.add_done_callback(lambda _: ended.append(now()))
+    for second, kind, name, data in case.get("steps", []):
+        await asyncio.sleep(second - now())
+        if kind == "state":
+            seat.update(data)
+        elif kind == "act":
+            was_open = not turn.outcome.done()
+            assert turns.end(turn, Outcome(data.get("by", "player"), name)) == was_open
+        elif kind == "publish":
+            dated = with_dates(data)
+            time = dated.pop("time", None)
+            published: Any = to_model(name, {"subject": "t1", "data": dated})
+            turns.observe_input(published, time)
+        elif name == "table.state":
+            turns.learn_allowances(output(name))
+        else:
+            turns.observe_output(output(name, **data))
+    await asyncio.sleep(1000)
+    assert asyncio.all_tasks() == {asyncio.current_task()}
+    return ended[0], turn.outcome.result()
+
+
+@pytest.mark.parametrize("case", FALLBACK_CASES, ids=lambda case: case["name"])
+def test_turn_ends_once(case: dict[str, Any], monkeypatch: pytest.MonkeyPatch) -> None:
+    publisher, ticks = Mock(), count()
+    with closing(SimLoop(random.Random(0), fifo=True, max_steps=10_000)) as loop:
+        # A real clock has always passed a timer's time when it fires.
+        monkeypatch.setattr(_turns, "monotonic", lambda: loop.time() + next(ticks) * 1e-6)
+        second, outcome = loop.run_until_complete(play(case, publisher))
+    expected_second, *expected = case["ends"]
+    assert [*filter(None, (outcome.by, outcome.action, outcome.card))] == expected
+    assert second == pytest.approx(expected_second, abs=0.2)
+    reported = [(call.args[0].by, call.args[0].action) for call in publisher.publish.mock_calls]
+    assert reported == ([] if outcome.by == "cancelled" else [(outcome.by, outcome.action)])
