@@ -190,7 +190,7 @@ export class Connection {
     const queue = queueName(this.#options.role, source);
     const channel = await this.#openChannel();
     await channel.prefetch(PREFETCH);
-    await channel.consume(queue, (message) => {
+    const receive = (message) => {
       if (!message) return this.destroy(new Error(`The broker cancelled the consumer of ${queue}`));
       return onDelivery(message, () => {
         try {
@@ -199,7 +199,9 @@ export class Connection {
           this.destroy(error); // The redelivery will be recognised as a duplicate.
         }
       });
-    });
+    };
+    // A lost node keeps its consumers until it times out, so the newest one must outrank them.
+    await channel.consume(queue, receive, { priority: Date.now() });
     this.#consumer = channel.on('error', this.destroy);
   }
 

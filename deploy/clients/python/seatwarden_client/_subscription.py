@@ -11,7 +11,7 @@ import re
 import shlex
 from collections.abc import Callable, Sequence
 from hashlib import sha256
-from time import monotonic
+from time import monotonic, time_ns
 from typing import Any
 
 from aio_pika.abc import AbstractChannel, AbstractIncomingMessage
@@ -151,7 +151,8 @@ class Subscription:
         )
         await channel.set_qos(prefetch_count=PREFETCH)
         queue = await channel.get_queue(queue_name(self._role, source), ensure=False)
-        await queue.consume(deliver)
+        # A lost node keeps its consumers until it times out, so the newest one must outrank them.
+        await queue.consume(deliver, arguments={"x-priority": time_ns() // 1_000_000})
         if not self.source and await self._count_consumers(link, source) > 1:
             await channel.close()  # This returns the early messages to their owner.
             return False
