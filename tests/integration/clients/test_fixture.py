@@ -15,7 +15,7 @@ from tests.support.rabbitmq.nodes import Node, is_in_use
 
 Pytest = Callable[..., subprocess.CompletedProcess[str]]
 
-(EXAMPLE,) = re.findall(r"```python\n(.*?)```", (CLIENTS / "testing.md").read_text(), re.DOTALL)
+*_, EXAMPLE = re.findall(r"```python\n(.*?)```", (CLIENTS / "README.md").read_text(), re.DOTALL)
 # On a shared virtual host, the repeated turn would be ignored as a duplicate.
 MORE_TESTS = """
 test_same_ids_again = test_folds_after_the_grace_period

@@ -2,6 +2,8 @@
 
 import asyncio
 import queue
+import re
+import sys
 from concurrent.futures import ThreadPoolExecutor
 from unittest.mock import patch
 
@@ -19,7 +21,7 @@ from seatwarden_client import (
     sync,
 )
 from seatwarden_client.testing import Seatwarden
-from tests.support.clients import betting_turn
+from tests.support.clients import CLIENTS, betting_turn, run
 
 
 def test_turns_from_many_threads(seatwarden: Seatwarden) -> None:
@@ -59,6 +61,13 @@ def test_shadow_mode_and_a_handler_that_calls_the_client(seatwarden: Seatwarden)
         assert states.get(timeout=30) == "auto_action"
         assert turn.act("fold", by="engine")
         assert engine.query("t1").seats[0].state == "idle"
+
+
+def test_readme_example(seatwarden: Seatwarden) -> None:
+    readme = (CLIENTS.parents[1] / "README.md").read_text()
+    (example,) = re.findall(r"```python\n(.*?)```", readme, re.DOTALL)
+    script = f"url = {seatwarden.amqp_url!r}\n" + example.replace("seconds=20", "seconds=0.1")
+    assert run(sys.executable, "-c", script, cwd=CLIENTS / "python") == "fold decision\n"
 
 
 def test_mistakes_are_named(seatwarden: Seatwarden) -> None:

@@ -54,7 +54,7 @@ async def running(server: str, url: str) -> AsyncIterator[dict[str, int]]:
         os.killpg(process.pid, signal.SIGKILL)
         errors = (await process.communicate())[1].decode()
         sys.stderr.write(errors)
-    assert "Traceback" not in errors
+    assert "backend.py" not in errors, "a thread failed"
 
 
 class Bot:

@@ -81,7 +81,7 @@ async def reported_endings(url: str) -> dict[tuple[str, str], list[str]]:
     for event in map(json.loads, bodies):
         if event["type"] == "seatwarden.turn.acted.v1":
             table_id, _ = event["subject"].split("/")
-            endings[table_id, event["data"]["turn_id"]].append(event["data"]["by"])
+            endings[table_id, event["data"]["turn_id"]].append(event["data"].get("by", "player"))
     return endings
 
 

@@ -4,7 +4,6 @@ import { ClientError } from './errors.js';
 import { CANCELLED, OpenTurns, idsOf } from './turns.js';
 
 const TURN_METHODS = { 'turn.started': 'startTurn', 'turn.acted': 'turn.act', 'turn.cancelled': 'turn.cancel' };
-const SILENT_RECOVERY_MS = 2000;
 
 /** The service checks everything else, but a refused turn still needs a fallback. */
 function checkTurn({ turn_seconds, time_bank_seconds, kind, cards }) {
@@ -19,9 +18,11 @@ function checkTurn({ turn_seconds, time_bank_seconds, kind, cards }) {
 /** Starts turns and ends each of them exactly once, even while the service is down. */
 export class Engine extends Client {
   #turns;
+  #shadow;
 
   constructor({ shadow = false, allowanceSeconds = 300, ...options }) {
     super('engine', options);
+    this.#shadow = shadow;
     this.#turns = new OpenTurns(this, { shadow, allowanceSeconds });
   }
 
@@ -30,7 +31,8 @@ export class Engine extends Client {
     if (this.#turns.find(event)) {
       throw new ClientError('invalid', `Turn ${event.turn_id} is already open: use a new turn_id`);
     }
-    return this.#track({ ...event }, this._queue('turn.started', event));
+    const start = this._queue('turn.started', { ...event, shadow: this.#shadow || undefined });
+    return this.#track({ ...event }, start);
   }
 
   publish(type, fields, { time } = {}) {
@@ -49,7 +51,7 @@ export class Engine extends Client {
     turns.forEach(checkTurn);
     this.publish('table.paused', { table_id }, { time: downSince });
     this.publish('table.claimed', { table_id });
-    const timeoutMs = this.isAnswering ? undefined : SILENT_RECOVERY_MS;
+    const timeoutMs = this.isAnswering ? 5000 : 2000;
     const { seats } = await this.query(table_id, { timeoutMs }).catch((error) => {
       if (error.code !== 'timeout') throw error;
       this._log('warn', `Restarting the turns of table ${table_id}: ${error.message}`);

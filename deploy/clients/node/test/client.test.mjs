@@ -116,6 +116,7 @@ test('a successor applies, restarts, continues or cancels each turn', async () =
     first.startTurn(turn({ seat, turn_id: `t${seat}`, turn_seconds, connected: false })),
   );
   await until(() => decisions.length === 2);
+  assert.ok(sent('turn.started').every(({ data }) => data.shadow));
   await first.close();
   await assert.rejects(closed.outcome, { code: 'closed' });
 

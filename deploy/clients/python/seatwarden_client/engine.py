@@ -101,6 +101,7 @@ class Engine(Client):
         **options: Unpack[Options],
     ) -> None:
         super().__init__(url, source, **options)
+        self._shadow = shadow
         self._turns = OpenTurns(
             self._publisher, self.query, allowance_seconds=allowance_seconds, shadow=shadow
         )
@@ -117,6 +118,7 @@ class Engine(Client):
             raise ValueError(f"turn {event.turn_id} is already open; use a new turn_id")
         state = self._turns.add(event)
         state.start_id = uuid4().hex
+        event = event.model_copy(update={"shadow": self._shadow})
         if self._publisher.publish(event, event_id=state.start_id).done():
             state.is_reported = False  # The buffer is full.
         return Turn(self, self._turns, state)
@@ -165,7 +167,7 @@ class Engine(Client):
         self.publish(events.TablePaused(table_id=table_id), time=down_since)
         self.publish(events.TableClaimed(table_id=table_id))
         try:
-            table = await self.query(table_id, timeout_seconds=10 if self.is_answering else 2)
+            table = await self.query(table_id, timeout_seconds=5 if self.is_answering else 2)
             states = {(state.seat, state.turn_id): state for state in table.seats if state.turn_id}
         except UnavailableError as error:
             log.warning("restarting the turns of table %s: %s", table_id, error)
