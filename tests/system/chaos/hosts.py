@@ -155,7 +155,7 @@ def deploy_cluster(installation: Installation, *, default_timeouts: bool) -> Ite
             address = _connect(router, subnet, number, namespace.enter)
             hosts.append(Host(node_home, f"rabbit{number}", namespace, address))
         for host in hosts:
-            install_files(installation, host.directory, passwords, metrics_port=15692)
+            install_files(host.directory, passwords, metrics_port=15692)
             file = host.directory / "rabbitmq.conf"
             config = _CLUSTER_LINE.sub("", file.read_text())
             for number, peer in enumerate(hosts, 1):

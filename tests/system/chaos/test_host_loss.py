@@ -1,14 +1,15 @@
 """A host of a deployed three-node cluster goes silent, while the shipped client plays turns."""
 
 import asyncio
-import itertools
 import json
+import math
 import random
 import time
 from collections import defaultdict
 from collections.abc import AsyncIterator, Callable, Iterator
 from contextlib import AsyncExitStack, asynccontextmanager
 from dataclasses import dataclass, field
+from itertools import cycle, pairwise
 from pathlib import Path
 
 import pytest
@@ -24,13 +25,14 @@ from actors.broker.topology import Layout
 from actors.broker.transport import Delivery
 from tests.support.archiver import archiver_process
 from tests.support.cli import invoke
+from tests.support.clients import betting_turn
 from tests.support.service import Service
 from tests.support.tools import require_program
 from tests.system.chaos.hosts import Network, can_create_namespaces, deploy_cluster
 from tests.system.chaos.plans import POLICY
 
 LAYOUT = Layout(1, 8)
-TABLES = [f"table-{number}" for number in range(48)]
+TABLES = [f"table-{number}" for number in range(96)]
 ENGINE, GATEWAY = "/engines/1", "/gateways/1"
 TURN_SECONDS, BUFFER_SECONDS, GRACE_SECONDS = 3, 1, 1.5
 TOLERANCE_SECONDS = 0.05
@@ -46,10 +48,9 @@ class Turn:
     table: str
     behaviour: str
     started: float = field(default_factory=time.time)
-    closed: asyncio.Event = field(default_factory=asyncio.Event)
-    action_confirmed: float | None = None
-    decision: sw.Decision | None = None
-    decided: float | None = None
+    ended: float = math.inf
+    ended_by: str | None = None
+    action_confirmed: float = math.inf
 
     @property
     def due(self) -> float:
@@ -63,67 +64,69 @@ class Game:
 
     def __init__(self, engine_urls: list[str], gateway_urls: list[str]) -> None:
         self.turns: dict[str, Turn] = {}
-        self._engine = sw.Engine(engine_urls, ENGINE, on_decision=self._apply)
+        self.decisions: dict[str, sw.Decision] = {}
+        """Every decision that the engine has received, by turn."""
+        self._engine = sw.Engine(engine_urls, ENGINE, on_event=self._record)
         self._gateway = sw.Gateway(gateway_urls, GATEWAY)
         self._is_ending = False
 
     @asynccontextmanager
     async def playing(self) -> AsyncIterator[None]:
-        """Play until the context exits and every open turn has been closed."""
+        """Connect the clients and start playing."""
         async with self._engine, self._gateway, asyncio.TaskGroup() as tasks:
-            for table in TABLES:
-                tasks.create_task(self._play(table))
+            self._tables = [tasks.create_task(self._play(table)) for table in TABLES]
             yield
-            self._is_ending = True
+
+    async def finish(self) -> None:
+        """Start no more turns, and wait for the open ones. The clients stay connected."""
+        self._is_ending = True
+        await asyncio.gather(*self._tables)
 
     async def wait_for_decisions(self) -> None:
-        """Wait until every table has received a decision for a turn that starts from now on."""
+        """Wait until every table has had a decision for a turn that starts from now on."""
         now = time.time()
-        await until(
-            lambda: (
-                {turn.table for turn in self.turns.values() if turn.decided and turn.started > now}
-                == set(TABLES)
-            )
-        )
+        await until(lambda: {turn.table for turn in self._decided(now)} == set(TABLES))
 
-    def stalls(self) -> list[float]:
-        """Return the longest delay of a decision in each shard, in seconds."""
-        stalls = [0.0] * LAYOUT.shards
-        for turn in self.turns.values():
-            shard = LAYOUT.shard_of(turn.table)
-            stalls[shard] = max(stalls[shard], (turn.decided or 0) - turn.due)
-        return stalls
+    def describe_stalls(self, since: float) -> str:
+        """Describe each shard's longest time without a decision, which is normally about 2 s."""
+        stalls = []
+        for shard in range(LAYOUT.shards):
+            turns = (turn for turn in self._decided(0) if LAYOUT.shard_of(turn.table) == shard)
+            times = sorted(turn.ended for turn in turns if turn.ended > since)
+            stalls.append(max(after - before for before, after in pairwise([since, *times])))
+        fallbacks = sum(turn.ended_by == "fallback" for turn in self.turns.values())
+        return f"stall by shard: {' '.join(f'{s:.0f}' for s in stalls)} s; {fallbacks} fallbacks"
+
+    def _decided(self, since: float) -> Iterator[Turn]:
+        turns = self.turns.values()
+        return (turn for turn in turns if turn.ended_by == "decision" and turn.started > since)
 
     async def _play(self, table: str) -> None:
-        behaviours = itertools.cycle(random.sample(["acts", "waits", "disconnects"], 3))
+        behaviours = cycle(random.sample(["acts", "waits", "disconnects"], 3))
         await asyncio.sleep(random.uniform(0, TURN_SECONDS))
-        session = self._gateway.connect(table, 1, "p1")
+        session = None
         while not self._is_ending:
+            if session is None:
+                session = self._gateway.session(table)
+                session.join(table, 1)
             turn_id = f"turn-{len(self.turns)}"
             turn = self.turns[turn_id] = Turn(table, next(behaviours))
-            ids = {"table_id": table, "seat": 1, "hand_id": turn_id, "turn_id": turn_id}
-            bet = {"to_call": 100, "contributed": 50, "pots": [150], "big_blind": 100}
-            start = {"player_id": "p1", "turn_seconds": TURN_SECONDS, "format": "cash"}
-            self._engine.publish(sw.BettingTurn.model_validate({**ids, **bet, **start}))
+            ids = {"table_id": table, "hand_id": turn_id, "turn_id": turn_id, "player_id": table}
+            handle = self._engine.start_turn(betting_turn(**ids, turn_seconds=TURN_SECONDS))
             if turn.behaviour == "acts":
                 await asyncio.sleep(1)
-                turn.closed.set()
-                await self._engine.publish(sw.TurnActed.model_validate(ids))
+                handle.act("call")
+                await self._engine.flush()
                 turn.action_confirmed = time.time()
-            elif turn.behaviour == "waits":
-                await turn.closed.wait()
-            else:
-                session.disconnect()
-                await turn.closed.wait()
-                session = self._gateway.connect(table, 1, "p1")
+            elif turn.behaviour == "disconnects":
+                session.close()
+                session = None
+            turn.ended_by = (await handle).by
+            turn.ended = time.time()
 
-    def _apply(self, decision: sw.Decision) -> None:
-        turn = self.turns[decision.turn_id]
-        turn.decision = decision
-        if not turn.closed.is_set():
-            turn.decided = time.time()
-            self._engine.publish(decision.applied())
-            turn.closed.set()
+    def _record(self, event: sw.OutputEvent) -> None:
+        if isinstance(event, sw.Decision):
+            self.decisions[event.turn_id] = event
 
 
 async def until(condition: Callable[[], object]) -> None:
@@ -132,19 +135,19 @@ async def until(condition: Callable[[], object]) -> None:
 
 
 def check_turns(game: Game) -> None:
-    """Assert that no decision was early or overruled an action that reached the broker in time."""
+    """Assert that no turn ended early, and no decision ignored an action that was in time."""
     for turn_id, turn in game.turns.items():
-        assert (turn.decided is None) == (turn.behaviour == "acts"), (turn_id, turn)
-        if turn.decision is not None:
-            deadline = turn.decision.deadline.timestamp()
-            assert deadline >= turn.due - TOLERANCE_SECONDS, (turn_id, turn)
-            assert (turn.decided or deadline) >= deadline, (turn_id, turn)
-            assert (turn.action_confirmed or deadline) >= deadline, (turn_id, turn)
+        if turn.behaviour == "acts":
+            assert turn.ended_by == "player", (turn_id, turn)
+        else:
+            assert turn.ended >= turn.due - TOLERANCE_SECONDS, (turn_id, turn)
+        if decision := game.decisions.get(turn_id):
+            deadline = decision.deadline.timestamp()
+            assert turn.due - TOLERANCE_SECONDS <= deadline <= turn.action_confirmed, decision
 
 
 async def check_copies(game: Game, reader_url: str, archive: Archive) -> None:
-    """Assert that all copies of a decision are identical, and that the archive has one."""
-    expected = {turn_id for turn_id, turn in game.turns.items() if turn.decision}
+    """Assert that the engine got every decision, in identical copies, and the archive has one."""
     copies: dict[str, set[bytes]] = defaultdict(set)
 
     def collect(delivery: Delivery) -> None:
@@ -159,7 +162,7 @@ async def check_copies(game: Game, reader_url: str, archive: Archive) -> None:
     connection = await RabbitTransport(reader_url).connect()
     try:
         await connection.consume("reader.decisions", collect, prefetch=65_535)
-        await until(lambda: copies.keys() >= expected and len(archived()) >= len(copies))
+        await until(lambda: copies.keys() == game.decisions.keys() and len(archived()) >= len(copies))
     finally:
         await connection.close()
     assert all(len(bodies) == 1 for bodies in copies.values())
@@ -249,7 +252,7 @@ async def test_decisions_resume(
     archive_url = f"sqlite:///{tmp_path / 'archive.db'}"
     settings = {"SEATWARDEN_POLICY": str(POLICY), "SEATWARDEN_HEARTBEAT_SECONDS": "2"}
     game = Game(network.urls("engine", case.backend), network.urls("gateway", case.backend))
-    async with AsyncExitStack() as stack, asyncio.timeout(TIMEOUT_SECONDS):
+    async with asyncio.timeout(TIMEOUT_SECONDS), AsyncExitStack() as stack:
         await command("topology", "apply")
         await command("topology", "add-engine", ENGINE)
         await command("topology", "add-gateway", GATEWAY)
@@ -260,19 +263,21 @@ async def test_decisions_resume(
         await start("archiver", archiver_process(urls("archiver", case.backend), archive_url))
         for worker in workers:
             await worker.wait_for("shard_acquired")
-        async with game.playing():
-            await game.wait_for_decisions()
-            (network.isolate if case.is_reachable else network.silence)(network.hosts[case.lost])
-            print("LOST", time.strftime("%T"))
-            healing = asyncio.create_task(asyncio.sleep(HEAL_SECONDS if case.heals else 0))
-            diagnosis = await diagnose(urls("operator", case.lost), report)
-            assert network.hosts[case.lost].address in diagnosis
-            await healing
-            if case.heals:
-                network.heal()
-                await asyncio.sleep(HEAL_SECONDS / 2)  # The node's return must do no harm either.
-            await game.wait_for_decisions()
-        report(f"stall by shard, in seconds: {' '.join(f'{s:.0f}' for s in game.stalls())}")
+        await stack.enter_async_context(game.playing())
+        await game.wait_for_decisions()
+
+        lost_at = time.time()
+        (network.isolate if case.is_reachable else network.silence)(network.hosts[case.lost])
+        print("LOST", time.strftime("%T"))
+        assert network.hosts[case.lost].address in await diagnose(urls("operator", 0), report)
+        if case.heals:
+            await asyncio.sleep(lost_at + HEAL_SECONDS - time.time())
+            network.heal()
+            await asyncio.sleep(HEAL_SECONDS / 2)  # The node's return must do no harm either.
+        await game.wait_for_decisions()
+        await game.finish()
+
+        report(game.describe_stalls(lost_at))
         check_turns(game)
         archive = stack.enter_context(Archive(archive_url))
         await check_copies(game, network.urls("reader", case.lost)[1], archive)

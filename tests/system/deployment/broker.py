@@ -11,7 +11,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from urllib.parse import quote
 
-from actors.broker.node import LOCALHOST, TIMESTAMPS_CONFIG, Installation, free_ports, home
+from actors.broker.node import LOCALHOST, Installation, free_ports, home
 from tests.support.rabbitmq.nodes import Node
 
 RABBITMQ = Path(__file__).parents[3] / "deploy" / "rabbitmq"
@@ -60,15 +60,10 @@ def generate_passwords(folder: Path, *options: str) -> str:
     return result.stdout
 
 
-def install_files(
-    installation: Installation, directory: Path, secrets: Path, metrics_port: int
-) -> None:
+def install_files(directory: Path, secrets: Path, metrics_port: int) -> None:
     """Put the files of `deploy/rabbitmq` into a node's directory."""
     config = (RABBITMQ / "rabbitmq.conf").read_text()
-    replacements = [(_PATH, str(secrets / DEFINITIONS)), _DISK]
-    if not installation.has_timestamps:
-        replacements.append((TIMESTAMPS_CONFIG, ""))
-    for old, new in replacements:
+    for old, new in ((_PATH, str(secrets / DEFINITIONS)), _DISK):
         assert config.count(old) == 1, old
         config = config.replace(old, new)
     (directory / "rabbitmq.conf").write_text(_TEST_CONFIG.format(port=metrics_port) + config)
@@ -84,7 +79,7 @@ def deploy(installation: Installation) -> Iterator[DeployedBroker]:
         secrets = node.directory / "secrets"
         generate_passwords(secrets)
         (port,) = free_ports(1)
-        install_files(installation, node.directory, secrets, port)
+        install_files(node.directory, secrets, port)
         try:
             node.start()
             yield DeployedBroker(node, secrets, f"http://{LOCALHOST}:{port}")
