@@ -65,7 +65,7 @@ async def _read_status(connection: Connection, layout: Layout, shard: int) -> Sh
         if last is None:
             return status._replace(error="journal empty")
         record = records.parse(last.body)
-        owner = Owner(*record["owner"]) if record["owner"] else None
+        owner = records.load_owner(record["owner"])
         return status._replace(owner=owner, last_heartbeat=record["last_heartbeat"])
     except StreamMissingError:
         return status._replace(error="journal missing")

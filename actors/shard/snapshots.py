@@ -131,6 +131,8 @@ def dump_metadata(snapshot: ShardSnapshot, previous: ShardSnapshot | None) -> di
 def merge_metadata(metadata: dict[str, Any], changes: Mapping[str, Any]) -> None:
     """Update `metadata` with the output of `dump_metadata`, after a round trip through JSON."""
     for name, value in changes.items():
+        if name not in _METADATA:
+            continue  # It was added by a later release.
         if isinstance(value, list):
             metadata[name] = [
                 metadata[name][index + item] if isinstance(item, int) else item

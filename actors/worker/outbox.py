@@ -20,14 +20,14 @@ from actors.broker.transport import Connection, Message, PublishResult
 from actors.worker.journal import OutboxEntry
 from actors.worker.telemetry.metrics import Metrics
 from statecharts.base.time import SECOND, from_rfc3339
-from statecharts.messages.outputs import DecisionMade
+from statecharts.messages.outputs import DecisionMade, EventRefused
 
 MIN_RETRY_SECONDS = 0.2
 MAX_RETRY_SECONDS = 5.0
 MAX_ATTEMPTS = 20
 """Attempts before a message that a full queue rejects is dropped (about 90 seconds)."""
 MAX_UNCONFIRMED = 10_000
-"""The shard pauses at this many unconfirmed messages, not counting those awaiting a retry."""
+"""The shard pauses at this many unconfirmed messages, not counting rejections or retries."""
 MAX_RETRYING = 10_000
 """While this many messages await a retry, further failures are dropped or pause the shard."""
 URGENT_WINDOW = 128
@@ -36,11 +36,16 @@ MAX_WINDOW = 16
 """The limit for other messages. Ticks and journal records wait behind them on the connection."""
 THROTTLED_WINDOW = 1
 """That limit for a second after a late decision, which leaves the CPU to the next decisions."""
+REJECTION_WINDOW = 2
+"""The limit for refusals and dead letters, which any publisher can cause in any number."""
+MAX_REJECTIONS = 10_000
+"""Further ones are dropped while this many are waiting, so that they never pause the shard."""
 LATE_DECISION = SECOND // 5
 MAX_THROTTLED = 2000
 """A larger backlog is not throttled, so that throttling never pauses the shard."""
 _BOUNDED_EXCHANGES = (DECISIONS, DEAD_LETTER_EXCHANGE)
 _DECISION_KEY_PREFIX = f"{DecisionMade.name}."
+_REFUSAL_KEY_PREFIX = f"{EventRefused.name}."
 
 
 class _SendQueue:
@@ -69,7 +74,7 @@ class Outbox:
         self._clock = clock
         self._last = 0
         self._uncommitted: list[OutboxEntry] = []
-        self._urgent, self._others = _SendQueue(), _SendQueue()
+        self._urgent, self._others, self._rejections = _SendQueue(), _SendQueue(), _SendQueue()
         self._throttled_until = 0
         self._unconfirmed: dict[int, Message] = {}
         self._failures: dict[int, int] = {}
@@ -96,9 +101,8 @@ class Outbox:
 
     def add(self, messages: Iterable[Message]) -> tuple[OutboxEntry, ...]:
         """Assign numbers to messages and hold them until `mark_committed` is called."""
-        entries = tuple(
-            OutboxEntry(number, message) for number, message in enumerate(messages, self._last + 1)
-        )
+        kept = enumerate(self._shed_rejections(messages), self._last + 1)
+        entries = tuple(OutboxEntry(number, message) for number, message in kept)
         self._unconfirmed.update(entries)
         self._uncommitted += entries
         self._last += len(entries)
@@ -108,20 +112,24 @@ class Outbox:
         """Release all added messages for publishing."""
         for number, message in self._uncommitted:
             # A rerouted action must reach its shard before the turn's deadline.
-            is_urgent = _is_decision(message) or message.exchange == EVENTS
-            (self._urgent if is_urgent else self._others).waiting.append(number)
+            if _is_decision(message) or message.exchange == EVENTS:
+                self._urgent.waiting.append(number)
+            elif _is_rejection(message):
+                self._rejections.waiting.append(number)
+            else:
+                self._others.waiting.append(number)
             self._to_send.set()
         self._uncommitted.clear()
 
     async def wait_for_capacity(self) -> None:
         """Wait until the outbox is below `MAX_UNCONFIRMED`."""
-        while len(self) - min(len(self._failures), MAX_RETRYING) >= MAX_UNCONFIRMED:
+        while self._backlog - min(len(self._failures), MAX_RETRYING) >= MAX_UNCONFIRMED:
             self._progress.clear()
             await self._progress.wait()
 
     async def flush(self) -> None:
         """Wait until every committed message is confirmed or has failed at least once."""
-        while self._urgent or self._others:
+        while self._urgent or self._others or self._rejections:
             self._progress.clear()
             await self._progress.wait()
 
@@ -143,12 +151,27 @@ class Outbox:
                 if numbers := self._next_batch():
                     tasks.create_task(self._send(connection, check_lease, numbers))
 
+    @property
+    def _backlog(self) -> int:
+        return len(self) - len(self._rejections)
+
+    def _shed_rejections(self, messages: Iterable[Message]) -> Iterator[Message]:
+        is_full, dropped = len(self._rejections) >= MAX_REJECTIONS, 0
+        for message in messages:
+            if is_full and _is_rejection(message):
+                dropped += 1
+            else:
+                yield message
+        if dropped:
+            self._log.error("rejections_dropped", count=dropped)
+            self._metrics.dropped.inc(dropped)
+
     async def _send(
         self, connection: Connection, check_lease: Callable[[], None], numbers: list[int]
     ) -> None:
         check_lease()
         await self._publish(connection, numbers)
-        for queue in (self._urgent, self._others):
+        for queue in (self._urgent, self._others, self._rejections):
             queue.in_flight.difference_update(numbers)
         self._to_send.set()
 
@@ -198,13 +221,14 @@ class Outbox:
         return result
 
     def _next_batch(self) -> list[int]:
-        """Return the messages to publish next, in order. Only urgent ones can overtake."""
+        """Return the messages to publish next, in order. None overtakes an urgent one."""
         urgent = [*self._urgent.take(URGENT_WINDOW)]
         remaining = self._throttled_until - self._clock.now()  # The clock may have been set back.
-        is_throttled = 0 < remaining <= SECOND and len(self) < MAX_THROTTLED
+        is_throttled = 0 < remaining <= SECOND and self._backlog < MAX_THROTTLED
         window = THROTTLED_WINDOW if is_throttled else MAX_WINDOW
         before = self._urgent.waiting[0] if self._urgent.waiting else math.inf
-        return sorted([*urgent, *self._others.take(window, before)])
+        rejections = self._rejections.take(min(window, REJECTION_WINDOW), before)
+        return sorted([*urgent, *self._others.take(window, before), *rejections])
 
     def _is_final(self, message: Message, result: PublishResult) -> bool:
         """Return whether a message needs no retry.
@@ -241,6 +265,12 @@ class Outbox:
     def _remove(self, number: int) -> None:
         del self._unconfirmed[number]
         self._failures.pop(number, None)
+
+
+def _is_rejection(message: Message) -> bool:
+    return message.exchange == DEAD_LETTER_EXCHANGE or (
+        message.exchange == DECISIONS and message.routing_key.startswith(_REFUSAL_KEY_PREFIX)
+    )
 
 
 def _is_decision(message: Message) -> bool:

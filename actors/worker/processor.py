@@ -13,7 +13,7 @@ from msgspec import structs
 from prometheus_client import Counter
 from structlog.typing import FilteringBoundLogger
 
-from actors.broker.slots import SLOTS, is_routed_correctly
+from actors.broker.slots import BROADCAST_KEY, SLOTS, is_routed_correctly
 from actors.broker.topology import is_probe
 from actors.broker.transport import Delivery, Message
 from actors.shard.late_reports import LateReport
@@ -31,6 +31,7 @@ from actors.shard.timeline import Timeline
 from actors.worker import messages, replies, ticks
 from actors.worker.journal import Record
 from actors.worker.options import Options
+from actors.worker.rejections import BatchRejections
 from actors.worker.telemetry.metrics import UNDECODED, Metrics, SkipReason
 from statecharts.base.digests import digest128
 from statecharts.base.states import Trigger
@@ -118,6 +119,8 @@ class DeliveryProcessor:
         """The send time of a tick with deadlines left. Pass it to `fire` before any delivery."""
         self.replies: list[Message] = []
         """Replies to queries. The caller sends them after the commit and clears the list."""
+        self._batch_rejections: BatchRejections | None = None
+        """Set while the elements of a batch are processed."""
         self._pending_decisions: list[DecisionMade] = []
         self._pending_counts = defaultdict[tuple[Counter, tuple[str, ...]], int](int)
         """Increments deferred until the commit, so that a retried batch is not counted twice."""
@@ -252,8 +255,8 @@ class DeliveryProcessor:
             self._log.info("decision", **_log_fields(decision))
         self._pending_decisions.clear()
 
-    def _count(self, counter: Counter, *labels: str) -> None:
-        self._pending_counts[counter, labels] += 1
+    def _count(self, counter: Counter, *labels: str, amount: int = 1) -> None:
+        self._pending_counts[counter, labels] += amount
 
     def _mark_processed(self, key: str) -> None:
         self._recent_keys[key] = None
@@ -276,13 +279,19 @@ class DeliveryProcessor:
             self.events += 1
             self._observe(error)
             return self._reject_as_failed(delivery, now)
-        self.events += len(batch)
         self._count(self._metrics.batches)
         outgoing: list[Message] = []
         batch.decode_ahead()
-        for index in range(len(batch)):
+        rejections = self._batch_rejections = BatchRejections(len(delivery.body))
+        indexes = rejections.group_short(batch.elements)
+        self.events += max(1, len(indexes))
+        for index in indexes:
             extract = partial(_element, delivery, batch, index)
             outgoing += self._process_event(partial(batch.event, index), delivery, extract, now)
+        self._batch_rejections = None
+        for count, body, summary in rejections.groups():
+            group = structs.replace(delivery, body=body)
+            outgoing += self._report(group, summary, now, UNDECODED, count)
         return outgoing
 
     def _process_event(
@@ -353,15 +362,17 @@ class DeliveryProcessor:
             if event.timestamp > now + MAX_CLOCK_SKEW:
                 self._report_clock_skew(event, now)
         result = self.shard.apply(event, arrival)
-        outgoing = self._emit(result.outputs)
         if self.spans is not None:
             _trace_result(self.spans, event, result, arrival)
-        if result.rejection is not None:
-            return [*outgoing, *self._dead_letter(extract(), result.rejection, now, event.name)]
+        if (rejection := result.rejection) is not None:
+            if self._group(delivery := extract(), rejection):
+                return self._emit([o for o in result.outputs if not isinstance(o, EventRefused)])
+            letter = self._dead_letter(delivery, rejection, now, event.name)
+            return [*self._emit(result.outputs), letter]
         self._count(self._metrics.events, event.name, result.verdict)
         if result.verdict is Verdict.IGNORED:
             self._log.debug("event_ignored", type=event.name, id=event.id, reason=result.reason)
-        return outgoing
+        return self._emit(result.outputs)
 
     def _report_clock_skew(self, event: Event, arrival: int) -> None:
         """Count a future-dated event, and log the first from each publisher."""
@@ -385,6 +396,23 @@ class DeliveryProcessor:
     ) -> list[Message]:
         """Reject a message that was not applied to the shard."""
         self.shard.record_rejection(rejection, now)
+        if self._group(delivery, rejection):
+            return []
+        return self._report(delivery, rejection, now, name)
+
+    def _group(self, delivery: Delivery, rejection: EventRejectedError) -> bool:
+        """Return whether a rejection is left to be reported with others at the end of its batch."""
+        batch = self._batch_rejections
+        return batch is not None and batch.group(delivery.body, rejection)
+
+    def _report(
+        self, delivery: Delivery, rejection: EventRejectedError, now: int, name: str, count: int = 1
+    ) -> list[Message]:
+        """Return the refusal and the dead letter for `count` rejected events."""
+        # Every shard receives a broadcast, and only an internal error can differ between them.
+        is_copy = delivery.routing_key == BROADCAST_KEY and 0 not in self._slots
+        if is_copy and rejection.code is not RejectionCode.FAILED:
+            return []
         notice = build_rejection_notice(rejection, now, digest128(delivery.body.hex()))
         if notice.recipient is None:
             notice = notice.model_copy(update={"recipient": messages.find_sender(delivery)})
@@ -392,13 +420,13 @@ class DeliveryProcessor:
             self.spans.record_rejection(notice, rejection)
         if replies.can_reply(delivery):
             self.replies.append(replies.reply_message(delivery, notice))
-        return [*self._emit([notice]), *self._dead_letter(delivery, rejection, now, name)]
+        return [*self._emit([notice]), self._dead_letter(delivery, rejection, now, name, count)]
 
     def _dead_letter(
-        self, delivery: Delivery, rejection: EventRejectedError, now: int, name: str = UNDECODED
-    ) -> list[Message]:
-        self._count(self._metrics.events, name, Verdict.REJECTED)
-        self._count(self._metrics.rejections, rejection.code)
+        self, delivery: Delivery, rejection: EventRejectedError, now: int, name: str, count: int = 1
+    ) -> Message:
+        self._count(self._metrics.events, name, Verdict.REJECTED, amount=count)
+        self._count(self._metrics.rejections, rejection.code, amount=count)
         self._log.warning(
             "event_rejected",
             code=rejection.code,
@@ -409,7 +437,7 @@ class DeliveryProcessor:
         # A worker may have forwarded this message. Record the user who first published it, so
         # that the dead letter can be republished on their behalf.
         principal = delivery.user if self._publishers is None else self._principal(delivery)
-        return [messages.dead_letter(delivery, rejection, now, principal)]
+        return messages.dead_letter(delivery, rejection, now, principal)
 
     # -- Publisher identity
 

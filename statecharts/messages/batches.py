@@ -6,6 +6,7 @@ be split into elements.
 """
 
 import re
+from collections.abc import Sequence
 from contextlib import suppress
 
 import msgspec
@@ -88,6 +89,11 @@ class Batch:
             if rejection.identity.id is None:
                 rejection.detail = f"batch element at index {index}: {rejection.detail}"
             raise
+
+    @property
+    def elements(self) -> Sequence[bytes]:
+        """The original bytes of all elements."""
+        return self._elements
 
     def element(self, index: int) -> bytes:
         """Return the original bytes of one element."""

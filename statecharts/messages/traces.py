@@ -6,7 +6,7 @@ An invalid trace context is dropped. It never causes an event to be rejected.
 from __future__ import annotations
 
 import re
-from typing import NamedTuple
+from dataclasses import dataclass
 
 MAX_STATE_LENGTH = 512
 """A `tracestate` with more characters than this is dropped."""
@@ -24,7 +24,8 @@ _TRACE, _SPAN = slice(3, 35), slice(36, 52)
 """The positions of the trace id and span id within a `traceparent`."""
 
 
-class TraceContext(NamedTuple):
+@dataclass(frozen=True, slots=True)
+class TraceContext:
     """The trace that a message belongs to, and the span that sent it."""
 
     parent: str

@@ -64,7 +64,9 @@ Variants = Annotated[tuple[Variant, ...], AfterValidator(_check_variants), UNIQU
 DEFAULT_VARIANTS = ("Crazy Pineapple", "Crazy Pineapple Hi/Lo")
 
 
-def _check_assumable(name: str) -> str:
+def _check_assumable(name: str, info: ValidationInfo) -> str:
+    if is_from_journal(info):
+        return name
     key, dot, _ = name.partition(".")
     if key not in Policy.model_fields or key in METADATA_KEYS or (dot and key not in SECTIONS):
         raise ValueError("must be a key that defines a rule, such as free_check or storm.share")
@@ -213,13 +215,20 @@ class Policy(Section):
         return self
 
     @classmethod
-    def from_journal(cls, keys: Mapping[str, object]) -> Self:
+    def from_journal(cls, keys: Mapping[str, object], digest: str | None = None) -> Self:
         """Load a policy from the journal, skipping checks that may have become stricter since.
 
+        Args:
+            keys: The policy's keys. Unknown ones, which a later release has added, are ignored.
+            digest: The digest to keep, which ignored keys would otherwise change.
+
         Raises:
-            ValidationError: If a key is unknown or has the wrong type.
+            ValidationError: If a key has the wrong type.
         """
-        return cls.model_validate(keys, context=JOURNAL_CONTEXT)
+        policy = cls.model_validate(keys, context=JOURNAL_CONTEXT, extra="ignore")
+        if digest is not None:
+            policy.__dict__["digest"] = digest  # where `cached_property` looks first
+        return policy
 
     @cached_property
     def digest(self) -> str:

@@ -101,7 +101,7 @@ class ShardState:
         metadata = snapshots.dump_metadata(self._metadata, None)
         snapshots.merge_metadata(metadata, record["metadata"])
         self._metadata = snapshots.load_metadata(metadata, {}, {})
-        self.owner = Owner(*record["owner"]) if record["owner"] else None
+        self.owner = records.load_owner(record["owner"])
         self.last_heartbeat = record["last_heartbeat"]
 
     def _remove_seat(self, table_id: str, number: int) -> None:

@@ -16,7 +16,7 @@ from actors.broker import streams
 from actors.broker.transport import Connection, Delivery
 from actors.shard import snapshots
 from actors.worker.journal import records
-from actors.worker.journal.records import MARKER, Checkpoint, OutboxEntry, Owner, PartHeader, Record
+from actors.worker.journal.records import MARKER, Checkpoint, OutboxEntry, PartHeader, Record
 from statecharts.model.seat import SnapshotError
 from statecharts.policies.policy import Policies, Policy
 
@@ -306,6 +306,6 @@ class _StateBuilder:
             last["dedup_window"],
             last["last_heartbeat"],
             last["attempts"],
-            Owner(*last["owner"]) if last["owner"] else None,
+            records.load_owner(last["owner"]),
             last["expects_redelivery"],
         )

@@ -26,7 +26,7 @@ from statecharts.model.seat import SnapshotError, dump_model
 from statecharts.policies.policy import Policies, Policy
 
 VERSION = 9
-"""The format of a record, including its seat snapshots. Other versions are rejected."""
+"""The format of a record. Other versions are rejected, so adding a field must not change it."""
 
 MAX_PART_BYTES = MAX_MESSAGE_BYTES
 RECORD = "seatwarden.record"
@@ -50,6 +50,8 @@ _FIELDS = (
     "tables", "removed_tables", "policies", "outbox", "sent_through", "dedup_keys", "all_keys",
     "dedup_window", "attempts", "expects_redelivery",
 )  # fmt: skip
+_DEFAULTS: Mapping[str, object] = {}
+"""The values of the last `_FIELDS` in records that were written before those were added."""
 
 
 class OutboxEntry(NamedTuple):
@@ -238,7 +240,7 @@ def read_header(delivery: Delivery) -> PartHeader | None:
 
 
 def parse(body: bytes) -> dict[str, Any]:
-    """Decompress a record, check its version and return its fields by name.
+    """Decompress a record, check its version and return its known fields by name.
 
     Raises:
         SnapshotError: If the body is malformed or has a different version.
@@ -257,14 +259,20 @@ def parse(body: bytes) -> dict[str, Any]:
         raise SnapshotError(
             f"a record of version {version!r} is not supported (expected {VERSION})"
         )
-    if len(values) != len(_FIELDS):
+    record = {**_DEFAULTS, **dict(zip(_FIELDS, values, strict=False))}
+    if len(record) < len(_FIELDS):
         raise SnapshotError(f"a record has {len(values)} fields instead of {len(_FIELDS)}")
-    return dict(zip(_FIELDS, values, strict=True))
+    return record
+
+
+def load_owner(values: list[Any] | None) -> Owner | None:
+    """Decode a record's `owner`."""
+    return Owner(*values[: len(Owner._fields)]) if values else None
 
 
 def load_outbox_entry(entry: list[Any]) -> OutboxEntry:
     """Decode one entry of a record's `outbox`."""
-    number, exchange, key, body, content_type, kind, headers, id_ = entry
+    number, exchange, key, body, content_type, kind, headers, id_, *_ = entry
     data = body.encode() if isinstance(body, str) else b64decode(body[0])
     return OutboxEntry(number, Message(exchange, key, data, content_type, kind, headers, id_))
 
@@ -272,7 +280,7 @@ def load_outbox_entry(entry: list[Any]) -> OutboxEntry:
 def load_policies(dumped: Mapping[str, Any], loaded: Policies) -> dict[str, Policy]:
     """Return the journaled and the loaded policies, by digest."""
     try:
-        journaled = {digest: Policy.from_journal(keys) for digest, keys in dumped.items()}
+        journaled = {digest: Policy.from_journal(keys, digest) for digest, keys in dumped.items()}
     except ValidationError as error:
         raise SnapshotError(f"a policy in the journal cannot be read: {error}") from None
     return {**journaled, **loaded.by_digest}

@@ -364,7 +364,7 @@ async def test_hung_worker(broker: Broker, monkeypatch: pytest.MonkeyPatch) -> N
 
 def run_doctor(*arguments: str, **settings: str) -> Result:
     return CliRunner().invoke(
-        app, ["doctor", *arguments], env={"SEATWARDEN_SHARDS": "2"} | settings
+        app, ["doctor", "--timeout=60", *arguments], env={"SEATWARDEN_SHARDS": "2"} | settings
     )
 
 

@@ -117,7 +117,7 @@ async def test_full_turn_with_restricted_users(deployed: DeployedBroker) -> None
         assert "fold" in await run_as_operator(deployed, "explain", "--turn", "h1-1")
         assert "h1-1" in await run_as_operator(deployed, "explain", "--since", start)
         assert json.loads(await run_as_operator(deployed, "shards", "--json"))["workers"] == 1
-        await run_as_operator(deployed, "doctor", **settings)
+        await run_as_operator(deployed, "doctor", "--timeout=60", **settings)
         await run_as_operator(deployed, "topology", "check", **settings)
 
 

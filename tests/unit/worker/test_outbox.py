@@ -7,15 +7,23 @@ from unittest.mock import Mock
 
 import pytest
 
-from actors.broker.topology import AUDIT, DECISIONS, EVENTS
+from actors.broker.topology import AUDIT, DEAD_LETTER_EXCHANGE, DECISIONS, EVENTS
 from actors.broker.transport import Message, PublishResult
-from actors.worker.outbox import MAX_THROTTLED, MAX_WINDOW, THROTTLED_WINDOW, URGENT_WINDOW, Outbox
+from actors.worker.outbox import (
+    MAX_REJECTIONS,
+    MAX_THROTTLED,
+    MAX_WINDOW,
+    THROTTLED_WINDOW,
+    URGENT_WINDOW,
+    Outbox,
+)
 from actors.worker.telemetry.metrics import Metrics
 from statecharts.base.time import SECOND, to_rfc3339
 
 DECISION = Message(DECISIONS, "decision.made.t1", json.dumps({"time": to_rfc3339(0)}).encode())
 REROUTED = Message(EVENTS, "55.t1", b"{}")
 RECORD = Message("", AUDIT, b"")
+REJECTION = [Message(DECISIONS, "event.refused.t1", b"{}"), Message(DEAD_LETTER_EXCHANGE, "", b"1")]
 
 
 class SlowBroker:
@@ -59,6 +67,13 @@ async def test_urgent_messages_do_not_wait_for_earlier_confirms(slow: SlowBroker
 async def test_decisions_in_flight_do_not_starve_other_messages(slow: SlowBroker) -> None:
     await slow.commit(URGENT_WINDOW * [DECISION])
     assert await slow.commit([RECORD]) == [RECORD]
+
+
+async def test_rejections_hold_up_nothing_and_are_bounded(slow: SlowBroker) -> None:
+    await slow.commit(MAX_REJECTIONS * REJECTION)
+    await asyncio.wait_for(slow.outbox.wait_for_capacity(), 30)
+    assert await slow.commit([*REJECTION, RECORD, DECISION]) == [RECORD, DECISION]
+    assert len(slow.outbox) == 2 * MAX_REJECTIONS + 2
 
 
 async def test_nothing_overtakes_a_decision(slow: SlowBroker) -> None:

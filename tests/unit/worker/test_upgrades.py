@@ -1,0 +1,166 @@
+"""Handovers between releases: from a recorded journal, and from one with unknown fields.
+
+`python -m tests.unit.worker.test_upgrades` records the journal again. See CONTRIBUTING.md first.
+"""
+
+import asyncio
+import dataclasses
+import json
+from pathlib import Path
+from typing import Any
+
+import pytest
+import zstandard
+from msgspec import Struct, structs
+from pydantic import BaseModel
+
+from actors import policy as policies
+from actors.broker.memory import MemoryTransport
+from actors.broker.slots import BROADCAST_KEY
+from actors.broker.transport import Message
+from actors.shard import snapshots
+from actors.worker import layout
+from actors.worker.journal import records
+from actors.worker.options import Options
+from statecharts.policies.policy import Policies
+from tests.support.workers import JOURNAL, LAYOUT, WorkerHarness, running_worker
+
+RECORDING = Path(__file__).with_name("journal.jsonl")
+HOUSE_RULES = """
+name: house
+grace: [{pot_below_big_blinds: 5, seconds: 9}, {seconds: 12}]
+storm: {hold_seconds: 5}
+assumed: [grace]
+"""
+TRACE = "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01"
+RECORDED_SECONDS = 6
+EXPECTED = {
+    ("unsent", "check", "turn-timeout"),
+    ("acting", "fold", "turn-timeout"),
+    ("in-grace", "fold", "grace-expired"),
+    ("house-rules", "fold", "grace-expired"),
+    ("discarding", "discard", "chosen-card"),
+}
+Line = dict[str, Any]
+
+
+async def record() -> list[Line]:
+    """Return the messages of a journal whose owner crashed with turns in various states."""
+    house = policies.parse(HOUSE_RULES, "house.yaml")
+    loaded = Policies({**policies.load_bundled().by_name, house.name: house}, policies.DEFAULT)
+    async with running_worker(Options(audit_all_turns=True), policy_set=loaded) as harness:
+        publish, player = harness.publish, {"player_id": "p1", "session_id": "s1"}
+        await publish("gateway.reset", {"gateway": "/gateway"}, subject="", key=BROADCAST_KEY)
+        await publish("gateway.heartbeat", {"ttl_seconds": 60}, subject="", key=BROADCAST_KEY)
+        for table in ("t2", "t3"):
+            await publish("player.connected", player, subject=f"{table}/1")
+            await publish("player.disconnected", player, subject=f"{table}/1")
+        await harness.start_turn("acting", "t1/1", TRACE)
+        await publish("turn.extended", {"turn_id": "acting", "seconds": 5})
+        await publish("player.back", {"player_id": "p1"})
+        await harness.start_turn("in-grace", "t2/1", turn_seconds=1)
+        await harness.start_turn("house-rules", "t3/1", turn_seconds=1, policy="house")
+        discard = {"kind": "discard", "cards": ["As", "Kd", "7d"], "variant": "crazy-pineapple"}
+        await harness.start_turn("discarding", "t4/1", **discard)
+        await publish("card.chosen", {"hand_id": "h1", "card": "Kd"}, subject="t4/1")
+        await harness.start_turn("paused", "t5/1")
+        await publish("table.paused", {}, subject="t5")
+        await publish("table.claimed", {}, subject="t5")
+        await publish("seat.vacated", {"player_id": "p2"}, subject="t6/2")
+        await publish("hand.ended", {"hand_id": "h0"}, subject="t6")
+        await harness.start_turn("unsent", "t6/1", TRACE, turn_seconds=2.5, to_call=0)
+        await harness.advance(RECORDED_SECONDS - 1)
+        harness.broker.lose_confirms()
+        await harness.advance(1)
+        await harness.kill()
+        harness.mark_stopped()
+        assert not harness.dead_letters()
+        return [*map(_to_line, harness.broker.messages(JOURNAL))]
+
+
+def _to_line(message: Message) -> Line:
+    is_record = message.kind == records.RECORD
+    body = json.loads(zstandard.decompress(message.body)) if is_record else None
+    return {"kind": message.kind, "headers": message.headers, "record": body}
+
+
+async def take_over(lines: list[Line]) -> WorkerHarness:
+    """Let a worker with only the bundled policies restore a journal, and then another after it."""
+    harness = WorkerHarness()
+    await harness.connect_backend()
+    connection = await MemoryTransport(harness.broker).connect()
+    await layout.prepare(connection, LAYOUT)
+    await connection.declare(LAYOUT.journals())
+    for line in lines:
+        body = json.dumps(line["record"]).encode()
+        await connection.publish(
+            Message("", JOURNAL, body, kind=line["kind"], headers=line["headers"])
+        )
+    await harness.advance(RECORDED_SECONDS)
+    for seconds in (1, 55):
+        harness.restart()
+        await harness.advance(seconds)
+        assert harness.worker.ready.is_set(), harness.worker.readiness.reason
+        await harness.stop()
+    return harness
+
+
+def add_unknown_fields(value: object, encoded: Any) -> None:
+    """Add a field to the encoding of every object within a value, as a later release might."""
+    if isinstance(encoded, dict) and (
+        isinstance(value, BaseModel) or dataclasses.is_dataclass(value)
+    ):
+        for name in encoded:
+            add_unknown_fields(getattr(value, name), encoded[name])
+        encoded["added_later"] = [1, 2]
+    elif isinstance(encoded, list) and isinstance(value, Struct | tuple):
+        items = structs.astuple(value) if isinstance(value, Struct) else value
+        # The encoding of a tagged struct starts with its tag.
+        for item, encoded_item in zip(reversed(items), reversed(encoded), strict=False):
+            add_unknown_fields(item, encoded_item)
+        if type(value) is not tuple:
+            encoded.append("added later")
+
+
+async def record_as_later_release() -> list[Line]:
+    lines, known, metadata = (
+        await record(),
+        dict(policies.load_bundled().by_digest),
+        dict[str, Any](),
+    )
+    for values in (line["record"] for line in lines if line["record"]):
+        data = dict(zip(records.parse(json.dumps(values).encode()), values, strict=True))
+        known |= records.load_policies(data["policies"], policies.load_bundled())
+        snapshots.merge_metadata(metadata, data["metadata"])
+        add_unknown_fields(snapshots.load_metadata(metadata, {}, {}), data["metadata"])
+        for seat in data["seats"]:
+            add_unknown_fields(snapshots.load_seat(seat, known), seat)
+        for table in data["tables"].values():
+            add_unknown_fields(snapshots.load_table(table), table)
+        for digest, keys in data["policies"].items():
+            add_unknown_fields(known[digest], keys)
+            keys["assumed"] = ["added_later"]
+        for array in filter(None, (values, data["owner"], *data["outbox"])):
+            array.append("added later")
+    # A key that is set changes the policy's digest.
+    digest = policies.parse(HOUSE_RULES, "house.yaml").digest
+    return [*json.loads(json.dumps(lines).replace(digest, digest[::-1]))]
+
+
+async def read_recording() -> list[Line]:
+    return [json.loads(line) for line in RECORDING.read_text().splitlines()]
+
+
+@pytest.mark.parametrize("journal", [read_recording, record_as_later_release])
+async def test_open_turns_survive_a_handover(journal: Any) -> None:
+    lines = await journal()
+    harness = await take_over(lines)
+    assert {decision[:3] for decision in harness.decisions()} == EXPECTED
+    [house] = [each for each in harness.payloads("decision.made") if each["table_id"] == "t3"]
+    assert any(house["policy"]["digest"] in json.dumps(line) for line in lines)
+
+
+if __name__ == "__main__":
+    RECORDING.write_text(
+        "".join(f"{json.dumps(line, separators=(',', ':'))}\n" for line in asyncio.run(record()))
+    )
