@@ -341,7 +341,7 @@ def _admit_outage(step: Step, outage: Outage) -> Admission:
     if outage.end < outage.start:
         turn.clock = turn.clock.shift(outage.end - outage.start)
         turn.skew += outage.start - outage.end
-    else:
+    elif outage.end > turn.clock.started:
         turn.clock, turn.had_outage = turn.clock.stop([(outage.start, outage.end)]), True
     return Admission.OUTAGE
 

@@ -145,7 +145,7 @@ _FOLDED = DecisionMade(
     basis=Basis.TEXT, policy=_ADDA52, connected=False, to_call=100, time_bank_used_ms=0, late_ms=0,
 )  # fmt: skip
 _DISCARDED = DecisionMade(
-    at=_at("20:17:15"), **_P5, seq=2, action=Action.DISCARD, card="7d", rule=Rule.CHOSEN_CARD,
+    at=_at("20:17:18"), **_P5, seq=3, action=Action.DISCARD, card="7d", rule=Rule.CHOSEN_CARD,
     basis=Basis.ASSUMPTION, policy=_ADDA52, connected=True, to_call=None, time_bank_used_ms=0,
     late_ms=0,
 )  # fmt: skip

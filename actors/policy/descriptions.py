@@ -137,9 +137,9 @@ def _describe_buffer(policy: Policy) -> Sentences:
     if not policy.grace or not policy.buffer_seconds:
         return
     yield Sentence(f"{_format_seconds(policy.buffer_seconds)}.", ("buffer_seconds",))
-    yield Sentence("The buffer runs after the turn, and only if a grace period could follow.")
+    yield Sentence("A disconnected player gets the buffer only if a grace period follows.")
     text = {
-        "everyone": "It also applies to connected players, in case a disconnect is reported late.",
+        "everyone": "Every other player gets it when their time ends, for events in transit.",
         "disconnected": "It applies only to players known to be disconnected.",
     }[policy.buffer_for]
     yield Sentence(text, ("buffer_for",))

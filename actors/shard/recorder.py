@@ -122,6 +122,10 @@ def _append(actor: SeatActor, history: TurnHistory, outcome: Outcome) -> Iterato
         elif isinstance(effect, Change) and effect.target not in OPEN_STATES:
             is_closed, is_complete = effect.target is State.IDLE, True
             history = replace(history, facts=history.facts or _facts(effect, outcome.before))
+        elif isinstance(effect, Change) and effect.source is State.IDLE:
+            started, outages = history.started_at, outcome.context.outages
+            during = (outage for outage in outages if outage[1] > started)
+            entries += (OutageEntry(outcome.at, *outage, effect.until) for outage in during)
     history = history.add(*entries)
     actor.history = None if is_closed else history
     if is_complete:

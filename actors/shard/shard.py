@@ -281,7 +281,7 @@ class Shard:
             self._check_unique_turn_id(actors[0].seat, event, event.data.turn_id)
         admissions = self._step_all(actors, event, arrival, outputs, policy)
         if None in admissions:
-            raise EventRejectedError(RejectionCode.FAILED, FAILURE_REASON, event.identity)
+            raise _failure(event)
         if event.table_id and event.timestamp > arrival:
             table = self._store.tables[event.table_id].state
             self._store.update_table(event.table_id, table.remember(event, arrival))
@@ -382,6 +382,8 @@ class Shard:
             raise
         except Exception as error:  # noqa: BLE001 - one seat must not stop the others
             self.observer(error)
+            if isinstance(cause, Event):
+                recorder.record_rejection(actor, _failure(cause), at, cause)
             self._abandon(actor, at, "failed", outputs)
             return None
         if outcome.context is not context:
@@ -489,6 +491,10 @@ class Shard:
             gateways=self.gateways.snapshot(),
             last_tick=self._last_tick,
         )
+
+
+def _failure(event: Event) -> EventRejectedError:
+    return EventRejectedError(RejectionCode.FAILED, FAILURE_REASON, event.identity)
 
 
 def _key(actor: SeatActor) -> SeatKey:

@@ -97,6 +97,9 @@ class ShardDriver:
             outputs = self.shard.fire(due, due + 2999)
             assert outputs == self.control.fire(due, due + 2999)
             self.outputs += outputs
+        outputs = self.shard.fire(until)  # for gateway expiries
+        assert outputs == self.control.fire(until)
+        self.outputs += outputs
         return self
 
     def outage(self, start: int, end: int, *, detected: int) -> ShardDriver:

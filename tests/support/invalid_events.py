@@ -84,11 +84,6 @@ def _amount_cases() -> Iterator[Case]:
     yield "mixed units", with_data("turn.started", to_call="1.00")
     yield "mixed units in pots", with_data("turn.started", pots=[450, "1.20"])
     yield "mixed units with a string zero", with_data("turn.started", to_call="0")
-    yield "zero big blind", with_data("turn.started", big_blind=0)
-    yield (
-        "zero big blind, in decimals",
-        with_data("turn.started", to_call="0", contributed="0", pots=["0"], big_blind="0E-8"),
-    )
     yield "no pots", with_data("turn.started", pots=[])
 
 

@@ -164,3 +164,19 @@ scenarios:
       - [5, player.disconnected, {session_id: s1}]
       - [19, turn.extended, {seconds: 5, arrives: 23.5}]
     decisions: [[38, fold, {rule: grace-expired}]]
+  - name: extension that arrives in the buffer continues a discard
+    events:
+      - [0, turn.started, {kind: discard, cards: [As, Kd, 7c]}]
+      - [19, turn.extended, {seconds: 5, arrives: 21}]
+    states: [[0, discarding, 20], [20, buffer, 23], [21, discarding, 25], [25, buffer, 28], [28, auto_action]]
+  - name: pause that its resume overtook still stops the clock
+    events:
+      - [0, turn.started, {connected: false}]
+      - [15, table.resumed, {}]
+      - [5, table.paused, {arrives: 16}]
+    decisions: [[30, check]]
+  - name: time bank is charged up to the action's date, even if it arrives in the buffer
+    events:
+      - [0, turn.started, {time_bank_seconds: 10}]
+      - [28, turn.acted, {arrives: 31}]
+    time_bank_used: [[31, 8]]

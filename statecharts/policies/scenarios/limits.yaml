@@ -137,3 +137,15 @@ scenarios:
       - [50, vacate, {when: hand_end}]
       - [120, sit_out]
       - [120, vacate]
+  - name: an action outside any open turn clears the away status
+    events:
+      - [0, player.away, {}]
+      - [5, turn.acted, {turn_id: earlier}]
+      - [10, turn.started, {to_call: 0, contributed: 50, pots: [450]}]
+    decisions: [[30, check, {rule: turn-timeout}]]
+  - name: a decision that a fallback superseded uses no budget or protection
+    events:
+      - [0, turn.started, {to_call: 100, contributed: 50, pots: [450], connected: false}]
+      - [60, turn.acted, {action: fold, by: fallback}]
+      - [100, turn.started, {turn_id: h1-2, to_call: 100, contributed: 50, pots: [450], connected: false}]
+    decisions: [[50, all_in], [150, all_in]]

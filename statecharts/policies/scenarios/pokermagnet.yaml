@@ -107,3 +107,10 @@ scenarios:
       - [19.8, player.connected, {session_id: s2, arrives: 20.3}]
       - [19.9, player.disconnected, {session_id: s2, arrives: 22}]
     decisions: [[60, fold, {rule: grace-expired}]]
+  - name: a new session counts as the reconnect if the previous one predates the end of the turn
+    events:
+      - [0, turn.started, {to_call: 100, contributed: 50, pots: [450]}]
+      - [1, player.disconnected, {session_id: s1}]
+      - [19.8, player.connected, {session_id: s2, arrives: 21}]
+      - [28, player.connected, {session_id: s3}]
+    states: [[0, acting, 20], [20, disconnection_grace, 60], [21, returned, 31], [28, returned, 38], [38, auto_action]]

@@ -90,3 +90,22 @@ scenarios:
       - [5, player.disconnected, {table: t3}]
       - [19, player.disconnected, {session_id: s1, arrives: 21}]
     decisions: [[65, check], [65, fold, {table: t2}], [65, fold, {table: t3}]]
+  - name: the hold continues through reconnects, disconnects and a gateway's recovery
+    events:
+      - [0, player.connected]
+      - [0, turn.started]
+      - [0, turn.started, {table: t2}]
+      - [5, player.disconnected, {table: t2, source: /other}]
+      - [5, gateway.heartbeat, {ttl_seconds: 1}]
+      - [10, turn.acted, {table: t2}]
+      - [30, gateway.heartbeat, {ttl_seconds: 60}]
+      - [40, player.disconnected]
+    states:
+      - [0, acting, 20]
+      - [0, acting, 20, {table: t2}]
+      - [10, idle, null, {table: t2}]
+      - [20, buffer, 23]
+      - [23, storm_hold, 66]
+      - [30, returned, 66]
+      - [40, storm_hold, 66]
+      - [66, auto_action]

@@ -89,7 +89,7 @@ async def test_batch_and_dead_letter_examples() -> None:
         assert notice["data"] == example.data()
         [dead_letter] = harness.dead_letters()
         assert strict_validator("dead-letter").is_valid(dict(dead_letter.headers))
-        await harness.advance(51)  # The 20 s turn plus a 30 s time bank.
+        await harness.advance(54)  # The 20 s turn, a 30 s time bank and the buffer.
         [decision] = harness.payloads("decision.made")
         assert decision["turn_id"] == "h77-13"
         assert_valid(harness.outputs)

@@ -64,7 +64,7 @@ def test_wrong_expectation_fails(tmp_path: Path, expectation: str) -> None:
 @pytest.mark.parametrize(
     "expectation",
     [
-        "decisions: [[25, check]]",
+        "decisions: [[28, check]]",
         "decisions: [[25.0, check, {rule: turn-timeout, seat: 1, table: t1, turn_id: h1-1}]]",
         "states: [[0, acting], [20, time_bank, 25], [25, auto_action, null]]",
         "states: [[0, acting, 20], [20, time_bank], [25, auto_action, {seat: 1, table: t1}]]",

@@ -54,7 +54,7 @@ EVENTFUL = {
 
 
 def selective_shard(previous: Shard) -> Shard:
-    shard = Shard(POLICIES, record_histories=True, skip_uneventful=True)
+    shard = Shard(POLICIES, histories="eventful", observer=previous.observer)
     shard.restore(restore_copy(previous).snapshot())
     return shard
 
@@ -78,6 +78,7 @@ def test_outage_during_a_turn_makes_it_eventful(start: int, end: int, records: i
 
 def test_turn_with_a_lost_history_is_recorded() -> None:
     driver = ShardDriver().send(STARTED, LOST)
+    driver.control.observer = driver.shard.observer
     driver.shard = selective_shard(driver.control)
     assert driver.send(ACTED).records
 
@@ -103,9 +104,10 @@ async def test_decision_and_replaced_policy_are_audited_without_a_history(
         if failover:
             await harness.kill()
             harness.start()
-        with patch("actors.shard.recorder._output_entries", side_effect=RuntimeError):
+        with patch("actors.shard.recorder._effect_entry", side_effect=RuntimeError):
             await harness.advance(15)
-        last = harness.broker.messages(AUDIT)[-1:]
+        audit = harness.broker.messages(AUDIT)
+        last = [message for message in audit if audit_records([message], "decision")]
         [decision], [policy] = audit_records(last, "decision"), audit_records(last, "policy")
         assert decision in harness.outputs
         assert parse(policy["data"]["text"], "text").digest == night.digest

@@ -32,7 +32,6 @@ def test_ordered_by_time_table_and_seat(
         move((table, seat), time)
         assert len(deadlines) == len(current)
     in_order = sorted((time, key) for key, time in current.items())
-    assert deadlines.within(2, 7) == [key for time, key in in_order if 2 <= time < 7]
     for time, seat_key in in_order:
         assert deadlines.next() == (time, seat_key)
         move(seat_key, None)

@@ -7,7 +7,6 @@ from typing import Any
 
 from actors import policy as policies
 from actors.shard.shard import EventResult, Shard, Verdict
-from actors.worker.messages import should_publish
 from statecharts.base.states import State, Trigger
 from statecharts.base.time import SECOND, from_rfc3339, to_rfc3339
 from statecharts.messages.events import decode
@@ -36,41 +35,33 @@ def send(
 
 
 def test_timeout_left_to_engine_is_published() -> None:
-    shard = Shard(policies.with_default(POLICY))
-    [started] = send(shard, 0, "turn.started", "a", **FREE_CHECK).outputs
-    assert not should_publish(started, all_changes=False)
-    [timed_out] = shard.fire(START + 21 * SECOND)
-    assert isinstance(timed_out, SeatChanged)
-    assert (timed_out.at, timed_out.to, timed_out.trigger) == (
-        START + 20 * SECOND,
-        State.IDLE,
-        Trigger.DEADLINE,
-    )
-    assert should_publish(timed_out, all_changes=False)
+    shard = Shard(policies.with_default(POLICY), all_changes=False)
+    assert send(shard, 0, "turn.started", "a", **FREE_CHECK).outputs == []
+    changes = [out for out in shard.fire(START + 24 * SECOND) if isinstance(out, SeatChanged)]
+    assert [(change.to, change.trigger, change.act_by) for change in changes] == [
+        (State.BUFFER, Trigger.DEADLINE, None),
+        (State.IDLE, Trigger.DEADLINE, None),
+    ]
 
 
 def test_engine_action_after_timeout_is_ignored() -> None:
     shard = Shard(policies.with_default(POLICY))
     send(shard, 0, "turn.started", "a", **FREE_CHECK)
-    shard.fire(START + 21 * SECOND)
-    assert send(shard, 22, "turn.acted", "a", by="engine").verdict is Verdict.IGNORED
-    assert send(shard, 23, "turn.started", "b", **FREE_CHECK).verdict is Verdict.APPLIED
+    shard.fire(START + 24 * SECOND)
+    assert send(shard, 25, "turn.acted", "a", by="engine").verdict is Verdict.IGNORED
+    assert send(shard, 26, "turn.started", "b", **FREE_CHECK).verdict is Verdict.APPLIED
     assert not any(isinstance(output, DecisionMade) for output in shard.fire(START + 99 * SECOND))
 
 
 def test_timely_action_is_not_published() -> None:
-    shard = Shard(policies.with_default(POLICY))
+    shard = Shard(policies.with_default(POLICY), all_changes=False)
     send(shard, 0, "turn.started", "a", **FREE_CHECK)
-    [closed] = send(shard, 5, "turn.acted", "a").outputs
-    assert not should_publish(closed, all_changes=False)
+    assert send(shard, 5, "turn.acted", "a").outputs == []
 
 
 def test_start_adjusted_for_clock_lag_is_published() -> None:
-    shard = Shard(policies.load_bundled(), max_clock_lag=2 * SECOND)
-    [started] = send(shard, 0, "turn.started", "a", **FREE_CHECK).outputs
-    assert not should_publish(started, all_changes=False)
-    send(shard, 1, "turn.acted", "a")
+    shard = Shard(policies.load_bundled(), all_changes=False)
     [started] = send(shard, 2, "turn.started", "b", late=7, **FREE_CHECK).outputs
     assert isinstance(started, SeatChanged)
     assert started.until == START + (2 + 7 - 2 + 20) * SECOND
-    assert should_publish(started, all_changes=False)
+    assert started.act_by == started.until + 3 * SECOND

@@ -15,13 +15,14 @@ from actors.worker.journal import Record
 from statecharts.base.time import SECOND
 from statecharts.messages.events import decode
 from statecharts.messages.outputs import DecisionMade
-from statecharts.model.context import Outage
+from statecharts.model.step import Outage
 
 
 def apply(shard: Shard, seconds: int, name: str, **data: Any) -> EventResult:
     at = START + seconds * SECOND
     event = decode(encode_event(f"{name}-{seconds}", at, name, data))
-    return shard.apply(event, max(at, shard.last_arrival(event)))
+    shard.fire(at)
+    return shard.apply(event, at)
 
 
 def heartbeat(shard: Shard, seconds: int, **data: Any) -> Verdict:
@@ -29,14 +30,13 @@ def heartbeat(shard: Shard, seconds: int, **data: Any) -> Verdict:
 
 
 def decided_as_connected(shard: Shard) -> list[bool]:
-    """Fire the deadline with an event instead of a tick."""
-    outputs = apply(shard, 30, "hand.ended").outputs
+    outputs = shard.fire(START + 99 * SECOND)
     return [output.connected for output in outputs if isinstance(output, DecisionMade)]
 
 
 @pytest.fixture
 def shard() -> Shard:
-    shard = Shard(load_bundled(), record_histories=True)
+    shard = Shard(load_bundled(), histories="all")
     apply(shard, 0, "player.connected")
     apply(shard, 0, "turn.started")
     return shard
@@ -49,22 +49,29 @@ def test_heartbeat_does_not_visit_seats(shard: Shard, monkeypatch: pytest.Monkey
     assert not shard.drain_changes().seats
 
 
-@pytest.mark.parametrize(("seconds", "connected"), [(17, False), (18, True)])
-def test_event_fires_expiry_and_deadline_in_order(
+@pytest.mark.parametrize(("seconds", "connected"), [(20, False), (21, True)])
+def test_tick_fires_expiry_and_deadline_in_order(
     shard: Shard, seconds: int, connected: bool
 ) -> None:
     heartbeat(shard, seconds)
     assert decided_as_connected(shard) == [connected]
 
 
-def test_short_outage_can_restart_a_ttl_only_once(shard: Shard) -> None:
+def test_ttl_continues_after_overlapping_outages(shard: Shard) -> None:
     heartbeat(shard, 0)
-    assert shard.gateways.is_expiring(START + 9 * SECOND, shard.outages)
-    shard.apply_outage(Outage(START, START + 5 * SECOND), START + 2 * SECOND)
-    assert not shard.gateways.is_expiring(START + 9 * SECOND, shard.outages)
+    for end in (5, 5, 7):
+        shard.apply_outage(Outage(START + SECOND, START + end * SECOND), START + 2 * SECOND)
+    assert shard.gateways.next_expiry() == (START + 8_500_000, "/scenario")
 
 
-@pytest.mark.parametrize(("last_heartbeat", "decided"), [(19, 38), (29, 30)])
+def test_backlog_does_not_delay_an_expiry(shard: Shard) -> None:
+    event = decode(encode_event("h", START + 5 * SECOND, "gateway.heartbeat", {"ttl_seconds": 2}))
+    shard.fire(START + 4 * SECOND)
+    shard.apply(event, START + 60 * SECOND)
+    assert shard.gateways.next_expiry() == (START + 7 * SECOND, "/scenario")
+
+
+@pytest.mark.parametrize(("last_heartbeat", "decided"), [(19, 47), (29, 32)])
 def test_outage_does_not_hide_a_crash_from_an_ended_turn(last_heartbeat: int, decided: int) -> None:
     shard = Shard(load_bundled())
     apply(shard, 0, "player.connected")
@@ -95,5 +102,5 @@ def test_resharding_merges_shards_that_disagree(shard: Shard, recovers: bool) ->
     [merged] = repartition([Record(shard.snapshot()), Record(other.snapshot())], Layout(2, 1))
     shard.restore(merged.changes)
     if recovers:
-        heartbeat(shard, 18)
+        apply(shard, 19, "gateway.heartbeat", ttl_seconds=60)
     assert decided_as_connected(shard) == [recovers]

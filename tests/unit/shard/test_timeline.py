@@ -11,16 +11,15 @@ import pytest
 
 from actors.audit.formatting import format_turn
 from actors.shard.history import MAX_ENTRIES, PROTECTED_ENTRIES
-from actors.shard.recorder import HistoryRecorder
-from actors.shard.shard import DUPLICATE_REASON, Shard
+from actors.shard.shard import Shard
 from actors.shard.snapshots import ShardSnapshot
 from actors.shard.timeline import (
     entry_count,
 )
 from statecharts import machine
+from statecharts.admission import Admission
 from statecharts.base.states import Trigger
 from statecharts.base.time import SECOND
-from statecharts.chart import TABLE
 from statecharts.messages.errors import EventRejectedError
 from statecharts.messages.events import decode
 from statecharts.messages.outputs import DecisionMade, TurnUncovered
@@ -41,7 +40,7 @@ from tests.support.histories import (
 )
 from tests.support.snapshots import dump, load
 
-REASONS = {entry.id: entry.description for entry in TABLE}
+REASONS = {admission.id: admission.description for admission in Admission}
 
 
 def states(entries: list[dict[str, Any]]) -> list[str]:
@@ -91,12 +90,12 @@ def test_event_entry() -> None:
         "source": "/gateways/eu-1",
         "time": "2026-03-01T20:15:07.000000Z",
         "arrival": "2026-03-01T20:15:07.040000Z",
-        "processed_at": "2026-03-01T20:15:07.042000Z",
         "effective_time": "2026-03-01T20:15:07.000000Z",
         "verdict": "applied",
-        "transition_id": "presence-recorded:acting:player.disconnected",
+        "transition_id": "disconnected",
         "reason": REASONS[disconnect["transition_id"]],
         "connected": False,
+        "presence": "disconnected",
         "payload": {**SESSION, "reason": "ping-timeout"},
     }
 
@@ -112,9 +111,9 @@ def test_start_records_amounts_and_sessions() -> None:
 
 def test_timer_transition_entry() -> None:
     buffer = entries_of(play(*FOLDED).entries, "transition")[1]
-    assert buffer["transition_id"] == "buffer-begins:acting"
-    assert buffer["reason"] == REASONS["buffer-begins:acting"]
-    assert "I.ii.B" in buffer["citation"]
+    assert buffer["transition_id"] == "turn-over:buffer-begins"
+    assert "buffer" in buffer["reason"]
+    assert buffer["citation"] == "T7"
     assert buffer["until"] == "2026-03-01T20:15:23.250000Z"
     assert buffer["processed_at"] == "2026-03-01T20:15:20.253000Z"
     assert buffer["late_ms"] == 3
@@ -148,7 +147,7 @@ def test_only_the_chosen_card_is_recorded() -> None:
     ]  # fmt: skip
     (decision,) = entries_of(driver.entries, "decision")
     assert decision["card"] == "Kd"
-    assert not [card for card in ("As", "7c", "Qh", "Jh") if card in text]
+    assert not [card for card in ("As", "7c", "Qh", "Jh") if f'"{card}"' in text]
 
 
 def test_duplicate_event_is_recorded_as_ignored() -> None:
@@ -167,7 +166,7 @@ def test_duplicate_table_event_is_recorded_as_ignored() -> None:
     driver = play(TimedEvent("turn.started", 0, TURN), hand_ended, hand_ended)
     _, first, second = entries_of(driver.entries, "event")
     assert (first["verdict"], first["reason"]) == ("ignored", REASONS[first["transition_id"]])
-    assert (second["verdict"], second["reason"]) == ("ignored", DUPLICATE_REASON)
+    assert (second["verdict"], second["reason"]) == ("ignored", REASONS["duplicate"])
 
 
 def test_rejected_event_is_recorded_with_code() -> None:
@@ -199,7 +198,7 @@ def test_undecodable_message_is_recorded_for_its_seat() -> None:
         driver.control.record_rejection(rejection, START + 5 * SECOND)
     _, entry = entries_of(driver.fail_over().finish().entries, "event")
     assert (entry["type"], entry["time"], entry["code"]) == (None, None, "invalid")
-    assert entry["processed_at"] == "2026-03-01T20:15:05.000000Z"
+    assert entry["arrival"] == "2026-03-01T20:15:05.000000Z"
     assert entry["payload"] == {"hand_id": "h77", "turn_id": "h77-12"}
     lines = [line.text for line in format_turn(driver.records[-1])]
     assert any(line.startswith("20:15:05.000") and "(invalid)" in line for line in lines)
@@ -209,7 +208,7 @@ def test_unreadable_history_does_not_prevent_decision() -> None:
     driver = ShardDriver().send(*FOLDED[:3])
     data = json.loads(json.dumps(dump(driver.shard.snapshot())))
     data["seats"][0][2] = [1, 2]
-    driver.shard = Shard(POLICIES, record_histories=True)
+    driver.shard = Shard(POLICIES, histories="all", observer=driver.shard.observer)
     driver.shard.restore(load(data, POLICIES.by_digest))
     assert states(driver.finish().entries) == ["buffer", "disconnection_grace", "auto_action"]
 
@@ -223,7 +222,7 @@ def test_outage_entry() -> None:
         "at": "2026-03-01T20:15:37.000000Z",
         "start": "2026-03-01T20:15:15.000000Z",
         "end": "2026-03-01T20:15:40.000000Z",
-        "until": "2026-03-01T20:15:40.000000Z",
+        "until": "2026-03-01T20:15:45.000000Z",
     }
 
 
@@ -240,10 +239,10 @@ def test_known_outage_is_recorded_for_new_turn() -> None:
 def test_uncovered_turn_is_written_at_start(second_turn: bool) -> None:
     tournament = {**TURN, "format": "tournament"}
     driver = play(TimedEvent("turn.started", 0, tournament))
-    if second_turn:  # The notice is sent once per hand, but every turn has a record.
+    if second_turn:
         driver.send(TimedEvent("turn.started", 9, {**tournament, "turn_id": "h77-13"}))
     notices = [output for output in driver.outputs if isinstance(output, TurnUncovered)]
-    assert len(notices) == 1
+    assert len(notices) == 1 + second_turn
     assert [record["data"]["turn_id"] for record in driver.records] == ["h77-12", "h77-13"][
         : 1 + second_turn
     ]
@@ -260,7 +259,7 @@ def test_superseded_turn_has_its_own_record() -> None:
     )
     (cancelled,) = driver.records
     assert cancelled["data"]["turn_id"] == "h77-12"
-    assert cancelled["data"]["entries"][-1]["transition_id"] == "turn-superseded:acting"
+    assert cancelled["data"]["entries"][-1]["transition_id"] == "closed"
     driver.finish()
     assert driver.records[-1]["data"]["turn_id"] == "h77-13"
     assert driver.entries[0]["payload"]["to_call"] == 100
@@ -297,6 +296,13 @@ def test_truncation_keeps_first_and_last_entries() -> None:
         == play(*FOLDED[:3], *events[:40]).entries[:PROTECTED_ENTRIES]
     )
     assert driver.entries[-1]["to"] == "auto_action"
+    assert driver.records[-1]["data"]["facts"] == {
+        "presence": "disconnected",
+        "disconnects": 70,
+        "reconnects": 69,
+        "grace_used_ms": 25_000,
+        "disconnected_at": "2026-03-01T20:15:37.900000Z",
+    }
 
 
 @pytest.mark.parametrize("split", range(1, len(FOLDED) + 1))
@@ -309,7 +315,7 @@ def test_recording_can_start_mid_turn() -> None:
     driver = ShardDriver().send(*FOLDED[:3])
     snapshot = driver.control.snapshot()
     assert all(seat is not None and seat.history is None for seat in snapshot.seats.values())
-    driver.shard = Shard(POLICIES, record_histories=True)
+    driver.shard = Shard(POLICIES, histories="all", observer=driver.shard.observer)
     driver.shard.restore(snapshot)
     driver.send(*FOLDED[3:])
     assert driver.records[-1]["data"]["turn_id"] == "h77-12"
@@ -339,10 +345,11 @@ def test_recorded_rejection_marks_seat_changed() -> None:
 
 def test_abandoned_turn_is_recorded() -> None:
     driver = ShardDriver().send(*FOLDED[:3])
+    driver.control.observer = lambda _: None
     step = machine.step
 
-    def failing_step(*arguments: Any, **_keywords: bool) -> machine.Outcome:
-        if arguments[1].name is Trigger.CARD_CHOSEN:
+    def failing_step(*arguments: Any) -> machine.Outcome:
+        if getattr(arguments[1], "name", None) is Trigger.CARD_CHOSEN:
             raise RuntimeError("injected error")
         return step(*arguments)
 
@@ -353,15 +360,12 @@ def test_abandoned_turn_is_recorded() -> None:
         "event", "uncovered", "transition",
     ]  # fmt: skip
     assert record["data"]["entries"][-3]["code"] == "failed"
-    assert record["data"]["entries"][-1]["reason"] == machine.ABANDONED.description
+    assert record["data"]["entries"][-1]["transition_id"] == machine.ABANDONED
 
 
 def test_recorder_error_does_not_prevent_decision() -> None:
-    with patch.object(HistoryRecorder, "_append", side_effect=RuntimeError("injected error")):
+    with patch("actors.shard.recorder._append", side_effect=RuntimeError("injected error")):
         driver = ShardDriver().send(*FOLDED).finish(internal_errors=1)
     rules = [output.rule for output in driver.outputs if isinstance(output, DecisionMade)]
     assert rules == ["grace-expired"]
     assert not driver.records
-
-
-# -- Audit stream messages

@@ -10,7 +10,7 @@ FIRST, SECOND = Account(player=1, spent=5), Account(player=2, spent=7)
 
 
 def test_store_keeps_other_accounts() -> None:
-    updated = FIRST._replace(spent=9)
+    updated = Account(player=1, spent=9)
     assert accounts.store((FIRST, SECOND), updated) == (SECOND, updated)
 
 
