@@ -4,6 +4,8 @@ from dataclasses import dataclass
 
 from actors.broker.topology import DEFAULT_RETENTION, Retention
 from actors.worker.permissions import Publishers
+from statecharts.base.time import SECOND
+from statecharts.model.context import MAX_CLOCK_LAG
 
 COMMIT_INTERVAL_SECONDS = 0.1
 """The default of `seatwarden run`. A bare `Options()` commits without delay."""
@@ -16,7 +18,7 @@ class Options:
     prefetch: int = 1000
     commit_batch_size: int = 256
     commit_interval_seconds: float = 0.0
-    max_clock_lag: float = 2.0
+    max_clock_lag: float = MAX_CLOCK_LAG / SECOND
     lease_seconds: float = 5.0
     shards: int = 8
     audit: Retention = DEFAULT_RETENTION

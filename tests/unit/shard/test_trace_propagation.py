@@ -142,7 +142,8 @@ def test_seat_stores_start_and_disconnect_traces() -> None:
     assert driver.seat.turn is not None
     assert driver.seat.turn.trace == started.trace
     assert [session.end and session.end.trace for session in driver.seat.sessions] == [
-        DISCONNECT_TRACE]
+        DISCONNECT_TRACE
+    ]
 
 
 def test_restarts_do_not_change_outputs() -> None:
