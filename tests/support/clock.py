@@ -1,8 +1,8 @@
-"""A manually advanced clock."""
+"""A manually advanced clock, and a wrong one."""
 
 import asyncio
 
-from actors.broker.clock import Clock
+from actors.broker.clock import Clock, ClockStep
 
 
 class VirtualClock(Clock):
@@ -29,3 +29,23 @@ class VirtualClock(Clock):
             finally:
                 for wait in waits:
                     wait.cancel()
+
+
+class SkewedClock(Clock):
+    """A clock that is `offset` microseconds ahead of another."""
+
+    def __init__(self, correct: Clock, offset: int = 0) -> None:
+        self._correct = correct
+        self.offset = offset
+        self.steps = self._steps = list[ClockStep]()
+
+    def now(self) -> int:
+        return self._correct.now() + self.offset
+
+    def step(self, microseconds: int) -> None:
+        """Jump, as NTP would make it. Waits that have begun keep their length."""
+        self._steps.append(ClockStep(self.now(), microseconds))
+        self.offset += microseconds
+
+    async def wait(self, wakeup: asyncio.Event, until: int | None) -> None:
+        await self._correct.wait(wakeup, None if until is None else until - self.offset)

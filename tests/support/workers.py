@@ -32,7 +32,7 @@ from actors.worker.options import Options
 from actors.worker.ticks import TICK_TYPE
 from actors.worker.worker import Worker
 from statecharts.base.time import SECOND, from_rfc3339, from_seconds, to_rfc3339
-from tests.support.clock import VirtualClock
+from tests.support.clock import SkewedClock, VirtualClock
 
 if TYPE_CHECKING:
     from collections.abc import AsyncIterator, Awaitable, Callable
@@ -93,6 +93,8 @@ class WorkerHarness:
     ) -> None:
         self.exporter = exporter
         self.clock = VirtualClock(START)
+        self.worker_clock = SkewedClock(self.clock)
+        """The workers' clock, which is correct until a test changes it."""
         self.broker = MemoryBroker(self.clock)
         self.options = replace(options or Options(), shards=shards)
         self.policies = policy_set or policies.load_bundled()
@@ -150,7 +152,7 @@ class WorkerHarness:
         """Create a worker without starting it."""
         transport = MemoryTransport(self.broker)
         return Worker(
-            transport, self.policies, self.clock, self.options, self.log, name,
+            transport, self.policies, self.worker_clock, self.options, self.log, name,
             exporter=self.exporter,
         )  # fmt: skip
 

@@ -37,7 +37,7 @@ def with_custom_default(name: str = "night") -> Policies:
 
 async def test_unknown_policy_is_a_warning() -> None:
     policy_set = with_custom_default()
-    driver = ShardDriver(Shard(policy_set, record_histories=True), Shard(policy_set))
+    driver = ShardDriver(Shard(policy_set, histories="all"), Shard(policy_set))
     connection = await audit_with(driver.send(TimedEvent("turn.started", 0, FREE_CHECK)).finish())
     [finding] = await check_policies(connection, context())
     assert finding.level is Level.WARNING
@@ -59,7 +59,7 @@ async def test_different_default_policy_is_a_warning() -> None:
 
 async def test_mixed_default_policies_are_a_warning() -> None:
     policy_set = with_custom_default()
-    driver = ShardDriver(Shard(policy_set, record_histories=True), Shard(policy_set))
+    driver = ShardDriver(Shard(policy_set, histories="all"), Shard(policy_set))
     available = policy_set.by_name.values()
     configured = Policies({policy.name: policy for policy in available}, "adda52")
     connection = await audit_with(
@@ -73,7 +73,7 @@ async def test_mixed_default_policies_are_a_warning() -> None:
 
 async def test_explicit_policy_is_not_counted_as_a_default() -> None:
     policy_set = with_custom_default()
-    driver = ShardDriver(Shard(policy_set, record_histories=True), Shard(policy_set))
+    driver = ShardDriver(Shard(policy_set, histories="all"), Shard(policy_set))
     named = {**FREE_CHECK, "turn_id": "other", "policy": "adda52"}
     connection = await audit_with(driver.send(TimedEvent("turn.started", 0, named)).finish())
     [matching] = await check_policies(connection, context(policy_set=policy_set))

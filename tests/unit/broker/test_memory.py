@@ -59,21 +59,6 @@ def summarize(deliveries: list[Delivery]) -> list[tuple[int, bytes, bool]]:
     return [(item.tag, item.body, item.redelivered) for item in deliveries]
 
 
-async def test_broker_timestamp_overwrites_the_header() -> None:
-    clock = VirtualClock(1_700_000_000_123_456)
-    broker = MemoryBroker(clock, timestamps=True)
-    connection = await connect(broker)
-    received: list[Delivery] = []
-    await connection.consume("shard", received.append, prefetch=0)
-    await connection.publish(EVENT)
-    clock.advance(1_000)
-    await connection.publish(replace(EVENT, headers={"timestamp_in_ms": 1, "code": "stale"}))
-    assert [delivery.headers for delivery in received] == [
-        {"timestamp_in_ms": 1_700_000_000_123},
-        {"timestamp_in_ms": 1_700_000_000_124, "code": "stale"},
-    ]
-
-
 async def test_messages_expire_at_the_head_of_the_queue() -> None:
     clock = VirtualClock()
     broker = MemoryBroker(clock)

@@ -203,12 +203,12 @@ async def test_early_sighup_is_deferred_and_handled_once() -> None:
 
 @pytest.mark.parametrize(
     ("flags", "variable", "expected"),
-    [([], "false", False), ([], "true", True), (["--trust-broker-timestamps"], "false", True)],
+    [([], "false", False), ([], "true", True), (["--all-changes"], "false", True)],
 )
 def test_flag_overrides_the_environment_only_if_given(
     monkeypatch: pytest.MonkeyPatch, flags: list[str], variable: str, expected: bool
 ) -> None:
     serve = AsyncMock()
     monkeypatch.setattr(run, "serve", serve)
-    CliRunner().invoke(app, ["run", *flags], env={"SEATWARDEN_TRUST_BROKER_TIMESTAMPS": variable})
-    assert serve.call_args.args[0].trust_broker_timestamps is expected
+    CliRunner().invoke(app, ["run", *flags], env={"SEATWARDEN_ALL_CHANGES": variable})
+    assert serve.call_args.args[0].all_changes is expected

@@ -34,7 +34,6 @@ from actors.worker.journal import (
 )
 from actors.worker.journal.reader import FencingFilter, garbage_collector
 from actors.worker.journal.records import MARKER, RECORD, Entry
-from statecharts.model.context import Outage
 from statecharts.model.seat import Seat
 from statecharts.model.table import Table
 
@@ -93,7 +92,7 @@ async def test_next_owner_restores_committed_state() -> None:
     assert (await first.open(POLICIES)).last_heartbeat == 7
     outgoing = OutboxEntry(1, Message("x", "k", b"\xff\x00{", headers={"n": 1, "s": "t"}, id="i"))
     record = Record(
-        replace(snapshot([("t", 1, 5)]), outages=(Outage(1, 2),), watermark=9),
+        replace(snapshot([("t", 1, 5)]), outages=((1, 2),), watermark=9),
         (outgoing,), 0, ("a", "b"), 10, 8, {"c": 2},
     )  # fmt: skip
     await first.commit(record)
@@ -115,7 +114,7 @@ async def test_only_changed_gateways_are_written() -> None:
     journal = Journal(connection, STREAM, "first")
     await journal.open(POLICIES)
     full_size = await journal.commit(Record(ShardSnapshot({}, {}, gateways=gateways)))
-    gateways = (gateways[0]._replace(expires_at=4), *gateways[1:])
+    gateways = (replace(gateways[0], expires_at=4), *gateways[1:])
     assert await journal.commit(Record(ShardSnapshot({}, {}, gateways=gateways))) < full_size / 5
     for owner in ("second", "third"):
         journal = Journal(connection, STREAM, owner)

@@ -1,13 +1,11 @@
-"""Commit batching and stall detection.
+"""Commit batching.
 
 A tick is a timer message that a worker sends through a shard's queue.
 """
 
 from __future__ import annotations
 
-import asyncio
 from typing import Any
-from unittest import mock
 
 import pytest
 
@@ -15,11 +13,9 @@ from actors.worker.mailbox import (
     BATCH_BUDGET_SECONDS,
     MIN_BATCH_SIZE,
     AdaptiveBatcher,
-    StallDetector,
 )
 from actors.worker.options import Options
 from statecharts.base.time import SECOND, from_seconds
-from tests.support.clock import VirtualClock
 from tests.support.telemetry import counts
 from tests.support.workers import QUEUE, running_worker
 
@@ -141,9 +137,3 @@ async def test_fired_deadlines_count_as_steps(
         steps.clear()
         await harness.advance(26)
     assert max(steps) == 40
-
-
-async def test_only_a_long_gap_between_beats_is_a_stall() -> None:
-    with mock.patch.object(asyncio.get_running_loop(), "time", side_effect=[0, 1, 2, 5, 6]):
-        detector = StallDetector(VirtualClock(1000), threshold=1.5)
-        assert [detector.beat() for _ in range(4)] == [0, 0, 1000, 1000]

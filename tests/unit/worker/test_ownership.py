@@ -13,7 +13,6 @@ from actors.broker.memory import MemoryTransport
 from actors.broker.memory.client import MemoryConnection, MemoryConsumer
 from actors.broker.topology import EVENTS, Layout
 from actors.broker.transport import Delivery, Message, QueueStats, StreamPosition
-from actors.shard.shard import Shard
 from actors.shard.snapshots import ShardSnapshot
 from actors.worker import processor
 from actors.worker.journal import initialize_journal
@@ -243,7 +242,7 @@ async def test_only_poison_messages_are_dead_lettered(
 def test_identical_deliveries_count_as_one_attempt() -> None:
     log = structlog.wrap_logger(structlog.ReturnLogger())
     empty = Record(ShardSnapshot({}, {}))
-    owner = DeliveryProcessor(Shard(policies.load_bundled()), Options(), log, Metrics(), empty, 0)
+    owner = DeliveryProcessor(policies.load_bundled(), Options(), log, Metrics(), empty)
     copies = [Delivery(tag, EVENTS, "55.t1", b"the same") for tag in (1, 2)]
     owner.record_attempts(copies)
     assert owner.attempt_count(copies[0]) == owner.attempt_count(copies[1]) == 1
@@ -298,23 +297,6 @@ async def test_shutdown_during_startup_is_graceful(
     assert not harness.worker.supervisors
     stop.set()
     await running
-
-
-async def test_delayed_confirms_are_not_an_outage() -> None:
-    async with running_worker(timestamps=True) as harness:
-        await harness.advance(1)
-        await harness.start_turn(turn_seconds=20)
-        harness.broker.hold_confirms()
-        await harness.advance(10)
-        harness.broker.release_confirms()
-        await harness.advance(14)
-        assert harness.decisions() == [("u1", "fold", "turn-timeout", 24.0)]
-        postponed = [
-            payload
-            for payload in harness.payloads("seat.changed")
-            if payload["trigger"] == "interruption"
-        ]
-        assert postponed == []
 
 
 async def test_record_without_marker_is_ignored() -> None:

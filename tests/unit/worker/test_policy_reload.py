@@ -57,6 +57,11 @@ def decided(harness: WorkerHarness) -> dict[str, tuple[float, str]]:
     return {turn: (due, digests[turn]) for turn, _, _, due in harness.decisions()}
 
 
+def after_handovers(expected: tuple[float, str], count: int) -> tuple[object, str]:
+    """Allow for handovers, each of which stops the clock for up to a second since the last tick."""
+    return pytest.approx(expected[0] + count / 2, abs=count / 2), expected[1]
+
+
 @pytest.mark.parametrize("after", [AFTER, REMOVED], ids=["changed", "removed"])
 @pytest.mark.parametrize("seconds", [1.0, 4.0, 7.0], ids=["acting", "buffer", "grace"])
 async def test_open_turn_keeps_policy_after_reload(after: Policies, seconds: float) -> None:
@@ -90,8 +95,8 @@ async def test_successor_uses_journaled_policy(after: Policies, seconds: float) 
         await harness.kill()
         harness.start()
         await settle()
-        await harness.advance(8.1 - seconds)
-        assert decided(harness) == {"u1": BY_SHORT}
+        await harness.advance(9.1 - seconds)
+        assert decided(harness) == {"u1": after_handovers(BY_SHORT, 1)}
 
 
 @pytest.mark.parametrize(("interval", "rewritten"), [(1, 1), (2, 1), (3, 2), (256, 32)])
@@ -113,8 +118,8 @@ async def test_policy_survives_reload_and_repeated_failovers(
         await start_disconnected_turn(harness, "u3", "t2/1")
         await harness.advance(21.1)
         assert decided(harness) == {
-            "u1": BY_SHORT,
-            "u2": (1 + BY_LONG[0], LONG.digest),
+            "u1": after_handovers(BY_SHORT, 2),
+            "u2": after_handovers((1 + BY_LONG[0], LONG.digest), 2),
             "u3": (5 + 21.0, REMOVED.default.digest),
         }
 
@@ -155,7 +160,7 @@ async def test_unknown_policy_error_lists_current_names() -> None:
         assert ", custom, " in first["detail"]
         assert ", club, " in second["detail"]
         assert ", custom, " not in second["detail"]
-        await harness.advance(1.1)
+        await harness.advance(4.1)
         assert [turn for turn, *_ in harness.decisions()] == ["u3"]
 
 

@@ -89,7 +89,7 @@ async def test_only_an_engine_sees_a_card(role: str, user: str, *, sees_discard:
     options = Options(publishers=parse_publishers("engine:turns,gateway:sessions", "guest"))
     async with running_worker(options) as harness:
         await send(harness, turn_started(kind="discard", cards=["As", "Kh", "Qs"], turn_seconds=1))
-        await harness.advance(2)
+        await harness.advance(5)
         [reply] = await send(harness, key=f"55.{role}", user=user)
         visible = [card in json.dumps(reply) for card in ("As", "Kh", "Qs")]
         assert visible == [False, False, sees_discard]

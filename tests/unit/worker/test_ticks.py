@@ -1,162 +1,111 @@
-"""Arrival times and ticks.
+"""Ticks, the outages that their confirms reveal, and the system clock."""
 
-A tick is a timer message that a worker sends through a shard's queue.
-"""
+import time
 
-from __future__ import annotations
+import pytest
+from msgspec import structs
 
-from hypothesis import given
-from hypothesis import strategies as st
-
+from actors.broker.clock import SystemClock
 from actors.broker.transport import Delivery
-from actors.worker.ticks import (
-    AFTER_DEADLINE,
-    TICK_INTERVAL,
-    TICK_TYPE,
-    ArrivalTracker,
-    Ticker,
-    decode_tick,
-    is_tick,
-)
+from actors.worker.ticks import AFTER_DEADLINE, TICK_INTERVAL, Ticker, is_tick
 from statecharts.base.time import MILLISECOND, SECOND
+from statecharts.model.step import Outage
+from tests.support.clock import SkewedClock, VirtualClock
 
 NOW = 1_000 * SECOND
+THRESHOLD = 3 * SECOND
 
 
-def caught_up(*, trust_broker_timestamps: bool = False) -> ArrivalTracker:
-    """Return a tracker whose first tick returned promptly, so it assumes no backlog."""
-    arrivals = ArrivalTracker(0, NOW, trust_broker_timestamps=trust_broker_timestamps)
-    arrivals.tick_sent(NOW)
-    arrivals.tick_arrival(NOW, None, NOW, own=True)
-    return arrivals
-
-
-def test_arrival_defaults_to_receipt_time() -> None:
-    assert caught_up().event_arrival(NOW - SECOND, None, NOW + 5) == NOW + 5
-
-
-def test_timestamp_header_is_used_only_if_trusted() -> None:
-    timestamp = (NOW - SECOND) // MILLISECOND
-    assert caught_up().event_arrival(NOW, timestamp, NOW + 5) == NOW + 5
-    trusting = ArrivalTracker(0, NOW, trust_broker_timestamps=True)
-    assert trusting.event_arrival(NOW, timestamp, NOW + 5) == NOW - SECOND
-
-
-def test_backlog_uses_bounded_event_time() -> None:
-    arrivals = ArrivalTracker(0, NOW, trust_broker_timestamps=False)
-    arrivals.tick_sent(NOW)
-    assert arrivals.event_arrival(NOW - 20 * SECOND, None, NOW) == NOW - 20 * SECOND
-    assert arrivals.event_arrival(NOW - 30 * SECOND, None, NOW) == NOW - 30 * SECOND, (
-        "another table"
-    )
-    before = NOW - 20 * SECOND
-    assert arrivals.event_arrival(NOW - 30 * SECOND, None, NOW, last=before) == before
-    assert arrivals.event_arrival(NOW - 30 * SECOND, None, NOW, last=NOW + SECOND) == NOW
-    assert arrivals.tick_arrival(NOW - 10 * SECOND, None, NOW, own=False) == NOW - 10 * SECOND
-    assert arrivals.event_arrival(NOW - 15 * SECOND, None, NOW) == NOW - 10 * SECOND
-    assert arrivals.event_arrival(NOW + 60 * SECOND, None, NOW) == NOW, "capped at the receipt time"
-
-
-def test_overdue_tick_indicates_backlog() -> None:
-    arrivals = caught_up()
-    arrivals.tick_sent(NOW)
-    late = NOW + 5 * SECOND
-    assert arrivals.event_arrival(NOW + SECOND, None, late) == NOW + SECOND
-
-
-def test_backlog_lasts_until_a_tick_returns_promptly() -> None:
-    arrivals = caught_up()
-    late = NOW + SECOND
-    arrivals.tick_arrival(NOW, None, late, own=True, oldest_in_flight=NOW + 900 * MILLISECOND)
-    acted = NOW + 300 * MILLISECOND
-    assert arrivals.event_arrival(acted, None, late) == acted
-    arrivals.tick_arrival(late, None, late + 5 * MILLISECOND, own=True)
-    assert arrivals.event_arrival(acted, None, late + 5 * MILLISECOND) == late + 5 * MILLISECOND
-
-
-def test_stall_is_treated_as_backlog() -> None:
-    arrivals, resumed = caught_up(), NOW + 9 * SECOND
-    acted = NOW + 2 * SECOND
-    assert arrivals.event_arrival(acted, None, resumed, stall_ended=resumed) == acted
-    arrivals.tick_sent(resumed)
-    assert arrivals.event_arrival(acted + 1, None, resumed + 1, stall_ended=resumed) == acted + 1
-    arrivals.tick_arrival(resumed, None, resumed + 2, own=True)
-    assert arrivals.event_arrival(acted + 2, None, resumed + 3, stall_ended=resumed) == resumed + 3
-
-
-def test_future_broker_timestamp_is_rejected() -> None:
-    arrivals = caught_up(trust_broker_timestamps=True)
-    ahead = (NOW + 10 * SECOND) // MILLISECOND
-    assert arrivals.event_arrival(NOW, ahead, NOW + 1) == NOW + 1
-    assert arrivals.rejected_timestamps == 1
-
-
-def test_future_watermark_is_reset_on_restore() -> None:
-    arrivals = ArrivalTracker(NOW + 300 * SECOND, NOW, trust_broker_timestamps=True)
-    assert arrivals.clock_moved_backwards
-    assert arrivals.event_arrival(NOW, NOW // MILLISECOND, NOW) == NOW
-
-
-def test_watermark_is_reset_after_three_ticks_behind_it() -> None:
-    arrivals = caught_up(trust_broker_timestamps=True)
-    arrivals.event_arrival(NOW, NOW // MILLISECOND, NOW)
-    earlier = NOW - 10 * SECOND
-    for number in range(3):
-        assert not arrivals.clock_moved_backwards
-        assert arrivals.watermark == NOW, number
-        arrivals.tick_arrival(earlier, earlier // MILLISECOND, NOW, own=True)
-    assert arrivals.clock_moved_backwards
-    assert arrivals.watermark == earlier
-
-
-@given(st.lists(st.tuples(st.integers(0, 100), st.integers(0, 100))), st.booleans())
-def test_arrival_times_are_monotonic_per_table(
-    messages: list[tuple[int, int]], has_timestamps: bool
-) -> None:
-    arrivals = ArrivalTracker(0, NOW, trust_broker_timestamps=has_timestamps)
-    last = 0
-    for seconds, timestamp in messages:
-        header = timestamp * 1000 if has_timestamps else None
-        arrival = arrivals.event_arrival(seconds * SECOND, header, 50 * SECOND, last=last)
-        assert arrival >= last
-        last = arrival
+def send(ticker: Ticker) -> Delivery:
+    message = ticker.next("shard")
+    return Delivery(1, message.exchange, message.routing_key, message.body, kind=message.kind)
 
 
 def test_tick_is_due_after_deadline_or_interval() -> None:
-    ticker = Ticker("me")
-    ticker.mark_received(ticker.next(NOW))
+    ticker = Ticker("me", VirtualClock(NOW), THRESHOLD, None, 0)
+    assert ticker.due(None) == NOW
+    ticker.receive(send(ticker))
     assert ticker.due(None) == NOW + TICK_INTERVAL
     assert ticker.due(NOW + 10 * SECOND) == NOW + TICK_INTERVAL
     assert ticker.due(NOW + 300 * MILLISECOND) == NOW + 300 * MILLISECOND + AFTER_DEADLINE
 
 
 def test_periodic_tick_does_not_wait_for_previous() -> None:
-    ticker = Ticker("me")
-    ticker.next(NOW)
-    assert ticker.due(NOW + 1) == NOW + TICK_INTERVAL
-    ticker.next(NOW + TICK_INTERVAL)
-    assert ticker.due(NOW + 1) == NOW + 2 * TICK_INTERVAL
-    assert ticker.oldest == NOW
+    clock = VirtualClock(NOW)
+    ticker = Ticker("me", clock, THRESHOLD, None, 0)
+    for count in (1, 2):
+        send(ticker)
+        assert ticker.due(NOW + 1) == NOW + count * TICK_INTERVAL
+        clock.advance(TICK_INTERVAL)
     assert not ticker.has_returned
 
 
-def test_received_tick_leaves_newer_ones_in_flight() -> None:
-    ticker = Ticker("me")
-    first, second, third = (ticker.next(NOW + number * SECOND) for number in range(3))
-    assert ticker.mark_received(second)
-    assert not ticker.mark_received(first), "older ticks are no longer in flight"
-    assert ticker.oldest == third.sent
-    assert not ticker.mark_received(Ticker("another").next(NOW))
-    assert ticker.mark_received(third)
+def test_only_own_ticks_in_flight_count() -> None:
+    clock = VirtualClock(NOW)
+    ticker, ticks = Ticker("me", clock, THRESHOLD, None, 0), []
+    for _ in range(3):
+        ticks.append(send(ticker))
+        clock.advance(SECOND)
+    assert ticker.receive(send(Ticker("another", clock, THRESHOLD, None, 0))) is None
+    received = [ticker.receive(ticks[index]) for index in (1, 0, 1, 2)]
+    assert received == [NOW + SECOND, None, None, NOW + 2 * SECOND]
     assert not ticker.has_in_flight
 
 
-def test_tick_encoding() -> None:
-    tick = Ticker("me").next(NOW)
-    message = tick.message("shard")
-    delivery = Delivery(1, "", "shard", message.body, kind=message.kind)
-    assert is_tick(delivery)
-    assert decode_tick(delivery) == tick
-    assert not is_tick(Delivery(1, "seatwarden.events", "55.t1", message.body, kind=TICK_TYPE))
-    for body in (b"", b"[]", b"{}", b'{"nonce": 1, "sent": "x"}', b"\xff"):
-        assert decode_tick(Delivery(1, "", "shard", body, kind=TICK_TYPE)) is None
+def test_event_cannot_pose_as_a_tick() -> None:
+    tick = send(Ticker("me", VirtualClock(NOW), THRESHOLD, None, 0))
+    assert is_tick(tick)
+    assert not is_tick(structs.replace(tick, exchange="seatwarden.events"))
+
+
+@pytest.mark.parametrize(
+    ("wait", "outages"),
+    [(THRESHOLD, []), (THRESHOLD + 1, [Outage(NOW, NOW + 2 * THRESHOLD + 1)])],
+)
+def test_gap_between_confirms_is_an_outage_above_the_threshold(
+    wait: int, outages: list[Outage]
+) -> None:
+    clock = VirtualClock(NOW)
+    ticker = Ticker("me", clock, THRESHOLD, None, 0)
+    send(ticker)
+    clock.advance(wait)
+    ticker.confirm()
+    assert ticker.drain_outages() == (NOW + wait, outages)
+    assert ticker.drain_outages() == (NOW + wait, [])
+
+
+@pytest.mark.parametrize(
+    ("last_tick", "watermark", "outages"),
+    [(-1, 0, [(-1, 0)]), (-10, -9, [(-10, 3)]), (60, 61, [(61, 0), (-1, 0)])],
+    ids=["prompt", "slow", "from-a-fast-clock"],
+)
+def test_handover_stops_the_clock_at_the_last_tick(
+    last_tick: int, watermark: int, outages: list[tuple[int, int]]
+) -> None:
+    ticker = Ticker("me", VirtualClock(0), THRESHOLD, last_tick * SECOND, watermark * SECOND)
+    expected = [Outage(start * SECOND, end * SECOND) for start, end in outages]
+    assert ticker.drain_outages() == (0, expected)
+
+
+@pytest.mark.parametrize("size", [-60 * SECOND, SECOND, 60 * SECOND])
+def test_step_does_not_move_a_tick_in_flight_past_any_deadline(size: int) -> None:
+    correct = VirtualClock(NOW)
+    clock = SkewedClock(correct)
+    ticker = Ticker("me", clock, THRESHOLD, None, 0)
+    tick = send(ticker)
+    correct.advance(2 * SECOND)
+    clock.step(size)
+    assert ticker.drain_outages()[1] == [Outage(NOW + 2 * SECOND, NOW + 2 * SECOND + size)]
+    # A backward step moves every deadline, but a forward step only those that follow it.
+    assert ticker.receive(tick) == NOW + min(size, 0)
+
+
+def test_system_clock_records_its_steps(monkeypatch: pytest.MonkeyPatch) -> None:
+    wall, monotonic = 100, 0
+    monkeypatch.setattr(time, "time_ns", lambda: wall * 10**9)
+    monkeypatch.setattr(time, "monotonic_ns", lambda: monotonic * 10**9)
+    clock = SystemClock()
+    for reading in [(101, 1), (162, 2), (167, 12), (267, 112)]:
+        wall, monotonic = reading
+        assert clock.now() == wall * SECOND
+    assert clock.steps == [(102 * SECOND, 60 * SECOND), (172 * SECOND, -5 * SECOND)]

@@ -88,7 +88,7 @@ async def test_decisions_and_lateness() -> None:
 async def test_lateness_includes_confirm_delay() -> None:
     async with running_worker() as harness:
         await harness.start_turn(to_call=0)
-        await harness.advance(19.9)
+        await harness.advance(22.9)
         harness.broker.hold_confirms()
         await harness.advance(2)
         metrics = harness.worker.metrics
@@ -104,7 +104,7 @@ async def test_lateness_includes_confirm_delay() -> None:
 async def test_lateness_includes_failover() -> None:
     async with running_worker() as harness:
         await harness.start_turn(to_call=0)
-        await harness.advance(19.9)
+        await harness.advance(22.9)
         harness.broker.lose_confirms()
         await harness.advance(0.3)
         assert counts(harness.worker.metrics.decisions).total() == 1
@@ -125,7 +125,7 @@ async def test_unrouted_decisions() -> None:
     async with running_worker() as harness:
         await harness.start_turn(to_call=0)
         harness.broker.delete("backend")
-        await harness.advance(21)
+        await harness.advance(24)
         assert counts(harness.worker.metrics.unrouted).total() == 1
         assert observed(harness.worker.metrics.lateness_until_confirmed, "count") == 0
 
@@ -142,7 +142,7 @@ async def test_seat_counts_survive_reconnect() -> None:
         await settle()
         await harness.worker.ready.wait()
         assert seats(harness) == {State.BUFFER: 2}
-        await harness.advance(2.2)
+        await harness.advance(3.2)
         assert seats(harness) == {State.DISCONNECTION_GRACE: 1, State.AUTO_ACTION: 1}
         await harness.publish("turn.acted", {"hand_id": "h1", "turn_id": "u1"})
         assert seats(harness) == {State.IDLE: 1, State.AUTO_ACTION: 1}
@@ -161,6 +161,7 @@ def test_seat_counts_match_snapshot() -> None:
         decode(event.body) for event in MixedWorkload(900, 900, timeout_share=0.3).events(10**15)
     ]
     for event in events:
+        shard.fire(event.timestamp)
         shard.apply(event, event.timestamp)
         if rng.random() < 0.02:
             shard.fire(event.timestamp + 30_000_000)
@@ -224,7 +225,7 @@ async def test_outages_and_redeliveries() -> None:
         )
 
 
-@pytest.mark.parametrize(("before", "outages"), [("nothing", 0), ("event", 1), ("owner", 1)])
+@pytest.mark.parametrize(("before", "outages"), [("nothing", 0), ("event", 0), ("owner", 1)])
 async def test_startup_gap_is_an_outage_unless_shard_is_unused(before: str, outages: int) -> None:
     harness = WorkerHarness()
     await harness.connect_backend()
