@@ -27,7 +27,6 @@ x-worker: &worker
   environment: &settings
     SEATWARDEN_AMQP_URL: amqp://seatwarden@broker:5672/seatwarden
     SEATWARDEN_AMQP_PASSWORD_FILE: /run/secrets/seatwarden
-    SEATWARDEN_TRUST_BROKER_TIMESTAMPS: "true"
     SEATWARDEN_POLICY: adda52
     SEATWARDEN_HEALTH: 0.0.0.0:8641
     SEATWARDEN_LOG_FORMAT: json

@@ -34,7 +34,6 @@ from actors.worker.layout import LayoutError, declare_missing
 from statecharts.base.formatting import escape_unprintable, format_time_of_day
 from statecharts.base.states import State
 from statecharts.base.time import SECOND, to_datetime
-from statecharts.messages.errors import STALE_AFTER
 from statecharts.messages.outputs import SeatChanged, routing_token
 from statecharts.messages.payloads import Producer, full_type
 from statecharts.policies.policy import Policies
@@ -206,8 +205,7 @@ async def _create(
             old = Layout(int(queue.split(".")[2]), 1)
             await _unbind(connection, old)
             new = new._replace(generation=old.generation + 1)
-    last_heartbeat = now - STALE_AFTER if recreate_journals else now
-    await layout.create(connection, new, spec.audit, last_heartbeat)
+    await layout.create(connection, new, spec.audit, now)
     return [f"created {describe_layout(new)}"], []
 
 
@@ -224,8 +222,7 @@ async def _unbind(connection: Connection, old: Layout) -> None:
 async def _recreate_journal(connection: Connection, active: Layout, shard: int, now: int) -> None:
     journals = active.journals()
     await declare_missing(connection, journals.only(active.journal(shard)))
-    # The outage's length is unknown. Turn starts older than STALE_AFTER are rejected anyway.
-    empty = Record(ShardSnapshot({}, {}), last_heartbeat=now - STALE_AFTER)
+    empty = Record(ShardSnapshot({}, {}), last_heartbeat=now)
     await initialize_journal(connection, active.journal(shard), empty, overwrite=True)
 
 

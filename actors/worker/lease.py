@@ -383,14 +383,15 @@ class Lease:
             self._journal.with_checkpoint(record, processor.shard.partial_snapshot)
         )
         self._watchdog.reset()
-        metrics.commits.observe(loop.time() - started)
+        seconds = loop.time() - started
+        metrics.commits.observe(seconds)
         metrics.journal_bytes.inc(size)
         processor.report_committed()
         self._outbox.mark_committed()
         self._context.replies.send(processor.replies)
         processor.replies.clear()
         if exporter is not None and spans is not None and (finished := spans.drain()):
-            deliveries, end = len(record.dedup_keys), self._context.clock.now()
+            deliveries, end = len(record.dedup_keys), start + from_seconds(seconds)
             exporter.committed(finished, Commit(self._queue, start, end, deliveries, size))
 
     async def _drain(self) -> None:

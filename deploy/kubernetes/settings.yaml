@@ -10,8 +10,6 @@ data:
   # For TLS, use amqps:// and port 5671.
   SEATWARDEN_AMQP_URL: amqp://seatwarden@rabbitmq.rabbitmq.svc.cluster.local:5672/seatwarden
   SEATWARDEN_AMQP_PASSWORD_FILE: /etc/seatwarden/secrets/amqp-password
-  # Safe only if the broker has the message_interceptors line from rabbitmq/rabbitmq.conf.
-  SEATWARDEN_TRUST_BROKER_TIMESTAMPS: "true"
   SEATWARDEN_POLICY: adda52
   SEATWARDEN_HEALTH: 0.0.0.0:8641
   SEATWARDEN_LOG_FORMAT: json

@@ -119,17 +119,8 @@ groups:
           summary: "Events are being rejected with the code {{ $labels.code }}."
           runbook: deploy/README.md#eventsrejected
 
-      - alert: UnreadableTicks
-        expr: increase(seatwarden_unreadable_ticks_total[10m]) > 0
-        labels: {severity: ticket}
-        annotations:
-          summary: Shard queues contain invalid timer messages. Check the broker's permissions.
-          runbook: deploy/README.md#unreadableticks
-
       - alert: ClockSkew
-        expr: >-
-          increase(seatwarden_rejected_broker_timestamps_total[10m]) > 0
-          or increase(seatwarden_future_dated_events_total[10m]) > 0
+        expr: increase(seatwarden_future_dated_events_total[10m]) > 0
         labels: {severity: ticket}
         annotations:
           summary: "{{ $labels.instance }} is receiving timestamps more than 2 seconds in the future."

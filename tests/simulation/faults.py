@@ -6,6 +6,7 @@ import asyncio
 from collections.abc import Callable
 from typing import Any
 
+from statecharts.base.time import from_seconds
 from tests.simulation.loop import process_context
 from tests.simulation.network import SimBroker, SimConnection
 from tests.simulation.plan import Fault
@@ -166,6 +167,11 @@ async def _drop_connection(world: World, process: Process, fault: Fault) -> None
     await _run_at_step(world, process, fault, lambda: world.cut(process, "drop-connection"))
 
 
+async def _step_clock(world: World, process: Process, fault: Fault) -> None:
+    size = from_seconds(fault.seconds) * world.rng.choice((-1, 1))
+    await _run_at_step(world, process, fault, lambda: process.clock.step(size))
+
+
 async def _restart_gracefully(world: World, process: Process, fault: Fault) -> None:
     process.stop.set()
     assert process.task is not None
@@ -196,4 +202,5 @@ _WORKER_FAULTS: dict[str, Callable[[World, Process, Fault], Any]] = {
     "graceful-restart": _restart_gracefully,
     "freeze-and-failover": _freeze_and_fail_over,
     "stream-lag": _delay_streams,
+    "clock-step": _step_clock,
 }

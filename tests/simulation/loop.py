@@ -205,11 +205,11 @@ class SimLoop(asyncio.BaseEventLoop):
 
 
 class LoopClock(Clock):
-    """A wall clock that starts at `base + offset` microseconds and follows the loop's time."""
+    """A wall clock that starts at `base` microseconds and follows the loop's time."""
 
-    def __init__(self, loop: SimLoop, base: int, offset: int = 0) -> None:
+    def __init__(self, loop: SimLoop, base: int) -> None:
         self._loop = loop
-        self._base = base + offset
+        self._base = base
 
     def now(self) -> int:
         return self._base + self._loop._micros

@@ -19,8 +19,9 @@ from actors.broker.transport import Delivery, Message
 from actors.worker.journal import Journal
 from actors.worker.journal.records import RECORD
 from actors.worker.lease import Lease
-from actors.worker.mailbox import Received
 from actors.worker.processor import DeliveryProcessor, _element
+from actors.worker.ticks import Ticker
+from statecharts import admission
 from statecharts.messages.batches import Batch
 from statecharts.messages.errors import EventRejectedError
 from statecharts.messages.events import Event
@@ -47,10 +48,10 @@ def _ack_before_commit() -> Iterator[None]:
     """Acknowledge deliveries before they are journaled."""
     next_batch = Lease._next_batch
 
-    def next_batch_and_ack(lease: Lease) -> tuple[list[Received], list[Delivery]]:
+    def next_batch_and_ack(lease: Lease) -> tuple[list[Delivery], list[Delivery]]:
         batch, suspects = next_batch(lease)
         consumer: Any = lease._consumer
-        if (last := batch[-1].delivery.tag) > 1:
+        if (last := batch[-1].tag) > 1:
             consumer._connection.send(
                 partial(consumer._broker.acknowledge, multiple=True),
                 consumer._connection,
@@ -98,10 +99,9 @@ def _no_deduplication() -> Iterator[None]:
     process = DeliveryProcessor.process
 
     def mutated_process(
-        processor: DeliveryProcessor, received: Received, *arguments: Any
+        processor: DeliveryProcessor, delivery: Delivery, *arguments: Any
     ) -> list[Message]:
-        new = structs.replace(received.delivery, redelivered=False)
-        return process(processor, structs.replace(received, delivery=new), *arguments)
+        return process(processor, structs.replace(delivery, redelivered=False), *arguments)
 
     with mock.patch.object(DeliveryProcessor, "process", mutated_process):
         yield
@@ -110,25 +110,41 @@ def _no_deduplication() -> Iterator[None]:
 @contextmanager
 def _wall_clock_deadlines() -> Iterator[None]:
     """Fire deadlines by the wall clock, ahead of the backlog."""
-    detect = DeliveryProcessor.detect_outage
+    receive = Ticker.receive
 
-    def mutated_detect(processor: DeliveryProcessor, arrival: int, now: int) -> list[Message]:
-        messages = detect(processor, arrival, now)
-        return [*messages, *processor._emit(processor.shard.fire(now, now))]
+    def receive_as_now(ticker: Ticker, delivery: Delivery) -> int | None:
+        return receive(ticker, delivery) and ticker.now()
 
-    with mock.patch.object(DeliveryProcessor, "detect_outage", mutated_detect):
+    with mock.patch.object(Ticker, "receive", receive_as_now):
         yield
 
 
 @contextmanager
-def _no_outage_detection() -> Iterator[None]:
-    """Leave deadlines unchanged after an outage."""
+def _backlog_as_outage() -> Iterator[None]:
+    """Measure the gaps between the ticks' round trips instead of their confirms."""
+    receive, confirm = Ticker.receive, Ticker.confirm
 
-    def mutated_detect(processor: DeliveryProcessor, arrival: int, _: int) -> list[Message]:
-        processor.last_heartbeat = processor.last_heartbeat or arrival
-        return []
+    def receive_as_confirm(ticker: Ticker, delivery: Delivery) -> int | None:
+        confirm(ticker)
+        return receive(ticker, delivery)
 
-    with mock.patch.object(DeliveryProcessor, "detect_outage", mutated_detect):
+    with (
+        mock.patch.object(Ticker, "receive", receive_as_confirm),
+        mock.patch.object(Ticker, "confirm"),
+    ):
+        yield
+
+
+@contextmanager
+def _only_long_handovers() -> Iterator[None]:
+    """Let the clocks run during a handover that is shorter than the outage threshold."""
+    hand_over = Ticker._hand_over
+
+    def hand_over_if_long(ticker: Ticker, last_tick: int, watermark: int, now: int) -> None:
+        if now - last_tick > ticker._threshold:
+            hand_over(ticker, last_tick, watermark, now)
+
+    with mock.patch.object(Ticker, "_hand_over", hand_over_if_long):
         yield
 
 
@@ -194,6 +210,10 @@ def _partial_batch_commit() -> Iterator[None]:
         yield
 
 
+def _as_unaffected(*_: object) -> admission.Admission:
+    return admission.Admission.NOT_AFFECTED
+
+
 @dataclass(frozen=True)
 class Mutation:
     """A deliberate bug, the violation that it must cause, and the conditions that expose it."""
@@ -209,6 +229,7 @@ class Mutation:
 
 
 UNCOMMITTED_OUTPUT = "published but not committed"
+CLOCK_RAN = "the clock ran for"
 LOST_EVENT = "was never applied"
 
 MUTATIONS = {
@@ -225,9 +246,21 @@ MUTATIONS = {
     ),
     "confirm-as-commit": Mutation(_confirm_as_commit, UNCOMMITTED_OUTPUT, ("freeze-and-failover",)),
     "no-deduplication": Mutation(_no_deduplication, r"applied \d+ times", ("requeue", "failover")),
-    "wall-clock-deadlines": Mutation(_wall_clock_deadlines, "was not read", ("crash", "freeze")),
+    "wall-clock-deadlines": Mutation(_wall_clock_deadlines, "was not read", ("stream-lag",)),
     "no-outage-detection": Mutation(
-        _no_outage_detection, "undetected outage", ("crash", "broker-restart")
+        lambda: mock.patch.object(Ticker, "_check_gap"), CLOCK_RAN, ("block", "hold-confirms")
+    ),
+    "only-long-handovers": Mutation(_only_long_handovers, CLOCK_RAN, ("graceful-restart",)),
+    "clock-steps-ignored": Mutation(
+        lambda: mock.patch.object(Ticker, "now", lambda ticker: ticker._clock.now()),
+        CLOCK_RAN,
+        ("clock-step",),
+    ),
+    "backlog-as-outage": Mutation(_backlog_as_outage, "has no cause", ("stream-lag",)),
+    "outage-skips-open-turns": Mutation(
+        lambda: mock.patch.object(admission, "_admit_outage", _as_unaffected),
+        "decided early",
+        ("clock-step",),
     ),
     "unfinished-tick": Mutation(
         lambda: mock.patch.object(RecordingShard, "has_overdue", return_value=False),

@@ -10,7 +10,7 @@ import asyncio
 from collections import defaultdict
 from collections.abc import Callable, Iterable
 from contextvars import Context
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from functools import partial
 from typing import Any
 
@@ -56,7 +56,7 @@ class SimPipe(Pipe):
 
 @dataclass(frozen=True, slots=True)
 class Enqueued:
-    """A message accepted by a queue, with the broker's time in milliseconds."""
+    """A message accepted by a queue, with the real time."""
 
     message: Message
     at: int
@@ -67,15 +67,12 @@ class SimBroker(MemoryBroker):
 
     Args:
         clock: The broker's clock.
-        timestamps: Whether to set the `timestamp_in_ms` header.
         lag: Returns the seconds by which a delivery trails other responses, such as confirms.
     """
 
-    def __init__(self, clock: Clock, *, timestamps: bool, lag: Callable[[], float] | None) -> None:
-        super().__init__(clock, timestamps=timestamps)
+    def __init__(self, clock: Clock, *, lag: Callable[[], float] | None) -> None:
+        super().__init__(clock)
         self._lag = lag
-        self.timestamp_offset: Callable[[], int] = int
-        """Returns the clock error, in milliseconds, of the node that receives the next message."""
         self.readers: dict[Peer, list[SimPipe]] = defaultdict(list)
         """The pipes of each connection's stream consumers."""
         self.history: dict[str, list[Enqueued]] = defaultdict(list)
@@ -87,13 +84,10 @@ class SimBroker(MemoryBroker):
         return self._blocked
 
     def _put(self, message: Message, targets: Iterable[Store]) -> PublishResult:
-        at = self._clock.now() // 1_000 + self.timestamp_offset()
-        if self._timestamps:
-            message = replace(message, headers={**message.headers, "timestamp_in_ms": at})
         result = PublishResult.RETURNED
         for store in targets:
             if not isinstance(store, Stream):
-                self.history[store.properties.name].append(Enqueued(message, at))
+                self.history[store.properties.name].append(Enqueued(message, self._clock.now()))
             store.put(message)
             result = PublishResult.CONFIRMED
         return result

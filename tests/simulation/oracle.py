@@ -1,10 +1,6 @@
 """Checks a finished run's invariants against its journals, queues and published messages.
 
-Expected outputs come from `Replay`, which applies each queue's messages in order, using the broker
-timestamps as arrival times.
-
-A tick is a timer message that a worker sends through a shard's queue. A storm hold postpones a
-decision when many players disconnect at once.
+A tick is a timer message that a worker sends through a shard's queue.
 
 A probe is an empty message with which a standby worker checks whether it is the active consumer.
 """
@@ -28,22 +24,25 @@ from actors.worker.journal import records
 from actors.worker.journal.reader import FencingFilter
 from actors.worker.processor import dedup_key
 from actors.worker.ticks import TICK_TYPE
-from statecharts.base.states import State
-from statecharts.base.time import MILLISECOND, from_rfc3339, from_seconds, to_rfc3339
+from statecharts.base.time import from_seconds
 from statecharts.messages.errors import EventRejectedError
-from statecharts.messages.events import decode
-from statecharts.messages.outputs import ConnectionStorm, Output, SeatChanged
-from statecharts.model.context import Outage
+from statecharts.messages.events import Event, decode
+from statecharts.model.clock import Interval, TurnClock
+from statecharts.model.context import MAX_CLOCK_LAG
 from tests.simulation.plan import START
-from tests.simulation.recorder import DeadlinesFired, EventApplied, Operation, OutageApplied
-from tests.simulation.replay import Arrival, Baseline, Replay
+from tests.simulation.recorder import (
+    DeadlinesFired,
+    EventApplied,
+    LeaseBegan,
+    Operation,
+    OutageApplied,
+)
+from tests.simulation.replay import Arrival, Replay, end_without_faults
 from tests.simulation.world import BACKEND, World
 from tests.support.audit import audit_records
 
 TRACE_ATTRIBUTES = ("traceparent", "tracestate")
 _JSON = json.JSONDecoder()
-Decisions = dict[tuple[str, str], dict[str, Any]]
-"""Decision payloads by table id and turn id."""
 
 
 @dataclass(slots=True)
@@ -52,8 +51,6 @@ class JournalHistory:
 
     records: list[dict[str, Any]] = field(default_factory=list)
     operations: list[Operation] = field(default_factory=list)
-    operation_counts: list[int] = field(default_factory=list)
-    """The cumulative number of operations at each record."""
     new_key_counts: list[int] = field(default_factory=list)
     """The number of deduplication keys that each record adds."""
 
@@ -65,13 +62,9 @@ class JournalHistory:
                 yield records.load_outbox_entry(entry).message
 
     @property
-    def outages(self) -> list[Outage]:
-        """All committed outages."""
-        return [
-            operation.outage
-            for operation in self.operations
-            if isinstance(operation, OutageApplied)
-        ]
+    def applied(self) -> list[Event]:
+        """All committed events."""
+        return [item.event for item in self.operations if isinstance(item, EventApplied)]
 
 
 class Oracle:
@@ -80,7 +73,7 @@ class Oracle:
     def __init__(self, world: World) -> None:
         self.violations: list[str] = []
         self._world = world
-        self._has_broker_timestamps = world.plan.options.trust_broker_timestamps
+        self._threshold = from_seconds(world.plan.options.outage_threshold_seconds)
         self._published = [entry.message for entry in world.broker.history[BACKEND]]
 
     def check(self) -> list[str]:
@@ -96,11 +89,12 @@ class Oracle:
             arrivals = [*self._arrivals(queue, self._world.layout.slots(shard))]
             self._check_processed(queue, history, arrivals)
             self._check_order(queue, history, arrivals)
-            if self._has_broker_timestamps:
-                self._check_times(queue, history, arrivals)
-                self._check_ticks(queue, history)
-                self._check_outages(queue, history)
-                self._check_outcome(queue, history, arrivals)
+            self._check_ticks(queue, history, arrivals)
+            self._check_stops(queue, history)
+            self._check_outages(queue, history)
+            replay = Replay(self._world.plan, history.operations)
+            self._check_outcome(queue, history, arrivals, replay)
+            self._check_not_early(queue, arrivals, replay)
         self._check_outbox(outbox)
         return self.violations
 
@@ -172,25 +166,20 @@ class Oracle:
                 first = record.number - (len(record.body) - 1) // part
                 key = journal, record.epoch, first
                 history.operations += self._world.recording.operations.get(key, ())
-                history.operation_counts.append(len(history.operations))
                 history.new_key_counts.append(self._world.recording.new_key_counts.get(key, 0))
         return history
 
     def _arrivals(self, queue: str, slots: range) -> Iterator[Arrival]:
-        watermark = 0
         for entry in self._world.broker.history[queue]:
             message = entry.message
-            if message.kind == PROBE_TYPE:
-                continue
-            watermark = max(watermark, entry.at)
-            if message.kind == TICK_TYPE:
+            if message.kind in {TICK_TYPE, PROBE_TYPE}:
                 continue
             group = GROUPS.get(message.routing_key.partition(".")[0])
             for body in _elements(message.body):
                 table = re.search(rb'"subject": "([^/"]*)', body)
                 slot = slot_of(table[1].decode()) if table else -1
                 if group is None or (slot if slot in group else group[0]) in slots:
-                    yield _decode_arrival(replace(message, body=body), watermark)
+                    yield _decode_arrival(replace(message, body=body), entry.at)
 
     def _check_processed(
         self, queue: str, history: JournalHistory, arrivals: list[Arrival]
@@ -213,11 +202,7 @@ class Oracle:
         for key, count in copies.items():
             if committed[key] < count:
                 self._report(f"{queue}: {count} arrived, {committed[key]} committed")
-        applied = Counter(
-            operation.event
-            for operation in history.operations
-            if isinstance(operation, EventApplied)
-        )
+        applied = Counter(event.id for event in history.applied)
         applicable = Counter(arrival.event.id for arrival in arrivals if arrival.event)
         for event, count in applied.items():
             if count > applicable[event]:
@@ -232,128 +217,106 @@ class Oracle:
 
     def _check_order(self, queue: str, history: JournalHistory, arrivals: list[Arrival]) -> None:
         """Check that events were applied in queue order."""
-        applied = dict.fromkeys(
-            operation.event
-            for operation in history.operations
-            if isinstance(operation, EventApplied)
-        )
+        applied = dict.fromkeys(event.id for event in history.applied)
         queued = dict.fromkeys(arrival.event.id for arrival in arrivals if arrival.event)
         if [*applied] != [event_id for event_id in queued if event_id in applied]:
             self._report(f"{queue}: order {[*applied]}, in the queue {[*queued]}")
+        remaining = (arrival.event for arrival in arrivals)
+        if not all(event in remaining for event in history.applied):
+            self._report(f"{queue}: the applied events are not a subsequence of the queue")
 
-    def _check_times(self, queue: str, history: JournalHistory, arrivals: list[Arrival]) -> None:
-        """Check arrival times, and that no deadline fired ahead of an earlier event."""
-        timestamps: dict[str, set[int]] = defaultdict(set)
-        for arrival in arrivals:
-            if arrival.event:
-                timestamps[arrival.event.id].add(arrival.at * MILLISECOND)
-        waiting = [(min(at), event) for event, at in timestamps.items()]
-        waiting.sort(reverse=True)
+    # -- Time
+
+    def _check_ticks(self, queue: str, history: JournalHistory, arrivals: list[Arrival]) -> None:
+        """Check that a tick follows every earlier event, and that its lease finishes it first."""
+        unread = [(item.at, item.event.id) for item in reversed(arrivals) if item.event]
         applied: set[str] = set()
         for operation in history.operations:
             if isinstance(operation, EventApplied):
-                applied.add(operation.event)
-                if operation.arrival not in timestamps[operation.event]:
-                    self._report(
-                        f"{queue}: {operation} has broker timestamps {timestamps[operation.event]}"
-                    )
+                applied.add(operation.event.id)
             elif isinstance(operation, DeadlinesFired):
-                while waiting and waiting[-1][0] < operation.before:
-                    _, event = waiting.pop()
-                    if event not in applied:
+                while unread and unread[-1][0] < operation.real:
+                    if (event := unread.pop()[1]) not in applied:
                         self._report(f"{queue}: {operation}, but {event} was not read")
-
-    def _check_ticks(self, queue: str, history: JournalHistory) -> None:
-        """Check that nothing comes between the batches of one tick, even across a crash."""
         for first, second in pairwise(history.operations):
             is_unfinished = isinstance(first, DeadlinesFired) and first.has_more
-            if is_unfinished and not isinstance(second, DeadlinesFired):
+            if is_unfinished and not isinstance(second, DeadlinesFired | LeaseBegan):
                 self._report(f"{queue}: {second} interrupted {first}")
 
+    def _check_stops(self, queue: str, history: JournalHistory) -> None:
+        """Check a clock that the outages stop, from each tick to the next.
+
+        It must not run faster than real time, during a handover or during a gap between confirms.
+        """
+        clock: TurnClock | None = None
+        since, gaps = 0, list[Interval]()
+        for operation in history.operations:
+            if isinstance(operation, LeaseBegan):
+                since, gaps = operation.real, self._gaps(operation.confirms)
+            elif isinstance(operation, OutageApplied) and clock:
+                start, end = operation.outage.start, operation.outage.end
+                clock = clock.shift(end - start) if end < start else clock.stop([(start, end)])
+            elif isinstance(operation, DeadlinesFired):
+                known = tuple(gap for gap in gaps if gap[1] <= operation.real)
+                allowed = TurnClock(since, known).reading(operation.real)
+                if clock and (ran := clock.reading(operation.before)) > allowed:
+                    period = f"{_elapsed(since)} to {_elapsed(operation.real)}"
+                    self._report(f"{queue}: the clock ran for {ran} us, not {allowed}, {period}")
+                clock = TurnClock(operation.before, clock.stops if clock else ())
+                since = operation.real
+
     def _check_outages(self, queue: str, history: JournalHistory) -> None:
-        """Check that every long gap between ticks is an outage, during which nothing is decided."""
-        options = self._world.plan.options
-        skew = max(map(abs, self._world.plan.clock_offsets), default=0)
-        max_gap = from_seconds(options.outage_threshold_seconds) + 2 * skew
-        last_tick: int | None = history.records[0]["last_heartbeat"] if history.records else None
-        outages: list[Outage] = []
-        operations = iter(history.operations)
-        done = 0
-        for record, upto in zip(history.records, history.operation_counts, strict=True):
-            earlier = list(outages)  # A record's decisions may precede its own outages.
-            for _ in range(upto - done):
-                operation = next(operations)
-                if isinstance(operation, OutageApplied):
-                    outages.append(operation.outage)
-                if not isinstance(operation, DeadlinesFired):
-                    continue
-                if last_tick is not None and operation.before - last_tick > max_gap:
-                    covering = [
-                        outage for outage in outages if outage.start <= last_tick < outage.end
-                    ]
-                    if not covering:
-                        gap = f"{_elapsed(last_tick)} to {_elapsed(operation.before)}"
-                        self._report(f"{queue}: undetected outage, {gap}")
-                last_tick = max(operation.before, last_tick or 0)
-            done = upto
-            for decision in _decisions(
-                records.load_outbox_entry(entry).message for entry in record["outbox"]
-            ):
-                at = from_rfc3339(decision["deadline"])
-                if any(outage.start <= at < outage.end for outage in earlier):
-                    self._report(f"{queue}: decided during an outage: {decision}")
+        """Check that only a handover, a clock step or a gap between confirms is an outage."""
+        confirms, is_handover = list[int](), False
+        for operation in history.operations:
+            if isinstance(operation, LeaseBegan):
+                confirms, is_handover = operation.confirms, True
+            elif not isinstance(operation, OutageApplied):
+                is_handover = False
+            elif not (is_handover or operation.is_clock_step):
+                so_far = [*(at for at in confirms if at < operation.real), operation.real]
+                if not self._gaps(so_far):
+                    self._report(f"{queue}: {operation} has no cause")
 
-    # -- Comparison with the reference model
+    def _gaps(self, confirms: list[int]) -> list[Interval]:
+        return [(start, end) for start, end in pairwise(confirms) if end - start > self._threshold]
 
-    def _check_outcome(self, queue: str, history: JournalHistory, arrivals: list[Arrival]) -> None:
-        """Compare the committed outputs with replays with and without the run's outages."""
+    # -- Comparison with the reference models
+
+    def _check_outcome(
+        self, queue: str, history: JournalHistory, arrivals: list[Arrival], replay: Replay
+    ) -> None:
+        """Compare the committed outputs and dead letters with those of the replay."""
         outgoing = [message for message in history.outbox if message.exchange == DECISIONS]
-        dead = Counter(
-            message.body for message in history.outbox if message.exchange == DEAD_LETTER_EXCHANGE
-        )
-        replay = Replay(self._world.plan, history.operations)
-        expected = self._normalize(output.cloudevent() for output in replay.feed(arrivals))
-        self.violations += [
-            f"internal error in the replay: {error!r}" for error in replay.shard.internal_errors
-        ]
+        expected = self._normalize(output.cloudevent() for output in replay.outputs)
         actual = self._normalize(json.loads(message.body) for message in outgoing)
         for seat in sorted(expected.keys() | actual.keys()):
             if expected[seat] != actual[seat]:
                 self._report(f"{queue}: {seat}: {_difference(expected[seat], actual[seat])}")
+        dead = Counter(
+            message.body for message in history.outbox if message.exchange == DEAD_LETTER_EXCHANGE
+        )
+        rejected = {
+            arrival.message.body
+            for arrival in arrivals
+            if (arrival.event in replay.rejected if arrival.event else not arrival.is_rerouted)
+        }
+        if dead.keys() != rejected:
+            self._report(f"{queue}: dead letters {dead}, expected {rejected}")
         copies = Counter(arrival.message.body for arrival in arrivals)
-        if dead.keys() != replay.rejected:
-            self._report(f"{queue}: dead letters {dead}, expected {replay.rejected}")
         for body, count in dead.items():
             if count > copies[body]:
                 self._report(f"{queue}: {count} dead letters of {copies[body]} {body!r}")
-        outputs = Baseline(self._world.plan, history.operations).feed(arrivals)
-        self._compare(
-            queue,
-            outputs,
-            {_turn(decision): decision for decision in _decisions(outgoing)},
-            history,
-        )
 
-    def _compare(
-        self, queue: str, outputs: list[Output], actual: Decisions, history: JournalHistory
-    ) -> None:
-        baseline, without_hold = self._decided(outputs), _deadlines_without_hold(outputs)
-        for turn, decision in actual.items():
-            expected = baseline.get(turn)
-            if not history.outages:
-                if expected is None or {**expected, "late_ms": 0} != {**decision, "late_ms": 0}:
-                    self._report(f"{queue}: {decision}, baseline {expected}")
-                continue
-            earliest = expected and expected["deadline"]
-            if decision["connected"]:  # A disconnect storm holds only disconnected players.
-                earliest = without_hold.get(turn, earliest)
-            if earliest is None or decision["deadline"] < earliest:
-                self._report(
-                    f"{queue}: an outage shortened a turn: {decision}, baseline {expected}"
-                )
-        if not history.outages:
-            for turn in baseline.keys() - actual.keys():
-                self._report(f"{queue}: undecided, baseline {baseline[turn]}")
+    def _check_not_early(self, queue: str, arrivals: list[Arrival], replay: Replay) -> None:
+        """Check that no decision is earlier in real time than it would be without faults."""
+        baseline = end_without_faults(self._world.plan, arrivals)
+        for turn, at in replay.decided.items():
+            # To a fast clock, a punctual start looks delayed.
+            lost = min(max(0, replay.clock_errors[turn]), MAX_CLOCK_LAG)
+            if turn in baseline and at + lost < baseline[turn]:
+                times = f"{_elapsed(at)} instead of {_elapsed(baseline[turn])}"
+                self._report(f"{queue}: {turn} was decided early, at {times}")
 
     def _normalize(self, events: Iterable[dict[str, Any]]) -> dict[str, list[str]]:
         by_subject: dict[str, list[str]] = defaultdict(list)
@@ -363,10 +326,6 @@ class Oracle:
                 data |= {name: event[name] for name in TRACE_ATTRIBUTES if name in event}
                 by_subject[event.get("subject", "storms")].append(json.dumps(data))
         return by_subject
-
-    def _decided(self, outputs: Iterable[Output]) -> Decisions:
-        outgoing = (messages.output_message(output) for output in outputs)
-        return {_turn(decision): decision for decision in _decisions(outgoing)}
 
 
 def _elements(body: bytes) -> list[bytes]:
@@ -397,31 +356,6 @@ def _decode_arrival(message: Message, at: int) -> Arrival:
     is_correct = is_routed_correctly(message.routing_key, event.table_id)
     is_rerouted = not is_correct and messages.REROUTED not in message.headers
     return Arrival(message, at, None if is_rerouted else event, is_rerouted)
-
-
-def _decisions(outgoing: Iterable[Message]) -> Iterator[dict[str, Any]]:
-    for message in outgoing:
-        if message.routing_key.startswith("decision.made."):
-            yield json.loads(message.body)["data"]
-
-
-def _deadlines_without_hold(outputs: Iterable[Output]) -> dict[tuple[str, str], str]:
-    """Return when each turn held by a disconnect storm would otherwise have been decided."""
-    ends, deadlines = set[int](), dict[tuple[str, str], str]()
-    for output in outputs:
-        if isinstance(output, ConnectionStorm) and output.held_until is not None:
-            ends.add(output.held_until)
-        if (
-            isinstance(output, SeatChanged)
-            and output.to is State.DISCONNECTION_GRACE
-            and output.until in ends
-        ):
-            deadlines.setdefault((output.table_id or "", output.turn_id), to_rfc3339(output.at))
-    return deadlines
-
-
-def _turn(decision: dict[str, Any]) -> tuple[str, str]:
-    return decision["table_id"], decision["turn_id"]
 
 
 def _key(message: Message) -> str:

@@ -38,6 +38,7 @@ FAULT_KINDS = (
     "lose-confirms",
     "block",  # A memory or disk alarm.
     "broker-restart",
+    "clock-step",
 )
 SIZES = {
     "actors.worker.journal.records.MAX_PART_BYTES": 500,
@@ -101,8 +102,6 @@ class Plan:
     stops_gracefully: bool
     sizes: dict[str, int]
     """Reduced values for constants, so that a short run reaches those limits."""
-    node_skew_ms: int
-    """The maximum clock difference between broker nodes."""
 
 
 def generate(seed: int, kinds: tuple[str, ...] = FAULT_KINDS) -> Plan:
@@ -114,7 +113,6 @@ def generate(seed: int, kinds: tuple[str, ...] = FAULT_KINDS) -> Plan:
         prefetch=rng.choice((2, 3, 5, 10, 50)),
         commit_batch_size=rng.choice((1, 2, 5, 50)),
         commit_interval_seconds=random.Random(f"gather {seed}").choice((0.0, 0.0, 0.02, 0.5)),
-        trust_broker_timestamps=rng.random() < 0.85,
         lease_seconds=5.0,
         shards=shards,
         outage_threshold_seconds=3.0,
@@ -123,7 +121,7 @@ def generate(seed: int, kinds: tuple[str, ...] = FAULT_KINDS) -> Plan:
     latency = rng.choice(((0.0, 0.0), (0.0002, 0.002), (0.001, 0.02), (0.0, 0.3)))
     is_small = rng.random() < 0.5
     fifo = rng.random() < 0.4
-    skew = rng.choice((0, 0, 0, 20 * MILLISECOND)) if latency[1] else 0
+    skew = rng.choice((0, 0, 0, 20 * MILLISECOND, 10 * SECOND))
     return Plan(
         seed,
         options,
@@ -141,7 +139,6 @@ def generate(seed: int, kinds: tuple[str, ...] = FAULT_KINDS) -> Plan:
             for name, size in SIZES.items()
             if is_small and rng.random() < 0.6 and (fifo or name not in REQUIRES_FIFO)
         },
-        rng.choice((0, 0, 0, 800)),
     )
 
 

@@ -1,6 +1,7 @@
 """Records every shard operation and the journal record that contains its result.
 
-The oracle considers only operations whose record was committed.
+The oracle considers only operations whose record was committed. *Real* times are those of the
+simulation. All others are those of a worker's clock, which may be wrong.
 """
 
 from __future__ import annotations
@@ -12,21 +13,33 @@ from dataclasses import dataclass, field
 from typing import Any
 from unittest import mock
 
-from actors.broker.transport import Message
+from actors.broker.clock import ClockStep
+from actors.broker.transport import Delivery, Message
 from actors.shard.shard import EventResult, Shard
 from actors.worker.lease import Lease
 from statecharts.messages.events import Event
 from statecharts.messages.outputs import Output
-from statecharts.model.context import Outage
+from statecharts.model.step import Outage
 from tests.simulation.loop import PROCESS
+from tests.support.clock import SkewedClock
+
+
+@dataclass(frozen=True, slots=True)
+class LeaseBegan:
+    """A worker restored the shard."""
+
+    real: int
+    confirms: list[int] = field(repr=False)
+    """The real times of the confirms of its ticks, after that of its start."""
 
 
 @dataclass(frozen=True, slots=True)
 class EventApplied:
     """An event was applied."""
 
-    event: str
+    event: Event
     arrival: int
+    real: int
 
 
 @dataclass(frozen=True, slots=True)
@@ -36,6 +49,8 @@ class DeadlinesFired:
     before: int
     limit: float
     has_more: bool
+    real: int
+    """The real time that `before` stands for."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -44,9 +59,11 @@ class OutageApplied:
 
     outage: Outage
     at: int
+    real: int
+    is_clock_step: bool
 
 
-Operation = EventApplied | DeadlinesFired | OutageApplied
+Operation = LeaseBegan | EventApplied | DeadlinesFired | OutageApplied
 RecordKey = tuple[str, int, int]
 """The journal, the epoch and the sequence number of a record's first part."""
 
@@ -72,21 +89,37 @@ class RecordingShard(Shard):
     def __init__(self, *arguments: Any, **keywords: Any) -> None:
         super().__init__(*arguments, **keywords)
         self.operations: list[Operation] = []
+        self.confirms: list[int] = []
+        self.offset = 0
+        """The error of the worker's clock at the start of the current batch."""
+        self.steps: tuple[ClockStep, ...] = ()
+        """The steps of the worker's clock before the current batch."""
 
-    def apply(self, event: Event, arrival: int, processed_at: int | None = None) -> EventResult:
-        self.operations.append(EventApplied(event.id, arrival))
-        return super().apply(event, arrival, processed_at)
+    def apply(self, event: Event, arrival: int) -> EventResult:
+        self.operations.append(EventApplied(event, arrival, arrival - self.offset))
+        return super().apply(event, arrival)
 
     def fire(
         self, before: int, processed_at: int | None = None, limit: float = math.inf
     ) -> list[Output]:
         outputs = super().fire(before, processed_at, limit)
-        self.operations.append(DeadlinesFired(before, limit, super().has_overdue(before)))
+        has_more = super().has_overdue(before)
+        self.operations.append(DeadlinesFired(before, limit, has_more, self._real(before)))
         return outputs
 
     def apply_outage(self, outage: Outage, at: int) -> list[Output]:
-        self.operations.append(OutageApplied(outage, at))
+        is_step = (outage.start, outage.end - outage.start) in self.steps
+        self.operations.append(OutageApplied(outage, at, at - self.offset, is_step))
         return super().apply_outage(outage, at)
+
+    def _real(self, instant: int) -> int:
+        """Convert the shard's time. Only a backward step has moved the instants before it."""
+        offset = self.offset
+        for start, size in reversed(self.steps):
+            if size > 0 and instant >= start + size:
+                break
+            instant, offset = min(instant, start) if size > 0 else instant - size, offset - size
+        return instant - offset
 
 
 @contextmanager
@@ -94,14 +127,26 @@ def record_leases() -> Iterator[Recording]:
     """Record the operations of all leases for the duration of the context."""
     recording = Recording()
     restore, commit = Lease._restore, Lease._commit
+    send_tick, apply_outages = Lease._send_tick, Lease._apply_outages
 
     def recording_restore(lease: Lease, *arguments: Any) -> None:
         restore(lease, *arguments)
         recording.leases.setdefault(lease._journal._stream, []).append((lease, PROCESS.get()))
+        shard = _shard(lease)
+        shard.confirms.append(_real_time(lease))
+        shard.operations.append(LeaseBegan(_real_time(lease), shard.confirms))
+
+    async def recording_send_tick(lease: Lease) -> None:
+        await send_tick(lease)
+        _shard(lease).confirms.append(_real_time(lease))
+
+    def recording_apply_outages(lease: Lease, batch: list[Delivery]) -> tuple[int, list[Message]]:
+        shard, clock = _shard(lease), _clock(lease)
+        shard.offset, shard.steps = clock.offset, tuple(clock.steps)
+        return apply_outages(lease, batch)
 
     async def recording_commit(lease: Lease, messages: list[Message]) -> None:
-        shard, journal = lease._processor.shard, lease._journal
-        assert isinstance(shard, RecordingShard)
+        shard, journal = _shard(lease), lease._journal
         assert journal.epoch is not None
         key = journal._stream, journal.epoch, journal._number + 1
         recording.operations[key], recording.new_key_counts[key] = (
@@ -116,11 +161,27 @@ def record_leases() -> Iterator[Recording]:
         await commit(lease, messages)
 
     with (
-        mock.patch("actors.worker.lease.Shard", RecordingShard),
+        mock.patch("actors.worker.processor.Shard", RecordingShard),
         mock.patch.object(Lease, "_restore", recording_restore),
         mock.patch.object(Lease, "_commit", recording_commit),
+        mock.patch.object(Lease, "_send_tick", recording_send_tick),
+        mock.patch.object(Lease, "_apply_outages", recording_apply_outages),
     ):
         yield recording
+
+
+def _shard(lease: Lease) -> RecordingShard:
+    assert isinstance(lease._processor.shard, RecordingShard)
+    return lease._processor.shard
+
+
+def _clock(lease: Lease) -> SkewedClock:
+    assert isinstance(lease._context.clock, SkewedClock)
+    return lease._context.clock
+
+
+def _real_time(lease: Lease) -> int:
+    return _clock(lease).now() - _clock(lease).offset
 
 
 def _no_op() -> None:

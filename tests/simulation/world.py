@@ -27,6 +27,7 @@ from tests.simulation.loop import LoopClock, SimLoop, SimTask, process_context
 from tests.simulation.network import SimBroker, SimConnection, SimTransport
 from tests.simulation.plan import START, Plan
 from tests.simulation.recorder import Recording
+from tests.support.clock import SkewedClock
 
 BACKEND = "backend"
 """The queue that receives all outputs."""
@@ -90,6 +91,7 @@ class Process:
     name: str
     worker: Worker
     transport: SimTransport
+    clock: SkewedClock
     stop: asyncio.Event
     is_dead: bool = False
     task: SimTask | None = None
@@ -114,11 +116,7 @@ class World:
         self.rng = random.Random(f"world {plan.seed}")
         self.layout = Layout(1, plan.options.shards)
         self._clock = LoopClock(loop, START)
-        self.broker = SimBroker(
-            self._clock, timestamps=plan.options.trust_broker_timestamps, lag=self._random(plan.lag)
-        )
-        if plan.node_skew_ms:
-            self.broker.timestamp_offset = lambda: self.rng.choice((0, 0, -plan.node_skew_ms))
+        self.broker = SimBroker(self._clock, lag=self._random(plan.lag))
         self.processes: dict[int, Process] = {}
         self._count = 0
         self._connecting: asyncio.Task[MemoryConnection] | None = None
@@ -201,14 +199,14 @@ class World:
         self._count += 1
         name = f"w{index}.{self._count}"
         transport = SimTransport(self.broker, self._latency(), name)
-        clock = LoopClock(self.loop, START, self.plan.clock_offsets[index])
+        clock = SkewedClock(self._clock, self.plan.clock_offsets[index])
         log = cast("FilteringBoundLogger", Log(self, name, verbose=self._verbose))
         context = process_context(name)
         worker = context.run(
             partial(Worker, exporter=CheckingExporter(self)), transport, self.plan.policies, clock,
             self.plan.options, log, name,
         )  # fmt: skip
-        process = Process(name, worker, transport, asyncio.Event())
+        process = Process(name, worker, transport, clock, asyncio.Event())
         self.processes[index] = process
         self.log(f"{name} starts")
         process.task = self.loop.create_task(self._run_worker(process), context=context)

@@ -18,8 +18,7 @@ tests:
       - {series: 'seatwarden_dropped_messages_total{instance="w1"}', values: 0x60}
       - {series: 'seatwarden_outages_total{instance="w1"}', values: 0x60}
       - {series: 'seatwarden_gateway_expiries_total{instance="w1"}', values: 0x4 8x55}
-      - {series: 'seatwarden_unreadable_ticks_total{instance="w1"}', values: 0x60}
-      - {series: 'seatwarden_rejected_broker_timestamps_total{instance="w1"}', values: 0x60}
+      - {series: 'seatwarden_future_dated_events_total{instance="w1"}', values: 0x60}
       - {series: 'seatwarden_leases_lost_total{instance="w1", reason="connection"}', values: 0+8x60}
       - {series: 'seatwarden_rejected_events_total{instance="w1", code="invalid"}', values: 0+1x60}
       - {series: 'seatwarden_decision_lateness_seconds_bucket{instance="w1", until="confirmed", le="0.01"}', values: 0+99.5x60}
@@ -47,7 +46,6 @@ tests:
       - {eval_time: 20m, alertname: OutageDetected}
       - {eval_time: 20m, alertname: GatewayExpired}
       - {eval_time: 20m, alertname: EventsRejected}
-      - {eval_time: 20m, alertname: UnreadableTicks}
       - {eval_time: 20m, alertname: ClockSkew}
       - {eval_time: 20m, alertname: EventLoopLag}
       - {eval_time: 20m, alertname: NoEngineConsumers}
@@ -115,8 +113,7 @@ tests:
       - {series: 'process_start_time_seconds{instance="old"}', values: 0x40}
       - {series: 'seatwarden_outages_total{instance="w1"}', values: 0x38 1x2}
       - {series: 'seatwarden_gateway_expiries_total{instance="w1"}', values: 0x38 1x2}
-      - {series: 'seatwarden_unreadable_ticks_total{instance="w1"}', values: 0x38 1x2}
-      - {series: 'seatwarden_rejected_broker_timestamps_total{instance="w1"}', values: 0x38 1x2}
+      - {series: 'seatwarden_future_dated_events_total{instance="w1"}', values: 0x38 1x2}
       - {series: 'seatwarden_leases_lost_total{instance="w1", reason="expired"}', values: 0+1x40}
       - {series: 'seatwarden_rejected_events_total{instance="w1", code="invalid"}', values: 0+6x40}
       - {series: 'seatwarden_decision_lateness_seconds_bucket{instance="w1", until="confirmed", le="0.01"}', values: 0+90x40}
@@ -136,7 +133,6 @@ tests:
           - {labels: '{alertname="DecisionsUnroutable"}', value: 1}
           - {labels: '{alertname="EventsRejected"}', value: 1}
           - {labels: '{alertname="InternalErrors"}', value: 1}
-          - {labels: '{alertname="UnreadableTicks"}', value: 1}
           - {labels: '{alertname="OutageDetected"}', value: 1}
           - {labels: '{alertname="GatewayExpired"}', value: 1}
           - {labels: '{alertname="EventLoopLag"}', value: 1}

@@ -133,7 +133,6 @@ async def measure(deployed: DeployedBroker, turns: int, tables: int) -> list[str
     (port,) = free_ports(1)
     settings = {
         "SEATWARDEN_HEALTH": f"{LOCALHOST}:{port}",
-        "SEATWARDEN_TRUST_BROKER_TIMESTAMPS": "true",
     }
     async with Service(deployed.url("seatwarden"), settings) as worker:
         await worker.wait_for("health_listening")

@@ -73,7 +73,6 @@ def test_settings_are_valid(
     settings = Settings()
     assert settings.amqp_url.startswith("amqp://seatwarden:a-secret-of-some-length@")
     assert settings.amqp_url.endswith("/seatwarden")
-    assert settings.trust_broker_timestamps
     assert settings.health is not None
     assert settings.health.endswith(f":{HEALTH}")
 

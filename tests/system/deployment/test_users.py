@@ -91,7 +91,6 @@ async def run_as_operator(deployed: DeployedBroker, *command: str, **settings: s
 async def test_full_turn_with_restricted_users(deployed: DeployedBroker) -> None:
     settings = {
         "SEATWARDEN_SHARDS": "2",
-        "SEATWARDEN_TRUST_BROKER_TIMESTAMPS": str(deployed.node.installation.has_timestamps),
     }
     start = datetime.now(UTC).isoformat()
     decisions: asyncio.Queue[Decision] = asyncio.Queue()
