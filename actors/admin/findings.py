@@ -12,6 +12,7 @@ LOOKBACK_MINUTES = 10
 """How much of the audit stream the checks read."""
 RECENTLY = f"in the last {LOOKBACK_MINUTES} minutes"
 MAX_AUDIT_MESSAGES = 20_000
+TIMEOUT_SECONDS = 10.0
 
 
 class Level(StrEnum):
@@ -39,6 +40,8 @@ class CheckContext(NamedTuple):
     options: Options
     policies: Policies
     clock: Clock
+    timeout: float = TIMEOUT_SECONDS
+    """The seconds allowed for all checks together."""
 
     def lookback_start(self) -> int:
         """Return the start of the period to check, in microseconds since the Unix epoch."""
