@@ -17,7 +17,7 @@ from typing import Any, NamedTuple, Self
 
 from actors.broker.rabbitmq import RabbitTransport
 from actors.broker.slots import routing_key
-from actors.broker.topology import DECISIONS, EVENTS, is_probe, shared_topology
+from actors.broker.topology import DECISIONS, EVENTS, shared_topology
 from actors.broker.transport import (
     Binding,
     Connection,
@@ -31,19 +31,11 @@ from actors.broker.transport import (
 from statecharts.base.time import SECOND, to_rfc3339
 from tests.system.chaos.plans import Plan, ScriptedEvent, mixed_turns
 
-OUTPUT_QUEUE, EVENT_QUEUE = "backend.outputs", "backend.events"
+OUTPUT_QUEUE = "backend.outputs"
 CONFIRM_SECONDS = 5.0
 FINISH_SECONDS = 60.0
 QUIET_SECONDS = 1.5
 """How long to wait for unexpected outputs after the last expected one."""
-
-
-class ObservedEvent(NamedTuple):
-    """An input event as consumed from the events exchange."""
-
-    body: bytes
-    broker_timestamp_ms: int | None
-    received: int
 
 
 class ReceivedOutput(NamedTuple):
@@ -61,8 +53,8 @@ class Turn:
     plan: Plan
     decisions: list[ReceivedOutput] = field(default_factory=list)
     has_acted: bool = False
-    republished: bool = False
-    """Whether any of its events had to be published again."""
+    sent: dict[bytes, int | None] = field(default_factory=dict)
+    """Its events, each with the time of its first publisher confirm."""
 
     @property
     def is_over(self) -> bool:
@@ -75,11 +67,8 @@ class Backend:
     def __init__(self, *urls: str, heartbeat: int = 5) -> None:
         """Create a backend that tries the broker nodes in `urls` in order."""
         self.turns: dict[str, Turn] = {}
-        self.observed: list[ObservedEvent] = []
         self.outputs: dict[str, list[ReceivedOutput]] = defaultdict(list)
         """The received outputs by message type."""
-        self.is_observing = True
-        """Whether the backend consumes its own events to obtain their broker timestamps."""
         self._transports = [RabbitTransport(url, heartbeat=heartbeat, timeout=3) for url in urls]
         self._preferred = 0
         self._connection: Connection | None = None
@@ -87,23 +76,16 @@ class Backend:
         self._locks: defaultdict[str, asyncio.Lock] = defaultdict(asyncio.Lock)
         self._tasks: set[asyncio.Task[None]] = set()
         self._players: list[asyncio.Task[None]] = []
-        self._seen: set[tuple[bytes, int | None]] = set()
-        self.published: dict[bytes, int] = {}
-        """The time of the first attempt to publish each event."""
-        self._unobserved: dict[bytes, Turn] = {}
-        """Events that were published but not yet consumed."""
         self._failure: BaseException | None = None
         """The latest exception from a background task."""
 
     async def __aenter__(self) -> Self:
         connection = await self._ensure_connected()
-        queues = (Queue(OUTPUT_QUEUE), Queue(EVENT_QUEUE))
+        queues = (Queue(OUTPUT_QUEUE),)
         keys = ("*.*.*.*./engines/chaos", "event.refused.#", "connection.storm.#")
-        outputs = (Binding(OUTPUT_QUEUE, DECISIONS, key) for key in keys)
-        bindings = (*outputs, Binding(EVENT_QUEUE, EVENTS))
+        bindings = tuple(Binding(OUTPUT_QUEUE, DECISIONS, key) for key in keys)
         await connection.declare(Topology(shared_topology().exchanges, queues, bindings))
         self._spawn(self._consume(OUTPUT_QUEUE, self._on_output))
-        self._spawn(self._consume(EVENT_QUEUE, self._on_event))
         return self
 
     async def __aexit__(self, *_: object) -> None:
@@ -112,14 +94,6 @@ class Backend:
         await asyncio.gather(*self._players, *self._tasks, return_exceptions=True)
         if self._connection is not None:
             await self._connection.close()
-
-    async def stop_observing(self) -> None:
-        """Record events when they are confirmed, instead of consuming them.
-
-        While the observing queue is bound, the broker never returns an event as unroutable.
-        """
-        self.is_observing = False
-        await (await self._ensure_connected()).unbind([Binding(EVENT_QUEUE, EVENTS)])
 
     # -- Publishing
 
@@ -151,7 +125,7 @@ class Backend:
         """Wait until every turn has ended, or no output has arrived for `seconds`.
 
         Raises:
-            RuntimeError: If the backend failed or its record of the events is incomplete.
+            RuntimeError: If the backend failed.
         """
         with suppress(TimeoutError):
             async with asyncio.timeout(seconds) as timeout:
@@ -162,25 +136,13 @@ class Backend:
                     await asyncio.sleep(0.05)
                 await asyncio.gather(*self._players)  # propagates exceptions
         await asyncio.sleep(QUIET_SECONDS)
-        with suppress(TimeoutError):
-            async with asyncio.timeout(FINISH_SECONDS):
-                while self._is_behind():  # noqa: ASYNC110
-                    await asyncio.sleep(0.05)
         if self._failure is not None:
             raise RuntimeError("a background task of the backend failed") from self._failure
-        if self._is_behind():
-            raise RuntimeError(
-                f"{len(self._unobserved)} of {len(self.published)} events were not observed"
-            )
 
     def _is_over(self) -> bool:
         """Return whether every script has ended and every turn has an action or a decision."""
         turns = self.turns.values()
         return all(task.done() for task in self._players) and all(turn.is_over for turn in turns)
-
-    def _is_behind(self) -> bool:
-        """Return whether an event that was confirmed at the first attempt is still unobserved."""
-        return self.is_observing and not all(turn.republished for turn in self._unobserved.values())
 
     async def _play(self, turn: Turn, start_time: int) -> None:
         plan = turn.plan
@@ -201,16 +163,12 @@ class Backend:
         plan = turn.plan
         message = Message(EVENTS, routing_key(plan.table), body)
         async with self._locks[plan.table]:
-            if body not in self.published:
-                self.published[body] = now()
-                self._unobserved[body] = turn
+            turn.sent.setdefault(body, None)
             for wait in itertools.chain((0.1, 0.2), itertools.repeat(0.4)):
                 with suppress(TransportError):
                     if await self._publish(message) is PublishResult.CONFIRMED:
-                        if not self.is_observing:
-                            self.observed.append(ObservedEvent(body, None, now()))
+                        turn.sent[body] = turn.sent[body] or now()
                         return
-                turn.republished = True
                 await asyncio.sleep(random.uniform(0.5, 1.5) * wait)
 
     # -- Consuming
@@ -244,17 +202,6 @@ class Backend:
                 turn.plan, ScriptedEvent(0, "turn.acted", data), now(), f"{turn.plan.turn}-over"
             )
             self._spawn(self.send(turn, body))
-
-    def _on_event(self, delivery: Delivery) -> None:
-        if is_probe(delivery):
-            return
-        timestamp = delivery.headers.get("timestamp_in_ms")
-        timestamp = timestamp if isinstance(timestamp, int) else None
-        if delivery.redelivered and (delivery.body, timestamp) in self._seen:
-            return
-        self._seen.add((delivery.body, timestamp))
-        self._unobserved.pop(delivery.body, None)
-        self.observed.append(ObservedEvent(delivery.body, timestamp, now()))
 
     # -- The connection
 

@@ -52,7 +52,6 @@ class Harness:
         """Start another worker and wait until it is ready."""
         settings = {
             "SEATWARDEN_POLICY": str(POLICY),
-            "SEATWARDEN_TRUST_BROKER_TIMESTAMPS": str(self.node.installation.has_timestamps),
             "SEATWARDEN_SHARDS": str(self.shards),
             "SEATWARDEN_ALL_CHANGES": "true",
         }
@@ -96,10 +95,7 @@ class Harness:
         """
         await self.backend.finish()
         recorded = await journals.read(url or self.urls[0])
-        has_timestamps = self.node.installation.has_timestamps and self.backend.is_observing
-        verdict = await asyncio.to_thread(
-            oracle.check_decisions, self.backend, recorded, has_timestamps=has_timestamps
-        )
+        verdict = await asyncio.to_thread(oracle.check_decisions, self.backend, recorded)
         errors = [*verdict.errors, *recorded.fencing_violations()]
         if errors:
             await asyncio.to_thread(self._save_broker_state, recorded)
@@ -122,7 +118,7 @@ class Harness:
             summary += [f"Worker {number}:", *log.splitlines()[-15:]]
         for node in self._nodes:
             (self._artifacts / f"{node.name}.log").write_text(node.log)
-        (self._artifacts / "events.txt").write_text("\n".join(map(str, self.backend.observed)))
+        (self._artifacts / "turns.txt").write_text("\n".join(map(str, self.backend.turns.values())))
         for name, outputs in self.backend.outputs.items():
             (self._artifacts / f"{name}.txt").write_text("\n".join(map(str, outputs)))
         print("\n".join(summary))  # noqa: T201

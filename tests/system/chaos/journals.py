@@ -3,8 +3,7 @@
 A tick is a timer message that a worker sends through a shard's queue.
 """
 
-from collections import defaultdict
-from collections.abc import Iterator, Sequence
+from collections.abc import Collection, Iterator, Sequence
 from typing import Any, NamedTuple
 
 from actors.broker import streams
@@ -14,7 +13,7 @@ from actors.broker.transport import Connection, ConnectionLostError
 from actors.shard.snapshots import merge_metadata
 from actors.worker import layout
 from actors.worker.journal import reader, records
-from statecharts.model.context import Outage
+from statecharts.model.clock import Interval
 
 
 class Entry(NamedTuple):
@@ -31,18 +30,22 @@ class Entry(NamedTuple):
 
     @property
     def last_heartbeat(self) -> int:
-        """The arrival time of the last tick before this record."""
+        """The send time of the last tick up to this record."""
         return int(self.record["last_heartbeat"] or 0)
 
+    def arrival(self, table: str) -> int:
+        """Return the arrival time of a table's last event in this record, or 0."""
+        return next((at for name, at, *_ in self.record["tables"] if name == table), 0)
 
-class DetectedOutage(NamedTuple):
-    """An outage and the point at which the worker detected it."""
 
-    record_index: int
-    """The index of the record that first contains it."""
-    outage: Outage
+class Step(NamedTuple):
+    """What one record shows of a shard's inputs."""
+
     fired_before: int
-    """A delayed tick may already have fired the deadlines before this time."""
+    """The time of the last tick before this record."""
+    entry: Entry
+    outages: Collection[Interval]
+    """The stopped intervals that are new or have grown."""
 
 
 class Journals(NamedTuple):
@@ -51,43 +54,15 @@ class Journals(NamedTuple):
     layout: Layout
     shards: Sequence[Sequence[Entry]]
 
-    def outages(self, shard: int) -> list["DetectedOutage"]:
-        """Return a shard's outages as they were detected, before overlapping ones were merged."""
-        found, known, last_heartbeat, watermark = [], set[tuple[int, int]](), 0, 0
+    def steps(self, shard: int) -> Iterator[Step]:
+        """Yield the steps of a shard."""
+        known, fired_before = set[Interval](), 0
         metadata: dict[str, Any] = {}
-        for index, entry in enumerate(self.shards[shard]):
-            merge_metadata(metadata, entry.record["metadata"])
-            current = {(start, end) for start, end in metadata["outages"]}
-            found += [
-                DetectedOutage(
-                    index,
-                    Outage(max(start, last_heartbeat), end),
-                    max(start, last_heartbeat, watermark),
-                )
-                for start, end in current - known
-            ]
-            known, last_heartbeat, watermark = current, entry.last_heartbeat, metadata["watermark"]
-        return found
-
-    def output_indexes(self, shard: int) -> dict[str, int]:
-        """Map each output id to the index of its record."""
-        return {
-            outgoing[-1]: index
-            for index, entry in enumerate(self.shards[shard])
-            for outgoing in entry.record["outbox"]
-        }
-
-    def arrivals(self, shard: int) -> dict[str, list[dict[str, int]]]:
-        """Map each deduplication key to the last arrival times of the tables in its record.
-
-        The list has one item for each record that contains the key.
-        """
-        found: dict[str, list[dict[str, int]]] = defaultdict(list)
         for entry in self.shards[shard]:
-            table_arrivals = {table: at for table, at, *_ in entry.record["tables"]}
-            for key in entry.keys:
-                found[key].append(table_arrivals)
-        return found
+            merge_metadata(metadata, entry.record["metadata"])
+            outages = {(start, end) for start, end in metadata["outages"]}
+            yield Step(fired_before, entry, outages - known)
+            known, fired_before = outages, entry.last_heartbeat
 
     def fencing_violations(self) -> Iterator[str]:
         """Yield any evidence that two workers processed a shard at the same time."""

@@ -136,7 +136,6 @@ async def test_half_open_connection(harness: Harness) -> None:
 async def test_shard_queue_deleted(harness: Harness) -> None:
     await harness.start_worker()
     await harness.start_worker()
-    await harness.backend.stop_observing()
     # Delete it while no events are in flight, because the contents of a deleted queue are lost.
     await harness.open_grace_periods(reconnect_within=0.9)
     async with await aio_pika.connect(harness.urls[0]) as connection:

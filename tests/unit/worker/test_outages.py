@@ -200,3 +200,19 @@ async def test_worker_agrees_with_policy_test_about_a_delayed_start(delay: float
         await decided_at(harness)
         assert harness.decisions() == [("u1", "fold", "grace-expired", expected)]
         assert expected == max(0, delay - 2) + 38
+
+
+@pytest.mark.parametrize("size", [-10, -3600])
+async def test_events_after_a_backward_step_are_not_outdated(size: int) -> None:
+    async with running_worker() as harness:
+        await harness.publish("player.connected", SESSION)
+        await harness.start_turn("u0")
+        await harness.advance(1)
+        harness.worker_clock.step(size * SECOND)
+        for name in ("player.disconnected", "player.connected"):
+            await harness.advance(1)
+            await harness.publish(name, SESSION)
+        await harness.start_turn()
+        assert harness.payloads("event.refused") == []
+        await decided_at(harness)
+        assert [payload["connected"] for payload in harness.payloads("decision.made")] == [True]
