@@ -61,8 +61,19 @@ class Run:
 @pytest.mark.parametrize("name", POLICIES.by_name)
 def test_comparison_has_the_decision_of_a_turn_that_stays_open(name: str) -> None:
     game = POLICIES.by_name[name].covers_formats[0]
-    stakes = [{"to_call": 0}, {"contributed": 0}, {}, {"pots": [9000], "time_bank_seconds": 7}]
-    connections = [[], [LOST], [LOST, back(8)], [(11, *LOST[1:])], [LOST, back(400)]]
+    stakes: list[dict[str, Any]] = [
+        {"to_call": 0},
+        {"contributed": 0},
+        {},
+        {"pots": [9000], "time_bank_seconds": 7},
+    ]
+    connections: list[list[TimedEvent]] = [
+        [],
+        [LOST],
+        [LOST, back(8)],
+        [(11, *LOST[1:])],
+        [LOST, back(400)],
+    ]
     for changes, events, at in product(stakes, connections, [9, 10.1, 14, 300]):
         turn = [CONNECTED, started(policy=name, format=game, **changes), *events]
         expected = [(item.action, item.rule, to_rfc3339(item.at)) for item in Run(*turn).decisions]
