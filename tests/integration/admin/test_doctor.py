@@ -54,11 +54,6 @@ class FakeVersionTransport(RabbitTransport):
         return connection
 
 
-def has_timestamps(broker: Broker) -> bool:
-    """Return whether the test node timestamps incoming messages."""
-    return broker.node.installation.has_timestamps
-
-
 async def run_all_checks(
     broker: Broker | str, settings: Options = OPTIONS, *, ahead: float = 0, version: str = ""
 ) -> dict[str, list[Finding]]:
@@ -77,8 +72,7 @@ async def run_all_checks(
 
 async def check(name: str, *arguments: Any, **keywords: Any) -> list[Finding]:
     """Run only the check that reports under `name`, and return those findings."""
-    key = "timestamps" if name == "clock" else name
-    with patch.object(doctor, "CHECKS", {key: doctor.CHECKS[key]}):
+    with patch.object(doctor, "CHECKS", {name: doctor.CHECKS[name]}):
         return (await run_all_checks(*arguments, **keywords))[name]
 
 
@@ -240,32 +234,6 @@ async def test_empty_or_missing_journal(broker: Broker) -> None:
         )
 
 
-@pytest.mark.parametrize("ahead", [60, -60])
-async def test_clock_skew(broker: Broker, ahead: int) -> None:
-    [clock] = await check("clock", broker, ahead=ahead)
-    if has_timestamps(broker):
-        assert clock.level is Level.ERROR
-        assert ("ahead of" in clock.message) == (ahead > 0)
-        assert [finding.level for finding in await check("clock", broker)] == [Level.OK]
-    else:
-        assert clock.level is Level.WARNING
-        assert "cannot measure" in clock.message
-
-
-async def test_timestamp_setting_must_match_the_broker(broker: Broker) -> None:
-    [untrusted] = await check("timestamps", broker)
-    [trusted] = await check("timestamps", broker, Options(shards=2, trust_broker_timestamps=True))
-    assert untrusted.level is Level.WARNING
-    assert "on time" in untrusted.message
-    if has_timestamps(broker):
-        assert trusted.level is Level.OK
-        assert "SEATWARDEN_TRUST_BROKER_TIMESTAMPS=true" in untrusted.remedy
-    else:
-        assert trusted.level is Level.ERROR
-        assert "forge" in trusted.message
-        assert "RabbitMQ 3.12" in untrusted.remedy
-
-
 async def test_broker_version(broker: Broker) -> None:
     [error] = await check("version", broker, version="3.9.27")
     assert error.level is Level.ERROR
@@ -309,18 +277,14 @@ async def test_worker_count_and_clock(
     assert "no workers" in no_workers.message
     async with Service(broker.url, {"SEATWARDEN_SHARDS": "2"}) as service:
         await service.wait_for("ready")
-        settings = Options(shards=2, trust_broker_timestamps=has_timestamps(broker))
+        settings = OPTIONS
         [one_worker] = await check("workers", broker, settings)
         assert one_worker.level is Level.WARNING
         assert "second worker" in one_worker.remedy
         async with Service(broker.url, {"SEATWARDEN_SHARDS": "2"}) as second:
             await second.wait_for("ready")
             findings = await run_all_checks(broker, settings)
-            assert levels(findings, "workers") == {Level.OK}
-            if has_timestamps(broker):
-                assert {finding.level for group in findings.values() for finding in group} == {
-                    Level.OK
-                }
+            assert levels(findings, *findings) == {Level.OK}
             assert await second.stop() == 0
         [ahead] = await check("workers", broker, settings, ahead=-30)
         assert ahead.level is Level.ERROR
