@@ -18,6 +18,8 @@ Pytest = Callable[..., subprocess.CompletedProcess[str]]
 *_, EXAMPLE = re.findall(r"```python\n(.*?)```", (CLIENTS / "README.md").read_text(), re.DOTALL)
 # On a shared virtual host, the repeated turn would be ignored as a duplicate.
 MORE_TESTS = """
+import pytest
+
 test_same_ids_again = test_folds_after_the_grace_period
 
 @pytest.mark.seatwarden(policy="house.yaml", time_scale=5)
@@ -77,7 +79,9 @@ def test_killed_pytest_leaves_nothing_behind(run_pytest: Pytest) -> None:
 
 @pytest.mark.slow
 def test_existing_broker_and_recovery(run_pytest: Pytest, installation: Installation) -> None:
-    invalid = "@pytest.mark.seatwarden(time_scale=0)\ndef test_invalid(seatwarden): pass\n"
+    invalid = (
+        "import pytest\n@pytest.mark.seatwarden(time_scale=0)\ndef test_invalid(seatwarden): pass\n"
+    )
     (port,) = free_ports(1)
     config = f"management.tcp.ip = {LOCALHOST}\nmanagement.tcp.port = {port}\n"
     with home(installation) as node_home:

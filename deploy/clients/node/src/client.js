@@ -215,9 +215,9 @@ export class Client {
   /** Report a process that took the source while this one was disconnected. */
   async #monitorSource() {
     for (let timesShared = 0; !this.#stop.signal.aborted; await this.#sleep(RECOUNT_MS)) {
-      const connection = this.#connection;
-      if (!connection.isOpen) continue;
-      const count = await Promise.race([connection.countConsumers(this.source), connection.ended])
+      if (!this.#connection.isOpen) continue;
+      const count = await this.#connection
+        .countConsumers(this.source)
         .catch((error) => this.#warn('Counting the consumers failed', error));
       timesShared = count > 1 ? timesShared + 1 : 0;
       if (timesShared < 2) continue;
