@@ -81,7 +81,7 @@ class Settings(BaseSettings):
     heartbeat_seconds: int = Field(2, ge=1, le=60)
     """A worker's AMQP heartbeat timeout. RabbitMQ disconnects it after two to three times this."""
     lease_seconds: float = Field(5.0, ge=1, le=60, allow_inf_nan=False)
-    """A worker releases a shard after this long without a successful journal commit."""
+    """A shard without a commit for this long is released, unless it is waiting for a confirm."""
     shards: int = Field(8, ge=1, le=SLOTS)
     """Number of shards to create on a new broker. `seatwarden reshard` changes it later."""
     audit_days: int = Field(DEFAULT_RETENTION.days, ge=1, le=36_500)

@@ -7,7 +7,8 @@ metadata:
   namespace: seatwarden
   labels: {app.kubernetes.io/name: seatwarden}
 data:
-  # For TLS, use amqps:// and port 5671.
+  # For TLS, use amqps:// and port 5671. For a cluster, give each broker pod rabbitmq/advanced.config,
+  # and list their URLs here and in archiver.yaml: see "Losing a broker node" in deploy/README.md.
   SEATWARDEN_AMQP_URL: amqp://seatwarden@rabbitmq.rabbitmq.svc.cluster.local:5672/seatwarden
   SEATWARDEN_AMQP_PASSWORD_FILE: /etc/seatwarden/secrets/amqp-password
   SEATWARDEN_POLICY: adda52
