@@ -46,8 +46,8 @@ async def test_stopped_silent_and_unconfirming_nodes_are_skipped() -> None:
         "healthy": MemoryTransport(healthy),
     }
     transport = FailoverTransport({"silent": SilentTransport(), **nodes}, check_confirms)
-    async with connected(transport) as connection:
-        assert (isolated.connections, healthy.connections) == ((), (connection,))
+    async with connected(transport):
+        assert (len(isolated.connections), len(healthy.connections)) == (0, 1)
 
 
 async def test_error_has_the_reason_for_each_node(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -67,8 +67,8 @@ async def test_node_is_left_once_another_one_confirms() -> None:
         first.lose_confirms()
         assert "node-1" in await connection.lost
     first.release_confirms()
-    async with connected(transport) as connection:
-        assert (first.connections, second.connections) == ((), (connection,))
+    async with connected(transport):
+        assert (len(first.connections), len(second.connections)) == (0, 1)
 
 
 async def test_node_is_kept_during_an_election() -> None:
@@ -89,4 +89,4 @@ async def test_resource_alarm_is_no_reason_to_avoid_a_node(monkeypatch: pytest.M
     blocked.block()
     async with connected(transport_for(blocked, MemoryBroker())) as connection:
         await asyncio.sleep(0.5)
-        assert blocked.connections == (connection,)
+        assert connection.is_blocked

@@ -60,8 +60,13 @@ async def record() -> list[Line]:
         await publish("player.back", {"player_id": "p1"})
         await harness.start_turn("in-grace", "t2/1", turn_seconds=1)
         await harness.start_turn("house-rules", "t3/1", turn_seconds=1, policy="house")
-        discard = {"kind": "discard", "cards": ["As", "Kd", "7d"], "variant": "crazy-pineapple"}
-        await harness.start_turn("discarding", "t4/1", **discard)
+        await harness.start_turn(
+            "discarding",
+            "t4/1",
+            kind="discard",
+            cards=["As", "Kd", "7d"],
+            variant="crazy-pineapple",
+        )
         await publish("card.chosen", {"hand_id": "h1", "card": "Kd"}, subject="t4/1")
         await harness.start_turn("paused", "t5/1")
         await publish("table.paused", {}, subject="t5")
