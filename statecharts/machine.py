@@ -32,7 +32,7 @@ from statecharts.model.presence import Presence, find_presence
 from statecharts.model.seat import Seat
 from statecharts.model.step import Cause, Change, Step, TimerFired, trigger_of
 from statecharts.model.turn import Turn
-from statecharts.notation import Guard, Node, Transition
+from statecharts.notation import Guard, Node, Transition, transitions_of
 from statecharts.policies.policy import Policy
 
 ABANDONED = "abandoned"
@@ -41,6 +41,16 @@ ABANDONED = "abandoned"
 _PATH_NAMES = {name: ".".join(node.name for node in path) for name, path in PATHS.items()}
 _LEAVES = {_PATH_NAMES[state]: state for state in State}
 _TIMERS = {state: PATHS[state][-1].timer for state in State}
+_TIMEOUTS = {
+    state: [
+        transition
+        for node in reversed(PATHS[state])
+        for transition in transitions_of(node)
+        if transition.signal is Signal.TIMEOUT
+    ]
+    for state in OPEN_STATES
+}
+"""The transitions that each state's timer can take, in order of priority."""
 _DEPARTURES = (Admission.PLAYER_LEFT, Admission.TABLE_CLOSED, Admission.DEPARTURE_RECORDED)
 _FIRST_STATES = (State.ACTING, State.DISCARDING)
 
@@ -93,8 +103,8 @@ class Outcome(Struct, frozen=True):
         effects = [item for item in self.effects if with_routine or not self.is_routine(item)]
         if not effects:
             return []
-        forecast = forecast_decision(self.seat, self.context)
-        messages = [self._to_message(effect, forecast) for effect in effects]
+        act_by = forecast_deadline(self.seat, self.context)
+        messages = [self._to_message(effect, act_by) for effect in effects]
         if (trace := self.trace) is None or (span_id := self.span_id) is None:
             return [*messages]
         # An event's trace applies to all messages, and a turn's only to those about that turn.
@@ -106,7 +116,7 @@ class Outcome(Struct, frozen=True):
             for message in messages
         ]
 
-    def _to_message(self, effect: Change | TurnOutput, forecast: DecisionMade | None) -> TurnOutput:
+    def _to_message(self, effect: Change | TurnOutput, act_by: int | None) -> TurnOutput:
         if not isinstance(effect, Change):
             return effect
         turn = effect.turn
@@ -124,7 +134,7 @@ class Outcome(Struct, frozen=True):
             to=effect.target,
             trigger=self.trigger,
             until=effect.until,
-            act_by=forecast.at if forecast and effect.until is not None else None,
+            act_by=None if effect.until is None else act_by,
             connected=effect.presence is Presence.CONNECTED,
             time_bank_used_ms=turn.bank_used // MILLISECOND if ends_time else None,
             budget_left_ms=effect.budget_left_ms,
@@ -191,6 +201,18 @@ def forecast_decision(seat: Seat, context: ShardContext) -> DecisionMade | None:
         seat = step(seat, TimerFired(due), due, seat.turn.policy, context).seat
         if seat.turn and seat.turn.decision:
             return seat.turn.decision
+    return None
+
+
+def forecast_deadline(seat: Seat, context: ShardContext) -> int | None:
+    """Return the time of `forecast_decision`, or None. This saves the step that would decide."""
+    while seat.turn and (due := seat.deadline) is not None:
+        timer, policy = TimerFired(due), seat.turn.policy
+        view = Step(seat, timer, due, due, policy, context, context.table)
+        taken = next(item for item in _TIMEOUTS[seat.state] if _holds(item.guards, view))
+        if taken.target is State.AUTO_ACTION or seat.timer_trigger is Trigger.AWAY_TIMER:
+            return due
+        seat = step(seat, timer, due, policy, context).seat
     return None
 
 

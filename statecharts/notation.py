@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
+from functools import cached_property
 
 from statecharts.base.states import Signal, State
 from statecharts.model.step import Step
@@ -81,7 +82,7 @@ class Node:
             yield from ((self, *path) for path in child.walk())
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(frozen=True)
 class Transition:
     """A route from a state, through any choices, to its target."""
 
@@ -101,7 +102,7 @@ class Transition:
         assert not isinstance(target, Choice)  # noqa: S101 - `transitions_of` expands choices
         return target
 
-    @property
+    @cached_property
     def guards(self) -> tuple[Guard, ...]:
         """The guards of all branches."""
         return tuple(guard for branch in self.branches for guard in branch.when)

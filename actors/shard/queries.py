@@ -1,7 +1,7 @@
 """The state of a seat, as reported in the reply to `table.query`."""
 
 from statecharts.base.time import to_rfc3339
-from statecharts.machine import forecast_decision
+from statecharts.machine import forecast_deadline
 from statecharts.messages.outputs import SeatState
 from statecharts.model.context import ShardContext
 from statecharts.model.presence import Presence
@@ -13,7 +13,7 @@ def describe_seat(seat: Seat, context: ShardContext, *, with_decision: bool) -> 
     turn = seat.turn
     if turn is None:
         return SeatState(seat=seat.number, state=seat.state, seq=seat.seq)
-    forecast = forecast_decision(seat, context)
+    act_by = forecast_deadline(seat, context)
     decision = turn.decision if with_decision else None
     return SeatState(
         seat=seat.number,
@@ -25,6 +25,6 @@ def describe_seat(seat: Seat, context: ShardContext, *, with_decision: bool) -> 
         engine=turn.engine,
         connected=seat.presence() is Presence.CONNECTED,
         until=None if seat.deadline is None else to_rfc3339(seat.deadline),
-        act_by=to_rfc3339(forecast.at) if forecast else None,
+        act_by=None if act_by is None else to_rfc3339(act_by),
         decision=decision.with_trace(turn.trace).cloudevent() if decision else None,
     )

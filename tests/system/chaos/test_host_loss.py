@@ -162,7 +162,9 @@ async def check_copies(game: Game, reader_url: str, archive: Archive) -> None:
     connection = await RabbitTransport(reader_url).connect()
     try:
         await connection.consume("reader.decisions", collect, prefetch=65_535)
-        await until(lambda: copies.keys() == game.decisions.keys() and len(archived()) >= len(copies))
+        await until(
+            lambda: copies.keys() == game.decisions.keys() and len(archived()) >= len(copies)
+        )
     finally:
         await connection.close()
     assert all(len(bodies) == 1 for bodies in copies.values())
