@@ -149,7 +149,7 @@ class Timeline:
     phases: Mapping[Phase, tuple[int, int]]
 
     def pick_time(self, phase: Phase, window: Window, rng: random.Random) -> int:
-        """Pick a random time, rounded to the millisecond resolution of broker timestamps."""
+        """Pick a random time, rounded to the millisecond."""
         start, end = self.phases[phase]
         time = start + (end - start) * rng.uniform(*window)
         return round(time / MILLISECOND) * MILLISECOND

@@ -13,9 +13,11 @@ from statistics import mean
 from actors.cli.run import tune_garbage_collector
 from actors.policy import load_bundled
 from actors.shard import audit_messages
-from actors.shard.shard import Shard
+from actors.shard.late_reports import LateReport
+from actors.shard.shard import Observation, Shard, raise_errors
+from actors.shard.timeline import Timeline
 from actors.worker.journal import records
-from actors.worker.messages import output_message, should_publish
+from actors.worker.messages import output_message
 from statecharts.base.time import MILLISECOND, SECOND
 from statecharts.messages.events import decode
 from tests.bench import baselines, harness
@@ -35,9 +37,15 @@ class Pipeline:
         tune_garbage_collector()
         self.seconds = defaultdict[str, float](float)
         self.audit_bytes = 0
+        self._records: list[Timeline | LateReport] = []
         self._shard = Shard(
-            load_bundled(), record_histories=True, skip_uneventful=True, all_changes=False
+            load_bundled(), histories="eventful", all_changes=False, observer=self._observe
         )
+
+    def _observe(self, observation: Observation) -> None:
+        raise_errors(observation)
+        if isinstance(observation, Timeline | LateReport):
+            self._records.append(observation)
 
     def process(self, events: Iterable[TimedEvent], batch_size: int = COMMIT_BATCH_SIZE) -> None:
         remaining = iter(events)
@@ -56,10 +64,8 @@ class Pipeline:
                     raise BenchmarkError(f"the shard rejected an event: {result.rejection}")
                 outputs += result.outputs
         with self._stage("audit encoding"):
-            published = (item for item in outputs if should_publish(item, all_changes=False))
-            audit = audit_messages.collect(
-                map(output_message, published), self._shard.drain_timelines()
-            )
+            audit = audit_messages.collect(map(output_message, outputs), self._records)
+            self._records.clear()
             messages = audit_messages.encode(audit, self._shard.policies.by_digest)
         with self._stage("journal encoding"):
             outbox = tuple(map(records.OutboxEntry, count(), messages))

@@ -32,9 +32,7 @@ async def test_decisions_match_simulate(broker: Broker) -> None:
         [hand for hand in hand_history.load_bundled_hands() if hand.name.startswith("edge_cases")]
     )
     transport, clock = RabbitTransport(broker.url), SystemClock()
-    options = Options(
-        trust_broker_timestamps=broker.node.version.startswith("4."), outage_threshold_seconds=60
-    )
+    options = Options(outage_threshold_seconds=60)
     worker = Worker(transport, policies, clock, options, create_logger("json", "error"))
     stop, recorder = asyncio.Event(), RunRecorder()
     async with asyncio.TaskGroup() as tasks:

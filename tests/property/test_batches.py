@@ -9,7 +9,7 @@ import json
 import re
 from collections.abc import Iterable, Sequence
 from contextlib import suppress
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, field
 
 import structlog
 from hypothesis import example, given
@@ -19,21 +19,20 @@ from msgspec import structs
 from actors.broker.slots import BROADCAST_KEY, routing_key
 from actors.broker.topology import EVENTS
 from actors.broker.transport import Delivery, Message
-from actors.shard.shard import Shard
 from actors.shard.snapshots import ShardSnapshot
 from actors.worker.journal import Record
-from actors.worker.mailbox import Received
 from actors.worker.options import Options
 from actors.worker.processor import DeliveryProcessor
 from actors.worker.telemetry.metrics import Metrics
 from actors.worker.ticks import Ticker
-from statecharts.base.time import MILLISECOND, SECOND
+from statecharts.base.time import SECOND
 from statecharts.messages.batches import Batch, is_batch, split
 from statecharts.messages.errors import EventRejectedError
 from statecharts.messages.events import decode
 from tests.property.harness import POLICIES, START, encode_event
 from tests.property.model import ModelEvent
 from tests.property.strategies import SEAT_EVENTS
+from tests.support.clock import VirtualClock
 from tests.support.messages import BODIES, JSON_VALUES
 from tests.support.snapshots import dump, load
 from tests.support.telemetry import counts
@@ -62,7 +61,6 @@ class Group:
     bodies: Sequence[tuple[bytes, bool]]
     """Each message, and whether it begins a new batch."""
     key: str
-    has_broker_timestamp: bool
     fails_over: bool
     """Whether a new worker then takes over and receives the whole group again."""
 
@@ -76,7 +74,6 @@ GROUPS = st.lists(
         ),
         KEYS,
         st.booleans(),
-        st.booleans(),
     ),
     max_size=6,
 )
@@ -86,8 +83,7 @@ GROUPS = st.lists(
 class ShardOwner:
     """A delivery processor and the messages that it has published."""
 
-    options: Options
-    now: int = START
+    clock: VirtualClock = field(default_factory=lambda: VirtualClock(START))
     published: list[Message] = field(default_factory=list)
     metrics: Metrics = field(default_factory=Metrics)
     dedup_keys: tuple[str, ...] = ()
@@ -96,36 +92,29 @@ class ShardOwner:
         self.restore(Record(ShardSnapshot({}, {})))
 
     def restore(self, record: Record) -> None:
-        shard = Shard(POLICIES, max_clock_lag=2 * SECOND, record_histories=True)
-        self.processor = DeliveryProcessor(shard, self.options, LOG, self.metrics, record, self.now)
-        self.ticker = Ticker("owner")
+        options = Options(all_changes=True, audit_all_turns=True)
+        self.processor = DeliveryProcessor(POLICIES, options, LOG, self.metrics, record)
+        self.ticker = Ticker("owner", self.clock, 3 * SECOND, None, 0)
 
     def tick(self) -> None:
         """Deliver a clock tick."""
-        tick = self.ticker.next(self.now)
-        self.processor.arrivals.tick_sent(self.now)
-        message = tick.message(QUEUE)
+        message = self.ticker.next(QUEUE)
         self.process([Delivery(1, "", QUEUE, message.body, kind=message.kind)])
 
     def process(self, deliveries: Iterable[Delivery]) -> None:
         for delivery in deliveries:
-            self.published += self.processor.process(
-                Received(self.now, 0, delivery), self.now, self.ticker
-            )
+            self.published += self.processor.process(delivery, self.clock.now(), self.ticker)
         self.dedup_keys += self.processor.drain_dedup_keys()
         self.processor.report_committed()
 
     def snapshot(self) -> str:
         """Return the shard's state and its completed turn histories as JSON."""
-        watermark = self.processor.arrivals.watermark
-        snapshot = replace(self.processor.shard.snapshot(), watermark=watermark)
-        timelines = [timeline.as_json() for timeline in self.processor.shard.drain_timelines()]
+        snapshot = self.processor.shard.snapshot()
+        timelines = [record.as_json() for record in self.processor.audit]
         return BATCH_ERROR_PREFIX.sub("", json.dumps([dump(snapshot), timelines]))
 
     def fail_over(self) -> None:
-        snapshot = replace(
-            self.processor.shard.snapshot(), watermark=self.processor.arrivals.watermark
-        )
+        snapshot = self.processor.shard.snapshot()
         loaded = load(json.loads(json.dumps(dump(snapshot))), POLICIES.by_digest)
         heartbeat = self.processor.last_heartbeat
         self.restore(
@@ -181,14 +170,10 @@ def to_batches(bodies: Sequence[tuple[bytes, bool]]) -> list[bytes]:
     ]
 
 
-@given(GROUPS, st.booleans())
-@example(
-    groups=[Group(0, [(b"\0", True)], BROADCAST_KEY, has_broker_timestamp=False, fails_over=False)],
-    trust_timestamps=False,
-)
-def test_batch_is_equivalent_to_single_events(groups: list[Group], trust_timestamps: bool) -> None:
-    options = Options(trust_broker_timestamps=trust_timestamps)
-    batched, unbatched = ShardOwner(options), ShardOwner(options)
+@given(GROUPS)
+@example([Group(0, [(b"\0", True)], BROADCAST_KEY, fails_over=False)])
+def test_batch_is_equivalent_to_single_events(groups: list[Group]) -> None:
+    batched, unbatched = ShardOwner(), ShardOwner()
     batched.tick()
     unbatched.tick()
     for group in groups:
@@ -196,13 +181,9 @@ def test_batch_is_equivalent_to_single_events(groups: list[Group], trust_timesta
             (unbatched, [body for body, _ in group.bodies]),
             (batched, to_batches(group.bodies)),
         ):
-            owner.now += group.wait * SECOND
-            headers = (
-                {"timestamp_in_ms": owner.now // MILLISECOND} if group.has_broker_timestamp else {}
-            )
+            owner.clock.advance(group.wait * SECOND)
             deliveries = [
-                Delivery(tag, EVENTS, group.key, body, headers=headers)
-                for tag, body in enumerate(bodies, 1)
+                Delivery(tag, EVENTS, group.key, body) for tag, body in enumerate(bodies, 1)
             ]
             owner.process(deliveries)
             if group.fails_over:
@@ -216,7 +197,7 @@ def test_batch_is_equivalent_to_single_events(groups: list[Group], trust_timesta
         assert batched.output() == unbatched.output()
         assert batched.snapshot() == unbatched.snapshot()
     for owner in (batched, unbatched):
-        owner.now += 120 * SECOND
+        owner.clock.advance(120 * SECOND)
         owner.tick()
     assert batched.output() == unbatched.output()
     assert batched.snapshot() == unbatched.snapshot()
@@ -226,7 +207,6 @@ def test_batch_is_equivalent_to_single_events(groups: list[Group], trust_timesta
     )
     assert counts(batched.metrics.rejections) == counts(unbatched.metrics.rejections)
     assert counts(batched.metrics.decisions) == counts(unbatched.metrics.decisions)
-    assert not batched.processor.shard.internal_errors
     assert (
         counts(batched.metrics.internal_errors).total()
         == counts(unbatched.metrics.internal_errors).total()

@@ -310,12 +310,16 @@ class Oracle:
 
     def _check_not_early(self, queue: str, arrivals: list[Arrival], replay: Replay) -> None:
         """Check that no decision is earlier in real time than it would be without faults."""
-        baseline = end_without_faults(self._world.plan, arrivals)
+        plan = self._world.plan
+        baseline = end_without_faults(plan, arrivals)
         for turn, at in replay.decided.items():
             # To a fast clock, a punctual start looks delayed.
-            lost = min(max(0, replay.clock_errors[turn]), MAX_CLOCK_LAG)
-            if turn in baseline and at + lost < baseline[turn]:
-                times = f"{_elapsed(at)} instead of {_elapsed(baseline[turn])}"
+            earliest = at + min(max(0, replay.clock_errors[turn]), MAX_CLOCK_LAG)
+            if earliest >= baseline.get(turn, 0):
+                continue
+            so_far = [arrival for arrival in arrivals if arrival.at <= at]
+            if earliest < (expected := end_without_faults(plan, so_far).get(turn, 0)):
+                times = f"{_elapsed(at)} instead of {_elapsed(expected)}"
                 self._report(f"{queue}: {turn} was decided early, at {times}")
 
     def _normalize(self, events: Iterable[dict[str, Any]]) -> dict[str, list[str]]:

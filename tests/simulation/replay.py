@@ -8,7 +8,8 @@ from dataclasses import dataclass
 from actors.broker.transport import Message
 from actors.policy.simulate import END_OF_TIME
 from actors.shard.shard import Shard, Verdict
-from statecharts.base.states import OPEN_STATES
+from actors.shard.storms import DISCONNECT_TRIGGERS
+from statecharts.base.states import OPEN_STATES, State, Trigger
 from statecharts.messages.events import Event
 from statecharts.messages.outputs import DecisionMade, Output, SeatChanged
 from statecharts.messages.payloads import TurnStarted
@@ -63,16 +64,29 @@ class Replay:
 
 
 def end_without_faults(plan: Plan, arrivals: Iterable[Arrival]) -> dict[TurnKey, int]:
-    """Return when each turn is decided or closed if every event is processed without delay."""
-    shard, outputs = Shard(plan.policies), []
+    """Return when each turn is decided or closed if every event is processed without delay.
+
+    Missing information gives a player extra time, and a delayed worker may not miss it. Heartbeats
+    are therefore left out, as are turns with a disconnect that is reported after a timer expired.
+    """
+    shard, outputs, uncertain = Shard(plan.policies), [], set()
     for arrival in arrivals:
-        if arrival.event:
-            outputs += shard.fire(arrival.at)
-            outputs += shard.apply(arrival.event, arrival.at).outputs
+        if (event := arrival.event) is None or event.name is Trigger.GATEWAY_HEARTBEAT:
+            continue
+        outputs += shard.fire(arrival.at)
+        if event.name in DISCONNECT_TRIGGERS:
+            uncertain |= {
+                (seat.table_id, seat.turn.turn_id)
+                for seat in (actor.seat for actor in shard._store.affected_actors(event))
+                if seat.turn and seat.state in (State.TIME_BANK, State.BUFFER)
+                if event.timestamp <= seat.turn.clock.instant(seat.turn.end)
+            }
+        outputs += shard.apply(event, arrival.at).outputs
     return {
         (output.table_id, output.turn_id): output.at
         for output in (*outputs, *shard.fire(END_OF_TIME))
         if isinstance(output, SeatChanged)
         and output.from_ in OPEN_STATES
         and output.to not in OPEN_STATES
+        and (output.table_id, output.turn_id) not in uncertain
     }

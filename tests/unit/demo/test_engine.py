@@ -75,7 +75,6 @@ def play(engine: Engine) -> tuple[RunRecorder, list[Output]]:
         else:
             recorder.on_output(event.cloudevent())
             outputs.append(event)
-    assert not shard.internal_errors
     return recorder, outputs
 
 
