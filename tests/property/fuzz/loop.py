@@ -95,8 +95,8 @@ class WorkerTarget:
         message = Message(EVENTS, routing_key(turn_id), json.dumps(body).encode(), user="engine")
         await self._senders["engine"].publish(message)
         await settle()
-        for _ in range(4):
-            harness.clock.advance(300_000)
+        for _ in range(5):  # The turn time and the buffer.
+            harness.clock.advance(900_000)
             await settle()
         decisions = [decision for decision in harness.decisions() if decision[0] == turn_id]
         if len(decisions) != 1 or decisions[0][1:3] != ("check", "turn-timeout"):

@@ -115,9 +115,7 @@ async def test_each_step_has_a_span() -> None:
     start = spans["step turn.started"]
     assert parent(start) == "1" * 16
     assert start.kind is SpanKind.CONSUMER
-    attributes = span_attributes(start)
-    assert attributes.pop("waited_ms") == 0
-    assert attributes == {
+    assert span_attributes(start) == {
         "table": "t1", "seat": 1, "turn": "u1", "trigger": "turn.started", "event_id": "e0",
         "verdict": "applied", "transition": "turn-begins", "from": "idle", "to": "acting",
     }  # fmt: skip
