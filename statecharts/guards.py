@@ -16,10 +16,11 @@ def uncovered_reason(step: Step) -> str | None:
 
 
 def _is_present(step: Step) -> bool:
-    """Return whether a timeout is the player's own, rather than the result of a disconnect."""
-    if step.seat.presence() is Presence.CONNECTED:
-        return True
-    return step.turn.grace is None and presence_at_end(step) is Presence.CONNECTED
+    """Return whether a timeout counts as the player's own: no disconnect is known to explain it."""
+    presence = step.seat.presence()
+    if step.turn.grace:
+        return presence is Presence.CONNECTED
+    return presence is not Presence.DISCONNECTED or presence_at_end(step) is Presence.CONNECTED
 
 
 def is_unknown(step: Step) -> bool:
@@ -86,7 +87,7 @@ check_forbidden = Guard("nothing to call",
     possible=lambda policy: policy.free_check == "never")
 check_waited = Guard("after extra time", _check_has_waited,
     possible=lambda policy: policy.free_check == "after_grace" or _holds(policy))
-nothing_in_pot = Guard("nothing in the pot",
+nothing_in_pot = Guard("facing a bet, nothing in the pot",
     lambda step: step.turn.stakes.bet and not step.turn.stakes.contributed
         and step.turn.policy.grace_eligibility != "nothing",
     possible=lambda policy: policy.grace_eligibility != "nothing")
@@ -94,7 +95,7 @@ nothing_in_pot = Guard("nothing in the pot",
 # The player
 connected = Guard("connected", lambda step: step.seat.presence() is Presence.CONNECTED)
 disconnected = Guard("disconnected", entitlements.is_disconnected)
-present = Guard("connected", _is_present)
+present = Guard("not disconnected", _is_present)
 unknown = Guard("gateway silent", is_unknown)
 away = Guard("marked away", lambda step: step.turn.away_at is not None,
     possible=lambda policy: policy.away_status != "not_offered")
@@ -123,6 +124,8 @@ had_grace = Guard("grace period expired", lambda step: step.turn.grace is not No
     possible=lambda policy: policy.grace or _holds(policy))
 no_grace_offered = Guard("facing a bet", lambda step: not step.turn.policy.grace,
     possible=lambda policy: not policy.grace, certain=lambda policy: not policy.grace)
+grace_used_up = Guard("no grace time left", lambda _: True,
+    possible=lambda policy: policy.can_use_up_grace)
 forfeited = Guard("disconnected before the turn",
     lambda step: step.turn.stakes.bet and not step.turn.grace
         and entitlements.qualifies_for_grace(step.turn) and entitlements.forfeits_grace(step),
