@@ -2,10 +2,19 @@
 
 from __future__ import annotations
 
+import asyncio
+
+import pytest
+
 from actors import policy as policies
-from actors.admin.doctor import check_policies
+from actors.admin.doctor import (
+    check_policies,
+    run_checks,
+)
 from actors.admin.findings import CheckContext, Level
-from actors.broker.memory import MemoryBroker, MemoryTransport
+from actors.broker.memory import MemoryBroker, MemoryConnection, MemoryTransport
+from actors.broker.topology import LAYOUT, Layout
+from actors.broker.transport import Message, PublishResult
 from actors.shard.shard import Shard
 from actors.worker.options import Options
 from statecharts.base.time import SECOND
@@ -20,6 +29,7 @@ from tests.support.histories import (
     TimedEvent,
     play,
 )
+from tests.support.workers import running_worker
 
 
 def context(seconds: float = 120, policy_set: Policies | None = None) -> CheckContext:
@@ -33,6 +43,27 @@ def context(seconds: float = 120, policy_set: Policies | None = None) -> CheckCo
 def with_custom_default(name: str = "night") -> Policies:
     policy = policies.parse(f"name: {name}\ngrace: [{{seconds: 9}}]\n", "custom.yaml")
     return Policies({**policies.load_bundled().by_name, policy.name: policy}, policy.name)
+
+
+async def test_stalled_shards_are_named_when_streams_do_not_respond(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    publish = MemoryConnection.publish
+
+    async def without_leader(connection: MemoryConnection, message: Message) -> PublishResult:
+        if message.routing_key in {LAYOUT, Layout(1, 3).journal(1)}:
+            await asyncio.Event().wait()
+        return await publish(connection, message)
+
+    async with running_worker(shards=3) as harness:
+        await harness.stop()
+        monkeypatch.setattr(MemoryConnection, "publish", without_leader)
+        checks = run_checks(
+            {"node": MemoryTransport(harness.broker)}, context()._replace(timeout=2)
+        )
+        errors = {each.check: each.message async for each in checks if each.level is Level.ERROR}
+    assert errors["shards"].endswith(": 1")
+    assert "workers" in errors["timeout"]
 
 
 async def test_unknown_policy_is_a_warning() -> None:
