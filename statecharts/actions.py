@@ -39,7 +39,7 @@ def open_turn(step: Step) -> None:
     """Start the turn's clock at the event's date, unless that would cost the player much time."""
     start, event, seat, context = step.payload(TurnStarted), step.event, step.seat, step.context
     _record_start(step, start)
-    clock = TurnClock(max(step.date, step.at - context.max_clock_lag))
+    clock = TurnClock(min(max(step.date, step.at - context.max_clock_lag), step.at))
     seat.turn = turn = Turn(
         start.turn_id,
         start.hand_id,
@@ -49,7 +49,7 @@ def open_turn(step: Step) -> None:
         step.table.recipient(event.source, step.date),
         step.source,
         step.date,
-        event.timestamp - step.date,
+        max(0, event.timestamp - step.at),
         *start_hashes(event),
         engine_connected=start.connected,
         stakes=_stakes(start, step.policy) if isinstance(start, BettingTurn) else _NO_STAKES,

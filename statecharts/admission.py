@@ -321,9 +321,7 @@ def sync_pauses(step: Step) -> None:
     """Stop the turn's clock for the table's pauses."""
     turn, table = step.turn, step.table
     if table.pauses or table.paused_at is not None:
-        # A pause seems to end in the future if the shard's time has been set back since.
-        pauses = ((min(start, step.at), min(end, step.at)) for start, end in table.pauses)
-        clock = turn.clock.stop(pause for pause in pauses if pause[1] > turn.clock.started)
+        clock = turn.clock.stop(pause for pause in table.pauses if pause[1] > turn.clock.started)
         turn.clock = replace(clock, paused_at=table.paused_at)
 
 
@@ -389,7 +387,7 @@ def _is_after_turn_end(step: Step) -> bool:
     """Return whether a report arrived in the buffer, or is dated after a turn end that is due."""
     state, turn = step.seat.state, step.turn
     return state is State.BUFFER or (
-        state in TURN_TIME_STATES and turn.clock.reading(step.date) > turn.end
+        state in TURN_TIME_STATES and turn.clock.reading(min(step.date, step.at)) > turn.end
     )
 
 
@@ -414,7 +412,7 @@ def _update_sessions(step: Step) -> Sessions:
             # The shard dates the loss of the sessions by the gateway's last heartbeat.
             known = step.context.resets.get(source, ())
             same = (reset for reset in known if reset.timestamp == event.timestamp)
-            reset = next(same, None) or SessionReset.of(event, step.at, step.date)
+            reset = next(same, None) or SessionReset.of(event, step.at, step.date, step.date)
             step.date = reset.end.date
             return tuple(presence.reset(session, reset) for session in sessions)
         case Trigger.GATEWAY_EXPIRED:

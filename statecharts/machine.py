@@ -16,8 +16,9 @@ from transitions.extensions.nesting import HierarchicalMachine, NestedState
 from statecharts.actions import header
 from statecharts.admission import Admission, admit, forget_departed
 from statecharts.base.states import OPEN_STATES, Signal, State, Trigger
-from statecharts.base.time import MILLISECOND
+from statecharts.base.time import MILLISECOND, date_event
 from statecharts.chart import CHART, PATHS, TRANSITIONS
+from statecharts.messages.events import Event
 from statecharts.messages.outputs import (
     DecisionMade,
     Output,
@@ -149,7 +150,7 @@ def step(seat: Seat, cause: Cause, at: int, policy: Policy, context: ShardContex
     Raises:
         EventRejectedError: If the event cannot be applied.
     """
-    date = min(getattr(cause, "timestamp", at), at)
+    date = date_event(cause.timestamp, at, context.latest_date) if isinstance(cause, Event) else at
     draft = Step(copy(seat), cause, at, date, policy, context, context.table)
     draft.seat.turn = seat.turn and copy(seat.turn)
     admission = admit(draft)

@@ -231,6 +231,7 @@ def repartition(restored: Iterable[Record], new: Layout) -> list[Record]:
             max(snapshot.watermark for snapshot in snapshots),
             gateways=merge_gateways(item for snapshot in snapshots for item in snapshot.gateways),
             last_tick=min(snapshot.last_tick for snapshot in snapshots),
+            latest_date=max(snapshot.latest_date for snapshot in snapshots),
         ),
         dedup_keys=tuple(dict.fromkeys(key for record in old for key in record.dedup_keys)),
         dedup_window=sum(record.dedup_window for record in old),

@@ -70,14 +70,14 @@ class GatewayMonitor:
         return gateway is not None and gateway.status is not GatewayStatus.LIVE
 
     def record_heartbeat(
-        self, event: Event, arrival: int, last_tick: int, outages: tuple[Interval, ...]
+        self, event: Event, arrival: int, date: int, last_tick: int, outages: tuple[Interval, ...]
     ) -> bool:
         """Renew a gateway's TTL. Return False if the heartbeat is a duplicate or outdated.
 
         Raises:
             EventRejectedError: If `MAX_GATEWAYS` other gateways are live.
         """
-        timestamp, last = min(event.timestamp, arrival), self._gateways.get(event.source)
+        timestamp, last = date, self._gateways.get(event.source)
         if last is None:
             self._make_room(event)
         elif timestamp <= last.timestamp or event.timestamp == last.published:
@@ -88,7 +88,7 @@ class GatewayMonitor:
             if timestamp < last.outdated[0] + CLOCK_STEP_EVIDENCE:
                 return False
         ttl = from_seconds(event.payload(GatewayHeartbeat).ttl_seconds)
-        start = max(timestamp, last_tick)
+        start = max(min(timestamp, arrival), last_tick)
         seen_at, expires_at = max(timestamp, start - ttl), TurnClock(start, outages).instant(ttl)
         previous = last.seen_at if last and last.status is GatewayStatus.LIVE else None
         gateway = Gateway(event.source, event.id, timestamp, seen_at, ttl, expires_at, previous)

@@ -28,7 +28,7 @@ from statecharts import machine
 from statecharts.admission import Admission
 from statecharts.base.digests import digest64
 from statecharts.base.states import OPEN_STATES, State, Trigger
-from statecharts.base.time import MILLISECOND, SECOND
+from statecharts.base.time import MILLISECOND, SECOND, date_event
 from statecharts.machine import Outcome
 from statecharts.messages.errors import EventRejectedError, RejectionCode
 from statecharts.messages.events import Event
@@ -129,6 +129,7 @@ class Shard:
         self.watermark = 0
         """The latest arrival time processed."""
         self._last_tick = 0
+        self._latest_date = 0
 
     def __len__(self) -> int:
         """Return the number of seats in memory."""
@@ -168,6 +169,8 @@ class Shard:
             self.record_rejection(rejection, arrival, event)
             outputs.append(build_rejection_notice(rejection, arrival))
             return EventResult(Verdict.REJECTED, outputs, rejection.detail, rejection)
+        finally:
+            self._latest_date = max(self._latest_date, self._date(event, arrival))
         if admission is not None and admission.is_ignored:
             return EventResult(Verdict.IGNORED, outputs, admission.description)
         return EventResult(Verdict.APPLIED, outputs)
@@ -236,6 +239,9 @@ class Shard:
             self.outages = tuple((first + offset, last + offset) for first, last in self.outages)
             self.watermark, self._last_tick = self.watermark + offset, self._last_tick + offset
             self.storms.shift(offset)
+            for table_id, table in self._store.tables.items():
+                if (shifted := table.state.shift(offset)) != table.state:
+                    self._store.update_table(table_id, shifted)
             self.gateways.apply_outage(start, end)
         else:
             stopped_until = max([start, *(last for _, last in self.outages)])
@@ -261,9 +267,12 @@ class Shard:
 
     def _apply(self, event: Event, arrival: int, outputs: list[Output]) -> Admission | None:
         """Apply an event. Return how it was admitted, unless it is a new table or gateway event."""
+        date = self._date(event, arrival)
         if event.name is Trigger.GATEWAY_HEARTBEAT:
             was_down = self.gateways.is_down(event.source)
-            if not self.gateways.record_heartbeat(event, arrival, self._last_tick, self.outages):
+            if not self.gateways.record_heartbeat(
+                event, arrival, date, self._last_tick, self.outages
+            ):
                 return Admission.DUPLICATE
             if not was_down:
                 return None
@@ -271,7 +280,7 @@ class Shard:
         actors = self._store.register_arrival(event, arrival)
         if not self._update_shared_state(event, arrival):
             for actor in actors:
-                seat, date = actor.seat, min(event.timestamp, arrival)
+                seat = actor.seat
                 context = self._context(seat.table_id)
                 self._record(
                     actor, Outcome(seat, seat, context, event, arrival, date, Admission.DUPLICATE)
@@ -289,6 +298,9 @@ class Shard:
             self.gateways.record_connect(event.source, arrival, self.outages)
         return None if event.seat is None else admissions[0]
 
+    def _date(self, event: Event, arrival: int) -> int:
+        return date_event(event.timestamp, arrival, self._latest_date)
+
     def _update_shared_state(self, event: Event, arrival: int) -> bool:
         """Apply an event to table or gateway state. Return False if it is known to be redundant."""
         if event.name is Trigger.GATEWAY_RESET:
@@ -300,7 +312,7 @@ class Shard:
             return False
         if event.seat is not None:
             return True
-        updated = apply_table_event(table, event, arrival)
+        updated = apply_table_event(table, event, arrival, self._latest_date)
         self._store.update_table(event.table_id, updated)
         return updated is not table
 
@@ -308,8 +320,8 @@ class Shard:
         known = self._resets.get(digest64(event.gateway), ())
         if any(reset.timestamp == event.timestamp for reset in known):
             return False
-        lost_at = self.gateways.record_reset(event, min(event.timestamp, arrival))
-        reset = SessionReset.of(event, arrival, lost_at)
+        date = self._date(event, arrival)
+        reset = SessionReset.of(event, arrival, date, self.gateways.record_reset(event, date))
         self._resets.pop(reset.source, None)
         recent = sorted([*known, reset], key=lambda item: item.date)
         self._resets[reset.source] = tuple(recent[-MAX_RESETS:])
@@ -430,7 +442,13 @@ class Shard:
     def _context(self, table_id: str) -> ShardContext:
         table, storms = self._store.tables[table_id].state, self.storms.recent
         return ShardContext(
-            table, self._resets, self.outages, storms, self._last_tick, self.max_clock_lag
+            table,
+            self._resets,
+            self.outages,
+            storms,
+            self._last_tick,
+            self.max_clock_lag,
+            self._latest_date,
         )
 
     def _actors(self, states: Collection[State] = tuple(State)) -> Iterable[SeatActor]:
@@ -477,6 +495,7 @@ class Shard:
         self._resets = snapshot.resets_by_gateway()
         self.outages = snapshot.outages
         self.watermark, self._last_tick = snapshot.watermark, snapshot.last_tick
+        self._latest_date = snapshot.latest_date
 
     def _build_snapshot(self, seats: Seats, tables: Tables) -> ShardSnapshot:
         return ShardSnapshot(
@@ -490,6 +509,7 @@ class Shard:
             storms=self.storms.recent,
             gateways=self.gateways.snapshot(),
             last_tick=self._last_tick,
+            latest_date=self._latest_date,
         )
 
 

@@ -57,6 +57,7 @@ class ShardSnapshot:
         storms: Recent disconnect storms.
         gateways: The gateways that send heartbeats.
         last_tick: The time up to which deadlines have fired.
+        latest_date: The latest date of any event.
     """
 
     seats: Mapping[SeatKey, SnapshotEntry[Seat] | None]
@@ -69,6 +70,7 @@ class ShardSnapshot:
     storms: tuple[Storm, ...] = ()
     gateways: tuple[Gateway, ...] = ()
     last_tick: int = 0
+    latest_date: int = 0
 
     def resets_by_gateway(self) -> dict[int, tuple[SessionReset, ...]]:
         """Return `resets`, grouped by the digest of their gateway."""
@@ -153,4 +155,11 @@ def load_metadata(
 def build_context(snapshot: ShardSnapshot, table: Table) -> ShardContext:
     """Return the context needed to step one of the table's seats outside a shard."""
     resets = snapshot.resets_by_gateway()
-    return ShardContext(table, resets, snapshot.outages, snapshot.storms, snapshot.last_tick)
+    return ShardContext(
+        table,
+        resets,
+        snapshot.outages,
+        snapshot.storms,
+        snapshot.last_tick,
+        latest_date=snapshot.latest_date,
+    )

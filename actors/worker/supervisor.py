@@ -230,7 +230,10 @@ class ShardSupervisor:
         self._lease = Lease(context, self._queue, self._slots, journal, consumer, mailbox)
         try:
             await self._lease.hold(
-                self._release, self._on_live, self._set_stalled, check_writable=self._lost_last_lease
+                self._release,
+                self._on_live,
+                self._set_stalled,
+                check_writable=self._lost_last_lease,
             )
         except LeaseLostError as lost:
             self._lost_last_lease = True

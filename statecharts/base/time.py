@@ -59,3 +59,12 @@ def to_datetime(instant: int) -> datetime:
 def from_seconds(seconds: float) -> int:
     """Convert seconds to the nearest whole number of microseconds."""
     return round(seconds * SECOND)
+
+
+def date_event(timestamp: int, arrival: int, latest_date: int) -> int:
+    """Return an event's *date*, which orders it: its timestamp, capped at its arrival time.
+
+    After the shard's time has been set back, the cap stays above the dates already given.
+    Otherwise new events would seem outdated, and duplicates new.
+    """
+    return min(timestamp, arrival if latest_date <= arrival else latest_date + 1)

@@ -54,3 +54,5 @@ class ShardContext(Struct, frozen=True):
     last_tick: int | None = None
     """The time up to which deadlines have fired. None means up to each event's arrival."""
     max_clock_lag: int = MAX_CLOCK_LAG
+    latest_date: int = 0
+    """The latest date of any event so far."""

@@ -75,10 +75,10 @@ class SessionReset(Stored, frozen=True):
     end: SessionEnd
 
     @classmethod
-    def of(cls, event: Event, arrival: int, lost_at: int) -> Self:
+    def of(cls, event: Event, arrival: int, date: int, lost_at: int) -> Self:
         """Convert an event, given when the gateway lost its sessions."""
         end = SessionEnd(lost_at, arrival, GATEWAY_RESET)
-        return cls(digest64(event.gateway), event.timestamp, min(event.timestamp, arrival), end)
+        return cls(digest64(event.gateway), event.timestamp, date, end)
 
 
 class Session(Stored, frozen=True):

@@ -10,6 +10,7 @@ from msgspec.structs import replace
 
 from statecharts.base.digests import digest64
 from statecharts.base.states import Trigger
+from statecharts.base.time import date_event
 from statecharts.messages.events import Event
 from statecharts.messages.payloads import HandEnded, ProtectionReset, TurnPayload
 from statecharts.model import accounts
@@ -95,6 +96,15 @@ class Table(Stored, frozen=True):
         """Return the recipient for a turn of `engine`, given the date of its start."""
         return self.claim.engine if self.claim and self.claim.date >= started else engine
 
+    def shift(self, offset: int) -> "Table":
+        """Return the same table for a shard whose time has been moved by `offset`."""
+        return replace(
+            self,
+            pauses=tuple((start + offset, end + offset) for start, end in self.pauses),
+            paused_at=self.paused_at and self.paused_at + offset,
+            repeated_pause=self.repeated_pause and self.repeated_pause + offset,
+        )
+
     def has_seen(self, event: Event) -> bool:
         """Return whether an event repeats one that `remember` has stored."""
         return any(
@@ -114,23 +124,25 @@ class Table(Stored, frozen=True):
         return replace(self, future_events=known[-MAX_FUTURE_EVENTS:])
 
 
-def apply_table_event(table: Table, event: Event, arrival: int) -> Table:
+def apply_table_event(table: Table, event: Event, arrival: int, latest_date: int = 0) -> Table:
     """Apply a table-level event, such as `hand.ended` or `table.paused`.
 
     Args:
         table: The state before the event.
         event: The event.
         arrival: Its arrival time.
+        latest_date: The latest date of any earlier event, if arrival times can decrease.
 
     Returns:
         The new state, or `table` itself if the event is a duplicate, outdated or of another type.
     """
-    source, date, updated = digest64(event.source), min(event.timestamp, arrival), table
+    source, updated = digest64(event.source), table
+    date = date_event(event.timestamp, arrival, latest_date)
     match event.name:
         case Trigger.HAND_ENDED:
             return _end_hand(table, event.payload(HandEnded), source, date)
         case Trigger.TABLE_PAUSED | Trigger.TABLE_RESUMED:
-            updated = _pause_or_resume(table, event, arrival)
+            updated = _pause_or_resume(table, event, arrival, date)
         case Trigger.TABLE_CLAIMED if not table.claim or date > table.claim.date:
             updated = replace(table, claim=Claim(event.source, date))
         case Trigger.TABLE_CLOSED:
@@ -180,18 +192,18 @@ def _add_ended_hand(table: Table, hand: int) -> Table:
     return replace(table, ended_hands=hands, hand_watermarks=watermarks)
 
 
-def _pause_or_resume(table: Table, event: Event, arrival: int) -> Table:
+def _pause_or_resume(table: Table, event: Event, arrival: int, date: int) -> Table:
     """Apply a pause or resume. The latest from a source counts, and a resume wins a tie."""
     source, resumed = digest64(event.source), event.name is Trigger.TABLE_RESUMED
-    date, is_future = min(event.timestamp, arrival), event.timestamp > arrival
+    is_future, start = event.timestamp > date, min(date, arrival)
     known = {item.source: item for item in table.pause_events}
     last = known.pop(source, PauseEvent(source, -1, resumed=True))
     if not is_future and (last.date, last.resumed) >= (date, resumed):
-        return table if resumed else _repeat_pause(table, date)
+        return table if resumed else _repeat_pause(table, start)
     # A future timestamp proves nothing, so it must not make the next resume look outdated.
     latest = PauseEvent(source, last.date + 1 if is_future else date, resumed)
     table = replace(table, pause_events=(*known.values(), latest)[-MAX_SOURCES:])
-    return _resume(table, arrival) if resumed else _pause(table, date)
+    return _resume(table, arrival) if resumed else _pause(table, start)
 
 
 def _pause(table: Table, date: int) -> Table:
