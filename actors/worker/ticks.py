@@ -82,11 +82,12 @@ class Ticker:
         for start, size in self._clock.steps[self._steps_followed :]:
             self._steps_followed += 1
             self._outages.append(Outage(start, start + size))
-            self._last_sent += size
             self._last_confirm += size
-            self._running_until += size
-            for body in self._in_flight:
-                self._in_flight[body] += size
+            if size < 0:  # The shard's past moves too. A forward step only leaves a gap after it.
+                self._last_sent += size
+                self._running_until += size
+                for body in self._in_flight:
+                    self._in_flight[body] += size
         return now
 
     def due(self, deadline: int | None) -> int:
