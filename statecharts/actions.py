@@ -60,6 +60,8 @@ def open_turn(step: Step) -> None:
     )
     if outages := [outage for outage in context.outages if outage[1] > clock.started]:
         turn.clock, turn.had_outage = clock.stop(outages), True
+    elif context.last_tick and max(step.date, context.last_tick) < clock.started:
+        turn.had_outage = True  # A backlog delayed the start, which also moves the end.
     sync_pauses(step)
     for extension in seat.extensions:  # an extension may arrive before the start
         if extension.turn == digest64(start.turn_id):
@@ -291,7 +293,7 @@ def decide(step: Step) -> None:
     # A grace period that counts from the disconnect may have run out within the turn.
     if not turn.grace and turn.away_at is None and (period := _chargeable_period(step)):
         _charge(step, *period)
-    if verdict.action is Action.ALL_IN and not is_unknown(step):
+    if verdict.action is Action.ALL_IN and not (is_unknown(step) or entitlements.is_in_doubt(step)):
         _use_protection(step)
     if policy.consecutive_grace_seconds and presence is Presence.DISCONNECTED:
         _spend(step, step.account.after_disconnected_turn(step.at))

@@ -333,14 +333,15 @@ def _admit_pause(step: Step) -> Admission:
 
 
 def _admit_outage(step: Step, outage: Outage) -> Admission:
-    if step.seat.state not in OPEN_STATES:
+    if step.seat.state not in OPEN_STATES or outage.start <= outage.end <= step.turn.clock.started:
         return Admission.NOT_AFFECTED
     turn = step.turn
     if outage.end < outage.start:
         turn.clock = turn.clock.shift(outage.end - outage.start)
         turn.skew += outage.start - outage.end
     elif outage.end > turn.clock.started:
-        turn.clock, turn.had_outage = turn.clock.stop([(outage.start, outage.end)]), True
+        turn.clock = turn.clock.stop([(outage.start, outage.end)])
+    turn.had_outage = True  # a new owner's slow clock can hide the length of a handover
     return Admission.OUTAGE
 
 

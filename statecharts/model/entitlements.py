@@ -188,7 +188,8 @@ def _disconnect_reading(step: Step) -> int:
     session = last_ended_session(step.seat.sessions, step.seat.player)
     if session is None or session.end is None:  # only the engine reported it
         return 0
-    date = session.end.counts_from(turn.policy.report_wait)
+    # After a handover or a step of the shard's clock, the gateway's dates may not be comparable.
+    date = session.end.counts_from(0 if turn.had_outage else turn.policy.report_wait)
     return min(turn.end, _full_clock(step).reading(date))
 
 

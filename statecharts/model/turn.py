@@ -107,6 +107,7 @@ class Turn(Struct, array_like=True, gc=False):
     presence_at_end: Presence = Presence.CONNECTED
     """What has been reported about the end of the turn. It changes only in the player's favour."""
     had_outage: bool = False
+    """Whether an outage, a change of the shard's time or a backlog may have moved the end."""
     disconnects: int = 0
     """How often the player ceased to be connected, including at the start of the turn."""
     reconnects: int = 0
