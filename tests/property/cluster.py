@@ -6,7 +6,7 @@ The backend's clocks are right. Times are milliseconds of real time since `START
 from collections import deque
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, replace
-from typing import NamedTuple
+from typing import NamedTuple, TypeVar
 
 from actors.broker.clock import ClockStep
 from actors.broker.transport import Delivery, Message
@@ -80,6 +80,7 @@ class Overload:
 
 
 Fault = BrokerDown | Handover | Step | HeartbeatGap | Duplicates | Overload
+FaultT = TypeVar("FaultT", bound=Fault)
 
 
 class Result(NamedTuple):
@@ -91,8 +92,9 @@ class Result(NamedTuple):
     decision: DecisionMade | None
     bank_used: int
     budget_left: int
+    start_arrival: int
     start_error: int
-    """How far the worker's clock was ahead when it started the turn."""
+    """When the worker processed the start of the turn, and how far its clock was then ahead."""
     outages: list[Outage]
 
 
@@ -150,7 +152,8 @@ class Cluster:
     ) -> None:
         self.now = 0
         self.faults = faults
-        self.agenda = deque(sorted(_of(Handover | Step, faults), key=lambda fault: fault.at))
+        changes = (fault for fault in faults if isinstance(fault, Handover | Step))
+        self.agenda = deque(sorted(changes, key=lambda fault: fault.at))
         self.backend = deque(enqueue_times(events, faults))
         self.queue = deque[tuple[int, ModelEvent | Message]]()
         """Events and ticks, with the earliest time at which each is processed."""
@@ -158,7 +161,8 @@ class Cluster:
         self.ticker: Ticker | None = None
         self.unconfirmed: Message | None = None
         self.last_tick: int | None = None
-        self.owned_from = self.start_error = 0
+        self.owned_from = 0
+        self.start = 0, 0
         self.outages: list[Outage] = []
 
     def run(self) -> Result:
@@ -228,7 +232,7 @@ class Cluster:
         result = apply_event(self.shard, event, arrival)
         assert result.rejection is None, item
         if event.type == "turn.started" and result.outputs:
-            self.start_error = self.clock.offset
+            self.start = self.now, self.clock.offset
         return result.outputs
 
     def _result(self, outputs: list[Output]) -> Result | None:
@@ -237,9 +241,7 @@ class Cluster:
             if isinstance(change, SeatChanged) and change.time_bank_used_ms is not None:
                 ended, by_player = self.clock.real_time(change.at), change.trigger == "turn.acted"
                 used, left = change.time_bank_used_ms, change.budget_left_ms or 0
-                return Result(
-                    ended, by_player, decision, used, left, self.start_error, self.outages
-                )
+                return Result(ended, by_player, decision, used, left, *self.start, self.outages)
         return None
 
     def _next_time(self) -> int:
@@ -251,5 +253,5 @@ class Cluster:
         return min(time for time in times if time > self.now)
 
 
-def _of(kind, faults):
+def _of(kind: type[FaultT], faults: Iterable[Fault]) -> list[FaultT]:
     return [fault for fault in faults if isinstance(fault, kind)]

@@ -149,14 +149,98 @@ def uses_protection(policy: Policy, result: Result) -> bool:
 
 
 def check_no_loss(policy: Policy, play: Play, *faults: Fault) -> None:
-    faulty = run(policy, play, *faults)
-    early = min(max(0, faulty.start_error), MAX_CLOCK_LAG)
-    normal = [run(policy, replace(play, starts=play.starts - lost)) for lost in {0, early}]
-    assert faulty.by_player or any(not n.by_player and faulty.ended >= n.ended for n in normal), (
-        "time"
+    """Assert that the faults cost nothing, apart from the counter-examples at the end."""
+    if policy.grace_starts_at == "disconnect":
+        has_gap = any(isinstance(fault, HeartbeatGap) for fault in faults)
+        play = replace(
+            play, extended=None, sockets=without_crashes(play) if has_gap else play.sockets
+        )
+    if any(map(is_undetected, faults)):
+        play = replace(play, sockets=without_late_reports(play))
+    faulty, normal = run(policy, play, *faults), run(policy, play)
+    tolerance = 0
+    if faulty.start_error:
+        starts = max(TURN_START - faulty.start_error, faulty.start_arrival - MAX_CLOCK_LAG)
+        starts = min(starts, faulty.start_arrival)
+        assert starts >= TURN_START - MAX_CLOCK_LAG
+        if starts < (play.acts or NEVER):
+            normal = run(policy, replace(play, starts=starts))
+        if policy.grace_starts_at == "disconnect":
+            tolerance = min(max(0, faulty.start_error), policy.report_wait // MILLISECOND)
+
+    if not faulty.by_player:
+        assert not normal.by_player or faulty.ended >= normal.ended - tolerance, "time"
+        assert faulty.ended >= normal.ended - tolerance, "time"
+    if faulty.start_error and (faulty.ended > normal.ended or action(faulty) != action(normal)):
+        return
+    assert min(faulty.bank_used, play.bank) <= normal.bank_used, "bank"
+    assert faulty.budget_left >= normal.budget_left - tolerance, "budget"
+    assert uses_protection(policy, faulty) <= uses_protection(policy, normal), "protection"
+
+
+def action(result: Result) -> str | None:
+    return result.decision.action if result.decision else None
+
+
+def is_undetected(fault: Fault) -> bool:
+    """Return whether a fault delays ticks without being an outage."""
+    return isinstance(fault, Overload) or (
+        isinstance(fault, BrokerDown) and fault.length < THRESHOLD
     )
-    assert faulty.bank_used <= max(n.bank_used for n in normal), "bank"
-    assert faulty.budget_left >= min(n.budget_left for n in normal), "budget"
-    assert uses_protection(policy, faulty) <= any(uses_protection(policy, n) for n in normal), (
-        "protection"
+
+
+def without_crashes(play: Play) -> list[Socket]:
+    return [
+        socket._replace(cause="closed") if socket.cause in ("crash", "restart") else socket
+        for socket in play.sockets
+    ]
+
+
+def without_late_reports(play: Play) -> list[Socket]:
+    return [
+        socket._replace(cause="closed") if socket.cause in ("ping-timeout", "restart") else socket
+        for socket in play.sockets
+    ]
+
+
+def longest_stop(play: Play, faults: Sequence[Fault]) -> int:
+    """Return for how much real time the turn's clock may stop."""
+    stopped = play.pause[1] if play.pause else 0
+    for fault in faults:
+        if isinstance(fault, BrokerDown | Handover):
+            stopped += TICK_INTERVAL + fault.length + THRESHOLD
+        if play.pause and isinstance(fault, Handover | Step):
+            # To a worker whose clock is ahead, the pause looks backdated.
+            stopped += max(0, fault.offset if isinstance(fault, Handover) else fault.size)
+    return stopped
+
+
+def check_bound(policy: Policy, play: Play, *faults: Fault) -> Result:
+    """Assert that the turn ends within its timers, extension and the policy's allowance."""
+    result = run(policy, play, *faults)
+    allowance = policy.allowance(TURN_TIME * MILLISECOND) // MILLISECOND
+    running_time = TURN_TIME + play.bank + (EXTENSION if play.extended else 0) + allowance
+    if not result.by_player:
+        assert result.ended <= result.start_arrival + running_time + longest_stop(play, faults), (
+            "bound"
+        )
+    return result
+
+
+def check_connected(policy: Policy, play: Play, *faults: Fault) -> None:
+    play = replace(
+        play,
+        sockets=[Socket(2000, NEVER, "closed", sole=False)],
+        acts=None,
+        extended=None,
+        pause=None,
     )
+    faults = tuple(fault for fault in faults if not isinstance(fault, HeartbeatGap))
+    faulty, normal = run(policy, play, *faults), run(policy, play)
+    assert faulty.ended <= normal.ended + longest_stop(play, faults), "connected"
+
+
+def check_all(policy, play, *faults):
+    check_no_loss(policy, play, *faults)
+    check_bound(policy, play, *faults)
+    check_connected(policy, play, *faults)
