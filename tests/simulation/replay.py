@@ -79,7 +79,6 @@ def end_without_faults(plan: Plan, arrivals: Iterable[Arrival]) -> dict[TurnKey,
                 (seat.table_id, seat.turn.turn_id)
                 for seat in (actor.seat for actor in shard._store.affected_actors(event))
                 if seat.turn and seat.state in (State.TIME_BANK, State.BUFFER)
-                if event.timestamp <= seat.turn.clock.instant(seat.turn.end)
             }
         outputs += shard.apply(event, arrival.at).outputs
     return {
