@@ -78,15 +78,19 @@ draw = Guard("draw", lambda step: step.turn.kind == "draw",
     possible=lambda policy: policy.covers_draws)
 card_chosen = Guard("card chosen", lambda step: step.turn.choice and step.turn.choice.card)
 can_check = Guard("can check", lambda step: not step.turn.stakes.bet)
+free_check = Guard("can check", can_check.test,
+    possible=lambda policy: policy.free_check != "never")
 checks_at_once = Guard("can check",
     lambda step: step.turn.kind == "betting" and not step.turn.stakes.bet
         and step.turn.policy.free_check == "at_turn_end",
     possible=lambda policy: policy.free_check == "at_turn_end")
-check_forbidden = Guard("nothing to call",
+check_forbidden = Guard("nothing to call, no free check",
     lambda step: not step.turn.stakes.bet and step.turn.policy.free_check == "never",
     possible=lambda policy: policy.free_check == "never")
 check_waited = Guard("after extra time", _check_has_waited,
-    possible=lambda policy: policy.free_check == "after_grace" or _holds(policy))
+    possible=lambda policy: policy.free_check == "after_grace" or _holds(policy),
+    certain=lambda policy: policy.free_check == "after_grace"
+        and (policy.grace_eligibility, policy.disconnected_before_turn) == ("nothing", "same"))
 nothing_in_pot = Guard("facing a bet, nothing in the pot",
     lambda step: step.turn.stakes.bet and not step.turn.stakes.contributed
         and step.turn.policy.grace_eligibility != "nothing",
@@ -95,25 +99,27 @@ nothing_in_pot = Guard("facing a bet, nothing in the pot",
 # The player
 connected = Guard("connected", lambda step: step.seat.presence() is Presence.CONNECTED)
 disconnected = Guard("disconnected", entitlements.is_disconnected)
-present = Guard("not disconnected", _is_present)
+present = Guard("not disconnected", _is_present,
+    possible=lambda policy: policy.on_connected_timeout != "engine" or policy.grace
+        or _holds(policy))
 unknown = Guard("gateway silent", is_unknown)
 away = Guard("marked away", lambda step: step.turn.away_at is not None,
     possible=lambda policy: policy.away_status != "not_offered")
 checks_if_away = Guard("can check",
     lambda step: not step.turn.stakes.bet and step.turn.policy.away_status == "check_else_fold",
     possible=lambda policy: policy.away_status == "check_else_fold")
-left_to_engine = Guard("connected",
+left_to_engine = Guard("not disconnected",
     lambda step: step.turn.policy.on_connected_timeout == "engine" and _is_present(step)
         and not _is_protected(step),
     possible=lambda policy: policy.on_connected_timeout == "engine")
 
 # Time that the player is owed
-has_bank = Guard("time bank", entitlements.has_bank)
+has_bank = Guard("has a time bank", entitlements.has_bank)
 in_bank = Guard("in the time bank", lambda step: step.turn.in_bank)
 has_buffer = Guard("events may be in transit", entitlements.buffer_length,
     possible=lambda policy: policy.buffer or (policy.report_wait and policy.favours_disconnected),
     certain=_always_buffers)
-no_fixed_buffer = Guard("no buffer before the grace period",
+no_fixed_buffer = Guard("no fixed buffer",
     lambda step: not step.turn.policy.buffer,
     possible=lambda policy: not policy.buffer, certain=lambda policy: not policy.buffer)
 grace_owed = Guard("grace period owed", entitlements.is_owed_grace,
@@ -122,7 +128,7 @@ minimum_owed = Guard("reconnected just before the turn ended", entitlements.is_o
     possible=lambda policy: policy.min_after_reconnect)
 had_grace = Guard("grace period expired", lambda step: step.turn.grace is not None,
     possible=lambda policy: policy.grace or _holds(policy))
-no_grace_offered = Guard("facing a bet", lambda step: not step.turn.policy.grace,
+no_grace_offered = Guard("no grace period offered", lambda step: not step.turn.policy.grace,
     possible=lambda policy: not policy.grace, certain=lambda policy: not policy.grace)
 grace_used_up = Guard("no grace time left", lambda _: True,
     possible=lambda policy: policy.can_use_up_grace)
@@ -139,5 +145,5 @@ protected = Guard("all-in protection", _is_protected,
 storm = Guard("disconnect storm", entitlements.is_owed_hold, possible=_holds)
 no_storm = Guard("no disconnect storm", lambda step: not entitlements.storm_hold(step),
     certain=lambda policy: not _holds(policy))
-held = Guard("storm hold", lambda step: step.grace.is_held, possible=_holds)
+held = Guard("held before", lambda step: step.grace.is_held, possible=_holds)
 # fmt: on

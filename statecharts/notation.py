@@ -35,7 +35,7 @@ class Timer:
     """Returns the reading of the turn's clock at which it expires."""
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(frozen=True, slots=True, eq=False)
 class Branch:
     """One way to respond to a signal. The first whose guards all hold is taken."""
 

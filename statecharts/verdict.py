@@ -53,8 +53,8 @@ VERDICTS = (
 
     # The player is disconnected and has nothing to call (clause I.i)
     _row([when.check_forbidden], Action.FOLD, Rule.NO_FREE_CHECK, "free_check"),
-    _row([when.can_check, when.check_waited], Action.CHECK, Rule.CHECK_AFTER_GRACE, "free_check"),
-    _row([when.can_check], Action.CHECK, Rule.CHECK_AVAILABLE, "free_check"),
+    _row([when.free_check, when.check_waited], Action.CHECK, Rule.CHECK_AFTER_GRACE, "free_check"),
+    _row([when.free_check], Action.CHECK, Rule.CHECK_AVAILABLE, "free_check"),
 
     # The player is disconnected and faces a bet (clauses I.ii.A and I.ii.B)
     _row([when.had_grace], Action.FOLD, Rule.GRACE_EXPIRED, "grace"),

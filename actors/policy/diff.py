@@ -4,6 +4,7 @@ from collections.abc import Iterator, Mapping
 from typing import NamedTuple
 
 from actors.policy.descriptions import HEADINGS, describe_section
+from statecharts.diagrams.graph import reachable_verdicts
 from statecharts.policies.policy import Policy
 from statecharts.policies.rules import Rule
 
@@ -99,29 +100,4 @@ def _affected_rules(key: str, a: Policy, b: Policy) -> tuple[Rule, ...]:
 
 def possible_rules(policy: Policy) -> frozenset[Rule]:
     """Return the rules that decisions under a policy can carry."""
-    is_grace_conditional = (
-        policy.grace_eligibility != "nothing" or policy.disconnected_before_turn != "same"
-    )
-    has_storm_hold = policy.storm.hold_seconds > 0
-    conditions = {
-        Rule.CHECK_AVAILABLE: policy.free_check == "at_turn_end"
-        or (policy.free_check == "after_grace" and is_grace_conditional),
-        Rule.NOTHING_IN_POT: bool(policy.grace) and policy.grace_eligibility != "nothing",
-        Rule.GRACE_EXPIRED: bool(policy.grace) or has_storm_hold,
-        Rule.TURN_TIMEOUT: bool(policy.grace)
-        or has_storm_hold
-        or policy.on_connected_timeout != "engine",
-        Rule.AWAY_BEFORE_TURN: policy.disconnected_before_turn != "same",
-        Rule.NO_GRACE: not policy.grace,
-        Rule.CHECK_AFTER_GRACE: policy.free_check == "after_grace"
-        or (has_storm_hold and policy.free_check == "at_turn_end"),
-        Rule.NO_FREE_CHECK: policy.free_check == "never",
-        Rule.CHOSEN_CARD: True,
-        Rule.RIGHTMOST_CARD: True,
-        Rule.BRING_IN_POSTED: policy.covers_bring_ins,
-        Rule.STOOD_PAT: policy.covers_draws,
-        Rule.GRACE_USED_UP: policy.can_use_up_grace,
-        Rule.ALL_IN_PROTECTED: policy.all_in_protection is not None,
-        Rule.AWAY_STATUS: policy.away_status != "not_offered",
-    }
-    return frozenset(rule for rule, is_possible in conditions.items() if is_possible)
+    return frozenset(verdict.rule for verdict in reachable_verdicts(policy))

@@ -3,7 +3,7 @@
 import re
 import textwrap
 from collections import defaultdict
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from html import escape
 
 from statecharts.base.states import State
@@ -14,21 +14,23 @@ from statecharts.diagrams.labels import VERDICT_COLUMNS
 _TEXT = "#1f2933"
 _MUTED = "#5c6770"
 _ACCENT = "#0b57a4"
+_FRAME = "#c3ccd5"
 _FILL = "#f4f6f8"
 _CHANGE_COLORS = {Change.ADDED: "#0b6e4f", Change.REMOVED: "#b3261e", Change.RETIMED: "#a15c00"}
 
-_COLUMNS = 28
+_COLUMNS = 32
 """The length at which text is wrapped in states and on arrows."""
 _SEQUENCE = (
     *(State.IDLE, State.ACTING, State.TIME_BANK, State.DISCARDING, "end_of_turn", State.BUFFER),
-    *("extra_time", State.DISCONNECTION_GRACE, State.STORM_HOLD, State.RETURNED, "grace", "open"),
+    *("extra_time", State.DISCONNECTION_GRACE, State.RETURNED, State.STORM_HOLD, "grace", "open"),
     State.AUTO_ACTION,
 )
 """The order in which time runs, from top to bottom."""
 _SPACER = '<tr><td height="3"></td></tr>'
 _NOTATION = (
-    "Arrows: signal [guard] / action. A comma means AND. An arrow from a frame applies to every "
-    "state in it. Timers are blue."
+    "Arrows read: signal [guard] / action. A comma means AND. Numbered guards are tried in order.",
+    "An arrow from a frame applies to every state in it. A state's timer, in blue, sends timeout.",
+    "The engine sends close when the player acts, a decision is applied or the turn is cancelled.",
 )
 _DIFF_KEY = ", ".join(change.value + change.name.lower() for change in _CHANGE_COLORS)
 
@@ -37,7 +39,7 @@ def to_dot(graph: Graph) -> str:
     """Return DOT source. A node's `id` names its state, and an edge's its transitions."""
     statements = [
         'graph [fontname="Arial", nodesep=0.3, ranksep=0.25, pad=0.15, compound=true, labeljust=l]',
-        f'node [fontname="Arial", fontsize=14, shape=box, fillcolor="{_FILL}"]',
+        f'node [fontname="Arial", fontsize=15, shape=box, fillcolor="{_FILL}"]',
         'edge [fontname="Arial", arrowsize=0.8]',
         f'initial [shape=point, width=0.15, color="{_TEXT}", fillcolor="{_TEXT}"]',
         *(_dot_vertex(graph, vertex) for vertex in graph.children(None)),
@@ -86,13 +88,15 @@ def _dot_vertex(graph: Graph, vertex: Vertex) -> str:
     title = vertex.change.value + name
     if vertex.is_choice:
         label = title.replace("_", " ")
-        return f'{name} [shape=diamond, margin=0.02, color="{color}", label="{label}"]'
-    heading = _font(title, color, size=17, bold=True)
+        return f'{name} [shape=diamond, margin=0.03, color="{color}", label="{label}"]'
+    heading = _font(title, color, size=18, bold=True)
     if children := graph.children(name):
         label = _table([_row(f"{heading}  {_font(vertex.details[0].label, _MUTED)}")])
         content = "".join(f"{_dot_vertex(graph, child)}; " for child in children)
-        style = f'style=rounded, color="{color}", margin=14, label=<{label}>'
-        return f"subgraph cluster_{name} {{ graph [{style}]; {content}}}"
+        # Arrows enter a nested frame from above, so its label is below.
+        position, border = "b" if vertex.parent else "t", _CHANGE_COLORS.get(vertex.change, _FRAME)
+        style = f'style=rounded, color="{border}", penwidth=2, margin=14, labelloc={position}'
+        return f"subgraph cluster_{name} {{ graph [{style}, label=<{label}>]; {content}}}"
     has_verdicts = name == State.AUTO_ACTION
     rows = [_row(heading, "center")]
     for detail in vertex.details:
@@ -121,7 +125,7 @@ def _dot_verdicts(verdicts: Sequence[Row]) -> str:
     if not any(row.cells[-1] for row in verdicts):
         rows = [cells[:-1] for cells in rows]
     lines = ("".join(f'<td align="left">{cell}</td>' for cell in cells) for cells in rows)
-    style = f'border="0" cellborder="1" cellspacing="0" cellpadding="4" color="{_MUTED}"'
+    style = f'border="0" cellborder="1" cellspacing="0" cellpadding="5" color="{_FRAME}"'
     return f"<table {style}>{''.join(f'<tr>{line}</tr>' for line in lines)}</table>"
 
 
@@ -136,21 +140,33 @@ def _dot_arrow(graph: Graph, edges: Sequence[Edge]) -> str:
         attributes.append(f"label=<{_table(rows)}>")
     if first.is_recovery:
         attributes.append("style=dashed")
+    source, target = first.source, first.target
+    inner = [child.name for child in graph.children(source) if not child.is_choice]
+    if target in inner:  # Graphviz cannot draw an arrow from a frame to its own content
+        sources = [name for name in inner if name != target]
+    elif inner:  # it connects only nodes, but can clip the arrow at the frame around one
+        is_upward = _leads_back(source, target)
+        attributes.append(f"{'lhead' if is_upward else 'ltail'}=cluster_{source}")
+        sources = [_outermost_leaf(graph, source, min if is_upward else max)]
+    else:
+        sources = [source]
     # An arrow that leads back is reversed for the layout, so that time runs from top to bottom.
-    leads_back = _SEQUENCE.index(first.target) < _SEQUENCE.index(first.source)
-    source = first.source
-    if children := [child.name for child in graph.children(source) if not child.is_choice]:
-        # Graphviz connects only nodes, but can clip an arrow at the frame around one.
-        source = children[0] if leads_back else max(children, key=_SEQUENCE.index)
-        while graph.children(source):
-            source = graph.children(source)[-1].name
-        is_inner = first.target in children
-        if is_inner:
-            source = next(child for child in children if child != first.target)
-        attributes.append(f"{'lhead' if leads_back else 'ltail'}=cluster_{first.source}")
-    if leads_back:
-        return f"{first.target} -> {source} [dir=back, {', '.join(attributes)}]"
-    return f"{source} -> {first.target} [{', '.join(attributes)}]"
+    return "; ".join(
+        f"{target} -> {name} [dir=back, {', '.join(attributes)}]"
+        if _leads_back(name, target)
+        else f"{name} -> {target} [{', '.join(attributes)}]"
+        for name in sources
+    )
+
+
+def _leads_back(source: str, target: str) -> bool:
+    return _SEQUENCE.index(target) < _SEQUENCE.index(source)
+
+
+def _outermost_leaf(graph: Graph, name: str, select: Callable[..., str]) -> str:
+    while children := graph.children(name):
+        name = select((child.name for child in children), key=_SEQUENCE.index)
+    return name
 
 
 def _dot_label(edge: Edge) -> Iterator[str]:
@@ -161,7 +177,7 @@ def _dot_label(edge: Edge) -> Iterator[str]:
         parts = re.split(r"(?<=,) |(?<=\w) (?=\[)| (?=/)", edge.label)
     lines = [_font(line, color) for part in parts for line in textwrap.wrap(part, _COLUMNS)]
     if edge.clause:
-        lines.append(_font(edge.clause, _MUTED, size=13, italic=True))
+        lines.append(_font(f"({edge.clause})", _MUTED, size=13))
     yield from map(_row, lines)
     if lines:
         yield _SPACER
@@ -171,21 +187,18 @@ def _dot_legend(graph: Graph) -> str:
     has_recovery = any(edge.is_recovery for edge in graph.edges)
     lines = [
         *([_DIFF_KEY] if graph.is_diff else []),
-        _NOTATION,
-        "Dashed arrows are recovery paths, for outages and delayed events. They take priority."
+        *_NOTATION,
+        "Dashed arrows are recovery paths, for outages and delayed events."
         if has_recovery
         else "Recovery paths for outages and delayed events are shown by: seatwarden diagram --all",
     ]
-    rows = [_font(graph.title, _TEXT, size=17, bold=True)]
+    rows = [_font("", _TEXT), _font(graph.title, _TEXT, size=18, bold=True)]
     rows += [_font(line, _MUTED, size=13) for line in lines]
     return f"<{_table(map(_row, rows))}>"
 
 
-def _font(
-    text: str, color: str, size: int = 14, *, bold: bool = False, italic: bool = False
-) -> str:
-    content = escape(text or " ")
-    content = f"<b>{content}</b>" if bold else f"<i>{content}</i>" if italic else content
+def _font(text: str, color: str, size: int = 15, *, bold: bool = False) -> str:
+    content = f"<b>{escape(text)}</b>" if bold else escape(text or " ")
     return f'<font color="{color}" point-size="{size}">{content}</font>'
 
 

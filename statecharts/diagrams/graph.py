@@ -1,7 +1,7 @@
 """The part of the statechart that applies under a policy, independent of layout and format."""
 
 from collections import defaultdict
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from difflib import SequenceMatcher
 from enum import Enum
@@ -62,12 +62,14 @@ class Edge:
     is_recovery: bool = False
     transition_ids: tuple[str, ...] = field(default=(), compare=False)
     """The transitions that include this branch."""
+    priority: int | None = field(default=None, compare=False)
+    """Its position among the alternatives for a signal, if their order matters."""
     change: Change = Change.NONE
 
     @property
     def label(self) -> str:
-        """The text with the sign of its change."""
-        return self.change.value + self.text
+        """The text with its priority and the sign of its change."""
+        return self.change.value + (f"{self.priority}. " if self.priority else "") + self.text
 
 
 @dataclass(frozen=True)
@@ -132,12 +134,13 @@ def variable_guards(guards: Iterable[Guard], policy: Policy | None) -> list[Guar
 
 
 def _enabled(alternatives: Iterable[_Alternative], policy: Policy | None) -> Iterator[_Alternative]:
-    """Yield the possible alternatives, up to the first that always applies."""
+    """Yield the possible alternatives, except those that an earlier one always overrides."""
+    earlier: list[set[Guard]] = []
     for item in alternatives:
-        if policy is None or all(guard.possible(policy) for guard in item.guards):
+        is_possible = policy is None or all(guard.possible(policy) for guard in item.guards)
+        if is_possible and not any(guards <= set(item.guards) for guards in earlier):
+            earlier.append(set(variable_guards(item.guards, policy)))
             yield item
-            if not variable_guards(item.guards, policy):
-                return
 
 
 # -- Graphs
@@ -157,26 +160,27 @@ def build_graph(policy: Policy | None, *, recovery: bool = False, clauses: bool 
         if transition.target and (recovery or not transition.is_recovery)
     ]
     vertices = {name: _state(name, policy) for name in states_of(transitions)}
-    ids: dict[Edge, list[str]] = defaultdict(list)
-    guarded: set[tuple[str, str]] = set()
+    alternatives: dict[tuple[str, str], dict[Branch, list[str]]] = defaultdict(dict)
     for transition in transitions:
         source, signal = str(transition.source.name), transition.signal.value
         for branch in transition.branches:
             target = _target_name(branch)
             vertices.setdefault(target, Vertex(target, vertices[source].parent, is_choice=True))
-            guard = labels.describe_guards(variable_guards(branch.when, policy), policy)
-            if guard:
-                guarded.add((source, signal))
-            elif (source, signal) in guarded:
-                guard = "else"
-            text = labels.describe_branch(branch, signal, guard)
-            clause = (clauses and branch.clause) or ""
-            ids[Edge(source, target, text, clause, branch.recovery)].append(transition.id)
+            alternatives[source, signal].setdefault(branch, []).append(transition.id)
             source, signal = target, ""
+    edges = [
+        edge
+        for (source, signal), branches in alternatives.items()
+        for edge in _edges(source, signal, branches, policy, clauses=clauses)
+    ]
+    for last in [edge for edge in edges if not edge.text]:  # a choice with only one branch
+        del vertices[last.source]
+        edges.remove(last)
+        edges = [replace(e, target=last.target) if e.target == last.source else e for e in edges]
     return Graph(
         f"Policy {policy.name}" if policy else "All policies",
         tuple(vertices.values()),
-        tuple(replace(edge, transition_ids=tuple(names)) for edge, names in ids.items()),
+        tuple(edges),
         tuple(
             Row(labels.describe_verdict(verdict, policy, clauses=clauses))
             for verdict in reachable_verdicts(policy)
@@ -201,6 +205,32 @@ def build_diff(old_policy: Policy, new_policy: Policy, *, recovery: bool = False
         tuple(_compare_lists(old_rows, new_rows)),
         is_diff=True,
     )
+
+
+def _edges(
+    source: str,
+    signal: str,
+    ids: Mapping[Branch, Sequence[str]],
+    policy: Policy | None,
+    *,
+    clauses: bool,
+) -> Iterator[Edge]:
+    """Yield the edges for a signal or choice, given the transitions that include each branch."""
+    guards = {
+        branch: labels.describe_guards(variable_guards(branch.when, policy), policy)
+        for branch in ids
+    }
+    is_ordered = len({_target_name(branch) for branch in ids if guards[branch]}) > 1
+    for position, (branch, guard) in enumerate(guards.items(), 1):
+        yield Edge(
+            source,
+            _target_name(branch),
+            labels.describe_branch(branch, signal, guard or ("else" if position > 1 else "")),
+            (clauses and branch.clause) or "",
+            branch.recovery,
+            tuple(ids[branch]),
+            position if is_ordered and guard else None,
+        )
 
 
 def _target_name(branch: Branch) -> str:

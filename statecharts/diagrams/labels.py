@@ -55,7 +55,7 @@ def describe_timer(node: Node, policy: Policy | None) -> Iterator[str]:
     elif policy and node.name is State.STORM_HOLD:
         yield f"up to {policy.storm.hold_seconds:g} s"
     else:
-        yield node.timer.label
+        yield f"timer: {node.timer.label}"
 
 
 def describe_settings(node: Node, policy: Policy) -> Iterator[str]:
@@ -93,13 +93,13 @@ def _wording(policy: Policy) -> Mapping[Guard, str]:
     )
     bank_condition = {
         "always": "",
-        "never": "connected",
-        "with_money_in_pot": f"connected or {money}",
-        "if_grace_eligible": eligible and f"connected or ({eligible})",
+        "never": "not disconnected",
+        "with_money_in_pot": f"not disconnected or {money}",
+        "if_grace_eligible": eligible and f"not disconnected or ({eligible})",
     }[policy.time_bank_while_disconnected]
     buffer_cases = ["grace period follows"] if policy.buffer else []
     if policy.buffer_if_connected:
-        buffer_cases.append("connected")
+        buffer_cases.append("not disconnected")
     elif policy.report_wait:
         buffer_cases.append("a disconnect report would matter")
     no_money = f"no {money}" if is_voluntary else "nothing in the pot"
@@ -109,7 +109,7 @@ def _wording(policy: Policy) -> Mapping[Guard, str]:
         guards.nothing_in_pot: f"facing a bet, {no_money}",
         guards.protected: f"not connected, facing a bet, {money}, all-in protection left",
         guards.grace_owed: _all_of(
-            "was not connected at end of turn",
+            "not connected at end of turn",
             eligible,
             policy.disconnected_before_turn == "no_grace" and "was connected in this turn",
             policy.can_use_up_grace and "grace time left",
@@ -145,7 +145,8 @@ def _describe_buffer(policy: Policy) -> Iterator[str]:
             "" if policy.buffer_if_connected else " if disconnected"
         )
     if policy.report_wait:
-        yield f"{policy.report_wait / SECOND:g} s if a disconnect report would matter"
+        condition = " if a disconnect report would matter" if policy.buffer else ""
+        yield f"{policy.report_wait / SECOND:g} s{condition}"
 
 
 def _describe_tiers(policy: Policy) -> Iterator[str]:

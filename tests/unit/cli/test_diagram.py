@@ -42,6 +42,20 @@ def test_selects_the_policy(tmp_path: Path) -> None:
     assert "/ all in" in run("--all").stdout
 
 
+def test_all_adds_recovery_paths() -> None:
+    assert "(recovery)" not in run("--policy", "relax").stdout
+    text = run("--all", "--policy", "relax").stdout
+    assert "(recovery)" in text
+    assert "/ all in" not in text
+
+
+def test_only_the_unmodified_default_policy_cites_clauses(tmp_path: Path) -> None:
+    file = tmp_path / "adda52.yaml"
+    file.write_text("name: adda52\ngrace: [{seconds: 42}]\n")
+    assert "I.ii.B" in run().stdout
+    assert "I.ii.B" not in run("--policy", file).stdout
+
+
 def test_suffix_selects_the_format(tmp_path: Path) -> None:
     assert run("-o", tmp_path / "seat.scxml").exit_code == 0
     assert (tmp_path / "seat.scxml").read_text().startswith("<scxml")
@@ -50,7 +64,7 @@ def test_suffix_selects_the_format(tmp_path: Path) -> None:
 @pytest.mark.parametrize(
     "arguments",
     ["--format pdf", "-o seat.pdf", "-o /nonexistent/seat.mmd", "--policy unknown",
-     "--diff unknown", "--all --policy relax", "--all --diff relax", "--diff relax --format table",
+     "--diff unknown", "--diff relax --format table",
      "--check --policy relax"],
 )  # fmt: skip
 def test_usage_errors(arguments: str) -> None:

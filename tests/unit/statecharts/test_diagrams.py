@@ -6,15 +6,18 @@ import pytest
 from statemachine.io.scxml.processor import SCXMLProcessor
 
 from actors.policy import load_bundled
-from statecharts.base.states import State
-from statecharts.chart import TABLE, TRANSITIONS
+from statecharts.admission import Admission
+from statecharts.base.states import GRACE_STATES, State
+from statecharts.chart import PATHS, TRANSITIONS
 from statecharts.diagrams.drawing import to_dot, to_mermaid
 from statecharts.diagrams.exports import SCXML_NAMESPACE, to_markdown, to_scxml
-from statecharts.diagrams.graph import ANY_STATE, Change, Graph, build_diff, build_graph
+from statecharts.diagrams.graph import Change, Graph, build_diff, build_graph
 from statecharts.policies.policy import Policy
+from statecharts.policies.rules import Rule
 
 ADDA52 = load_bundled().default
-DISCONNECTED = "turn_end_disconnected"
+PARENTS = {name: path[-2].name if path[1:] else None for name, path in PATHS.items()}
+OWED = "[not connected at end of turn, facing a bet, money in the pot]"
 
 
 def make_policy(**keys: object) -> Policy:
@@ -22,47 +25,62 @@ def make_policy(**keys: object) -> Policy:
 
 
 def exits(graph: Graph, source: str) -> dict[str, str]:
-    """Return the target of each ordinary edge from a node, by label."""
-    edges = (edge for edge in graph.edges if edge.source == source and not edge.is_exceptional)
-    return {edge.label: edge.target for edge in edges}
+    """Return the target of each edge from a vertex, by label."""
+    return {edge.label: edge.target for edge in graph.edges if edge.source == source}
 
 
 def timers(graph: Graph, state: State) -> list[str]:
-    (node,) = (node for node in graph.nodes if node.name == state)
-    return [detail.label for detail in node.details if detail.is_timer]
+    (vertex,) = (vertex for vertex in graph.vertices if vertex.name == state)
+    return [detail.label for detail in vertex.details if detail.is_timer]
 
 
 def test_default_policy() -> None:
-    graph = build_graph(ADDA52)
-    assert exits(graph, DISCONNECTED) == {
-        "[can check] / check": "auto_action",
-        "[facing a bet, nothing in the pot] / fold": "auto_action",
-        "[facing a bet, money in the pot]": "buffer",
+    graph = build_graph(ADDA52, clauses=True)
+    assert exits(graph, "end_of_turn") == {
+        "[disconnected, can check]": "auto_action",
+        "[disconnected, facing a bet, nothing in the pot]": "auto_action",
+        "[disconnected, discard]": "auto_action",
+        "[else]": "buffer",
     }
     assert timers(graph, State.BUFFER) == ["3 s"]
+    assert exits(graph, "extra_time") == {OWED: "disconnection_grace", "[else]": "auto_action"}
     assert timers(graph, State.DISCONNECTION_GRACE) == [
         "15 s if pot < 5 big blinds",
         "25 s if pot ≥ 5 big blinds",
     ]
-    assert exits(graph, State.DISCONNECTION_GRACE) == {
-        "timeout / fold": "auto_action",
-        "reconnect": "returned",
-    }
+    assert exits(graph, State.DISCONNECTION_GRACE) == {"reconnect": "returned"}
+    assert exits(graph, "grace") == {"timeout": "auto_action"}
+    assert exits(graph, "open") == {"close": "idle"}
+    assert [row.cells for row in graph.verdicts[-3:]] == [
+        ("can check", "check", "check-available", "I.i"),
+        ("grace period expired", "fold", "grace-expired", "I.ii.B"),
+        ("facing a bet, nothing in the pot", "fold", "nothing-in-pot", "I.ii.A"),
+    ]
+
+
+def test_other_policies_cite_no_clauses() -> None:
+    policy = make_policy(assumed=["free_check"])
+    sources = {row.cells[2]: row.cells[3] for row in build_graph(policy).verdicts}
+    assert (sources["check-available"], sources["grace-expired"]) == ("assumption", "published")
+    for text in (to_mermaid(build_graph(policy)), to_markdown(policy)):
+        assert "I.i" not in text
 
 
 @pytest.mark.parametrize(
     ("keys", "text"),
     [
         ({"all_in_protection": {"uses": 1}}, "all-in protection"),
-        ({"storm": {"hold_seconds": 60}}, "storm hold"),
+        ({"storm": {"hold_seconds": 60}}, "up to 60 s"),
         ({"away_status": "fold"}, "marked away"),
         ({"covers_draws": True}, "stand pat"),
-        ({"on_connected_timeout": "engine"}, "leave to engine"),
-        ({"grace_uses_per_turn": 2}, "over limit of 2 disconnects"),
+        ({"covers_discards": ["Irish Poker (NL)"]}, "Irish Poker (NL)"),
+        ({"on_connected_timeout": "engine"}, "leave to the engine"),
+        ({"grace_uses_per_turn": 2}, "limit of 2 disconnects"),
         ({"budget": {"seconds": 40, "per": "hand"}}, "40 s per hand"),
         ({"grace": [{"turn_time_factor": 2}]}, "2 x turn time"),
         ({"min_seconds_after_return": 7}, "at least 7 s"),
         ({"grace_pot_basis": "main"}, "main pot"),
+        ({"grace_eligibility": "voluntary_chip"}, "no voluntary bet"),
     ],
 )
 def test_feature_appears_only_when_enabled(keys: dict[str, object], text: str) -> None:
@@ -70,43 +88,66 @@ def test_feature_appears_only_when_enabled(keys: dict[str, object], text: str) -
     assert text in to_mermaid(build_graph(make_policy(**keys)))
 
 
-def test_unreachable_states_are_omitted() -> None:
-    names = {node.name for node in build_graph(make_policy(grace=[])).nodes}
-    assert set(State) - names == {State.BUFFER, State.DISCONNECTION_GRACE, State.RETURNED}
+def test_spelling_of_a_variant_does_not_change_the_digest() -> None:
+    for spellings in (["Irish Poker"], ["Crazy Pineapple", "Crazy Pineapple Hi/Lo"]):
+        others = [name.lower().replace(" ", "_") for name in spellings]
+        digests = {make_policy(covers_discards=names).digest for names in (spellings, others)}
+        assert len(digests) == 1
+    assert make_policy(covers_discards=["Irish Poker"]).digest != make_policy().digest
+
+
+def test_recovery_paths_are_optional() -> None:
+    assert "recover" not in exits(build_graph(ADDA52), State.DISCONNECTION_GRACE)
+    assert "recover" in exits(build_graph(ADDA52, recovery=True), State.DISCONNECTION_GRACE)
+
+
+def test_overlapping_guards_are_numbered() -> None:
+    graph = build_graph(make_policy(storm={"hold_seconds": 60}))
+    assert [*exits(graph, "extra_time")] == [f"1. {OWED}", "2. [disconnect storm]", "[else]"]
+
+
+def test_unreachable_states_and_needless_choices_are_omitted() -> None:
+    graph = build_graph(make_policy(grace=[]))
+    names = {vertex.name for vertex in graph.vertices}
+    assert {*PATHS, "extra_time"} - names == {State.BUFFER, "grace", "extra_time", *GRACE_STATES}
+    assert exits(graph, "end_of_turn")["[else]"] == "auto_action"
 
 
 def test_policy_without_a_buffer_shows_the_wait() -> None:
     graph = build_graph(make_policy(buffer_seconds=0, disconnect_report_seconds=2))
-    assert timers(graph, State.BUFFER) == ["2 s wait for a disconnect report"]
+    assert timers(graph, State.BUFFER) == ["2 s"]
     graph = build_graph(make_policy(buffer_seconds=0, disconnect_report_seconds=0))
-    assert State.BUFFER not in {node.name for node in graph.nodes}
+    assert State.BUFFER not in {vertex.name for vertex in graph.vertices}
 
 
-def test_full_chart_has_a_path_for_every_state_change() -> None:
-    edges = build_graph(None).edges
+def test_full_chart_has_a_path_for_every_state_change_and_a_row_for_every_rule() -> None:
+    graph = build_graph(None, recovery=True)
     for transition in TRANSITIONS:
-        path = {edge.source: edge.target for edge in edges if transition.id in edge.transition_ids}
-        node = ANY_STATE if ANY_STATE in path else transition.source.value
+        edges = (edge for edge in graph.edges if transition.id in edge.transition_ids)
+        path, vertex = {edge.source: edge.target for edge in edges}, transition.source.name
         while path:
-            node = path.pop(node)
-        assert node == (transition.target or transition.source), transition.id
+            vertex = path.pop(vertex)
+        assert vertex == (transition.target or transition.source.name), transition.id
+    assert {row.cells[2] for row in graph.verdicts} == set(Rule)
 
 
 def test_diff_marks_a_retimed_state() -> None:
     graph = build_diff(ADDA52, make_policy(buffer_seconds=5))
-    changes = {node.name: node.change for node in graph.nodes if node.change is not Change.NONE}
+    changes = {item.name: item.change for item in graph.vertices if item.change is not Change.NONE}
     assert changes == {"buffer": Change.RETIMED}
     assert timers(graph, State.BUFFER) == ["old: 3 s", "new: 5 s"]
     assert {edge.change for edge in graph.edges} == {Change.NONE}
+    assert {row.change for row in graph.verdicts} == {Change.NONE}
 
 
 def test_diff_marks_added_and_removed_elements() -> None:
     no_grace = make_policy(grace=[])
     for old, new, change in ((ADDA52, no_grace, Change.REMOVED), (no_grace, ADDA52, Change.ADDED)):
         graph = build_diff(old, new)
-        assert {node.change for node in graph.nodes if node.name == "buffer"} == {change}
+        assert {vertex.change for vertex in graph.vertices if vertex.name == "grace"} == {change}
         assert {edge.change for edge in graph.edges if edge.target == "buffer"} == {change}
-        assert "[can check] / check" in exits(graph, DISCONNECTED)
+        assert {row.change for row in graph.verdicts if "grace-expired" in row.cells} == {change}
+        assert "[disconnected, can check]" in exits(graph, "end_of_turn")
 
 
 def test_markup_is_escaped() -> None:
@@ -115,30 +156,47 @@ def test_markup_is_escaped() -> None:
     assert "pot #60; 5" in to_mermaid(graph)
 
 
-def test_markdown_lists_every_entry() -> None:
-    rows = (line.split(" | ") for line in to_markdown(None).splitlines())
-    cells = {row[0].removeprefix("| "): row[1:] for row in rows}
-    for entry in TABLE:
-        states, triggers, _, _, description, _ = cells[entry.name]
-        assert states == "any" or entry.source in states.split(", ")
-        assert entry.trigger in triggers.split(", ")
-        assert description == entry.description
+def test_markdown_lists_every_admission_transition_and_rule() -> None:
+    rows = [line.strip("| ").split(" | ") for line in to_markdown(None).splitlines()]
+    assert {admission.id for admission in Admission} <= {row[0] for row in rows}
+    expected = {(item.id, item.source.name, item.signal) for item in TRANSITIONS}
+    assert expected <= {tuple(row[:3]) for row in rows}
+    assert set(Rule) <= {row[2] for row in rows if row[2:]}
 
 
-def test_scxml_lists_every_entry() -> None:
+def test_mermaid_keeps_the_nesting() -> None:
+    parents, enclosing = {}, list[str | None]([None])
+    for line in map(str.strip, to_mermaid(build_graph(None)).splitlines()):
+        if line == "}":
+            enclosing.pop()
+        elif line.endswith("{"):
+            parents[line.split()[-2]] = enclosing[-1]
+            enclosing.append(line.split()[-2])
+        elif (name := line.partition(":")[0]) in PATHS:
+            parents[name] = enclosing[-1]
+    assert parents == PARENTS
+
+
+def test_scxml_keeps_the_nesting_and_every_transition_in_order() -> None:
     root = ET.fromstring(to_scxml(None))  # noqa: S314 - generated above
-    exported = {
-        (transition[0].get("label"), state.get("id"), transition.get("event"))
-        for state in root.iter(f"{{{SCXML_NAMESPACE}}}state")
-        for transition in state
-    }
-    assert exported == {(entry.id, entry.source, entry.trigger) for entry in TABLE}
+    state, transition = (f"{{{SCXML_NAMESPACE}}}{tag}" for tag in ("state", "transition"))
+    parents = {item.get("id"): up.get("id") for up in root.iter() for item in up.findall(state)}
+    assert parents == PARENTS
+    assert [
+        (item[0].get("label"), source.get("id"), item.get("event"), item.get("target"))
+        for source in root.iter(state)
+        for item in source.findall(transition)
+    ] == [(item.id, item.source.name, item.signal, item.target) for item in TRANSITIONS]
 
 
 def test_scxml_runs_in_an_independent_interpreter() -> None:
     processor = SCXMLProcessor()
     processor.parse_scxml("seat", to_scxml(ADDA52))
     machine = processor.start()  # type: ignore[no-untyped-call]
-    machine.model.Start = "DISCARD"
-    machine.send("turn.started")
-    assert {state.id for state in machine.configuration} == {"discarding"}
+    machine.model.disconnected = machine.model.grace_owed = machine.model.had_grace = True
+    for signal in ("start", "timeout", "timeout"):
+        machine.send(signal)
+    assert {state.id for state in machine.configuration} == {"open", "grace", "disconnection_grace"}
+    machine.send("timeout")
+    assert {state.id for state in machine.configuration} == {"auto_action"}
+    assert (machine.model.action, machine.model.rule) == ("fold", "grace-expired")
