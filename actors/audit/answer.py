@@ -1,9 +1,8 @@
 """Explain in plain English how a turn ended.
 
-Deadlines are compared with an event's arrival time. Where the producer's timestamp differs, both
-are given, because most complaints concern that gap.
-
-A storm hold postpones a decision when many players disconnect at once.
+Queue order decides whether an event was in time. An event's arrival is when the worker took it from
+the queue. Where the producer's timestamp differs, both are given, because most complaints concern
+that gap. Totals come from a record's `facts`, because a long history omits entries.
 """
 
 from __future__ import annotations
@@ -11,13 +10,15 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 from typing import Any
 
-from actors.audit.facts import STORM_HOLDS, Ending, find_decision, find_ending, has_no_session
+from actors.audit.facts import Ending, find_decision, find_ending, has_no_session
 from actors.shard.late_reports import ENTRY_KIND, TOO_LATE
 from actors.shard.timeline import session_digest
+from statecharts.admission import Admission
 from statecharts.base.digests import digest64
 from statecharts.base.formatting import escape_unprintable, format_duration, format_time_of_day
-from statecharts.base.states import Trigger
+from statecharts.base.states import GRACE_STATES, State, Trigger
 from statecharts.base.time import MILLISECOND, SECOND, from_rfc3339
+from statecharts.model.presence import Presence
 from statecharts.policies.rules import Action, Rule
 
 TurnData = Mapping[str, Any]
@@ -47,7 +48,7 @@ _REASONS: Mapping[str, str] = {
     Rule.CHECK_AFTER_GRACE: "the grace period expired, and there was no bet to call",
     Rule.NO_FREE_CHECK: "the policy folds a disconnected player even if they could check",
     Rule.GRACE_USED_UP: f"{_TIMED_OUT} and had used up their grace allowance",
-    Rule.ALL_IN_PROTECTED: f"{_TIMED_OUT} and had all-in protection",
+    Rule.ALL_IN_PROTECTED: "time ran out, and the player had all-in protection",
     Rule.AWAY_STATUS: "the player was marked away",
     Rule.BRING_IN_POSTED: "the player did not act in time",
     Rule.STOOD_PAT: "the player did not draw in time",
@@ -66,16 +67,18 @@ _REPLACEMENTS = {
     "fallback": "its fallback",
 }
 _GRACE_RULES = (Rule.GRACE_EXPIRED, Rule.CHECK_AFTER_GRACE)
-_MINIMUM_TIME = "minimum-time"
-_GATEWAY_FAILURES: Mapping[str, str] = {
-    Trigger.GATEWAY_RESET: " when their gateway failed",
-    Trigger.GATEWAY_EXPIRED: " when their gateway stopped sending heartbeats",
+_MINIMUM_TIME = ":minimum-time"
+"""The end of the ids of the transitions that grant the minimum time after a reconnect."""
+_LATE_CHANGES: Mapping[str, str] = {
+    Trigger.PLAYER_CONNECTED: "A reconnect",
+    Trigger.GATEWAY_HEARTBEAT: "The gateway's recovery",
 }
 UNCOVERED_REASONS: Mapping[str, str] = {
     "format": "the policy does not cover this game format",
     "kind": "the policy does not cover this kind of turn",
     "variant": "the policy does not cover this poker variant",
     "failed": "the service had an internal error",
+    "expired": "the table stayed paused for more than a day without events",
 }
 
 
@@ -98,7 +101,12 @@ def explain_sentences(data: TurnData) -> list[str]:
     decision, ending = find_decision(entries), find_ending(entries)
     late = [*_describe_late_disconnect(entries)]
     if decision is None:
-        sentences = [_describe_undecided(entries, ending), *late, *_describe_postponements(entries)]
+        sentences = [
+            _describe_undecided(entries, ending),
+            *_describe_backlog(entries, ending),
+            *late,
+            *_describe_postponements(entries),
+        ]
     else:
         sentences = [
             *_describe_decision(entries, decision, ending),
@@ -117,13 +125,23 @@ def _describe_undecided(entries: list[Entry], ending: Ending | None) -> str:
     if uncovered is not None:
         return f"The turn was left to the engine: {UNCOVERED_REASONS.get(uncovered, uncovered)}."
     if ending is None:
-        # Only the first uncovered turn of a hand has an `uncovered` entry.
-        return "The turn was left to the engine: the policy does not cover it."
+        return "The record does not show how the turn ended."
     time, action = format_time_of_day(ending.time), _action_suffix(ending)
     if sentence := _UNDECIDED_ENDINGS.get(ending.by):
         return sentence.format(action=action, time=time)
-    last = next(entry for entry in reversed(entries) if entry["kind"] == "transition")
-    return f"The turn closed at {time} without a decision: {last['reason'] or ending.by}."
+    reason = "the next turn started" if ending.by == Trigger.TURN_STARTED else ending.reason
+    return f"The turn closed at {time} without a decision: {reason or ending.by}."
+
+
+def _describe_backlog(entries: list[Entry], ending: Ending | None) -> Iterator[str]:
+    """Explain why an action counted although the worker took it from the queue late."""
+    timers = [entry["until"] for entry in entries if "until" in entry]
+    deadline = timers[-2] if len(timers) > 1 else None  # the last is that of the closing
+    if ending and ending.by == "player" and deadline and elapsed(deadline, ending.at) > 0:
+        yield (
+            f"The timer was due at {format_time_of_day(deadline)}, but the action was ahead of"
+            " the timeout in the service's queue."
+        )
 
 
 def _describe_decision(
@@ -133,10 +151,8 @@ def _describe_decision(
     card = f" {decision['card']}" if "card" in decision else ""
     deadline = format_time_of_day(decision["deadline"])
     reason = _REASONS.get(rule, f"rule {rule} applied")
-    extra = _find_transition(entries, *STORM_HOLDS, _MINIMUM_TIME)
-    if extra is not None and extra["from"] != extra["to"] and rule in _GRACE_RULES:
-        # The extra time used the grace state, but the player had no grace period.
-        reason = "the player was still disconnected when the extra time ran out"
+    if rule in _GRACE_RULES and not _had_grace_period(entries):
+        reason = "the extra time ran out"
     if ending is None or ending.by == "decision":
         yield f"{_HEADLINES.get(action, action)}{card} at {deadline}: {reason}."
         return
@@ -156,7 +172,8 @@ def describe_late_report(entry: Entry) -> str:
     time = entry["disconnected_at"]
     delay = f"{elapsed(time, entry['at']) / SECOND:.1f} s"
     consequence = TOO_LATE[entry["missed"]]
-    return f"disconnected at {format_time_of_day(time)}, reported {delay} later, {consequence}"
+    change = "became unreachable" if entry["trigger"] == Trigger.GATEWAY_EXPIRED else "disconnected"
+    return f"{change} at {format_time_of_day(time)}, reported {delay} later, {consequence}"
 
 
 def _describe_late_disconnect(entries: list[Entry]) -> Iterator[str]:
@@ -171,82 +188,109 @@ def _describe_wait(data: TurnData, decision: Entry) -> Iterator[str]:
     if timeout and (wait := elapsed(timeout["at"], decision["deadline"])) > 0:
         yield (
             f"The turn ended at {format_time_of_day(timeout['at'])}, and the service waited"
-            f" {format_duration(wait)} for delayed reports."
+            f" {format_duration(wait)} for events in transit."
         )
 
 
 def _describe_connection(data: TurnData, decision: Entry) -> Iterator[str]:
-    """Describe the player's connection at the deadline, and its next change."""
-    entries, timeout = data["entries"], data.get("connected_timeout")
-    index, connected = entries.index(decision), decision["connected"]
-    changes = [*_connection_changes(entries[:index], None)]
-    last = changes[-1] if changes and changes[-1]["connected"] == connected else None
-    if not connected:
-        yield _describe_disconnect(data, last)
-        if timeout:
-            yield "That was after the turn had ended, so no grace period applied."
-    elif last and last["type"] == "gateway.heartbeat":
-        yield f"Gateway {last['source']} resumed its heartbeats at {_format_arrival(last)}."
-    elif reconnect := last or _find_reconnect(entries):
-        yield f"The player reconnected at {_format_arrival(reconnect)}."
+    """Describe the player's presence at the deadline, and its next change."""
+    entries, facts, timeout = data["entries"], data["facts"], data.get("connected_timeout")
+    index, presence = entries.index(decision), facts["presence"]
+    if presence == Presence.CONNECTED:
+        yield from _describe_connected(data, entries[: index + 1])
     else:
-        yield "The player counted as connected at the deadline."
-        yield from _describe_other_sessions(data, timeout["sessions"] if timeout else [])
+        is_known = presence == Presence.DISCONNECTED
+        yield _describe_disconnect(data, entries[:index]) if is_known else _describe_silence(data)
+        if timeout:
+            yield "That was after the turn had ended, so it gave no extra time."
+    if facts["disconnects"] > 1:
+        yield f"The service lost contact with the player {facts['disconnects']} times in this turn."
 
-    late = next(_connection_changes(entries[index + 1 :], connected), None)
+    changes = _presence_changes(entries[index + 1 :], presence)
+    late = next((event for event in changes if event["presence"] != Presence.UNKNOWN), None)
     if late is not None:
-        change = "disconnect" if connected else "reconnect"
-        yield f"A {change} was reported {_format_late_arrival(late['arrival'], decision)}."
-        if not connected and elapsed(late["time"], decision["deadline"]) >= 0:
+        change = _LATE_CHANGES.get(late["type"], "A disconnect")
+        yield f"{change} was reported {_format_late_arrival(late['arrival'], decision)}."
+        if late["connected"] and elapsed(late["time"], decision["deadline"]) >= 0:
             yield (
                 f"The gateway dated it {format_time_of_day(late['time'])}, within the deadline,"
-                " but only the arrival time counts."
+                " but it was behind the timeout in the service's queue."
             )
-    elif not connected:
+    elif presence == Presence.DISCONNECTED and not data["omitted_entries"]:
         yield "No later reconnect is recorded for this turn."
+
+
+def _describe_connected(data: TurnData, entries: list[Entry]) -> Iterator[str]:
+    """Describe a player who was connected at the decision, given the entries up to it."""
+    changes = [*_presence_changes(entries, None)]
+    last = changes[-1] if changes and changes[-1]["connected"] else _find_reconnect(entries)
+    recorded = sum(map(_is_reconnect, entries))
+    if last is None or recorded < data["facts"]["reconnects"]:  # the latest may have been omitted
+        yield "The player counted as connected at the deadline."
+        timeout = data.get("connected_timeout")
+        yield from _describe_other_sessions(data, timeout["sessions"] if timeout else [])
+    elif last["type"] == Trigger.GATEWAY_HEARTBEAT:
+        yield f"Gateway {last['source']} resumed its heartbeats at {_format_arrival(last)}."
+    else:
+        yield f"The player reconnected at {_format_arrival(last)}."
+
+
+def _is_reconnect(entry: Entry) -> bool:
+    return bool(entry["kind"] == "event" and entry["transition_id"] == Admission.RECONNECTED.id)
 
 
 def _find_reconnect(entries: list[Entry]) -> Entry | None:
     """Return the connect that counted as a reconnect, even if no disconnect was reported."""
     connect = None
     for entry in entries:
-        if entry.get("type") == "player.connected" and entry["verdict"] == "applied":
+        if _is_reconnect(entry):
             connect = entry
-        elif entry.get("to") == "returned" or entry.get("rule") == Rule.ALL_IN_PROTECTED:
+        elif entry.get("to") == State.RETURNED or entry.get("rule") == Rule.ALL_IN_PROTECTED:
             return connect
     return None
 
 
-def _connection_changes(entries: list[Entry], connected: bool | None) -> Iterator[Entry]:
-    """Yield the events that change the connection status, given its initial value if known."""
+def _presence_changes(entries: list[Entry], presence: str | None) -> Iterator[Entry]:
+    """Yield the events that change the player's presence, given its initial value if known."""
     for entry in entries:
-        if entry["kind"] == "transition" and connected is None:
-            connected = entry["connected"]
-        elif entry["kind"] == "event" and entry.get("connected", connected) != connected:
-            connected = entry["connected"]
+        if entry["kind"] == "transition" and presence is None:
+            presence = entry["presence"]
+        elif entry["kind"] == "event" and entry.get("presence", presence) != presence:
+            presence = entry["presence"]
             yield entry
 
 
-def _describe_disconnect(data: TurnData, event: Entry | None) -> str:
-    if event is not None:
-        cause = _GATEWAY_FAILURES.get(event["type"], "")
-        time = event["effective_time" if cause else "time"]
-        delay, note = elapsed(time, event["arrival"]), ""
-        if delay < -_SKEW_TOLERANCE:
-            note = " (by the gateway's clock, which is ahead)"
-        elif delay >= _NOTABLE_EVENT_DELAY:
-            note = f" (reported {format_duration(delay)} later)"
-        return f"The player disconnected at {format_time_of_day(time)}{cause}{note}."
-    # "gone" means that the player left the seat, which is not a disconnect.
-    times = [session["since"] for session in data["sessions"] if session["status"] != "gone"]
-    if any(session["status"] == "suspended" for session in data["sessions"]):
-        return (
-            "The player's gateway had stopped sending heartbeats, so they counted as disconnected"
-            f" from {format_time_of_day(max(times))}, before the turn."
-        )
-    if times:
-        return f"The player disconnected at {format_time_of_day(max(times))}, before the turn."
-    return "The engine reported the player as disconnected when the turn started."
+def _describe_silence(data: TurnData) -> str:
+    return (
+        f"The player's gateway sent no heartbeats after {_format_disconnect_time(data)}, so it is"
+        " not known whether they were connected."
+    )
+
+
+def _describe_disconnect(data: TurnData, entries: list[Entry]) -> str:
+    if (time := data["facts"]["disconnected_at"]) is None:
+        return "The engine reported the player as disconnected when the turn started."
+    reports = (
+        entry
+        for entry in entries
+        if entry.get("presence") == Presence.DISCONNECTED
+        and entry.get("verdict") == "applied"
+        and entry["effective_time"] == time
+    )
+    if (event := next(reports, None)) is None:
+        return f"The player disconnected at {_format_disconnect_time(data)}."
+    note = " when their gateway failed" if event["type"] == Trigger.GATEWAY_RESET else ""
+    if elapsed(event["arrival"], event["time"]) > _SKEW_TOLERANCE:
+        note += f" (the gateway's clock was ahead, and showed {format_time_of_day(event['time'])})"
+    elif (delay := elapsed(time, event["arrival"])) >= _NOTABLE_EVENT_DELAY:
+        note += f" (reported {format_duration(delay)} later)"
+    return f"The player disconnected at {format_time_of_day(time)}{note}."
+
+
+def _format_disconnect_time(data: TurnData) -> str:
+    time = data["facts"]["disconnected_at"]
+    is_earlier = elapsed(time, data["started_at"]) > 0
+    return format_time_of_day(time) + (", before the turn" if is_earlier else "")
 
 
 def _describe_other_sessions(data: TurnData, sessions: list[Entry]) -> Iterator[str]:
@@ -254,7 +298,7 @@ def _describe_other_sessions(data: TurnData, sessions: list[Entry]) -> Iterator[
     # A repeated connect moves `since`, so prefer the session as it was when the turn started.
     initial = {item["session"]: item for item in data["sessions"] if item["status"] == "live"}
     live = [initial.get(item["session"], item) for item in sessions if item["status"] == "live"]
-    closed = [session for session in sessions if session["status"] in {"dead", "suspended"}]
+    closed = [session for session in sessions if session["status"] == "dead"]
     latest = max(closed, key=lambda session: session["since"], default=None)
     if latest is None or all(session["since"] > latest["since"] for session in live):
         return  # No session closed, or the player reconnected afterwards.
@@ -277,21 +321,43 @@ def session_name(data: TurnData, session: Entry) -> str:
 
 
 def _describe_postponements(entries: list[Entry]) -> Iterator[str]:
-    if (minimum := _find_transition(entries, _MINIMUM_TIME)) and minimum["until"]:
-        until = format_time_of_day(minimum["until"])
+    extra = _find_extra_time(entries)
+    if extra and extra["transition_id"].endswith(_MINIMUM_TIME) and extra["until"]:
+        until = format_time_of_day(extra["until"])
         yield f"A reconnect shortly before the turn ended gave the player until {until} to act."
-    hold = _find_transition(entries, *STORM_HOLDS)
+    hold = next((entry for entry in entries if entry.get("to") == State.STORM_HOLD), None)
     if hold is not None and hold["until"]:
-        period = "grace period" if hold["from"] == hold["to"] else "turn"
+        period = "grace period" if _had_grace_period(entries) else "turn"
         yield (
             f"Many players disconnected at once, so the {period} was extended by"
             f" {format_duration(elapsed(hold['at'], hold['until']))},"
             f" from {format_time_of_day(hold['at'])} to {format_time_of_day(hold['until'])}."
         )
-    outages = [entry for entry in entries if entry["kind"] == "outage" and entry["until"]]
-    if outages:
-        until = format_time_of_day(outages[-1]["until"])
-        yield f"A service outage postponed the deadline to {until}."
+    for entry in entries:
+        if entry["kind"] == "outage" and entry["until"]:
+            until = format_time_of_day(entry["until"])
+            yield f"The deadline moved to {until}, because {describe_outage(entry)}."
+
+
+def describe_outage(entry: Entry) -> str:
+    """State what an outage entry did to the turn's clock."""
+    if (length := elapsed(entry["start"], entry["end"])) < 0:
+        return f"the service's clock was set back by {format_duration(-length)}"
+    start, end = (format_time_of_day(entry[name]) for name in ("start", "end"))
+    return f"a service outage or handover stopped the turn's clock from {start} to {end}"
+
+
+def _find_extra_time(entries: list[Entry]) -> Entry | None:
+    """Return the transition that first gave the player extra time, if any."""
+    return next((entry for entry in entries if entry.get("to") in GRACE_STATES), None)
+
+
+def _had_grace_period(entries: list[Entry]) -> bool:
+    """Return whether any extra time was a grace period, not only a storm hold or a minimum time."""
+    extra = _find_extra_time(entries)
+    if extra is None:
+        return False
+    return extra["to"] != State.STORM_HOLD and not extra["transition_id"].endswith(_MINIMUM_TIME)
 
 
 def _describe_delivery(decision: Entry, ending: Ending | None) -> Iterator[str]:
@@ -303,14 +369,6 @@ def _describe_delivery(decision: Entry, ending: Ending | None) -> Iterator[str]:
     elif ending.by == "decision":
         time = format_time_of_day(ending.at)
         yield f"The engine confirmed the decision{_action_suffix(ending)} at {time}."
-
-
-def _find_transition(entries: list[Entry], *prefixes: str) -> Entry | None:
-    """Return the first transition whose id starts with one of the prefixes, if any."""
-    for entry in entries:
-        if entry["kind"] == "transition" and entry["transition_id"].startswith(prefixes):
-            return entry
-    return None
 
 
 def _action_suffix(ending: Ending) -> str:

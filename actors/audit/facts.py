@@ -3,18 +3,17 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from itertools import pairwise, takewhile
+from itertools import pairwise
 from typing import Any, NamedTuple
 
 from statecharts.base.states import State
-from statecharts.base.time import MILLISECOND, from_rfc3339
+from statecharts.base.time import from_rfc3339
+from statecharts.model.presence import Presence
 
 Event = Mapping[str, Any]
 
 ACKNOWLEDGED = ("decision", "player", "engine", "fallback")
 """The values of `Ending.by` for which the engine has reported an action."""
-STORM_HOLDS = ("storm-hold-in-grace", "storm-hold-at-turn-end")
-"""The prefixes of the recorded transition ids that start a storm hold."""
 
 
 class Ending(NamedTuple):
@@ -23,6 +22,7 @@ class Ending(NamedTuple):
     by: str
     """The `by` field of `turn.acted`, or whichever other trigger closed the turn."""
     at: str
+    reason: str | None = None
     action: str | None = None
     """The action that the engine reported, if any."""
     applied_at: str | None = None
@@ -58,10 +58,11 @@ def find_ending(entries: list[Event]) -> Ending | None:
     """Return how a turn was closed, or None if its record ends before that."""
     for cause, entry in pairwise([{}, *entries]):
         if entry["kind"] == "transition" and entry["to"] == State.IDLE:
-            if cause.get("type") == entry["trigger"] == "turn.acted":
-                payload = cause["payload"]
-                return Ending(payload["by"], entry["at"], payload.get("action"), cause["time"])
-            return Ending(entry["trigger"], entry["at"])
+            if cause.get("type") != entry["trigger"]:
+                return Ending(entry["trigger"], entry["at"], entry["reason"])
+            payload, reason = cause["payload"], cause["reason"]
+            by = payload["by"] if cause["type"] == "turn.acted" else cause["type"]
+            return Ending(by, entry["at"], reason, payload.get("action"), cause["time"])
     return None
 
 
@@ -74,7 +75,9 @@ def has_no_session(data: Event) -> bool:
     )
     # "gone" marks a session from before the player last left the seat.
     has_earlier = any(session["status"] != "gone" for session in data["sessions"])
-    return not has_earlier and data["player_id"] not in reported
+    facts = data["facts"] or {}
+    has_changed = facts.get("reconnects") or facts.get("disconnected_at")
+    return not (has_earlier or has_changed or data["player_id"] in reported)
 
 
 def extract_facts(event: Event) -> dict[str, Any]:
@@ -85,14 +88,10 @@ def extract_facts(event: Event) -> dict[str, Any]:
     data = event["data"]
     entries = data.get("entries", [])
     decision, ending = find_decision(entries) or data, find_ending(entries)
-    # The player's connection status over time, until the turn was decided or closed.
-    undecided = takewhile(lambda entry: entry.get("to") != State.IDLE, entries)
-    statuses = [True]
-    for entry in undecided:
-        statuses.append(entry.get("connected", statuses[-1]))
-        if entry is decision:
-            break
-    disconnects = sum(before and not after for before, after in pairwise(statuses))
+    facts = data.get("facts") or {}  # only the history of a covered turn has them
+    is_disconnected = facts.get("presence") == Presence.DISCONNECTED
+    # A silent gateway alone is not a disconnect.
+    disconnects = facts["disconnects"] if is_disconnected or facts.get("reconnects") else 0
     acted = "rule" not in decision and ending is not None and ending.by == "player"
     return {
         "started_at": from_rfc3339(data["started_at"]) if "started_at" in data else None,
@@ -103,26 +102,6 @@ def extract_facts(event: Event) -> dict[str, Any]:
         "action": decision.get("action"),
         "gateway": data.get("gateway"),
         "disconnects": disconnects,
-        "returned": int(disconnects > 0 and (statuses[-1] or acted)),
-        "grace_ms": _grace_used(entries) // MILLISECOND,
+        "returned": int(disconnects > 0 and (acted or not is_disconnected)),
+        "grace_ms": facts.get("grace_used_ms", 0),
     }
-
-
-def _grace_used(entries: list[Event]) -> int:
-    """Return the microseconds of grace used, including the time to act after a reconnect.
-
-    The player does not cause pauses, storm holds or outages. A pause is therefore skipped, and
-    the count ends at a storm hold or at an outage during the grace period.
-    """
-    used, since = 0, None
-    for entry in entries:
-        if entry["kind"] == "outage" and since is not None:
-            return used + max(0, from_rfc3339(entry["start"] or entry["at"]) - since)
-        if entry["kind"] == "transition":
-            at = from_rfc3339(entry["at"])
-            used += 0 if since is None else max(0, at - since)
-            if entry["transition_id"].startswith(STORM_HOLDS):
-                break
-            in_grace = entry["to"] in {State.DISCONNECTION_GRACE, State.RETURNED}
-            since = at if in_grace and entry["until"] else None
-    return used

@@ -15,6 +15,7 @@ from actors.audit.answer import (
     Entry,
     TurnData,
     describe_late_report,
+    describe_outage,
     elapsed,
     explain_sentences,
     session_name,
@@ -32,9 +33,6 @@ from statecharts.base.states import State
 from statecharts.base.time import MILLISECOND, SECOND
 from statecharts.policies.rules import Basis
 
-CITED_POLICY = "adda52"
-"""The policy whose published clauses, such as `I.ii.B`, the audit records cite."""
-
 _ROW = "{:<12}  {:>7}  {:<19}  {}"
 _DETAILS_COLUMN = len(_ROW.format("", "", "", ""))
 _LABEL_WIDTH = 9
@@ -51,6 +49,7 @@ _GATEWAY_LABELS = {
     "gateway.expired": "Gateway expired",
     "gateway.heartbeat": "Gateway recovered",  # Other heartbeats do not reach a seat.
 }
+_SESSION_STATUSES = {"live": "connected", "suspended": "gateway silent", "gone": "expired"}
 _ACTION_ORIGINS = {
     "decision": "as decided",
     "player": "chosen by the player",
@@ -106,26 +105,24 @@ def _summary_fields(record: Event, *, verbose: bool) -> Iterator[tuple[str, str]
     yield "Turn", f"{data['turn_id']} of hand {data['hand_id']}, {record['time'][:10]}"
     yield "Policy", f"{policy} (digest {data['policy']['digest']})" if verbose else policy
     if decision := find_decision(data["entries"]):
-        yield "Rule", _format_rule(decision, policy)
+        yield "Rule", _format_rule(decision)
         ending = find_ending(data["entries"])
         if ending is None or ending.by == "decision":
             yield "Reply", f'"{decision["player_message"]}"'
     if verbose:
         for session in data["sessions"]:
-            status = {"live": "connected", "gone": "expired"}.get(session["status"], "disconnected")
+            status = _SESSION_STATUSES.get(session["status"], "disconnected")
             name, since = session_name(data, session), format_time_of_day(session["since"])
             yield "Session", f"{name}: {status} at the start of the turn, since {since}"
             if name.startswith("#"):
                 yield "", "To match this digest to a session id: printf %s ID | b2sum -l 64"
 
 
-def _format_rule(decision: Entry, policy: str) -> str:
-    rule: str = decision["rule"]
-    if policy != CITED_POLICY:
-        return rule
-    if decision["basis"] == Basis.TEXT:
-        return f"{rule} (clause {decision['clause']} of the published policy)"
-    return f"{rule} (an assumption: the published policy does not cover this case)"
+def _format_rule(decision: Entry) -> str:
+    rule, clause = decision["rule"], decision["clause"]
+    if decision["basis"] != Basis.TEXT:
+        return f"{rule} (an assumption: the published policy does not cover this case)"
+    return f"{rule} ({f'clause {clause} of' if clause else 'stated in'} the published policy)"
 
 
 def _format_timeline(record: Event, *, verbose: bool) -> Iterator[Line]:
@@ -147,7 +144,7 @@ def _format_timeline(record: Event, *, verbose: bool) -> Iterator[Line]:
         text = _ROW.format(format_time_of_day(row.time), offset, row.label, row.details)
         yield Line(text.rstrip(), row.style, _DETAILS_COLUMN)
         if verbose:
-            yield from _format_raw_fields(entry, data["policy"]["name"])
+            yield from _format_raw_fields(entry)
     ignored = sum(entry.get("verdict") == "ignored" for entry in entries)
     if ignored and not verbose:
         yield Line(f"{_count(ignored, 'ignored event')} hidden. Use --verbose to show all.", "dim")
@@ -162,10 +159,8 @@ def _is_routine(entry: Entry) -> bool:
     return entry.get("to") == State.AUTO_ACTION or entry.get("verdict") == "ignored"
 
 
-def _format_raw_fields(entry: Entry, policy: str) -> Iterator[Line]:
+def _format_raw_fields(entry: Entry) -> Iterator[Line]:
     hidden = {"kind", "player_message"}
-    if policy != CITED_POLICY:
-        hidden |= {"basis", "clause", "citation"}
     for name, value in entry.items():
         if name not in hidden and value is not None:
             label = f"{'':<{_RAW_INDENT}}{name:<16}"
@@ -241,8 +236,6 @@ def _transition_row(entry: Entry, _data: TurnData) -> _Row:
         remaining = format_duration(elapsed(entry["at"], until))
         details = f"until {format_time_of_day(until)} ({remaining} left)"
     label = _STATE_LABELS.get(state, _humanize(state))
-    if state == State.BUFFER and entry["connected"]:
-        label = "Waiting for reports"
     return _Row(entry["at"], label, ", ".join([details, *_describe_allowances(entry)]), "cyan")
 
 
@@ -259,10 +252,8 @@ def _describe_allowances(entry: Entry) -> Iterator[str]:
 
 
 def _outage_row(entry: Entry, _data: TurnData) -> _Row:
-    details = _format_new_deadline(entry["until"])
-    if entry["start"]:
-        details = f"began at {format_time_of_day(entry['start'])}, {details}"
-    return _Row(entry["at"], "Service outage", details, "magenta")
+    details = f"{describe_outage(entry)}, {_format_new_deadline(entry['until'])}"
+    return _Row(entry["at"], "Clock adjusted", details, "magenta")
 
 
 def _advice_row(entry: Entry, _data: TurnData) -> _Row:

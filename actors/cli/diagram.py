@@ -111,16 +111,14 @@ def _infer_format(output: Path | None) -> Format:
 def _render(
     format_: Format, policy: Policy | None, other: Policy | None, *, recovery: bool
 ) -> bytes:
-    clauses = policy is None or policies.has_clauses(policy.digest)
     if format_ in (Format.SCXML, Format.TABLE):
         if other is not None:
             exit_with_error("--diff needs the format mermaid, svg, png or dot")
-        text = to_scxml(policy) if format_ is Format.SCXML else to_markdown(policy, clauses=clauses)
-        return text.encode()
+        return (to_scxml(policy) if format_ is Format.SCXML else to_markdown(policy)).encode()
     if policy and other:
         graph = build_diff(policy, other, recovery=recovery)
     else:
-        graph = build_graph(policy, recovery=recovery, clauses=clauses)
+        graph = build_graph(policy, recovery=recovery)
     if format_ is Format.MERMAID:
         return to_mermaid(graph).encode()
     dot = to_dot(graph)
@@ -130,8 +128,8 @@ def _render(
 
 
 def _check_bundled_files(*, regenerate: bool) -> None:
-    dot = to_dot(build_graph(policies.load_bundled().default, clauses=True))
-    table = to_markdown(None, clauses=True).encode()
+    dot = to_dot(build_graph(policies.load_bundled().default))
+    table = to_markdown(None).encode()
     if regenerate:
         _write_file(BUNDLED_SVG, render_svg(dot).encode())
         _write_file(BUNDLED_TABLE, table)

@@ -6,7 +6,6 @@ import asyncio
 from collections import Counter, defaultdict
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, field
-from itertools import takewhile
 from typing import Any, TypeVar
 
 import sqlalchemy as sa
@@ -62,8 +61,8 @@ class Statistics:
     """A row for each `minute` and `rule`, with `total`, `late` and `max_late_ms`."""
     transitions: dict[str, Counter[str]] = field(default_factory=dict)
     storms: Sequence[Event] = ()
-    postponed: dict[TurnKey, int] = field(default_factory=dict)
-    """The new deadline of each turn that an outage affected."""
+    postponed: Sequence[tuple[int, TurnKey]] = ()
+    """The turns whose deadline an outage moved, each with the time of that step."""
 
 
 def read_statistics(db: sa.Connection, now: int) -> Statistics:
@@ -92,29 +91,16 @@ def read_statistics(db: sa.Connection, now: int) -> Statistics:
         decisions=db.execute(decisions.group_by("minute", "rule")).all(),
         transitions=transitions,
         storms=load_bodies(db, db.scalars(storms.order_by(sa.desc("time")).limit(MAX_STORMS))),
-        postponed={
-            (data["table_id"], data["seat"], data["turn_id"]): from_rfc3339(data["until"])
-            for event in queries.find_moved_deadlines(db, hour, MAX_POSTPONED)[::-1]
+        postponed=[
+            (from_rfc3339(event["time"]), (data["table_id"], data["seat"], data["turn_id"]))
+            for event in queries.find_moved_deadlines(db, hour, MAX_POSTPONED)
             if (data := event["data"])["until"]
-        },
+        ],
     )
 
 
 def transitions_taken(data: Event) -> Iterator[tuple[str, int | None]]:
-    """Yield the id of each transition in a turn history, with its lateness in ms if it was timed.
-
-    An event that changes the state has both an input entry and a change entry, but counts once.
-    """
-    entries = data["entries"]
-    for index, entry in enumerate(entries):
-        if not (transition := entry.get("transition_id")):
-            continue
+    """Yield the id of each transition in a turn history, with its lateness in ms if timed."""
+    for entry in data["entries"]:
         if entry["kind"] == "transition":
-            yield transition, entry.get("late_ms")
-        elif entry.get("verdict") == "applied":
-            effects = takewhile(lambda later: later["kind"] != "event", entries[index + 1 :])
-            changes = [
-                effect["transition_id"] for effect in effects if effect["kind"] == "transition"
-            ]
-            if transition not in changes:
-                yield transition, None
+            yield entry["transition_id"], entry.get("late_ms")

@@ -9,7 +9,6 @@ from functools import lru_cache
 from actors.console.errors import ApiError
 from actors.console.projections.monitor import Monitor
 from actors.console.views import Json
-from actors.policy import has_clauses
 from actors.policy.diagrams import GraphvizError, render_svg
 from statecharts.base.states import OPEN_STATES, State
 from statecharts.diagrams.drawing import to_dot
@@ -49,5 +48,4 @@ async def get_diagram(policy: Policy | None) -> Json:
 @lru_cache(CACHE_SIZE)
 def draw(policy: Policy | None) -> str:
     """Return a diagram as SVG. Blocks while Graphviz runs."""
-    clauses = policy is None or has_clauses(policy.digest)
-    return render_svg(to_dot(build_graph(policy, recovery=policy is None, clauses=clauses)))
+    return render_svg(to_dot(build_graph(policy, recovery=policy is None)))

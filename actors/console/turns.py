@@ -98,11 +98,9 @@ def describe_record(data: Event) -> Json:
         "path": [transition for transition, _ in transitions_taken(data)],
     }
     try:
-        policy = (data["policy"]["name"], data["policy"]["digest"])
         return description | {
             "explanation": explain_sentences(data),
-            "rule_source": decision
-            and describe_rule_source(*policy, decision["basis"], decision["clause"]),
+            "rule_source": decision and describe_rule_source(decision["basis"], decision["clause"]),
             "sessions": _describe_sessions(data),
         }
     except (LookupError, ValueError, TypeError):

@@ -1,11 +1,9 @@
-"""JSON views of the service's current state, for the Overview and Statechart pages.
-
-A storm hold postpones a decision when many players disconnect at once.
-"""
+"""JSON views of the service's current state, for the Overview and Statechart pages."""
 
 from __future__ import annotations
 
 import math
+from bisect import bisect_right
 from collections import Counter, defaultdict
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
@@ -16,7 +14,6 @@ from typing import Any
 from actors.console.archive import HOUR, MINUTE, Statistics, TurnKey
 from actors.console.projections.journal import JournalFollower, ShardState
 from actors.console.projections.monitor import Monitor
-from actors.policy import DEFAULT, load_bundled
 from statecharts.base.states import GRACE_STATES, State
 from statecharts.base.time import SECOND, to_rfc3339
 from statecharts.machine import forecast_decision
@@ -41,7 +38,7 @@ def overview(monitor: Monitor) -> Json:
     waiting = [
         (shard, seat)
         for shard, seat in monitor.seats(*PAST_TURN_TIME, *IN_TURN_TIME)
-        if seat.state in PAST_TURN_TIME or not _is_connected(seat)
+        if seat.state in PAST_TURN_TIME or seat.presence() is not Presence.CONNECTED
     ]
     listed = nsmallest(MAX_SEATS, waiting, key=_urgency)
     shards = monitor.shard_states
@@ -107,14 +104,14 @@ def describe_seat(shard: ShardState, seat: Seat) -> Json:
         "seat": seat.number,
         "shard": shard.number,
         "state": seat.state.value,
-        "connected": _is_connected(seat),
+        "presence": seat.presence().value if seat.turn else None,
         "until": seat.deadline and to_rfc3339(seat.deadline),
     }
     turn = seat.turn
     if turn is None:
         ids = dict.fromkeys(("player_id", "hand_id", "turn_id"))
         details = dict.fromkeys(("policy", "since", "pot_big_blinds", "to_call", "pending"))
-        return {**common, **ids, **details, "paused": False, "held": False}
+        return {**common, **ids, **details, "paused": False}
     decision = forecast_decision(seat, shard.context(seat.table_id))
     return {
         **common,
@@ -127,14 +124,11 @@ def describe_seat(shard: ShardState, seat: Seat) -> Json:
         "to_call": None if turn.stakes.to_call is None else str(turn.stakes.to_call),
         "pending": None if decision is None else _describe_forecast(decision),
         "paused": turn.clock.paused_at is not None,
-        "held": seat.state is State.STORM_HOLD,
     }
 
 
-def describe_rule_source(name: str, digest: str, basis: str, clause: str | None = None) -> str:
-    """Return a label for a rule's origin. Clauses apply only to the unmodified default policy."""
-    if name != DEFAULT or digest != load_bundled().by_name[name].digest:
-        return f"Policy {name}"
+def describe_rule_source(basis: str, clause: str | None = None) -> str:
+    """Return a label for a rule's origin."""
     if basis == Basis.TEXT:
         return f"Published policy, clause {clause}" if clause else "Published policy"
     return "Assumption (not in the published policy)"
@@ -147,16 +141,8 @@ def _describe_forecast(decision: DecisionMade) -> Json:
         "rule": decision.rule.value,
         "player_message": explain_to_player(decision.rule, decision.action),
         "basis": decision.basis.value,
-        "rule_source": describe_rule_source(
-            decision.policy.name, decision.policy.digest, decision.basis
-        ),
+        "rule_source": describe_rule_source(decision.basis),
     }
-
-
-def _is_connected(seat: Seat) -> bool | None:
-    if seat.turn is None:
-        return None
-    return seat.presence() is Presence.CONNECTED
 
 
 def _urgency(entry: tuple[ShardState, Seat]) -> tuple[bool, bool, float, str, int]:
@@ -211,16 +197,17 @@ class _Outage:
     start: int
     end: int
     shards: set[int] = field(default_factory=set)
+    turns: set[TurnKey] = field(default_factory=set)
 
 
 def describe_outages(
-    by_shard: Mapping[int, Sequence[Interval]], postponed: Mapping[TurnKey, int], now: int
+    by_shard: Mapping[int, Sequence[Interval]], postponed: Sequence[tuple[int, TurnKey]], now: int
 ) -> list[Json]:
-    """Return the last hour's outages, newest first, merging those that overlap across shards.
+    """Return the last hour's outages and handovers, newest first, merging those that overlap.
 
     Args:
         by_shard: Each shard's outages, oldest first.
-        postponed: The new deadline of each turn that an outage affected.
+        postponed: The turns whose deadline an outage moved, each with the time of that step.
         now: The current time in microseconds.
     """
     intervals = sorted(
@@ -236,18 +223,21 @@ def describe_outages(
         else:
             merged.append(_Outage(start, end))
         merged[-1].shards.add(shard)
-    return [_describe_outage(outage, postponed) for outage in reversed(merged)]
+    for time, turn in postponed:
+        # A worker applies an outage when it ends, and so before the next one starts.
+        if index := bisect_right(merged, time, key=lambda outage: outage.start):
+            merged[index - 1].turns.add(turn)
+    return [_describe_outage(outage) for outage in reversed(merged)]
 
 
-def _describe_outage(outage: _Outage, postponed: Mapping[TurnKey, int]) -> Json:
-    turns = [key for key, deadline in postponed.items() if outage.start <= deadline <= outage.end]
-    tables = sorted({table_id for table_id, _, _ in turns})
+def _describe_outage(outage: _Outage) -> Json:
+    tables = sorted({table_id for table_id, _, _ in outage.turns})
     return {
         "start": to_rfc3339(outage.start),
         "end": to_rfc3339(outage.end),
-        "seconds": round((outage.end - outage.start) / SECOND, 1),
+        "seconds": round((outage.end - outage.start) / SECOND, 3),
         "shards": sorted(outage.shards),
-        "postponed_turns": len(turns),
+        "postponed_turns": len(outage.turns),
         "tables": tables[:MAX_OUTAGE_TABLES],
         "omitted_tables": len(tables[MAX_OUTAGE_TABLES:]),
     }

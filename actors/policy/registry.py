@@ -71,11 +71,6 @@ def load_bundled() -> Policies:
     return Policies({policy.name: policy for policy in policies}, DEFAULT)
 
 
-def has_clauses(digest: str) -> bool:
-    """Return whether a policy is the unmodified default, the only one whose clauses are cited."""
-    return digest == load_bundled().default.digest
-
-
 def load_custom(folder: Path | None) -> Mapping[str, PolicyFile]:
     """Return the policy files in an operator's folder by policy name.
 

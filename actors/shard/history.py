@@ -158,7 +158,8 @@ class TurnHistory(Stored, frozen=True):
         """Return a copy with entries appended, dropping the least important beyond the limit."""
         kept, omitted = [*self.entries, *entries], self.omitted
         while len(kept) > MAX_ENTRIES:
-            middle = range(PROTECTED_ENTRIES, len(kept) - 1)
+            # The last two may be the event that closed the turn, and the closing itself.
+            middle = range(PROTECTED_ENTRIES, len(kept) - 2)
             del kept[min(middle, key=lambda index: _importance(kept[index]))]
             omitted += 1
         return replace(self, entries=tuple(kept), omitted=omitted)

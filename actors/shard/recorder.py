@@ -35,6 +35,7 @@ from statecharts.messages.payloads import CardChosen, TurnActed, TurnStarted
 from statecharts.model.presence import Presence, last_ended_session
 from statecharts.model.seat import Seat
 from statecharts.model.step import Change, Outage, TimerFired
+from statecharts.model.turn import Turn
 
 _ID_FIELDS = ("hand_id", "turn_id", "player_id")
 _OTHER_TURN_FIELDS = ("hand_id", "turn_id")
@@ -92,6 +93,7 @@ def record_abandoned(actor: SeatActor, before: Seat, notice: TurnUncovered) -> T
         return None
     change = at, before.state, State.IDLE, Trigger.DEADLINE, None, ABANDONED, before.presence()
     history = history.add(UncoveredEntry(at, notice.reason), TransitionEntry(*change, None))
+    history = replace(history, facts=before.turn and _facts(before.turn, before))
     return Timeline(before.table_id, before.number, at, history)
 
 
@@ -121,7 +123,7 @@ def _append(actor: SeatActor, history: TurnHistory, outcome: Outcome) -> Iterato
             is_closed = is_complete = True
         elif isinstance(effect, Change) and effect.target not in OPEN_STATES:
             is_closed, is_complete = effect.target is State.IDLE, True
-            history = replace(history, facts=history.facts or _facts(effect, outcome.before))
+            history = replace(history, facts=history.facts or _facts(effect.turn, outcome.before))
         elif isinstance(effect, Change) and effect.source is State.IDLE:
             started, outages = history.started_at, outcome.context.outages
             during = (outage for outage in outages if outage[1] > started)
@@ -156,8 +158,7 @@ def _is_uneventful(entry: Entry) -> bool:
     )
 
 
-def _facts(change: Change, seat: Seat) -> Facts:
-    turn = change.turn
+def _facts(turn: Turn, seat: Seat) -> Facts:
     session = last_ended_session(seat.sessions, seat.player) if turn.disconnects else None
     counts = turn.disconnects, turn.reconnects, turn.grace_used
     return Facts(seat.presence(), *counts, session.since if session else None)

@@ -32,6 +32,7 @@ from statecharts.messages.outputs import SOURCE
 from statecharts.model.presence import Presence, SessionStatus
 from statecharts.policies.rules import (
     ASSUMPTION,
+    CITED_DIGEST,
     RATIONALES,
     Action,
     Basis,
@@ -68,6 +69,10 @@ class Timeline(NamedTuple):
         """Return the CloudEvent, as JSON types."""
         history = self.history
         name, digest = history.policy
+        entries = [_ENCODERS[type(entry)](entry) for entry in history.entries]
+        if digest != CITED_DIGEST:
+            for entry in entries:
+                entry |= {field: None for field in ("clause", "citation") if field in entry}
         return {
             "specversion": "1.0",
             "id": self.id,
@@ -85,7 +90,7 @@ class Timeline(NamedTuple):
                 "started_at": to_rfc3339(history.started_at),
                 "policy": {"name": name, "digest": digest},
                 "sessions": [_encode_session(session) for session in history.sessions],
-                "entries": [_ENCODERS[type(entry)](entry) for entry in history.entries],
+                "entries": entries,
                 "omitted_entries": history.omitted,
                 "facts": history.facts and _encode_facts(history.facts),
                 **_encode_timeout(history),

@@ -39,6 +39,7 @@ def to_dot(graph: Graph) -> str:
     """Return DOT source. A node's `id` names its state, and an edge's its transitions."""
     statements = [
         'graph [fontname="Arial", nodesep=0.3, ranksep=0.25, pad=0.15, compound=true, labeljust=l]',
+        "graph [newrank=true]",  # keeps labels clear of the frames
         f'node [fontname="Arial", fontsize=15, shape=box, fillcolor="{_FILL}"]',
         'edge [fontname="Arial", arrowsize=0.8]',
         f'initial [shape=point, width=0.15, color="{_TEXT}", fillcolor="{_TEXT}"]',

@@ -21,22 +21,22 @@ state's transitions for that signal, the first whose guard holds is taken; if no
 state handles the signal. On entering `auto_action`, the decision table gives the verdict."""
 
 
-def to_markdown(policy: Policy | None, *, clauses: bool = False) -> str:
-    """Return a reference document. `clauses` cites those of `policies/adda52.md`."""
+def to_markdown(policy: Policy | None) -> str:
+    """Return a reference document."""
     transitions = graph.reachable_transitions(policy)
     admissions = [
         (item.id, item.description, item.signal or ("ignored" if item.is_ignored else "recorded"))
         for item in Admission
     ]
     states = [_state_row(name, policy) for name in graph.states_of(transitions)]
-    routes = [_transition_row(item, policy, clauses=clauses) for item in transitions]
+    routes = [_transition_row(item, policy) for item in transitions]
     verdicts = [
-        labels.describe_verdict(verdict, policy, clauses=clauses)
-        for verdict in graph.reachable_verdicts(policy)
+        labels.describe_verdict(verdict, policy) for verdict in graph.reachable_verdicts(policy)
     ]
     blocks = [
         f"# Statechart reference: {policy.name if policy else 'all policies'}",
-        _INTRODUCTION + ("\nCitations refer to `statecharts/policies/adda52.md`." * clauses),
+        _INTRODUCTION
+        + ("\nCitations refer to `statecharts/policies/adda52.md`." * labels.has_clauses(policy)),
         _section("Admission", ("Id", "Description", "Signal"), admissions),
         _section("States", ("State", "Inside", "Description", "Timer"), states),
         _section(
@@ -101,8 +101,10 @@ def _state_row(name: str, policy: Policy | None) -> Sequence[str]:
     )
 
 
-def _transition_row(item: Transition, policy: Policy | None, *, clauses: bool) -> Sequence[str]:
-    remarks = [branch.clause for branch in item.branches if clauses and branch.clause]
+def _transition_row(item: Transition, policy: Policy | None) -> Sequence[str]:
+    remarks = [
+        branch.clause for branch in item.branches if labels.has_clauses(policy) and branch.clause
+    ]
     remarks += ["recovery path"] * item.is_recovery
     return (
         item.id,

@@ -146,13 +146,12 @@ def _enabled(alternatives: Iterable[_Alternative], policy: Policy | None) -> Ite
 # -- Graphs
 
 
-def build_graph(policy: Policy | None, *, recovery: bool = False, clauses: bool = False) -> Graph:
+def build_graph(policy: Policy | None, *, recovery: bool = False) -> Graph:
     """Return the state changes and verdicts that are reachable under a policy.
 
     Args:
         policy: The policy, or None for every optional feature.
         recovery: Whether to include the paths that follow an outage or a delayed event.
-        clauses: Whether to cite the clauses of `policies/adda52.md`.
     """
     transitions = [
         transition
@@ -171,7 +170,7 @@ def build_graph(policy: Policy | None, *, recovery: bool = False, clauses: bool 
     edges = [
         edge
         for (source, signal), branches in alternatives.items()
-        for edge in _edges(source, signal, branches, policy, clauses=clauses)
+        for edge in _edges(source, signal, branches, policy)
     ]
     for last in [edge for edge in edges if not edge.text]:  # a choice with only one branch
         del vertices[last.source]
@@ -182,8 +181,7 @@ def build_graph(policy: Policy | None, *, recovery: bool = False, clauses: bool 
         tuple(vertices.values()),
         tuple(edges),
         tuple(
-            Row(labels.describe_verdict(verdict, policy, clauses=clauses))
-            for verdict in reachable_verdicts(policy)
+            Row(labels.describe_verdict(verdict, policy)) for verdict in reachable_verdicts(policy)
         ),
     )
 
@@ -196,12 +194,13 @@ def build_diff(old_policy: Policy, new_policy: Policy, *, recovery: bool = False
         _compare_details(previous[item.name], item) if item.change is Change.NONE else item
         for item in _compare_sets(old.vertices, new.vertices)
     )
-    # Whether a rule is published is a fact about the room's text, not a change of behaviour.
+    # Clauses and sources are facts about a room's text, not changes of behaviour.
+    old_edges, new_edges = ([replace(edge, clause="") for edge in g.edges] for g in (old, new))
     old_rows, new_rows = ([Row((*row.cells[:-1], "")) for row in g.verdicts] for g in (old, new))
     return Graph(
         f"Changes from {old_policy.name} to {new_policy.name}",
         vertices,
-        _compare_sets(old.edges, new.edges),
+        _compare_sets(old_edges, new_edges),
         tuple(_compare_lists(old_rows, new_rows)),
         is_diff=True,
     )
@@ -212,8 +211,6 @@ def _edges(
     signal: str,
     ids: Mapping[Branch, Sequence[str]],
     policy: Policy | None,
-    *,
-    clauses: bool,
 ) -> Iterator[Edge]:
     """Yield the edges for a signal or choice, given the transitions that include each branch."""
     guards = {
@@ -226,7 +223,7 @@ def _edges(
             source,
             _target_name(branch),
             labels.describe_branch(branch, signal, guard or ("else" if position > 1 else "")),
-            (clauses and branch.clause) or "",
+            (labels.has_clauses(policy) and branch.clause) or "",
             branch.recovery,
             tuple(ids[branch]),
             position if is_ordered and guard else None,

@@ -7,7 +7,7 @@ from statecharts.base.states import State
 from statecharts.base.time import SECOND
 from statecharts.notation import Branch, Guard, Node
 from statecharts.policies.policy import Policy, is_assumed
-from statecharts.policies.rules import ASSUMPTION, RATIONALES, Rule
+from statecharts.policies.rules import ASSUMPTION, CITED_DIGEST, RATIONALES, Rule
 from statecharts.verdict import Verdict
 
 VERDICT_COLUMNS = ("First row that applies", "Action", "Rule", "Source")
@@ -15,6 +15,11 @@ VERDICT_COLUMNS = ("First row that applies", "Action", "Rule", "Source")
 _ACTIONS = {"left-to-engine": "leave to the engine", "too-many-disconnects": "end the grace period"}
 """The effects that the target of a branch does not imply."""
 _DISCARDS = {Rule.CHOSEN_CARD: "discard that card", Rule.RIGHTMOST_CARD: "discard rightmost card"}
+
+
+def has_clauses(policy: Policy | None) -> bool:
+    """Return whether the clauses in `policies/adda52.md` may be cited."""
+    return policy is None or policy.digest == CITED_DIGEST
 
 
 def describe_branch(branch: Branch, signal: str, guard: str) -> str:
@@ -29,10 +34,10 @@ def describe_guards(conditions: Iterable[Guard], policy: Policy | None) -> str:
     return ", ".join(wording.get(guard, guard.label) for guard in conditions)
 
 
-def describe_verdict(verdict: Verdict, policy: Policy | None, *, clauses: bool) -> tuple[str, ...]:
-    """Return the cells of a row of the decision table. `clauses` cites those of adda52."""
-    if not clauses:
-        source = ASSUMPTION if policy is None or is_assumed(policy, verdict.keys) else "published"
+def describe_verdict(verdict: Verdict, policy: Policy | None) -> tuple[str, ...]:
+    """Return the cells of a row of the decision table."""
+    if not has_clauses(policy):
+        source = ASSUMPTION if policy and is_assumed(policy, verdict.keys) else "published"
     elif policy or RATIONALES[verdict.rule].source != ASSUMPTION:
         source = RATIONALES[verdict.rule].source
     else:

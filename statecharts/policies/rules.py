@@ -61,6 +61,8 @@ class Rationale:
 
 
 ASSUMPTION = "assumption"
+CITED_DIGEST = "e907eb11ad61dd63"
+"""The digest of the bundled adda52. Its clauses are cited for no other policy, even a variation."""
 
 RATIONALES: Mapping[Rule, Rationale] = {
     Rule.CHECK_AVAILABLE: Rationale(
@@ -75,8 +77,8 @@ RATIONALES: Mapping[Rule, Rationale] = {
     ),
     Rule.GRACE_EXPIRED: Rationale(
         "I.ii.B",
-        "You were disconnected and facing a bet when the grace period ended, so your hand was "
-        "folded.",
+        "We had lost contact with you and you were facing a bet when the grace period ended, so "
+        "your hand was folded.",
     ),
     Rule.TURN_TIMEOUT: Rationale(
         ASSUMPTION,
@@ -94,8 +96,8 @@ RATIONALES: Mapping[Rule, Rationale] = {
     ),
     Rule.CHECK_AFTER_GRACE: Rationale(
         ASSUMPTION,
-        "You were disconnected when the grace period ended. There was no bet to call, so you "
-        "checked automatically.",
+        "We had lost contact with you when the grace period ended. There was no bet to call, so "
+        "you checked automatically.",
     ),
     Rule.NO_FREE_CHECK: Rationale(
         ASSUMPTION,
@@ -129,8 +131,8 @@ RATIONALES: Mapping[Rule, Rationale] = {
     ),
     Rule.ALL_IN_PROTECTED: Rationale(
         ASSUMPTION,
-        "You were disconnected and facing a bet when your time ran out. All-in protection kept "
-        "you in the hand for the part of the pot that you had matched.",
+        "We had lost contact with you and you were facing a bet when your time ran out. All-in "
+        "protection kept you in the hand for the part of the pot that you had matched.",
     ),
 }
 

@@ -15,6 +15,7 @@ export const STATE_DESCRIPTIONS = {
   buffer: "A short wait for delayed events after the turn timer has expired",
   disconnection_grace: "Extra time for a disconnected player to reconnect",
   returned: "The player has reconnected and may still act",
+  storm_hold: "Many players disconnected at once, so the decision is postponed",
   discarding: "The player must discard a card",
   auto_action: "Decided, but not yet applied by the game engine",
 };
@@ -22,7 +23,7 @@ export const STATE_DESCRIPTIONS = {
 /** Common rules come first, because the order determines their chart colours. */
 export const RULE_SUMMARIES = {
   "grace-expired": "Grace period expired",
-  "turn-timeout": "Timed out while connected",
+  "turn-timeout": "Did not act in time",
   "check-available": "Disconnected, can check",
   "nothing-in-pot": "Disconnected, nothing in the pot",
   "away-before-turn": "Disconnected before the turn",
@@ -44,7 +45,9 @@ export const humanize = (name) => printable(name).replaceAll("_", " ");
 export const formatState = (state) =>
   state === "disconnection_grace" ? "grace period" : humanize(state);
 
-export const formatConnection = (isConnected) => (isConnected ? "connected" : "disconnected");
+/** Presence is unknown while the player's gateway sends no heartbeats. */
+export const formatPresence = (presence) =>
+  presence === "unknown" ? "gateway silent" : printable(presence);
 
 /** Format an RFC 3339 timestamp as "2026-03-01 20:16:03.250". */
 export const formatDateTime = (timestamp) => formatTimestamp(timestamp, 0, 23);

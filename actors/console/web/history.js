@@ -14,10 +14,10 @@ import { el, printable } from "./dom.js";
 import {
   LATE_MS,
   NO_VALUE,
-  formatConnection,
   formatDateTime,
   formatDuration,
   formatPreciseTime,
+  formatPresence,
   humanize,
 } from "./format.js";
 import { findStartTime, getEntryTime, renderTimeline } from "./timeline.js";
@@ -63,6 +63,7 @@ export function renderTurn(turn, headingTag = "h2") {
       Policy: renderId(record.policy?.name),
       Decision: decision && renderDecision(decision),
       "Rule source": turn.rule_source && printable(turn.rule_source),
+      Connection: decision && record.facts && formatPresence(record.facts.presence),
       Delay: decision && renderDelay(decision.late_ms),
     }),
     sessions.length > 0 && renderSessions(sessions),
@@ -140,7 +141,7 @@ function describeEntry(entry) {
     case "late_disconnect":
       return { title: "Disconnect reported late", properties: formatValues(fields) };
     case "uncovered":
-      return { title: "Not covered by the policy", properties: formatValues(fields) };
+      return { title: "Left to the game engine", properties: formatValues(fields) };
     default:
       return { title: printable(kind), properties: formatValues(fields) };
   }
@@ -158,7 +159,6 @@ function describeEvent(event) {
       "Event time": formatPreciseTime(event.time),
       "Arrival time": formatPreciseTime(event.arrival),
       Latency: event.time && formatDuration(Date.parse(event.arrival) - Date.parse(event.time)),
-      Processed: event.processed_at && formatPreciseTime(event.processed_at),
       "Error code": event.code && renderId(event.code),
     },
   };
@@ -187,7 +187,6 @@ function describeDecision(decision) {
       Deadline: formatPreciseTime(decision.deadline),
       Processed: formatPreciseTime(decision.processed_at),
       Delay: renderDelay(decision.late_ms),
-      Player: formatConnection(decision.connected),
       Message: printable(decision.player_message),
     },
   };
@@ -195,7 +194,7 @@ function describeDecision(decision) {
 
 function describeOutage({ start, end, until }) {
   return {
-    title: "Service outage",
+    title: Date.parse(end) < Date.parse(start) ? "Service clock set back" : "Outage or handover",
     properties: {
       Start: formatPreciseTime(start),
       End: formatPreciseTime(end),

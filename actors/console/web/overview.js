@@ -50,7 +50,7 @@ const outageTable = new DataTable(byId("outages"), "Outages", [
   { label: "Shards", render: (outage) => outage.shards.join(", ") },
   {
     label: "Postponed turns",
-    tooltip: "Turns whose deadline moved to the end of the outage",
+    tooltip: "Open turns whose clock was stopped",
     render: (outage) => formatNumber(outage.postponed_turns),
   },
   { label: "Tables", render: (outage) => renderIds(outage.tables, outage.omitted_tables) },

@@ -3,7 +3,7 @@
 import { DataTable, renderId, renderState, renderTurnLink } from "./components.js";
 import { renderCountdown } from "./countdown.js";
 import { el, printable } from "./dom.js";
-import { NO_VALUE, RULE_SUMMARIES, formatConnection, humanize } from "./format.js";
+import { NO_VALUE, RULE_SUMMARIES, formatPresence, humanize } from "./format.js";
 
 const COLUMNS = [
   {
@@ -52,13 +52,9 @@ export class SeatTable extends DataTable {
   }
 }
 
-function renderSeatState({ state, connected, held }) {
-  const notes = [connected !== null && formatConnection(connected), held && "storm hold"];
-  return [
-    renderState(state),
-    " ",
-    el("span", { class: "muted" }, notes.filter(Boolean).join(", ")),
-  ];
+function renderSeatState({ state, presence }) {
+  const note = presence === null ? "" : formatPresence(presence);
+  return [renderState(state), " ", el("span", { class: "muted" }, note)];
 }
 
 function renderDeadline(seat, deadline) {

@@ -2,7 +2,7 @@
    Numeric times are milliseconds since the start of the turn. Sizes are in pixels. */
 
 import { el, observeWidth, printable, setChildren, stripedFill, svg } from "./dom.js";
-import { LATE_MS, formatConnection, formatDuration, formatState, humanize } from "./format.js";
+import { LATE_MS, formatDuration, formatPresence, formatState, humanize } from "./format.js";
 
 const MARGIN = 12;
 const MIN_WIDTH = 300;
@@ -13,8 +13,6 @@ const CHARACTER_WIDTH = 7; // An estimate, which avoids measuring text.
 const MAX_LABEL_LENGTH = 24;
 const MIN_TICK_SPACING = 70;
 const TICK_SECONDS = [0.1, 0.2, 0.5, 1, 2, 5, 10, 20, 30, 60, 120, 300, 600];
-// A storm hold postpones a decision when many players disconnect at once.
-const STORM_HOLD_TRANSITION = /^storm-hold-/;
 
 /** Return the timestamp of a history entry. For an event this is its arrival time. */
 export const getEntryTime = (entry) => entry.arrival ?? entry.at ?? entry.deadline ?? null;
@@ -55,7 +53,7 @@ function buildModel(entries) {
   const model = {
     events: timed.filter((entry) => entry.kind === "event"),
     transitions: timed.filter((entry) => entry.kind === "transition"),
-    outages: timed.filter((entry) => entry.kind === "outage"),
+    outages: timed.filter(({ kind, start, end }) => kind === "outage" && start < end),
     decision: timed.find((entry) => entry.kind === "decision"),
   };
   const range = chooseRange(model);
@@ -99,25 +97,27 @@ function findStateIntervals(transitions, end) {
   return intervals.filter(({ state }) => state !== "idle");
 }
 
-/** Return when the player was connected, by arrival time, corrected by any late report. */
+/** Return the player's presence over time, by arrival time, corrected by any late report. */
 function findConnectionIntervals(entries, end) {
   const intervals = [];
-  for (const { kind, connected, at } of entries) {
-    if (typeof connected !== "boolean" || kind === "decision") continue;
+  for (const { kind, presence, at } of entries) {
+    if (!presence) continue;
     const previous = intervals.at(-1);
     const start = Math.max(0, at);
     if (!previous) {
-      intervals.push({ connected, start: kind === "transition" ? 0 : start, end });
-    } else if (kind === "event" && previous.connected !== connected) {
+      intervals.push({ presence, start: kind === "transition" ? 0 : start, end });
+    } else if (kind === "event" && previous.presence !== presence) {
       previous.end = start;
-      intervals.push({ connected, start, end });
+      intervals.push({ presence, start, end });
     }
   }
   const late = entries.find((entry) => entry.kind === "late_disconnect");
   const lostAt = late && Math.max(0, late.eventTime);
-  const stale = late && intervals.find((interval) => interval.connected && interval.end > lostAt);
+  const stale =
+    late && intervals.find(({ presence, end }) => presence === "connected" && end > lostAt);
   if (stale) {
-    intervals.push({ connected: false, start: Math.max(lostAt, stale.start), end: stale.end });
+    const presence = late.trigger === "gateway.expired" ? "unknown" : "disconnected";
+    intervals.push({ presence, start: Math.max(lostAt, stale.start), end: stale.end });
     stale.end = lostAt;
   }
   return intervals.filter((interval) => interval.end >= interval.start);
@@ -142,17 +142,16 @@ function draw(model, width) {
     drawLaneTitle("State", LANE_TOP.state),
     drawStates(model, toX),
     drawLaneTitle("Connection", LANE_TOP.connection),
-    model.connections.map((interval) => {
-      const label = formatConnection(interval.connected);
-      return drawBand(
-        label,
-        label,
-        toX(interval.start),
-        toX(interval.end),
+    model.connections.map(({ presence, start, end }) =>
+      drawBand(
+        formatPresence(presence),
+        presence,
+        toX(start),
+        toX(end),
         LANE_TOP.connection,
-        !interval.connected,
-      );
-    }),
+        presence !== "connected",
+      ),
+    ),
     drawLaneTitle("Deadlines", deadlinesTop),
     deadlines.map((deadline) => drawDeadline(deadline, toX, deadlinesTop)),
     drawLaneTitle("Events", LANE_TOP.events),
@@ -184,20 +183,12 @@ function drawAxis({ start, end }, toX, width, height) {
   return ticks;
 }
 
-function drawStates({ states, transitions, outages }, toX) {
+function drawStates({ states, outages }, toX) {
   const top = LANE_TOP.state;
-  const holds = transitions.filter(
-    ({ transition_id: id, until }) => STORM_HOLD_TRANSITION.test(id) && until !== null,
-  );
   return [
     states.map(({ state, start, end }) =>
       drawBand(formatState(state), `state-${state}`, toX(start), toX(end), top),
     ),
-    holds.map(({ at, until }) => {
-      const end =
-        transitions.find((later) => later.at > at && later.from !== later.to)?.at ?? until;
-      return drawBand("storm hold", "storm-hold", toX(at), toX(Math.min(until, end)), top, true);
-    }),
     outages.map(({ start, end }) => drawBand("outage", "outage", toX(start), toX(end), top, true)),
   ];
 }
@@ -282,7 +273,7 @@ function drawEvent(event, toX) {
     svg("text", { class: "number", x, y: y + 4, "text-anchor": "middle" }, number),
     drawMarkerLabel(event, y),
   );
-  group.classList.toggle("disconnect", event.connected === false);
+  group.classList.toggle("disconnect", event.presence === "disconnected");
   group.classList.toggle("not-applied", event.verdict !== "applied");
   return group;
 }

@@ -137,10 +137,9 @@ def seat(number: int, state: str = State.DISCONNECTION_GRACE, seconds_left: floa
         "turn_id": f"h{7000 + number}-{number % 5 + 1}",
         "policy": "adda52",
         "state": state,
-        "connected": state in {State.RETURNED, State.TIME_BANK},
+        "presence": "connected" if state in {State.RETURNED, State.TIME_BANK} else "disconnected",
         "until": timestamp(until),
         "paused": False,
-        "held": False,
         "pot_big_blinds": f"{3 + number * 0.5:g}",
         "to_call": "100",
         "shard": number % 8,
@@ -149,7 +148,7 @@ def seat(number: int, state: str = State.DISCONNECTION_GRACE, seconds_left: floa
             "action": "fold",
             "rule": rule,
             "player_message": RATIONALES[rule].sentence,
-            "basis": RATIONALES[rule].basis,
+            "basis": "text",
             "rule_source": "Published policy",
         },
     }
@@ -227,11 +226,11 @@ def normal() -> Dataset:
         by_minute=[{rule: n for rule, n in item.items() if n} for item in by_minute],
         transitions={
             "turn-begins": {"taken": 1893, "late": 0},
-            "acted:acting": {"taken": 1544, "late": 0},
-            "buffer-begins:acting": {"taken": 61, "late": 0},
-            "grace-begins": {"taken": 40, "late": 0},
+            "closed": {"taken": 1544, "late": 0},
+            "turn-over:buffer-begins": {"taken": 61, "late": 0},
+            "buffer-over:grace-begins": {"taken": 40, "late": 0},
             "grace-over": {"taken": 22, "late": 0},
-            "buffer-begins-connected:acting": {"taken": 12, "late": 0},
+            "buffer-over:time-up": {"taken": 12, "late": 0},
         },
         dead_letters=[
             dead_letter_group(

@@ -31,7 +31,7 @@ async def test_selecting_another_policy(tab: Tab) -> None:
     await tab.expect_text('[data-state="disconnection_grace"]', "30 s")
     await expect(page.locator(".badge-edge text", has_text="1893")).to_be_visible()
     await page.locator("#policy").select_option(label="All policies")
-    await tab.expect_text("#diagram", "/ all in")
+    await tab.expect_text("#diagram", "all-in-protected")
 
 
 async def test_state_without_seats(tab: Tab, server: StubServer) -> None:
@@ -57,7 +57,7 @@ async def test_transition_counts_update(tab: Tab, server: StubServer) -> None:
 
 
 async def test_late_transition_is_not_a_late_decision(tab: Tab, server: StubServer) -> None:
-    server.data.transitions["buffer-begins-connected:acting"] = {"taken": 12, "late": 1}
+    server.data.transitions["buffer-over:time-up"] = {"taken": 12, "late": 1}
     await tab.open("/chart")
     await tab.expect_stat("Late transitions", "1")
     await tab.expect_stat("Late decisions", "0")
@@ -69,7 +69,7 @@ async def test_badges_do_not_cover_labels(tab: Tab, server: StubServer) -> None:
     server.data = samples.degraded()
     page = await tab.open("/chart")
     await page.locator(".badge-late").wait_for()
-    server.data.transitions["grace-begins"] = {"taken": 12_345_678, "late": 0}
+    server.data.transitions["buffer-over:grace-begins"] = {"taken": 12_345_678, "late": 0}
     await page.locator(".badge-edge text", has_text="12345678").wait_for()
     covered = await page.evaluate(
         """() => {

@@ -117,7 +117,7 @@ async def test_long_list_on_a_phone(tab: Tab, server: StubServer) -> None:
 async def test_outages_and_storms(tab: Tab, server: StubServer) -> None:
     server.data.outages = [samples.outage(38, 1_200, [*range(8)], 14)]
     server.data.storms = [samples.storm(), samples.storm(shard=5)]
-    server.data.seats[1]["held"] = True
+    server.data.seats[1] |= {"state": "storm_hold", "presence": "unknown"}
     await tab.open("/overview")
     await expect(tab.page.locator("#outages td")).to_contain_text(
         ["38 s", "0, 1, 2", "14", "4 more"]

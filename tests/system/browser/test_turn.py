@@ -89,7 +89,12 @@ async def test_path_is_marked_in_the_diagram(tab: Tab) -> None:
     taken = await page.eval_on_selector_all(
         ".taken", "all => all.map((item) => item.dataset.transitions.split(' ')).flat()"
     )
-    assert {"turn-begins", "buffer-begins:acting", "grace-begins", "grace-over"} <= set(taken)
+    assert {
+        "turn-begins",
+        "turn-over:buffer-begins",
+        "buffer-over:grace-begins",
+        "grace-over",
+    } <= set(taken)
     visited = await page.eval_on_selector_all(
         ".visited", "all => all.map((node) => node.dataset.state)"
     )
@@ -120,11 +125,11 @@ async def test_unknown_turn(tab: Tab) -> None:
 async def test_custom_policy_does_not_cite_published_clauses(tab: Tab, server: StubServer) -> None:
     server.data.record = record_turn(*histories.FOLDED[:3], policy=STORM_POLICY)
     page = await tab.open(TURN)
-    await tab.expect_text("#turn > .properties", "Policy night")
+    await tab.expect_text("#turn > .properties", "night")
     await tab.expect_text(".outcome", "8790 ms")
-    await expect(page.locator(".timeline .storm-hold")).to_have_count(1)
-    await expect(page.locator(".timeline .storm-hold text")).to_have_text("storm hold")
-    for citation in ("published", "I.ii.B", "T7", "D7", "assumption 1"):
+    await expect(page.locator(".timeline .state-storm_hold")).to_have_count(1)
+    await expect(page.locator(".timeline .state-storm_hold text")).to_have_text("storm hold")
+    for citation in ("clause", "I.ii.B", "T7", "D7", "assumption 1"):
         await expect(page.locator("main")).not_to_contain_text(citation, ignore_case=True)
     await tab.check_layout("turn-held")
 

@@ -6,11 +6,14 @@ A `sole` session replaces the player's other sessions.
 from __future__ import annotations
 
 import re
+from unittest.mock import patch
 
 import pytest
 
 from actors.audit.answer import UNCOVERED_REASONS, explain_outcome, explain_sentences
+from actors.audit.facts import extract_facts
 from statecharts.base.digests import digest64
+from statecharts.base.time import SECOND
 from tests.support.histories import (
     DECISION_APPLIED,
     DISCARD,
@@ -18,6 +21,7 @@ from tests.support.histories import (
     FREE_CHECK,
     NEW_SESSION,
     SESSION,
+    START,
     TURN,
     ShardDriver,
     TimedEvent,
@@ -76,7 +80,7 @@ def test_unconfirmed_check() -> None:
 
 def test_rightmost_discard() -> None:
     text = answer(TimedEvent("turn.started", 0, DISCARD))
-    assert text.startswith("Discarded 7c at 20:15:10.000")
+    assert text.startswith("Discarded 7c at 20:15:13.000")
     assert "rightmost" in text
 
 
@@ -103,7 +107,8 @@ def test_unapplied_decision_leads_with_actual_outcome(closing: TimedEvent, expec
         (TimedEvent("turn.acted", 3, RAISE), "acted in time (raise)"),
         (TimedEvent("turn.acted", 3, {**DECISION_APPLIED, "by": "engine"}), "engine acted"),
         (TimedEvent("turn.acted", 3, DECISION_APPLIED), "none was made"),
-        (TimedEvent("seat.vacated", 3, {"player_id": "p9"}), "without a decision"),
+        (TimedEvent("seat.vacated", 3, {"player_id": "p9"}), "the player left the seat"),
+        (TimedEvent("turn.cancelled", 3, DECISION_APPLIED), "the engine cancelled the turn"),
     ],
 )
 def test_turn_without_decision(closing: TimedEvent, expected: str) -> None:
@@ -174,9 +179,9 @@ def test_connected_timeout() -> None:
 
 
 def test_disconnect_reported_after_deadline() -> None:
-    text = answer(STARTED, TimedEvent("player.disconnected", 21, SESSION, 21.5), CLOSED)
+    text = answer(STARTED, TimedEvent("player.disconnected", 21, SESSION, 24.5), CLOSED)
     assert "connected at the deadline" in text
-    assert "disconnect was reported at 20:15:21.500, 1500 ms after" in text
+    assert "disconnect was reported at 20:15:24.500, 1500 ms after" in text
 
 
 def test_disconnect_during_the_wait() -> None:
@@ -208,7 +213,67 @@ def test_reconnect_without_a_disconnect(keys: dict[str, object], at: int, expect
 def test_expired_heartbeat() -> None:
     source = FOLDED[0].source
     beat = TimedEvent("gateway.heartbeat", 5, {"ttl_seconds": 2}, source=source, subject="")
-    assert "20:15:05.000 when their gateway stopped" in answer(*FOLDED[:2], beat)
+    data = play(*FOLDED[:2], beat).records[-1]["data"]
+    text = explain_outcome(data)
+    assert "no heartbeats after 20:15:05.000" in text
+    assert "disconnected" not in text + entries_of(data["entries"], "decision")[0]["player_message"]
+    assert extract_facts({"data": data})["disconnects"] == 0
+
+
+def test_recovery_after_the_deadline_is_not_a_reconnect() -> None:
+    first, second = (
+        TimedEvent("gateway.heartbeat", at, {"ttl_seconds": ttl}, source=FOLDED[0].source)
+        for at, ttl in [(5, 2), (50, 60)]
+    )
+    text = answer(*FOLDED[:2], first, second, CLOSED)
+    assert "recovery was reported at 20:15:50.000" in text
+    assert "reconnect" not in text
+
+
+def flap(times: int) -> list[TimedEvent]:
+    """Reconnect and disconnect every 0.1 s from 24 s, when the grace period is running."""
+    return [
+        TimedEvent(name, 24 + index / 10 + offset, {**SESSION, "session_id": f"s{index}"})
+        for index in range(times)
+        for name, offset in (("player.connected", 0), ("player.disconnected", 0.05))
+    ]
+
+
+def test_totals_hold_when_entries_were_omitted() -> None:
+    record = play(*FOLDED[:3], *flap(100), CLOSED).records[-1]
+    text, facts = explain_outcome(record["data"]), extract_facts(record)
+    assert record["data"]["omitted_entries"]
+    assert "disconnected at 20:15:33.950" in text
+    assert "101 times" in text
+    assert "confirmed the decision" in text
+    assert (facts["disconnects"], facts["returned"], facts["grace_ms"]) == (101, 0, 25_000)
+
+
+def test_omitted_reconnect_is_not_replaced_by_an_earlier_one() -> None:
+    text = answer(*FOLDED[:3], *flap(100)[:-1], CLOSED)
+    assert "reconnected at" not in text
+    assert "connected at the deadline" in text
+
+
+def test_action_ahead_of_the_timeout_in_a_backlog() -> None:
+    driver = ShardDriver().send(STARTED)
+    assert "queue" not in answer(STARTED, TimedEvent("turn.acted", 19, RAISE))
+    with patch.object(driver, "advance_to"):  # the tick is behind the action
+        driver.send(TimedEvent("turn.acted", 19, RAISE, 30))
+    assert "in time (raise) at 20:15:30.000" in explain(driver)
+    assert "due at 20:15:20.000" in explain(driver)
+
+
+def test_clock_set_back_is_not_an_outage() -> None:
+    text = explain(ShardDriver().send(STARTED).outage(15, 10, detected=10).finish())
+    assert "set back by 5 s" in text
+    assert "outage" not in text
+
+
+def test_turn_paused_for_days() -> None:
+    driver = ShardDriver().send(STARTED, TimedEvent("table.paused", 1, {}, subject="t1"))
+    driver.shard.fire(START + 3 * 86_400 * SECOND)
+    assert UNCOVERED_REASONS["expired"] in explain(driver)
 
 
 def test_gateway_clock_ahead() -> None:
@@ -276,7 +341,7 @@ def test_other_session_stays_open() -> None:
 
 
 def test_other_session_closes_after_deadline() -> None:
-    late = TimedEvent("player.disconnected", 20.5, NEW_SESSION, 21)
+    late = TimedEvent("player.disconnected", 20.5, NEW_SESSION, 24)
     text = answer(*TWO_SESSIONS, STARTED, DISCONNECT, late, CLOSED)
     assert "s-32, open since 20:14:58.000" in text
     assert "1 s after the deadline" in text

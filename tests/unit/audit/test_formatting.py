@@ -12,7 +12,7 @@ from rich.console import Console
 
 from actors.audit.formatting import format_turn
 from actors.cli.explain import print_turns
-from statecharts.chart import TABLE
+from statecharts.chart import TRANSITIONS
 from statecharts.policies.rules import Action, Rule, explain_to_player
 from tests.support.histories import (
     DECISION_APPLIED,
@@ -83,18 +83,11 @@ def test_wraps_to_terminal_width(width: int) -> None:
     assert text.split() == render(play(*FOLDED)).split()
 
 
-@pytest.mark.parametrize(
-    "detail", ["g1-884", "/gateways/eu-1", "20:15:07.042", "buffer-begins", "20:14:50.000"]
-)
+@pytest.mark.parametrize("detail", ["g1-884", "/gateways/eu-1", "buffer-begins", "20:14:50.000"])
 def test_raw_detail_requires_verbose(detail: str) -> None:
     driver = play(*FOLDED)
     assert detail not in render(driver)
     assert detail in render(driver, verbose=True)
-
-
-def test_arrival_is_not_attributed_to_the_broker() -> None:
-    # Without broker timestamps, the worker determines the arrival time.
-    assert "broker" not in render(play(*FOLDED), verbose=True)
 
 
 def test_ignored_events_require_verbose() -> None:
@@ -112,10 +105,15 @@ def test_dropped_entries_are_counted() -> None:
 def test_clauses_are_cited_only_for_the_published_policy() -> None:
     assert "clause I.ii.B" in render(play(*FOLDED))
     assert not CITATION.search(render(play_with_policy({}, *FOLDED), verbose=True))
-    assert not [entry.id for entry in TABLE if CITATION.search(entry.description)]
+    assert not [item.id for item in TRANSITIONS if CITATION.search(item.branches[-1].description)]
+
+
+def test_modified_default_policy_cites_no_clause() -> None:
+    assert not CITATION.search(render(play_with_policy({"name": "adda52"}, *FOLDED), verbose=True))
 
 
 def test_assumption_is_marked() -> None:
+    assert "expired (an assumption" in render(play_with_policy({"assumed": ["grace"]}, *FOLDED))
     assert "turn-timeout (an assumption" in render(play(TimedEvent("turn.started", 0, TURN)))
 
 
@@ -145,8 +143,8 @@ def test_voluntary_contribution() -> None:
 def test_outage() -> None:
     driver = ShardDriver().send(TimedEvent("turn.started", 0, FREE_CHECK))
     answer, _, timeline = render(driver.outage(15, 40, detected=37).finish()).split("\n\n")
-    assert re.search(r"outage.*20:15:40.000", answer)
-    assert re.search(r"20:15:37.000.*outage.*20:15:15.000.*20:15:40.000", timeline)
+    assert re.search(r"20:15:45.000.*outage.*20:15:15.000 to 20:15:40.000", answer)
+    assert re.search(r"20:15:37.000.*outage.*20:15:15.000.*20:15:45.000", timeline)
 
 
 def test_digest_hint_only_for_unnamed_sessions() -> None:
@@ -168,7 +166,7 @@ def test_only_chosen_cards_are_shown(verbose: bool) -> None:
         for at, card in ((3, "As"), (4, "Kd"), (5, "Qh"))
     ]
     text = render(play(TimedEvent("turn.started", 0, DISCARD), *choices), verbose=verbose)
-    assert text.startswith("Discarded Kd at 20:15:10.000")
+    assert text.startswith("Discarded Kd at 20:15:13.000")
     assert set(re.findall(r"\b(?:As|Kd|7c|Qh)\b", text)) == {"As", "Kd"}
 
 

@@ -48,7 +48,7 @@ OTHER = (
     ),
     TimedEvent("hand.ended", 130, {"hand_id": "h78"}, subject="t2"),
 )
-DEADLINE, LATER = START + 48 * SECOND + SECOND // 4, START + 120 * SECOND
+DEADLINE, LATER = START + 48 * SECOND + SECOND // 4, START + 123 * SECOND
 
 
 def decision_lines(url: str | Path, *drivers: ShardDriver) -> list[str]:
@@ -61,7 +61,7 @@ FOLD = (
     "  turn h77-12, hand h77, player p9, policy adda52, decided 3 ms late"
 )
 CHECK = (
-    "2026-03-01 20:17:00.000  t2/5  check (turn-timeout)  unconfirmed, closed by hand.ended at"
+    "2026-03-01 20:17:03.000  t2/5  check (turn-timeout)  unconfirmed, closed by hand.ended at"
     " 20:17:10.000  turn h78-1, hand h78, player p9, policy adda52, decided 3 ms late"
 )
 
@@ -116,7 +116,7 @@ def postponed_turn(turn: str = "h77-12") -> ShardDriver:
 
 
 MOVED = (
-    "2026-03-01 20:15:37.000  t1/4  deadline moved to 20:15:40.000"
+    "2026-03-01 20:15:37.000  t1/4  deadline moved to 20:15:45.000"
     "  turn h77-12, hand h77, player p9, state acting"
 )
 

@@ -39,14 +39,14 @@ def test_selects_the_policy(tmp_path: Path) -> None:
     assert "adda52" in run().stdout
     assert "42 s" in run("--policy", file).stdout
     assert "new: 42 s" in run("--diff", file, "--format", "dot").stdout
-    assert "/ all in" in run("--all").stdout
+    assert "all-in-protected" in run("--all").stdout
 
 
 def test_all_adds_recovery_paths() -> None:
     assert "(recovery)" not in run("--policy", "relax").stdout
     text = run("--all", "--policy", "relax").stdout
     assert "(recovery)" in text
-    assert "/ all in" not in text
+    assert "all-in-protected" not in text
 
 
 def test_only_the_unmodified_default_policy_cites_clauses(tmp_path: Path) -> None:

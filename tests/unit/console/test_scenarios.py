@@ -81,7 +81,7 @@ async def test_failed_expectation_is_reported() -> None:
     assert run["passed"] is False
     [difference] = run["differences"]
     assert difference.startswith(
-        "decisions: expected [[20, 'fold']], got [[20.0, 'check', {'rule': "
+        "decisions: expected [[20, 'fold']], got [[23.0, 'check', {'rule': "
     )
 
 
@@ -120,7 +120,7 @@ scenarios:
         ({"form": {**FORM, "policy": "/etc/passwd"}}, "unknown policy"),
         ({"form": {**FORM, "steps": [{"at": 1, "type": "boo"}]}}, "steps.0.type"),
         ({"form": {**FORM, "steps": [{"at": 1, "type": "turn.acted"}] * 101}}, "at most 100"),
-        ({"form": {**FORM, "big_blind": 0}}, "big_blind must be above 0"),
+        ({"form": {**FORM, "big_blind": -1}}, "big_blind"),
         ({"form": {**FORM, "contributed": 999}}, "contributed is above the sum of pots"),
         ({"form": {**FORM, "to_call": "a lot"}}, "to_call"),
         ({"form": {**FORM, "pots": []}}, "pots"),
@@ -160,12 +160,12 @@ async def test_rejections_are_listed() -> None:
     text = """
 scenarios:
 - name: a
-  events: [[0, turn.started, {big_blind: 0}], [1.5, nonsense, {}]]
+  events: [[0, turn.started, {contributed: 999999}], [1.5, nonsense, {}]]
 """
     [run] = (await run_request({"scenario": text}))["runs"]
     assert [(item["at"], item["code"]) for item in run["rejections"]] == [
         (0, "invalid"), (1.5, "unknown-type"),
     ]  # fmt: skip
-    assert "big_blind must be above 0" in run["rejections"][0]["detail"]
+    assert "contributed is above the sum of pots" in run["rejections"][0]["detail"]
     [run] = (await run_request({"form": FORM}))["runs"]
     assert run["rejections"] == []

@@ -10,7 +10,7 @@ import pytest
 from actors.audit.answer import explain_sentences
 from actors.console.turns import UNSUPPORTED_RECORD, describe_record
 from actors.shard.late_reports import TOO_LATE
-from statecharts.chart import TABLE
+from statecharts.chart import TRANSITIONS
 from tests.support import histories
 from tests.support.console.client import Client
 from tests.support.console.records import record_turn
@@ -92,8 +92,8 @@ async def test_closed_turn_has_an_explanation(harness: WorkerHarness, console: C
     assert data["record"]["turn_id"] == "u1"
     assert data["explanation"] == explain_sentences(data["record"])
     assert (data["rule"]["action"], data["rule"]["rule"]) == ("check", "check-available")
-    assert (data["path"][0], data["path"][-1]) == ("turn-begins", "decision-applied")
-    assert set(data["path"]) <= {entry.id for entry in TABLE}
+    assert (data["path"][0], data["path"][-1]) == ("turn-begins", "decision-closed")
+    assert set(data["path"]) <= {item.id for item in TRANSITIONS}
 
 
 async def test_open_turn_is_returned_as_its_seat(harness: WorkerHarness, console: Client) -> None:
@@ -124,7 +124,7 @@ def test_record_description() -> None:
 
 def test_unsupported_record_is_returned_without_an_explanation() -> None:
     data = record_turn(*histories.FOLDED)
-    del data["policy"]
+    del data["facts"]
     description = describe_record(data)
     assert (description["record"], description["explanation"]) == (data, [UNSUPPORTED_RECORD])
 

@@ -3,9 +3,7 @@
 from __future__ import annotations
 
 from actors.console import views
-from actors.policy import DEFAULT, load_bundled
 from statecharts.base.time import SECOND
-from statecharts.model.context import Outage
 from tests.support.console.client import Client, in_state, is_loaded
 from tests.support.workers import WorkerHarness
 
@@ -22,9 +20,9 @@ async def test_forecast_matches_the_later_decision(harness: WorkerHarness, conso
     assert seat == {
         "table_id": "t1", "seat": 1, "player_id": "p1", "hand_id": "h1", "turn_id": "u1",
         "policy": "adda52", "since": "2026-03-01T12:00:00.000000Z", "state": "buffer",
-        "connected": False,
+        "presence": "disconnected",
         "until": "2026-03-01T12:00:23.000000Z", "paused": False, "pot_big_blinds": "1.5",
-        "to_call": "100", "shard": 0, "held": False,
+        "to_call": "100", "shard": 0,
         "pending": {
             "at": "2026-03-01T12:00:38.000000Z", "action": "fold", "rule": "grace-expired",
             "player_message": seat["pending"]["player_message"], "basis": "text",
@@ -75,16 +73,20 @@ async def test_transitions_are_counted_once_despite_duplicate_records(
     await harness.advance(40)
     await console.update_archive()
     await console.wait_for(lambda view: is_loaded(view) and view["decisions"]["total"])
-    transitions = ("turn-begins", "presence-recorded:acting:player.disconnected",
-             "buffer-begins:acting", "grace-begins", "grace-over")  # fmt: skip
+    transitions = (
+        "turn-begins",
+        "turn-over:buffer-begins",
+        "buffer-over:grace-begins",
+        "grace-over",
+    )
     once = {transition: {"taken": 1, "late": 0} for transition in transitions}
     assert views.overview(console.monitor)["transitions"] == once
     applied = {"hand_id": "h1", "turn_id": "u1", "by": "decision", "action": "fold"}
     await harness.publish("turn.acted", applied)
     await harness.advance(1)
     await console.update_archive()
-    data = await console.wait_for(lambda view: "decision-applied" in view["transitions"])
-    assert data["transitions"] == {**once, "decision-applied": {"taken": 1, "late": 0}}
+    data = await console.wait_for(lambda view: "decision-closed" in view["transitions"])
+    assert data["transitions"] == {**once, "decision-closed": {"taken": 1, "late": 0}}
 
 
 async def test_storm_is_listed(harness: WorkerHarness, console: Client) -> None:
@@ -130,7 +132,7 @@ async def test_idle_seat_has_no_turn_fields(harness: WorkerHarness, console: Cli
     await console.wait_for(in_state("idle"))
     [seat] = (await console.get("/api/seats?state=idle")).json["seats"]
     assert (seat["table_id"], seat["seat"], seat["state"]) == ("t1", 1, "idle")
-    names = ("player_id", "turn_id", "until", "pending", "connected", "to_call")
+    names = ("player_id", "turn_id", "until", "pending", "presence", "to_call")
     assert [seat[name] for name in names] == [None] * len(names)
 
 
@@ -158,7 +160,7 @@ async def test_seats_past_their_turn_time_come_first(
     await harness.advance(1)
     data = await console.wait_for(lambda view: is_loaded(view) and len(view["seats"]) == 4)
     assert [item["turn_id"] for item in data["seats"]] == ["u3", "u2", "u1", "u5"]
-    assert [item["connected"] for item in data["seats"]] == [False] * 4
+    assert [item["presence"] for item in data["seats"]] == ["disconnected"] * 4
     session = {"player_id": "q1", "session_id": "s"}
     await harness.publish("player.connected", session, subject="t1/1")
     await harness.advance(1)
@@ -188,19 +190,22 @@ async def test_outage_is_listed_for_an_hour(harness: WorkerHarness, console: Cli
 
 async def test_overlapping_outages_are_merged() -> None:
     by_shard = {
-        0: [Outage(10 * SECOND, 20 * SECOND)],
-        1: [Outage(12 * SECOND, 25 * SECOND), Outage(90 * SECOND, 95 * SECOND)],
+        0: [(10 * SECOND, 20 * SECOND)],
+        1: [(12 * SECOND, 25 * SECOND), (90 * SECOND, 95 * SECOND)],
     }
-    postponed = {("t1", 1, "u1"): 25 * SECOND, ("t1", 2, "u2"): 20 * SECOND, ("t9", 1, "u9"): 3}
+    postponed = [
+        (25 * SECOND, ("t1", 1, "u1")),
+        (21 * SECOND, ("t1", 2, "u2")),
+        (3, ("t9", 1, "u9")),
+        (95 * SECOND, ("t1", 1, "u1")),
+    ]
     data = views.describe_outages(by_shard, postponed, 100 * SECOND)
     assert [(item["shards"], item["postponed_turns"], item["tables"]) for item in data] == [
-        ([1], 0, []), ([0, 1], 2, ["t1"]),
+        ([1], 1, ["t1"]), ([0, 1], 2, ["t1"]),
     ]  # fmt: skip
     assert [item["seconds"] for item in data] == [5, 15]
 
 
-def test_only_the_unmodified_default_policy_is_cited() -> None:
-    digest = load_bundled().by_name[DEFAULT].digest
-    assert "I.ii.B" in views.describe_rule_source(DEFAULT, digest, "text", "I.ii.B")
-    assert "I.ii.B" not in views.describe_rule_source(DEFAULT, digest, "ours", "I.ii.B")
-    assert "I.ii.B" not in views.describe_rule_source(DEFAULT, "modified", "text", "I.ii.B")
+def test_rule_source() -> None:
+    assert "I.ii.B" in views.describe_rule_source("text", "I.ii.B")
+    assert "Assumption" in views.describe_rule_source("ours")

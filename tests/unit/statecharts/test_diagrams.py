@@ -13,7 +13,7 @@ from statecharts.diagrams.drawing import to_dot, to_mermaid
 from statecharts.diagrams.exports import SCXML_NAMESPACE, to_markdown, to_scxml
 from statecharts.diagrams.graph import Change, Graph, build_diff, build_graph
 from statecharts.policies.policy import Policy
-from statecharts.policies.rules import Rule
+from statecharts.policies.rules import CITED_DIGEST, Rule
 
 ADDA52 = load_bundled().default
 PARENTS = {name: path[-2].name if path[1:] else None for name, path in PATHS.items()}
@@ -35,7 +35,7 @@ def timers(graph: Graph, state: State) -> list[str]:
 
 
 def test_default_policy() -> None:
-    graph = build_graph(ADDA52, clauses=True)
+    graph = build_graph(ADDA52)
     assert exits(graph, "end_of_turn") == {
         "[disconnected, can check]": "auto_action",
         "[disconnected, facing a bet, nothing in the pot]": "auto_action",
@@ -56,6 +56,10 @@ def test_default_policy() -> None:
         ("grace period expired", "fold", "grace-expired", "I.ii.B"),
         ("facing a bet, nothing in the pot", "fold", "nothing-in-pot", "I.ii.A"),
     ]
+
+
+def test_cited_digest_is_that_of_the_bundled_policy() -> None:
+    assert ADDA52.digest == CITED_DIGEST
 
 
 def test_other_policies_cite_no_clauses() -> None:
