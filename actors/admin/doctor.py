@@ -1,20 +1,21 @@
-"""Diagnostic checks of the broker, topology, workers and recent decisions."""
+"""Diagnostic checks of the broker, topology, workers and backend."""
 
 import asyncio
 import re
-import shlex
 from collections.abc import AsyncIterator, Awaitable, Callable, Mapping
-from enum import StrEnum
-from typing import NamedTuple
+from contextlib import suppress
+from itertools import chain, starmap
 from uuid import uuid4
 
 from actors.admin import owners, topology
 from actors.admin.connection import BROKER_ERRORS, BrokerBlockedError, with_connection
+from actors.admin.findings import MAX_AUDIT_MESSAGES, RECENTLY, CheckContext, Finding, Level
 from actors.admin.formatting import pluralize
+from actors.admin.integration import check_integration
 from actors.admin.owners import Ownership, ShardStatus
-from actors.broker.clock import Clock
+from actors.broker.failover import check_confirms
 from actors.broker.streams import StreamMissingError
-from actors.broker.topology import AUDIT, DEAD_LETTERS, EVENTS, LAYOUT, PROBE_TYPE
+from actors.broker.topology import AUDIT, DEAD_LETTERS, EVENTS, LAYOUT, PROBE_TYPE, Layout
 from actors.broker.transport import (
     AuthenticationError,
     ConnectError,
@@ -22,6 +23,7 @@ from actors.broker.transport import (
     ConnectionLostError,
     Delivery,
     Message,
+    PublishResult,
     Queue,
     Topology,
     Transport,
@@ -29,69 +31,28 @@ from actors.broker.transport import (
     VhostAccessError,
 )
 from actors.shard import timeline
-from actors.shard.shard import ENGINE_TIMEOUT, find_unapplied
 from actors.worker import layout
-from actors.worker.journal import JournalError
-from actors.worker.options import Options
-from actors.worker.ticks import MAX_CLOCK_SKEW
 from statecharts.base.states import Trigger
-from statecharts.base.time import MILLISECOND, SECOND
-from statecharts.messages.payloads import Producer
-from statecharts.policies.policy import Policies
 
 MIN_VERSION = (3, 10)
-TIMESTAMP_VERSION = (3, 12)
-"""The first RabbitMQ version that can set `timestamp_in_ms`."""
-CHECK_TIMEOUT_SECONDS = 10.0
-SKEW_WARNING = SECOND // 2
+NODE_SHARE, SHARD_SHARE = 0.3, 0.6
+"""The parts of the timeout in which nodes, and after them shards, must respond."""
+FAILOVER_PROPERTY = "seatwarden_failover"
+"""The server property that deploy/rabbitmq/advanced.config sets along with its timeouts."""
 STALLED_SECONDS = 10
 """A shard counts as stalled after this long without processing a clock tick."""
-LOOKBACK_MINUTES = 10
-MAX_AUDIT_MESSAGES = 20_000
-MAX_SEATS_SHOWN = 5
 _ACCESS_REFUSED = "ACCESS_REFUSED"
-_TIMESTAMP_HEADER = "timestamp_in_ms"
-_FORGED_TIMESTAMP = 1
-INTERCEPTOR = "message_interceptors.incoming.set_header_timestamp.overwrite = true"
 _GRANT_PERMISSIONS = (
     "Grant the permissions:\n"
     "rabbitmqctl set_permissions -p VHOST USER '^(seatwarden\\..*|amq\\.default)$'"
     " '^(seatwarden\\..*|amq\\.default)$' '^(seatwarden\\..*|amq\\.default)$'"
 )
-_TRUST_SETTING = "SEATWARDEN_TRUST_BROKER_TIMESTAMPS"
-_TIMESTAMP_RISK = "a slow or restarting worker can affect whether an action counts as on time"
 _SYNC_CLOCKS = "Synchronize the clocks of the workers, the broker and this machine with NTP."
 _SEE_LOG = "Check the broker's log."
-_LOOKBACK = f"in the last {LOOKBACK_MINUTES} minutes"
-_UNAPPLIED = f"unapplied after {ENGINE_TIMEOUT // SECOND} s"
+_FIND_LOST_NODE = (
+    "Run `rabbitmq-diagnostics cluster_status` to see which nodes are down or cut off."
+)
 _BROKER, _USER, _VHOST = "broker", "credentials", "virtual host"
-
-
-class Level(StrEnum):
-    """The severity of a finding."""
-
-    OK = "ok"
-    WARNING = "warning"
-    """The service works, but a guarantee is weakened or something needs attention."""
-    ERROR = "error"
-    """The service cannot work correctly."""
-
-
-class Finding(NamedTuple):
-    """The result of a check, with a suggested fix for warnings and errors."""
-
-    check: str
-    level: Level
-    message: str
-    remedy: str = ""
-
-
-class CheckContext(NamedTuple):
-    """The worker configuration that the broker is checked against."""
-
-    options: Options
-    policies: Policies
-    clock: Clock
 
 
 Check = Callable[[Connection, CheckContext], Awaitable[list[Finding]]]
@@ -99,12 +60,6 @@ _CONNECTED = (
     Finding(_BROKER, Level.OK, "reachable"),
     Finding(_USER, Level.OK, "accepted"),
     Finding(_VHOST, Level.OK, "accessible"),
-)
-_SKEW_UNKNOWN = Finding(
-    "clock",
-    Level.WARNING,
-    "cannot measure clock skew without broker timestamps",
-    "Verify that every machine uses NTP, for example with `timedatectl`.",
 )
 _NOT_CREATED = Finding(
     "topology",
@@ -114,47 +69,103 @@ _NOT_CREATED = Finding(
 )
 
 
-async def run_checks(transport: Transport, context: CheckContext) -> AsyncIterator[Finding]:
+async def run_checks(
+    nodes: Mapping[str, Transport], context: CheckContext
+) -> AsyncIterator[Finding]:
     """Run every check, yielding findings in the order in which they should be fixed.
 
-    Each check has its own connection, so one failure does not affect the next. Only an unreachable
-    or blocked broker ends the run early.
+    Every node is tested, and the other checks use the first one that works. They run concurrently,
+    each on its own connection. Only an unusable or blocked broker ends the run early.
+
+    Args:
+        nodes: A transport for each broker node, by its redacted URL.
+        context: The configuration to check against.
     """
-    try:
-        connection = await transport.connect()
-    except ConnectError as error:
-        for finding in _diagnose_connect_error(error):
-            yield finding
-        return
-    await connection.close()
-    for finding in _CONNECTED:
-        yield finding
-    try:
-        for name, check in CHECKS.items():
-            for finding in await _run_check(transport, name, check, context):
+    deadline = asyncio.get_running_loop().time() + context.timeout
+    async with asyncio.TaskGroup() as closing:
+        tests = (_test_node(*node, context, closing) for node in nodes.items())
+        results = dict(zip(nodes, await asyncio.gather(*tests), strict=True))
+        usable = {node: ok for node, ok in results.items() if not isinstance(ok, list)}
+        for result in results.values():
+            for finding in result if isinstance(result, list) else ():
+                if not usable or finding.level is not Level.OK:
+                    yield finding
+        if usable:
+            for finding in (*_CONNECTED, _assess_failover(usable, len(nodes))):
                 yield finding
-    except BrokerBlockedError as error:
-        remedy = "Free memory or disk space on the broker, then rerun doctor for the other checks."
-        yield Finding("resources", Level.ERROR, str(error), remedy)
+            for finding in await _run_all(nodes[next(iter(usable))], context, deadline):
+                yield finding
 
 
-async def _run_check(
-    transport: Transport, name: str, check: Check, context: CheckContext
-) -> list[Finding]:
-    async def with_timeout(connection: Connection) -> list[Finding]:
-        return await asyncio.wait_for(check(connection, context), CHECK_TIMEOUT_SECONDS)
-
+async def _test_node(
+    node: str, transport: Transport, context: CheckContext, closing: asyncio.TaskGroup
+) -> Connection | list[Finding]:
+    """Return the connection to a working node, or else findings. `closing` closes it."""
+    connection, seconds = None, NODE_SHARE * context.timeout
     try:
-        return await with_connection(transport, with_timeout)
+        async with asyncio.timeout(seconds):
+            connection = await transport.connect()
+            with suppress(ConnectionLostError):  # reported by check_permissions
+                await check_confirms(connection)
+    except ConnectError as error:
+        return _diagnose_connect_error(error)
     except TimeoutError:
-        return [
-            Finding(name, Level.ERROR, f"timed out after {CHECK_TIMEOUT_SECONDS:g} s", _SEE_LOG)
-        ]
-    except BrokerBlockedError:
-        raise
-    except BROKER_ERRORS as error:
-        remedy = _GRANT_PERMISSIONS if _ACCESS_REFUSED in str(error) else _SEE_LOG
-        return [Finding(name, Level.ERROR, str(error), remedy)]
+        problem = "is unreachable" if connection is None else "confirms no messages"
+        message = f"{node} {problem} (waited {seconds:g} s)"
+        remedy = f"{_FIND_LOST_NODE}\nRestore its network or restart it."
+        return [Finding(_BROKER, Level.ERROR, message, remedy)]
+    finally:
+        if connection is not None:
+            closing.create_task(connection.close())
+    return connection
+
+
+def _assess_failover(usable: Mapping[str, Connection], node_count: int) -> Finding:
+    """Check the nodes' timeouts. A single URL does not reveal whether there is a cluster."""
+    slow = [
+        node for node, each in usable.items() if FAILOVER_PROPERTY not in each.server_properties
+    ]
+    if node_count == 1:
+        message = "one broker URL; for a cluster, list every node in SEATWARDEN_AMQP_URL"
+        return Finding("failover", Level.OK, message)
+    if not slow:
+        return Finding("failover", Level.OK, "the nodes use the recommended timeouts")
+    message = f"a silent node may stop decisions for over a minute: check {', '.join(slow)}"
+    remedy = "Install deploy/rabbitmq/advanced.config on every node, and restart them."
+    return Finding("failover", Level.WARNING, message, remedy)
+
+
+async def _run_all(transport: Transport, context: CheckContext, deadline: float) -> list[Finding]:
+    late: set[str] = set()
+    blocked: list[Finding] = []
+
+    async def run(name: str, check: Check) -> list[Finding]:
+        try:
+            async with asyncio.timeout_at(deadline):
+                return await with_connection(transport, lambda each: check(each, context))
+        except TimeoutError:
+            late.add(name)
+            return []
+        except BrokerBlockedError as error:
+            remedy = "Free memory or disk space on the broker, then run doctor again."
+            blocked.append(Finding("resources", Level.ERROR, str(error), remedy))
+            return []
+        except BROKER_ERRORS as error:
+            remedy = _GRANT_PERMISSIONS if _ACCESS_REFUSED in str(error) else _SEE_LOG
+            return [Finding(name, Level.ERROR, str(error), remedy)]
+
+    findings = [*chain(*await asyncio.gather(*starmap(run, CHECKS.items())))]
+    if blocked:
+        return blocked[:1]  # An alarm distorts the other results.
+    if late:
+        names = ", ".join(name for name in CHECKS if name in late)
+        message = f"not checked within {context.timeout:g} s: {names}"
+        remedy = (
+            f"Streams are slow to read while a node is down. {_FIND_LOST_NODE}\n"
+            "To wait longer, use --timeout."
+        )
+        findings.append(Finding("timeout", Level.ERROR, message, remedy))
+    return findings
 
 
 def _diagnose_connect_error(error: ConnectError) -> list[Finding]:
@@ -227,57 +238,36 @@ async def _temporary_queue(connection: Connection) -> str:
     return name
 
 
-async def check_timestamps(connection: Connection, context: CheckContext) -> list[Finding]:
-    """Check that the broker overwrites a forged timestamp, and compare clocks."""
-    queue = await _temporary_queue(connection)
-    arrived: asyncio.Queue[Delivery] = asyncio.Queue()
-    await connection.consume(queue, arrived.put_nowait, prefetch=1)
-    before = context.clock.now()
-    await connection.publish(
-        Message("", queue, b"", headers={_TIMESTAMP_HEADER: _FORGED_TIMESTAMP})
-    )
-    delivery = await arrived.get()
-    after = context.clock.now()
-    timestamp = delivery.headers.get(_TIMESTAMP_HEADER)
-    if not isinstance(timestamp, int) or timestamp == _FORGED_TIMESTAMP:
-        return [_timestamps_missing(connection.broker_version, context), _SKEW_UNKNOWN]
-    return [_timestamps_present(context), _clock_skew(timestamp, before, after)]
+async def check_shards(connection: Connection, context: CheckContext) -> list[Finding]:
+    """Check that each shard's queue and journal confirm a probe.
 
+    The shards are found by their queues, since the layout is in a stream that may not respond.
+    """
+    existing = await layout.find_existing_queues(connection)
+    newest = Layout(int(existing[-1].split(".")[2]) if existing else 1, 1)
+    count = 0
+    while await connection.queue_stats(newest.queue(count)):
+        count += 1
 
-def _timestamps_missing(version: str, context: CheckContext) -> Finding:
-    enable = f"Add to rabbitmq.conf: {INTERCEPTOR}"
-    if (_parse_version(version) or (0, 0)) < TIMESTAMP_VERSION:
-        enable = f"Upgrade to RabbitMQ 3.12 or later.\n{enable}"
-    if context.options.trust_broker_timestamps:
-        message = (
-            f"{_TRUST_SETTING} is true, but the broker does not overwrite {_TIMESTAMP_HEADER},"
-            " so publishers can forge arrival times"
+    async def responds(shard: int) -> bool:
+        probes = (
+            Message("", newest.queue(shard), b"", kind=PROBE_TYPE, expires=1),
+            Message("", newest.journal(shard), b"", kind=PROBE_TYPE),
         )
-        remedy = f"Set {_TRUST_SETTING}=false until the broker adds timestamps.\n{enable}"
-        return Finding("timestamps", Level.ERROR, message, remedy)
-    message = f"the broker does not timestamp messages;\n{_TIMESTAMP_RISK}"
-    remedy = f"{enable}\nThen set {_TRUST_SETTING}=true on every worker."
-    return Finding("timestamps", Level.WARNING, message, remedy)
+        with suppress(TimeoutError):
+            async with asyncio.timeout(SHARD_SHARE * context.timeout):
+                results = await asyncio.gather(*map(connection.publish, probes))
+                return PublishResult.NACKED not in results
+        return False
 
-
-def _timestamps_present(context: CheckContext) -> Finding:
-    if context.options.trust_broker_timestamps:
-        return Finding("timestamps", Level.OK, "broker timestamps are enabled")
-    message = f"broker timestamps are available but not enabled;\n{_TIMESTAMP_RISK}"
-    remedy = f"Set {_TRUST_SETTING}=true on every worker."
-    return Finding("timestamps", Level.WARNING, message, remedy)
-
-
-def _clock_skew(timestamp: int, before: int, after: int) -> Finding:
-    """Compare a broker timestamp (ms) with the local times (µs) before and after it."""
-    earliest, latest = timestamp * MILLISECOND, (timestamp + 1) * MILLISECOND
-    skew = max(before - latest, earliest - after)
-    if skew <= SKEW_WARNING:
-        return Finding("clock", Level.OK, "in sync with the broker")
-    direction = "ahead of" if before > latest else "behind"
-    message = f"this machine's clock is {skew / SECOND:.1f} s {direction} the broker's"
-    level = Level.ERROR if skew > MAX_CLOCK_SKEW else Level.WARNING
-    return Finding("clock", level, message, _SYNC_CLOCKS)
+    responses = await asyncio.gather(*map(responds, range(count)))
+    if stalled := [
+        str(shard) for shard, has_responded in enumerate(responses) if not has_responded
+    ]:
+        message = f"stalled, because the queue or journal confirms nothing: {', '.join(stalled)}"
+        remedy = f"{_FIND_LOST_NODE}\nWorkers resume once a majority has elected new leaders."
+        return [Finding("shards", Level.ERROR, message, remedy)]
+    return [Finding("shards", Level.OK, "queues and journals respond")] if count else []
 
 
 async def check_topology(connection: Connection, context: CheckContext) -> list[Finding]:
@@ -405,57 +395,13 @@ def _topology_remedy(line: str) -> str:
     )
 
 
-async def check_decisions(connection: Connection, context: CheckContext) -> list[Finding]:
-    """Check that engines have closed the turns that were decided."""
-    active = await layout.find(connection)
-    if active is None:
-        return []
-    by_engine: dict[str, list[str]] = {}
-    findings = []
-    for journal in map(active.journal, range(active.shards)):
-        try:
-            state = await topology.read_journal(connection, journal, context.policies)
-        except JournalError:
-            remedy = "Resolve the journal errors above."
-            findings.append(Finding("decisions", Level.WARNING, f"{journal} not checked", remedy))
-            continue
-        seats = (entry.value for entry in state.changes.seats.values() if entry)
-        for engine, waiting in find_unapplied(seats, state.last_heartbeat or 0).items():
-            subjects = (f"{seat.table_id}/{seat.number}" for seat in waiting)
-            by_engine.setdefault(engine, []).extend(subjects)
-    findings += [await _diagnose_engine(connection, *item) for item in sorted(by_engine.items())]
-    return findings or [Finding("decisions", Level.OK, f"none {_UNAPPLIED}")]
-
-
-async def _diagnose_engine(connection: Connection, engine: str, subjects: list[str]) -> Finding:
-    queue = topology.backend_queue(Producer.ENGINE, engine)
-    stats = await connection.queue_stats(queue)
-    add = f"`seatwarden topology add-engine {shlex.quote(engine)}`"
-    if stats is None:
-        cause, remedy = "does not exist", f"Run {add}."
-    elif not stats.consumers:
-        cause, remedy = "has no consumer", "Start the engine, or have another claim its tables."
-    else:
-        cause = f"has {pluralize(stats.consumers, 'consumer')}"
-        remedy = (
-            "Check that only one process uses this source, and that it publishes `turn.acted`.\n"
-            f"To restore the queue's binding, run {add}."
-        )
-    message = (
-        f"engine {engine} has {pluralize(len(subjects), 'decision')} {_UNAPPLIED},"
-        f" including at {', '.join(subjects[:MAX_SEATS_SHOWN])};\nits queue {queue} {cause}"
-    )
-    remedy += "\nThen have the engine query its tables for the decisions that it missed."
-    return Finding("decisions", Level.ERROR, message, remedy)
-
-
 async def check_policies(connection: Connection, context: CheckContext) -> list[Finding]:
     """Check that recently recorded turns used the configured policies."""
-    since = context.clock.now() - LOOKBACK_MINUTES * 60 * SECOND
+    since = context.lookback_start()
     used, defaults = set[tuple[str, str]](), set[tuple[str, str]]()
     try:
         async for record in topology.read_audit(
-            connection, since, timeline.NAME, {"policy", "entries"}, MAX_AUDIT_MESSAGES
+            connection, since, {timeline.TYPE}, {"policy", "entries"}, MAX_AUDIT_MESSAGES
         ):
             policy = record["data"]["policy"]
             used.add(key := (policy["name"], policy["digest"]))
@@ -468,7 +414,7 @@ async def check_policies(connection: Connection, context: CheckContext) -> list[
         return []  # reported by check_topology
     check = "policy usage"
     if not used:
-        return [Finding(check, Level.OK, f"not checked: no turns recorded {_LOOKBACK}")]
+        return [Finding(check, Level.OK, f"not checked: no turns recorded {RECENTLY}")]
     policies, default = context.policies, context.policies.default
     unknown = sorted(
         f"{name} ({digest})" for name, digest in used if digest not in policies.by_digest
@@ -485,7 +431,7 @@ async def check_policies(connection: Connection, context: CheckContext) -> list[
     )
     if other_defaults:
         message = (
-            f"workers used {', '.join(other_defaults)} as the default policy {_LOOKBACK},"
+            f"workers used {', '.join(other_defaults)} as the default policy {RECENTLY},"
             f" but the default here is {default.name} ({default.digest})"
         )
         return [Finding(check, Level.WARNING, message, remedy)]
@@ -496,11 +442,11 @@ CHECKS: Mapping[str, Check] = {
     "version": check_version,
     "permissions": check_permissions,
     "resources": check_resources,
-    "timestamps": check_timestamps,
+    "shards": check_shards,
     "topology": check_topology,
     "journals": check_journals,
     "workers": check_workers,
     "dead letters": check_dead_letters,
-    "decisions": check_decisions,
     "policy usage": check_policies,
+    "integration": check_integration,
 }

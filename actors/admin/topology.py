@@ -1,7 +1,8 @@
 """Describe, create and verify the broker topology, and recreate lost journals."""
 
+import asyncio
 import re
-from collections.abc import AsyncIterator, Iterator
+from collections.abc import AsyncIterator, Collection, Iterator
 from hashlib import sha256
 from typing import Any, NamedTuple
 
@@ -247,15 +248,15 @@ async def read_journal(connection: Connection, journal: str, policies: Policies)
 
 async def _find_missing_bindings(connection: Connection, active: Layout) -> AsyncIterator[str]:
     """Yield a line for each shard whose queue lacks bindings."""
+    bindings = active.bindings().bindings
     for shard in range(active.shards):
-        missing = []
-        for binding in active.bindings().bindings:
-            key = binding.key.replace("#", "probe")
-            probe = Message(EVENTS, key, b"", kind=PROBE_TYPE, expires=1)
-            if binding.queue == active.queue(shard) and (
-                await connection.publish(probe) is PublishResult.RETURNED
-            ):
-                missing.append(binding.key)
+        keys = [binding.key for binding in bindings if binding.queue == active.queue(shard)]
+        probes = (
+            Message(EVENTS, key.replace("#", "probe"), b"", kind=PROBE_TYPE, expires=1)
+            for key in keys
+        )
+        results = zip(keys, await asyncio.gather(*map(connection.publish, probes)), strict=True)
+        missing = [key for key, result in results if result is PublishResult.RETURNED]
         if missing:
             others = f" (and {len(missing) - 1} more)" if missing[1:] else ""
             yield f"missing binding for routing key {missing[0]}{others}"
@@ -317,9 +318,13 @@ def describe_loss(loss: DataLoss) -> Iterator[str]:
 
 
 async def read_audit(
-    connection: Connection, since: int, name: str, fields: set[str], limit: int | None = None
+    connection: Connection,
+    since: int,
+    types: Collection[str],
+    fields: Collection[str] = (),
+    limit: int | None = None,
 ) -> AsyncIterator[Event]:
-    """Yield the audit records of one type that have all `fields`, from at most `limit` messages.
+    """Yield the audit records of these types that have all `fields`, from up to `limit` messages.
 
     Raises:
         StreamMissingError: If the audit stream does not exist.
@@ -333,8 +338,8 @@ async def read_audit(
                 records = []  # A marker, or a damaged message, which the archiver reports.
             for record in records:
                 match record:
-                    case {"type": type_, "data": dict(data)} if type_ == full_type(name):
-                        if data.keys() >= fields:
+                    case {"type": str(type_), "data": dict(data)} if type_ in types:
+                        if all(name in data for name in fields):
                             yield record
             if delivery.tag == limit:
                 return
@@ -343,6 +348,7 @@ async def read_audit(
 async def _find_open_turns(connection: Connection, now: int) -> list[Event]:
     """Return the latest state change of every seat with an open turn."""
     seats: dict[tuple[str, int], Event] = {}
-    async for change in read_audit(connection, now - LOOKBACK, SeatChanged.name, _CHANGE_FIELDS):
+    types = {full_type(SeatChanged.name)}
+    async for change in read_audit(connection, now - LOOKBACK, types, _CHANGE_FIELDS):
         seats[change["data"]["table_id"], change["data"]["seat"]] = change
     return [seats[key] for key in sorted(seats) if seats[key]["data"]["to"] not in _CLOSED_STATES]

@@ -12,7 +12,8 @@ from actors.policy import PolicyError, scenarios
 from actors.policy.scenarios import ScenarioError
 from actors.policy.simulate import InputCounts, run
 from actors.shard.shard import Shard
-from statecharts.base.time import from_seconds
+from statecharts.base.time import SECOND, from_seconds
+from statecharts.model.context import MAX_CLOCK_LAG
 
 
 def simulate(
@@ -22,14 +23,13 @@ def simulate(
     policy: PolicyOption = None,
     folder: PolicyDirectoryOption = None,
     max_clock_lag: Annotated[
-        float | None,
+        float,
         typer.Option(
             min=0,
             max=600,
-            help="Start a turn's timer at most this many seconds before the event arrives. "
-            "Default: no limit.",
+            help="Start a turn's timer at most this many seconds before the event arrives.",
         ),
-    ] = None,
+    ] = MAX_CLOCK_LAG / SECOND,
 ) -> None:
     """Run events in virtual time and print the output events."""
     if sys.stdout is None:
@@ -39,9 +39,9 @@ def simulate(
         available = policies.find(policies.DEFAULT if policy is None else policy, folder)
     except PolicyError as error:
         exit_with_error(f"policy: {error}")
-    if max_clock_lag is not None and not max_clock_lag >= 0:  # NaN passes range checks.
+    if not max_clock_lag >= 0:  # NaN passes range checks.
         exit_with_error("--max-clock-lag: must be a number from 0 to 600")
-    lag = None if max_clock_lag is None else from_seconds(max_clock_lag)
+    lag = from_seconds(max_clock_lag)
     try:
         lines = _open_input(file)
     except OSError as error:

@@ -9,8 +9,9 @@ from functools import lru_cache
 from actors.console.errors import ApiError
 from actors.console.projections.monitor import Monitor
 from actors.console.views import Json
+from actors.policy import has_clauses
 from actors.policy.diagrams import GraphvizError, render_svg
-from statecharts.base.states import TURN_STATES
+from statecharts.base.states import OPEN_STATES, State
 from statecharts.diagrams.drawing import to_dot
 from statecharts.diagrams.graph import build_graph
 from statecharts.policies.policy import Policy
@@ -27,7 +28,8 @@ def list_policies(monitor: Monitor) -> list[Policy]:
     policies = {default.digest: default, **monitor.policies.by_digest}
     for shard in monitor.shard_states:
         policies |= shard.policies
-    turns = Counter(seat.turn.policy.digest for _, seat in monitor.seats(*TURN_STATES) if seat.turn)
+    seats = monitor.seats(*OPEN_STATES, State.AUTO_ACTION)
+    turns = Counter(seat.turn.policy.digest for _, seat in seats if seat.turn)
     return sorted(policies.values(), key=lambda policy: -turns[policy.digest])
 
 
@@ -47,4 +49,5 @@ async def get_diagram(policy: Policy | None) -> Json:
 @lru_cache(CACHE_SIZE)
 def draw(policy: Policy | None) -> str:
     """Return a diagram as SVG. Blocks while Graphviz runs."""
-    return render_svg(to_dot(build_graph(policy)))
+    clauses = policy is None or has_clauses(policy.digest)
+    return render_svg(to_dot(build_graph(policy, recovery=policy is None, clauses=clauses)))

@@ -44,9 +44,7 @@ RETRY_SECONDS = 0.2
 LATE_PUBLISH_MS = 200
 """Smaller delays cannot change a decision, because events are scheduled away from deadlines."""
 _MAX_STEP = SECOND // 10
-OPTIONS = Options(
-    trust_broker_timestamps=True, all_changes=True, outage_threshold_seconds=3600, shards=1
-)
+OPTIONS = Options(all_changes=True, outage_threshold_seconds=3600, shards=1)
 """The embedded worker's options. `ScaledClock` pauses with the process, so there are no outages."""
 _IGNORED_FIELDS = ("late_ms", "seq", "deadline")
 """Decision fields that depend on latency, the seat's earlier history or clock skew."""
@@ -93,7 +91,7 @@ async def run_embedded_worker(
     policies: Policies, clock: Clock, observer: Observer | None = None
 ) -> AsyncIterator[Connection]:
     """Run a worker and any observer on an in-memory broker, and yield a connection to it."""
-    transport = MemoryTransport(MemoryBroker(clock, timestamps=True))
+    transport = MemoryTransport(MemoryBroker(clock))
     worker = Worker(transport, policies, clock, OPTIONS, create_logger("auto", "error"))
     stop = asyncio.Event()
     async with asyncio.TaskGroup() as tasks:

@@ -32,7 +32,7 @@ def run_outputs(
     """Apply events to a shard, fire all remaining timers, and yield the outputs.
 
     An event arrives at its `arrival` attribute, or else at its `time`, but never before the
-    preceding event. If the shard had an internal error, it is raised after the last output.
+    preceding event.
 
     Args:
         lines: One CloudEvent per line, in arrival order. Blank lines are skipped.
@@ -54,5 +54,3 @@ def run_outputs(
         yield from shard.fire(now)
         yield from shard.apply(event, now).outputs
     yield from shard.fire(END_OF_TIME)
-    if shard.internal_errors:
-        raise shard.internal_errors[0]

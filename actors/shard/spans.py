@@ -8,19 +8,15 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from functools import partial
 from typing import NamedTuple, Protocol
 
-from actors.shard.recorder import ReceivedEvent
-from statecharts.base.digests import digest64
 from statecharts.base.time import MILLISECOND
 from statecharts.machine import Outcome
 from statecharts.messages.errors import EventRejectedError
-from statecharts.messages.outputs import DecisionMade, EventRefused, Output, SeatChanged
+from statecharts.messages.events import Event
+from statecharts.messages.outputs import DecisionMade, EventRefused, Output
 from statecharts.messages.traces import TraceContext
-from statecharts.model.presence import last_disconnected_session
-from statecharts.model.seat import Seat, Turn
-from statecharts.model.step import OutageDetected, TimerFired
-from statecharts.model.transitions import Ignored
+from statecharts.model.presence import Presence, last_ended_session
+from statecharts.model.step import Change, TimerFired
 
-Cause = ReceivedEvent | TimerFired | OutageDetected
 Attributes = Mapping[str, str | int | None]
 
 
@@ -69,34 +65,32 @@ class SpanCollector:
     def __init__(self) -> None:
         """Create an empty collector."""
         self._spans: list[SpanFactory] = []
+        self._last_cause: object = None
 
     def drain(self) -> list[SpanFactory]:
         """Return and clear the collected spans."""
         spans, self._spans = self._spans, []
         return spans
 
-    def record_step(self, seat: Seat, cause: Cause, outcome: Outcome) -> None:
-        """Record a step, given the seat as it was before the step."""
+    def record_step(self, outcome: Outcome) -> None:
+        """Record a step."""
+        self._last_cause = outcome.cause
         if (trace := _sampled(outcome.trace)) is not None:
-            self._spans.append(partial(_step_span, trace, seat, cause, outcome))
+            self._spans.append(partial(_step_span, trace, outcome))
 
-    def record_event(self, received: ReceivedEvent, verdict: str) -> None:
-        """Record a table or gateway event that was a duplicate or affected no seat."""
-        if (trace := _sampled(received.event.trace)) is not None:
-            self._spans.append(partial(_event_span, trace, received, verdict))
+    def record_event(self, event: Event, verdict: str, at: int) -> None:
+        """Record a table or gateway event, unless it was the cause of the latest step."""
+        if (trace := _sampled(event.trace)) is not None and event is not self._last_cause:
+            self._spans.append(partial(_event_span, trace, event, verdict, at))
 
-    def record_rejection(
-        self, notice: EventRefused, rejection: EventRejectedError, arrival: int, processed_at: int
-    ) -> None:
+    def record_rejection(self, notice: EventRefused, rejection: EventRejectedError) -> None:
         """Record a rejected message, using the span id of its `event.refused` notice."""
         if (trace := _sampled(rejection.identity.trace)) is not None:
-            self._spans.append(
-                partial(_rejection_span, trace, notice, rejection, arrival, processed_at)
-            )
+            self._spans.append(partial(_rejection_span, trace, notice, rejection))
 
-    def record_output(self, received: ReceivedEvent, output: Output) -> None:
+    def record_output(self, event: Event, output: Output) -> None:
         """Record an output that belongs to no seat, such as a disconnect storm notice."""
-        if (trace := _sampled(received.event.trace)) is not None:
+        if (trace := _sampled(event.trace)) is not None:
             self._spans.append(partial(_output_span, trace, output))
 
 
@@ -104,41 +98,38 @@ def _sampled(trace: TraceContext | None) -> TraceContext | None:
     return trace if trace is not None and trace.is_sampled else None
 
 
-def _step_span(trace: TraceContext, seat: Seat, cause: Cause, outcome: Outcome) -> Span:
-    outputs, turn, entry = outcome.outputs, seat.turn or outcome.seat.turn, outcome.entry
-    start, end = _times(cause, outputs)
-    decision = next((output for output in outputs if isinstance(output, DecisionMade)), None)
-    received = cause if isinstance(cause, ReceivedEvent) else None
-    trigger = cause.event.name if isinstance(cause, ReceivedEvent) else cause.name
-    delay_ms = (end - start) // MILLISECOND
+def _step_span(trace: TraceContext, outcome: Outcome) -> Span:
+    seat, cause, effects = outcome.before, outcome.cause, outcome.effects
+    turn, event = seat.turn or outcome.seat.turn, cause if isinstance(cause, Event) else None
+    delay = max(0, cause.fired_at - outcome.at) if isinstance(cause, TimerFired) else 0
+    decision = next((effect for effect in effects if isinstance(effect, DecisionMade)), None)
+    transitions = [effect.transition for effect in effects if isinstance(effect, Change)]
     return Span(
-        f"{'step' if received else 'timer'} {trigger}",
+        f"{'step' if event else 'timer'} {outcome.trigger}",
         trace,
-        outputs[0].span_id if outputs else None,
-        start,
-        end,
+        outcome.span_id,
+        outcome.at,
+        outcome.at + delay,
         {
             "table": seat.table_id,
             "seat": seat.number,
             "turn": turn.turn_id if turn else None,
-            "trigger": trigger,
-            "event_id": received.event.id if received else None,
-            "verdict": "ignored" if isinstance(entry, Ignored) else "applied",
-            "transition": entry.id,
+            "trigger": outcome.trigger,
+            "event_id": event.id if event else None,
+            "verdict": "ignored" if outcome.admission.is_ignored else "applied",
+            "transition": transitions[-1] if transitions else outcome.admission.id,
             "from": seat.state,
             "to": outcome.seat.state,
-            "waited_ms": delay_ms if received else None,
-            "late_ms": None if received else delay_ms,
+            "late_ms": None if event else delay // MILLISECOND,
             "rule": decision.rule if decision else None,
             "action": decision.action if decision else None,
         },
-        tuple(_links(seat, turn, cause, outputs)),
-        is_consumer=received is not None,
+        tuple(_links(outcome)),
+        is_consumer=event is not None,
     )
 
 
-def _event_span(trace: TraceContext, received: ReceivedEvent, verdict: str) -> Span:
-    event, arrival, processed_at = received.event, received.arrival, received.processed_at
+def _event_span(trace: TraceContext, event: Event, verdict: str, at: int) -> Span:
     attributes = {
         "table": event.table_id or None,
         "seat": event.seat,
@@ -147,16 +138,11 @@ def _event_span(trace: TraceContext, received: ReceivedEvent, verdict: str) -> S
         "event_id": event.id,
         "verdict": verdict,
     }
-    end = max(arrival, processed_at or 0)
-    return Span(f"step {event.name}", trace, None, arrival, end, attributes)
+    return Span(f"step {event.name}", trace, None, at, at, attributes)
 
 
 def _rejection_span(
-    trace: TraceContext,
-    notice: EventRefused,
-    rejection: EventRejectedError,
-    arrival: int,
-    processed_at: int,
+    trace: TraceContext, notice: EventRefused, rejection: EventRejectedError
 ) -> Span:
     identity = rejection.identity
     attributes = {
@@ -167,8 +153,7 @@ def _rejection_span(
         "verdict": "refused",
         "code": rejection.code,
     }
-    end = max(arrival, processed_at)
-    return Span("step rejected", trace, notice.span_id, arrival, end, attributes)
+    return Span("step rejected", trace, notice.span_id, notice.at, notice.at, attributes)
 
 
 def _output_span(trace: TraceContext, output: Output) -> Span:
@@ -177,33 +162,18 @@ def _output_span(trace: TraceContext, output: Output) -> Span:
     )
 
 
-def _times(cause: Cause, outputs: Sequence[Output]) -> tuple[int, int]:
-    """Return a span's start (the arrival time or deadline) and end (the processing time)."""
-    if isinstance(cause, ReceivedEvent):
-        return cause.arrival, max(cause.arrival, cause.processed_at or 0)
-    if isinstance(cause, TimerFired):
-        return cause.due, max(cause.due, cause.fired_at)
-    at = outputs[0].at if outputs else cause.outage.end
-    return at, at
-
-
-def _links(seat: Seat, turn: Turn | None, cause: Cause, outputs: Sequence[Output]) -> Iterator[str]:
+def _links(outcome: Outcome) -> Iterator[str]:
     """Yield the `traceparent` of each related span.
 
     An event from another trace links to the start of the turn. A deadline that expires while the
     player is disconnected links to the disconnect.
     """
-    if turn is None:
+    seat, cause = outcome.before, outcome.cause
+    if seat.turn is None:
         return
-    if isinstance(cause, ReceivedEvent):
-        event_trace, turn_trace = cause.event.trace, seat.turn.trace if seat.turn else None
-        if event_trace and turn_trace and turn_trace.trace_id != event_trace.trace_id:
-            yield turn_trace.parent
-    elif isinstance(cause, TimerFired) and any(
-        isinstance(output, DecisionMade | SeatChanged) and not output.connected
-        for output in outputs
-    ):
-        sessions = (session for session in seat.sessions if session.since <= cause.due)
-        disconnect = last_disconnected_session(sessions, digest64(turn.player_id))
-        if disconnect is not None and disconnect.trace is not None:
-            yield disconnect.trace
+    if cause.trace and seat.turn.trace and seat.turn.trace.trace_id != cause.trace.trace_id:
+        yield seat.turn.trace.parent
+    elif isinstance(cause, TimerFired) and seat.presence() is not Presence.CONNECTED:
+        session = last_ended_session(seat.sessions, seat.player)
+        if session and session.end and session.end.trace:
+            yield session.end.trace

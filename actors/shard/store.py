@@ -9,15 +9,18 @@ from msgspec import Struct
 from actors.shard.seat_actor import SeatActor
 from actors.shard.snapshots import SeatKey, ShardSnapshot, SnapshotEntry
 from statecharts.base.digests import digest64
-from statecharts.base.states import OPEN_STATES, State
+from statecharts.base.states import State
 from statecharts.base.time import SECOND
 from statecharts.messages.events import Event
+from statecharts.model.presence import SessionStatus
 from statecharts.model.seat import Seat
 from statecharts.model.table import Table
 
 SWEEP_INTERVAL = 60 * SECOND
-EVICT_AFTER = 3600 * SECOND
-"""Idle seats are evicted after this long without events. Must be at least 10 minutes."""
+EVICT_AFTER = 25 * 3600 * SECOND
+"""Seats and tables are evicted after this long without events, unless a timer is running."""
+EVICT_EMPTY_AFTER = 3600 * SECOND
+"""The same if they are kept only to detect duplicates. Must be at least `STALE_AFTER`."""
 
 
 _SLACK = 64
@@ -76,33 +79,27 @@ class SeatStore:
         actor = entry.seats.get(event.seat)
         return [actor] if actor else []
 
-    def ensure_table(self, table_id: str, arrival: int) -> StoredTable:
-        """Return a table, creating it if necessary."""
-        entry = self.tables.get(table_id)
-        if entry is None:
-            entry = self.tables[table_id] = StoredTable(_NEW_TABLE, {}, arrival)
-            self._changed_tables[table_id] = None
-        return entry
-
     def register_arrival(self, event: Event, arrival: int) -> list[SeatActor]:
-        """Record the arrival of a table or gateway event, and return the affected actors."""
-        actors = self.affected_actors(event)
-        table_ids = [event.table_id] if event.table_id else [a.seat.table_id for a in actors]
-        for table_id in table_ids:
-            self.tables[table_id].last_arrival = arrival
-            self._changed_tables[table_id] = None
-        return actors
+        """Record an event's arrival, and return the actors that it affects, which may be new.
 
-    def register_seat_arrival(self, table_id: str, number: int, arrival: int) -> SeatActor:
-        """Record an arrival at an existing table, and return the seat's actor, which may be new."""
-        entry = self.tables[table_id]
+        A gateway's events keep no table in memory, because they continue after it is abandoned.
+        """
+        if not event.table_id:
+            return self.affected_actors(event)
+        if (entry := self.tables.get(event.table_id)) is None:
+            entry = self.tables[event.table_id] = StoredTable(_NEW_TABLE, {}, arrival)
         entry.last_arrival = arrival
-        self._changed_tables[table_id] = None
-        if (actor := entry.seats.get(number)) is None:
-            seat = Seat(table_id, number, seq=self.seq_floor)
-            actor = entry.seats[number] = SeatActor(seat, arrival)
+        self._changed_tables[event.table_id] = None
+        if event.seat is not None and event.seat not in entry.seats:
+            seat = Seat(event.table_id, event.seat, seq=self.seq_floor)
+            entry.seats[event.seat] = SeatActor(seat, arrival)
             self.state_counts[seat.state] += 1
-        return actor
+        actors = self.affected_actors(event)
+        if event.seat is not None:
+            # The seat must outlive a future date, before which a duplicate turn is not stale.
+            dated = min(event.timestamp, arrival + EVICT_AFTER)
+            actors[0].last_arrival = max(actors[0].last_arrival, arrival, dated)
+        return actors
 
     @property
     def changed_seat_count(self) -> int:
@@ -131,25 +128,33 @@ class SeatStore:
         self._changed_seats, self._changed_tables = {}, {}
         return seats, tables
 
-    def sweep(self, arrival: int) -> list[SeatActor]:
-        """Evict idle seats and tables, using arrival time as the clock, and return the seats."""
-        evicted: list[SeatActor] = []
-        self.last_sweep = arrival
-        before = arrival - EVICT_AFTER
+    def find_idle(self, now: int) -> list[SeatActor]:
+        """Return the seats to evict. One with something to remember stays as long as its table."""
+        idle = []
+        for entry in self.tables.values():
+            is_abandoned = entry.last_arrival < now - EVICT_AFTER
+            for actor in entry.seats.values():
+                if actor.last_arrival >= now - EVICT_EMPTY_AFTER or actor.seat.deadline is not None:
+                    continue
+                if is_abandoned or _is_empty(actor.seat):
+                    idle.append(actor)
+        return idle
+
+    def evict(self, actors: Iterable[SeatActor], now: int) -> None:
+        """Remove these seats, and the idle tables that have none left."""
+        self.last_sweep = now
+        for actor in actors:
+            seat = actor.seat
+            self.seq_floor = max(self.seq_floor, seat.seq)
+            del self.tables[seat.table_id].seats[seat.number]
+            self.state_counts[seat.state] -= 1
+            self._changed_seats[seat.table_id, seat.number] = None
         for table_id, entry in list(self.tables.items()):
-            if any(item.reported >= before for item in entry.state.corrections):
-                continue  # A duplicate of a future-dated turn would not be rejected as stale.
-            for number, actor in list(entry.seats.items()):
-                if actor.last_arrival < before and actor.seat.state not in OPEN_STATES:
-                    self.seq_floor = max(self.seq_floor, actor.seat.seq)
-                    del entry.seats[number]
-                    self.state_counts[actor.seat.state] -= 1
-                    self._changed_seats[table_id, number] = None
-                    evicted.append(actor)
-            if not entry.seats and entry.last_arrival < before:
+            is_empty = entry.state.paused_at is None and not entry.state.accounts
+            limit = EVICT_EMPTY_AFTER if is_empty else EVICT_AFTER
+            if not entry.seats and entry.last_arrival < now - limit:
                 del self.tables[table_id]
                 self._changed_tables[table_id] = None
-        return evicted
 
     def select(self, seats: Iterable[SeatKey], tables: Iterable[str]) -> tuple[Seats, Tables]:
         """Return the given seats and tables, with None for those that do not exist."""
@@ -157,7 +162,7 @@ class SeatStore:
         for key in seat_entries:
             if (table := self.tables.get(key[0])) and (actor := table.seats.get(key[1])):
                 seat_entries[key] = SnapshotEntry(
-                    actor.seat, actor.last_arrival, actor.history, actor.timeouts
+                    actor.seat, actor.last_arrival, actor.history, actor.timeouts, actor.shadows
                 )
         table_entries: Tables = dict.fromkeys(tables)
         for table_id in table_entries:
@@ -182,8 +187,18 @@ class SeatStore:
                 actor = SeatActor(seat.value, seat.last_arrival)
                 if keep_histories:
                     actor.history, actor.timeouts = seat.history, seat.timeouts
+                    actor.shadows = seat.shadows
                 self.tables[table_id].seats[number] = actor
                 yield (table_id, number), actor
+
+
+def _is_empty(seat: Seat) -> bool:
+    """Return whether a seat has no turn, session or away status that could affect a decision."""
+    return (
+        seat.turn is None
+        and all(session.status is SessionStatus.GONE for session in seat.sessions)
+        and not any(status.away for status in seat.statuses)
+    )
 
 
 class DeadlineQueue:
@@ -217,18 +232,6 @@ class DeadlineQueue:
                 return entry
             heapq.heappop(self._heap)
         return None
-
-    def within(self, start: int, end: float) -> list[SeatKey]:
-        """Return the seats with a deadline in [start, end), earliest first."""
-        found, pending = set[tuple[int, SeatKey]](), [0]
-        while pending:
-            index = pending.pop()
-            if index < len(self._heap) and self._heap[index][0] < end:
-                pending += (2 * index + 1, 2 * index + 2)
-                entry = self._heap[index]
-                if entry[0] >= start and self._is_current(entry):
-                    found.add(entry)
-        return [seat for _, seat in sorted(found)]
 
     def _is_current(self, entry: tuple[int, SeatKey]) -> bool:
         return self._live.get(entry[1]) is entry

@@ -1,15 +1,14 @@
 """Worker options."""
 
-import math
 from dataclasses import dataclass
 
 from actors.broker.topology import DEFAULT_RETENTION, Retention
 from actors.worker.permissions import Publishers
+from statecharts.base.time import SECOND
+from statecharts.model.context import MAX_CLOCK_LAG
 
 COMMIT_INTERVAL_SECONDS = 0.1
 """The default of `seatwarden run`. A bare `Options()` commits without delay."""
-STALL_THRESHOLD_SECONDS = 0.2
-"""The value used by `seatwarden run`. A bare `Options()` disables stall detection."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -19,8 +18,7 @@ class Options:
     prefetch: int = 1000
     commit_batch_size: int = 256
     commit_interval_seconds: float = 0.0
-    trust_broker_timestamps: bool = False
-    max_clock_lag: float = 2.0
+    max_clock_lag: float = MAX_CLOCK_LAG / SECOND
     lease_seconds: float = 5.0
     shards: int = 8
     audit: Retention = DEFAULT_RETENTION
@@ -29,8 +27,6 @@ class Options:
     all_changes: bool = False
     reconnect_timeout_seconds: float = 300.0
     publishers: Publishers | None = None
-    stall_threshold_seconds: float = math.inf
-    """A longer pause of the process is a stall, after which deliveries are treated as a backlog."""
 
     @property
     def max_retained(self) -> int:

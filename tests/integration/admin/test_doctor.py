@@ -6,7 +6,7 @@ import asyncio
 import json
 from pathlib import Path
 from typing import Any
-from unittest.mock import patch
+from unittest.mock import AsyncMock, patch
 
 import aio_pika
 import pytest
@@ -14,17 +14,21 @@ from typer.testing import CliRunner, Result
 
 from actors import policy as policies
 from actors.admin import doctor
-from actors.admin.doctor import CheckContext, Finding, Level, run_checks
+from actors.admin.doctor import run_checks
+from actors.admin.findings import CheckContext, Finding, Level
 from actors.broker.clock import SystemClock
-from actors.broker.rabbitmq import RabbitConnection, RabbitTransport
-from actors.broker.topology import DEAD_LETTER_EXCHANGE, LAYOUT, WORKERS, Layout, Retention
+from actors.broker.rabbitmq import RabbitConnection, RabbitTransport, node_transports
+from actors.broker.slots import routing_key
+from actors.broker.topology import DEAD_LETTER_EXCHANGE, EVENTS, LAYOUT, WORKERS, Layout, Retention
 from actors.broker.transport import Message, Queue, Topology
 from actors.worker import layout
 from actors.worker.options import Options
 from statecharts.base.time import SECOND
 from tests.conftest import Broker
 from tests.support.cli import app
+from tests.support.rabbitmq.proxy import Proxy
 from tests.support.service import Service
+from tests.support.workers import TURN, encode_event
 
 OPTIONS = Options(shards=2)
 
@@ -51,11 +55,6 @@ class FakeVersionTransport(RabbitTransport):
         return connection
 
 
-def has_timestamps(broker: Broker) -> bool:
-    """Return whether the test node timestamps incoming messages."""
-    return broker.node.installation.has_timestamps
-
-
 async def run_all_checks(
     broker: Broker | str, settings: Options = OPTIONS, *, ahead: float = 0, version: str = ""
 ) -> dict[str, list[Finding]]:
@@ -66,7 +65,7 @@ async def run_all_checks(
         transport.version = version
     by_check: dict[str, list[Finding]] = {}
     async for finding in run_checks(
-        transport, CheckContext(settings, policies.load_bundled(), SkewedClock(ahead))
+        {"node": transport}, CheckContext(settings, policies.load_bundled(), SkewedClock(ahead), 60)
     ):
         by_check.setdefault(finding.check, []).append(finding)
     return by_check
@@ -74,8 +73,7 @@ async def run_all_checks(
 
 async def check(name: str, *arguments: Any, **keywords: Any) -> list[Finding]:
     """Run only the check that reports under `name`, and return those findings."""
-    key = "timestamps" if name == "clock" else name
-    with patch.object(doctor, "CHECKS", {key: doctor.CHECKS[key]}):
+    with patch.object(doctor, "CHECKS", {name: doctor.CHECKS[name]}):
         return (await run_all_checks(*arguments, **keywords))[name]
 
 
@@ -119,6 +117,19 @@ async def test_unreachable_broker_ends_the_checks() -> None:
     findings = await run_all_checks("amqp://guest:guest@127.0.0.1:1/")
     assert list(findings) == ["broker"]
     assert levels(findings, "broker") == {Level.ERROR}
+
+
+async def test_silent_node_is_named_and_another_is_used(broker: Broker) -> None:
+    await create_topology(broker)
+    async with Proxy(broker.node.port) as proxy:
+        proxy.blackhole()
+        silent = broker.url.replace(str(broker.node.port), str(proxy.port))
+        nodes = node_transports(f"{silent},{broker.url}", "doctor")
+        context = CheckContext(OPTIONS, policies.load_bundled(), SystemClock(), 20)
+        findings = [finding async for finding in run_checks(nodes, context)]
+    assert findings[0][:2] == ("broker", Level.ERROR)
+    assert f":{proxy.port}/" in findings[0].message
+    assert {("failover", Level.WARNING), ("shards", Level.OK)} <= {each[:2] for each in findings}
 
 
 async def test_wrong_password(broker: Broker) -> None:
@@ -237,32 +248,6 @@ async def test_empty_or_missing_journal(broker: Broker) -> None:
         )
 
 
-@pytest.mark.parametrize("ahead", [60, -60])
-async def test_clock_skew(broker: Broker, ahead: int) -> None:
-    [clock] = await check("clock", broker, ahead=ahead)
-    if has_timestamps(broker):
-        assert clock.level is Level.ERROR
-        assert ("ahead of" in clock.message) == (ahead > 0)
-        assert [finding.level for finding in await check("clock", broker)] == [Level.OK]
-    else:
-        assert clock.level is Level.WARNING
-        assert "cannot measure" in clock.message
-
-
-async def test_timestamp_setting_must_match_the_broker(broker: Broker) -> None:
-    [untrusted] = await check("timestamps", broker)
-    [trusted] = await check("timestamps", broker, Options(shards=2, trust_broker_timestamps=True))
-    assert untrusted.level is Level.WARNING
-    assert "on time" in untrusted.message
-    if has_timestamps(broker):
-        assert trusted.level is Level.OK
-        assert "SEATWARDEN_TRUST_BROKER_TIMESTAMPS=true" in untrusted.remedy
-    else:
-        assert trusted.level is Level.ERROR
-        assert "forge" in trusted.message
-        assert "RabbitMQ 3.12" in untrusted.remedy
-
-
 async def test_broker_version(broker: Broker) -> None:
     [error] = await check("version", broker, version="3.9.27")
     assert error.level is Level.ERROR
@@ -306,18 +291,14 @@ async def test_worker_count_and_clock(
     assert "no workers" in no_workers.message
     async with Service(broker.url, {"SEATWARDEN_SHARDS": "2"}) as service:
         await service.wait_for("ready")
-        settings = Options(shards=2, trust_broker_timestamps=has_timestamps(broker))
+        settings = OPTIONS
         [one_worker] = await check("workers", broker, settings)
         assert one_worker.level is Level.WARNING
         assert "second worker" in one_worker.remedy
         async with Service(broker.url, {"SEATWARDEN_SHARDS": "2"}) as second:
             await second.wait_for("ready")
             findings = await run_all_checks(broker, settings)
-            assert levels(findings, "workers") == {Level.OK}
-            if has_timestamps(broker):
-                assert {finding.level for group in findings.values() for finding in group} == {
-                    Level.OK
-                }
+            assert levels(findings, *findings) == {Level.OK}
             assert await second.stop() == 0
         [ahead] = await check("workers", broker, settings, ahead=-30)
         assert ahead.level is Level.ERROR
@@ -374,3 +355,27 @@ def test_invalid_settings_or_policies_exit_with_status_2(broker: Broker, tmp_pat
     assert result.exit_code == 2
     assert "error    policies" in result.stdout
     assert "ok       broker" in result.stdout, "the broker checks still run"
+
+
+async def test_source_shared_by_plain_amqp_clients(broker: Broker) -> None:
+    arguments: dict[str, Any] = {"x-queue-type": "quorum"}
+    async with (
+        Service(broker.url, {"SEATWARDEN_SHARDS": "2"}) as service,
+        await aio_pika.connect(broker.url) as connection,
+    ):
+        await service.wait_for("ready")
+        for _ in range(2):
+            channel = await connection.channel()
+            queue = await channel.declare_queue("engine./engine", durable=True, arguments=arguments)
+            await queue.consume(AsyncMock())
+        turn = {**TURN, "turn_id": "u1", "turn_seconds": 600}
+        body = encode_event("turn.started", "e1", turn, "t1/1", SystemClock().now())
+        exchange = await channel.get_exchange(EVENTS)
+        await exchange.publish(aio_pika.Message(body), routing_key("t1"))
+        findings: dict[str, list[Finding]] = {}
+        async with asyncio.timeout(60):
+            while "sessions" not in findings:
+                findings = await run_all_checks(broker)
+    [shared] = findings["sources"]
+    assert shared.level is Level.ERROR
+    assert "2 processes share the source /engine" in shared.message

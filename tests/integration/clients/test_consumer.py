@@ -176,3 +176,20 @@ async def test_unhandled_refusal_is_logged(
     async with open_engine(url):
         await send(channel, "a", name="event.refused")
         await until(lambda: "was refused" in caplog.text)
+
+
+async def test_reconnected_engine_outranks_its_consumer_on_a_lost_node(
+    url: str, channel: AbstractChannel, proxy: Proxy
+) -> None:
+    handler = Handler()
+    async with Engine(f"{url}?heartbeat=600", SOURCE, on_event=handler, confirm_seconds=1):
+        proxy.blackhole()  # The broker keeps the silenced connection and its consumer.
+        await proxy.restore()
+        async with asyncio.timeout(60):
+            while True:
+                queue = await channel.declare_queue(QUEUE, passive=True)
+                if (queue.declaration_result.consumer_count or 0) > 1:
+                    break
+                await asyncio.sleep(0.05)
+        await send(channel, *"abcdef")
+        await until(lambda: handler.finished == [*"abcdef"])
