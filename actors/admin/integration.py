@@ -283,7 +283,8 @@ async def _find_shared_sources(connection: Connection, traffic: Traffic) -> list
         if stats is not None and stats.consumers > 1:
             message = (
                 f"{stats.consumers} processes share the source {source};\n"
-                f"each message in the queue {queue} reaches only one of them"
+                f"each message in the queue {queue} reaches only one of them\n"
+                "(consumers on a broker node that is down are counted too)"
             )
             findings.append(Finding("sources", Level.ERROR, message, _own_source(role)))
     names = {digest64(source): source for _, source in traffic.sources}

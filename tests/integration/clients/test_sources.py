@@ -4,12 +4,14 @@ import asyncio
 from contextlib import AsyncExitStack
 
 import pytest
+from aio_pika import Message
 from aio_pika.abc import AbstractChannel
 
 from actors.broker.topology import EVENTS
 from seatwarden_client import Engine, Gateway, SourceInUseError, TableClosed, _subscription
 from tests.support.clients import until
 from tests.support.rabbitmq.proxy import Proxy
+from tests.support.service import Service
 
 
 @pytest.fixture(autouse=True)
@@ -29,6 +31,26 @@ async def test_second_process_fails_at_start(
             await role(url, "/a", source_wait_seconds=0).__aenter__()
         while message := await resets.get(no_ack=True, fail=False):
             assert b"gateway.reset" not in message.body
+
+
+@pytest.mark.parametrize("role", [Engine, Gateway])
+async def test_consumer_that_receives_nothing_does_not_keep_its_source(
+    url: str, channel: AbstractChannel, role: type[Engine | Gateway]
+) -> None:
+    """RabbitMQ counts a consumer without credit just as it counts one on a node that is down."""
+    async with Service(url) as worker:
+        await worker.wait_for("ready")
+        async with role(url, "/a"):
+            name = f"{role.__name__.lower()}./a"
+        await channel.set_qos(prefetch_count=1)
+        held = asyncio.Queue[object]()
+        await (await channel.get_queue(name)).consume(held.put)
+        await channel.default_exchange.publish(Message(b"{}"), name)
+        await held.get()
+        async with role([url, url], "/a", source_wait_seconds=0) as client:
+            await until(lambda: client.source == "/a")
+            with pytest.raises(SourceInUseError):
+                await role([url, url], "/a", source_wait_seconds=0).__aenter__()
 
 
 async def test_successor_waits_for_the_source(url: str) -> None:

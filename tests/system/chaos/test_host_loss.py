@@ -199,6 +199,7 @@ class Case:
     is_reachable: bool = False
     """Whether clients can still reach the node."""
     default_timeouts: bool = False
+    restarts_engine: bool = False
 
 
 CASES = {
@@ -207,7 +208,7 @@ CASES = {
         for lost in range(3)
         for heals in (True, False)
     },
-    "everyone-on-lost-node": Case(0, workers=(0, 0), backend=0),
+    "everyone-on-lost-node": Case(0, workers=(0, 0), backend=0, restarts_engine=True),
     "everyone-on-isolated-node": Case(0, workers=(0, 0), backend=0, is_reachable=True),
     "only-leaders-on-lost-node": Case(0, workers=(1, 2)),
     "default-timeouts": Case(0, workers=(1, 2), default_timeouts=True),
@@ -265,7 +266,8 @@ async def test_decisions_resume(
         await start("archiver", archiver_process(urls("archiver", case.backend), archive_url))
         for worker in workers:
             await worker.wait_for("shard_acquired")
-        await stack.enter_async_context(game.playing())
+        clients = await stack.enter_async_context(AsyncExitStack())
+        await clients.enter_async_context(game.playing())
         await game.wait_for_decisions()
 
         lost_at = time.time()
@@ -284,3 +286,7 @@ async def test_decisions_resume(
         archive = stack.enter_context(Archive(archive_url))
         await check_copies(game, network.urls("reader", case.lost)[1], archive)
         assert all(worker.is_running for worker in workers)
+        if case.restarts_engine:  # The broker still counts its consumer on the lost node.
+            await clients.aclose()
+            async with sw.Engine(network.urls("engine", 1), ENGINE, source_wait_seconds=0) as new:
+                await until(lambda: new.source == ENGINE)

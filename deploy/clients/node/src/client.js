@@ -220,8 +220,8 @@ export class Client {
         .countConsumers(this.source)
         .catch((error) => this.#warn('Counting the consumers failed', error));
       timesShared = count > 1 ? timesShared + 1 : 0;
-      if (timesShared < 2) continue;
-      const problem = 'Unless a broker node has just become unreachable, two processes share this source';
+      if (timesShared !== 2) continue;
+      const problem = 'Unless a broker node is unreachable, two processes share this source';
       this._log('error', `Its queue has another consumer. ${problem}: ${SHARING_FIX}`);
     }
   }

@@ -2,6 +2,7 @@ import { once } from 'node:events';
 import { setTimeout as sleep } from 'node:timers/promises';
 import amqp from 'amqplib';
 import { ClientError, withTimeout } from './errors.js';
+import { encode } from './messages.js';
 import { bindingKeys, queueName } from './routing.js';
 
 const EVENTS = 'seatwarden.events';
@@ -9,6 +10,8 @@ const OUTPUTS = 'seatwarden.decisions';
 const REPLIES = 'amq.rabbitmq.reply-to';
 const ACCESS_REFUSED = 403;
 const RETRY_MS = 500;
+const CHECK_MS = 5000;
+const SOURCE_CHECK = 'source-check';
 export const PREFETCH = 1000;
 export const SHARING_FIX = 'give each process its own source, or pass a list of sources to choose from';
 
@@ -83,8 +86,12 @@ export class Connection {
   }
 
   /** Publish once, and resolve when the message is routed and confirmed. */
-  async send({ id, routingKey, body, count }, correlationId) {
+  async send(event, correlationId) {
     if (!this.isOpen) throw new Error('Not connected');
+    await this.#publish(event, correlationId);
+  }
+
+  async #publish({ id, routingKey, body, count }, correlationId) {
     const properties = {
       persistent: true,
       mandatory: true,
@@ -147,10 +154,37 @@ export class Connection {
         if (await this.#withQueue(source, subscribe)) return source;
       }
       if (performance.now() >= deadline) {
+        const isCluster = [this.#options.url].flat().length > 1;
+        for (const source of isCluster ? sources : []) {
+          if (await this.#takeIfAbandoned(source, onDelivery)) return source;
+        }
         const problem = `Another process is running as ${sources.join(', ')}: ${SHARING_FIX}`;
         throw new ClientError('source-in-use', problem);
       }
     }
+  }
+
+  /**
+   * RabbitMQ counts a node's consumers for as long as that node is down. So subscribe anyway if an
+   * output reaches a consumer that every working one would outrank.
+   */
+  async #takeIfAbandoned(source, onDelivery) {
+    const { role } = this.#options;
+    const channel = await this.#openChannel();
+    await channel.prefetch(1);
+    let receive;
+    const arrived = new Promise((resolve) => (receive = resolve));
+    // Of several processes that test at once, the first gets the outputs.
+    await channel.consume(queueName(role, source), receive, { priority: -Date.now() });
+    // The service refuses a query that has no reply address.
+    const query = encode({ role, source }, 'table.query', { table_id: 'probe' });
+    const body = JSON.stringify({ ...JSON.parse(query.body), id: `${SOURCE_CHECK}-${query.id}` });
+    await this.#publish({ ...query, body: Buffer.from(body) });
+    const message = await Promise.race([arrived, sleep(CHECK_MS, null, { ref: false })]);
+    if (message) await this.#subscribe(source, onDelivery);
+    if (message?.content.includes(SOURCE_CHECK)) channel.ack(message);
+    await channel.close();
+    return Boolean(message);
   }
 
   async #subscribeIfFree(source, onDelivery) {

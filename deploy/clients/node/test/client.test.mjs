@@ -140,6 +140,20 @@ test('processes never share a source', async () => {
   assert.equal((await successor).source, engines[0].source);
 });
 
+test('a consumer that receives nothing, as on a lost node, does not keep its source', async () => {
+  const [url, source] = [[ENGINE_URL, ENGINE_URL], '/engines/1'];
+  const connection = await amqp.connect(ENGINE_URL);
+  cleanups.push(() => connection.close());
+  const stuck = await connection.createChannel();
+  await stuck.prefetch(1);
+  let isFull = false;
+  await stuck.consume(queueName('engine', source), () => (isFull = true));
+  await operator.publish('seatwarden.decisions', `event.refused.%.%.${source}`, Buffer.from('{}'));
+  await until(() => isFull);
+  assert.equal((await startEngine({ url, source, sourceWaitMs: 0 })).source, source);
+  await assert.rejects(startEngine({ url, source, sourceWaitMs: 0 }), { code: 'source-in-use' });
+});
+
 test('a client that starts without a broker keeps trying', async () => {
   const proxy = await startProxy(ENGINE_URL);
   proxy.isDown = true;

@@ -39,6 +39,7 @@ MAX_EVENT_BYTES = 64 * 1024
 MAX_BATCH_BYTES = MAX_EVENT_BYTES  # A worker's prefetch limit counts messages, not bytes.
 MAX_BATCH_EVENTS = 256
 DROPS_PER_LOG_LINE = 1000
+SOURCE_CHECK = "source-check"
 
 Role = Literal["engine", "gateway"]
 
@@ -220,6 +221,13 @@ class Publisher:
             raise_if_cancelled()
             link.fail(error)
             return False
+
+    async def request_refusal(self, link: Link, source: str) -> None:
+        """Send a query without a reply address, which the service refuses to `source`."""
+        query = TableQuery(table_id="probe")
+        body = encode(query, source, f"{SOURCE_CHECK}-{uuid4().hex}", self._now())
+        message = Message(body, content_type=CONTENT_TYPE)
+        await self._send(link, message, routing_key(query.table_id, self._role))
 
     async def request(self, query: TableQuery) -> OutputEvent:
         """Send a query after its table's queued events, and repeat it until there is a reply."""

@@ -3,13 +3,16 @@
 A source is free if its queue has no consumer. Quorum queues have no exclusive consumers, so the
 client counts them before and after subscribing. It does so only for its first connection: after a
 change of node, the other consumer may be its own, which an unreachable node has yet to give up.
+
+RabbitMQ counts a node's consumers for as long as that node is down. In a cluster, a client that has
+waited in vain therefore tests whether the consumers that it counts still receive anything.
 """
 
 import asyncio
 import random
 import re
 import shlex
-from collections.abc import Callable, Sequence
+from collections.abc import Awaitable, Callable, Sequence
 from hashlib import sha256
 from time import monotonic, time_ns
 from typing import Any
@@ -19,7 +22,7 @@ from aio_pika.exceptions import CONNECTION_EXCEPTIONS, ChannelNotFoundEntity
 from aiormq.exceptions import ChannelAccessRefused
 
 from seatwarden_client._connection import Link, log
-from seatwarden_client._publisher import Role
+from seatwarden_client._publisher import SOURCE_CHECK, Role
 from seatwarden_client.errors import AccessDeniedError, SourceInUseError
 
 EXCHANGE = "seatwarden.decisions"
@@ -28,6 +31,8 @@ MAX_TOKEN_BYTES = 96
 SUBSCRIBE_SECONDS = 10
 RETRY_SECONDS = 0.5
 RECOUNT_SECONDS = 10
+SHARED_COUNTS = 2
+CHECK_SECONDS = 5
 _SHARING_FIX = "give each process its own source, or pass a list of sources to choose from"
 
 
@@ -52,6 +57,8 @@ def _digest(value: str) -> str:
 class Subscription:
     """Acquires the first free source, and subscribes to its queue on every link.
 
+    For a cluster, `request_output` makes the service send something to a source's queue.
+
     Attributes:
         source: The acquired source, or `None` before the first connection.
     """
@@ -62,12 +69,14 @@ class Subscription:
         sources: Sequence[str],
         wait_seconds: float,
         receive: Callable[[AbstractIncomingMessage], None],
+        request_output: Callable[[Link, str], Awaitable[None]] | None,
     ) -> None:
         self.source: str | None = None
         self._role = role
         self._sources = sources
         self._wait_seconds = wait_seconds
         self._receive = receive
+        self._request_output = request_output
         self._undeclared: set[str] = set()
 
     async def attach(self, link: Link) -> str:
@@ -83,13 +92,16 @@ class Subscription:
                 if await self._try_source(link, source):
                     return source
             if monotonic() >= deadline:
+                for source in self._sources:
+                    if await self._take_if_abandoned(link, source):
+                        return source
                 names = ", ".join(self._sources)
                 raise SourceInUseError(f"another process is running as {names}; {_SHARING_FIX}")
             await asyncio.sleep(RETRY_SECONDS)
 
     async def monitor(self, link: Link, source: str) -> None:
         """Report a process that took the source while this one was disconnected."""
-        was_shared = False
+        times_shared = 0
         while not link.failed:
             await asyncio.sleep(RECOUNT_SECONDS)
             try:
@@ -97,14 +109,35 @@ class Subscription:
             except (*CONNECTION_EXCEPTIONS, AccessDeniedError) as error:
                 log.info("%s: cannot count the consumers of its queue: %r", source, error)
                 continue
-            if is_shared and was_shared:
+            times_shared = times_shared + 1 if is_shared else 0
+            if times_shared == SHARED_COUNTS:
                 log.error(
-                    "%s: its queue has another consumer. Unless a broker node has just become"
+                    "%s: its queue has another consumer. Unless a broker node is"
                     " unreachable, two processes share this source: %s",
                     source,
                     _SHARING_FIX,
                 )
-            was_shared = is_shared
+
+    async def _take_if_abandoned(self, link: Link, source: str) -> bool:
+        """Subscribe if an output reaches a consumer that every working one would outrank."""
+        if self._request_output is None:
+            return False
+        arrived: asyncio.Queue[AbstractIncomingMessage] = asyncio.Queue()
+        async with link.connection.channel() as channel:
+            await channel.set_qos(prefetch_count=1)
+            queue = await channel.get_queue(queue_name(self._role, source), ensure=False)
+            # Of several processes that test at once, the first gets the outputs.
+            await queue.consume(arrived.put, arguments={"x-priority": -time_ns() // 1_000_000})
+            await self._request_output(link, source)
+            try:
+                message = await asyncio.wait_for(arrived.get(), CHECK_SECONDS)
+            except TimeoutError:
+                return False
+            self.source = source
+            await self._try_source(link, source)
+            if SOURCE_CHECK.encode() in message.body:
+                await message.ack()
+        return True
 
     async def _try_source(self, link: Link, source: str) -> bool:
         """Subscribe unless the source is taken, declaring the queue only if it does not exist."""

@@ -73,9 +73,6 @@ class Client:
         self._drain_seconds = drain_seconds
         self._connector = Connector(url, self._name)
         self._consumer = Consumer(self._observe, on_event)
-        self._subscription = Subscription(
-            self._role, sources, source_wait_seconds, self._consumer.receive
-        )
         self._publisher = Publisher(
             self._connector,
             self._role,
@@ -84,6 +81,13 @@ class Client:
             user_id=user_id,
             confirm_seconds=confirm_seconds,
             max_pending=max_pending,
+        )
+        self._subscription = Subscription(
+            self._role,
+            sources,
+            source_wait_seconds,
+            self._consumer.receive,
+            self._publisher.request_refusal if len(self._connector.urls) > 1 else None,
         )
         self._attached = asyncio.Event()
         self._answered = asyncio.Event()
