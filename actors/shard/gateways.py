@@ -118,11 +118,12 @@ class GatewayMonitor:
         )
         return gateway.seen_at if gateway.status is GatewayStatus.LIVE else date
 
-    def apply_outage(self, start: int, end: int) -> None:
-        """Let every TTL continue at `end` with what it had left at `start`, which may be later."""
+    def change_clock(self, old: TurnClock, new: TurnClock) -> None:
+        """Move every expiry to where the new clock has the reading that the old one had."""
         for gateway in self.snapshot():
-            if gateway.expires_at is not None and (end < start or gateway.expires_at >= start):
-                self._store(replace(gateway, expires_at=gateway.expires_at + end - start))
+            if gateway.expires_at is not None:
+                expires_at = new.instant(old.reading(gateway.expires_at))
+                self._store(replace(gateway, expires_at=expires_at))
 
     def next_expiry(self, before: float = math.inf) -> tuple[int, str] | None:
         """Return the earliest expiry strictly before a time, with its gateway, or None."""

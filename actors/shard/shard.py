@@ -34,7 +34,7 @@ from statecharts.messages.errors import EventRejectedError, RejectionCode
 from statecharts.messages.events import Event
 from statecharts.messages.outputs import EventRefused, Output, TableState
 from statecharts.messages.payloads import TurnStarted
-from statecharts.model.clock import Interval, union
+from statecharts.model.clock import Interval, TurnClock
 from statecharts.model.context import MAX_CLOCK_LAG, ShardContext
 from statecharts.model.presence import SessionReset
 from statecharts.model.seat import Seat
@@ -234,19 +234,18 @@ class Shard:
         Returns:
             The messages that announce the new deadlines.
         """
-        start, end = outage.start, outage.end
-        if (offset := end - start) < 0:
-            self.outages = tuple((first + offset, last + offset) for first, last in self.outages)
+        old = TurnClock(0, self.outages)
+        if (offset := outage.end - outage.start) < 0:
+            new = old.shift(offset)
             self.watermark, self._last_tick = self.watermark + offset, self._last_tick + offset
             self.storms.shift(offset)
             for table_id, table in self._store.tables.items():
                 if (shifted := table.state.shift(offset)) != table.state:
                     self._store.update_table(table_id, shifted)
-            self.gateways.apply_outage(start, end)
         else:
-            stopped_until = max([start, *(last for _, last in self.outages)])
-            self.gateways.apply_outage(min(stopped_until, end), end)
-            self.outages = union([*self.outages, (start, end)])[-MAX_OUTAGES:]
+            new = old.stop([(outage.start, outage.end)])
+        self.outages = new.stops[-MAX_OUTAGES:]
+        self.gateways.change_clock(old, new)
         outputs: list[Output] = []
         for actor in sorted(self._actors(OPEN_STATES), key=_key):
             self._step(actor, outage, at, outputs)
