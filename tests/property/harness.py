@@ -41,12 +41,12 @@ def decisions_in(outputs: Iterable[Output]) -> list[DecisionMade]:
     return [output for output in outputs if isinstance(output, DecisionMade)]
 
 
-def restore_from_snapshot(shard: Shard) -> Shard:
-    """Return a new shard restored from a JSON snapshot of this one."""
+def restore_from_snapshot(shard: Shard, **options: Any) -> Shard:
+    """Return a new shard with these options, restored from a JSON snapshot of this one."""
     snapshot = shard.snapshot()
     loaded = load(json.loads(json.dumps(dump(snapshot))), shard.policies.by_digest)
     assert loaded == snapshot
-    successor = Shard(shard.policies, max_clock_lag=shard.max_clock_lag)
+    successor = Shard(shard.policies, max_clock_lag=shard.max_clock_lag, **options)
     successor.restore(loaded)
     return successor
 

@@ -1,9 +1,15 @@
-"""A reference model of the published rules. It shares no code with the statechart."""
+"""A reference model of the published rules, for one player whose events are all punctual.
 
-from collections.abc import Mapping
-from dataclasses import dataclass
+It is written from `statecharts/policies/keys.md` and shares no code with the statechart. It knows
+nothing of delays, duplicates or faults, which other tests compare with a run without them. Times
+are in microseconds.
+"""
+
+import math
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field
 from fractions import Fraction
-from typing import Any
+from typing import Any, NamedTuple
 
 SECOND = 1_000_000
 
@@ -24,3 +30,227 @@ class ModelEvent:
     seat: int = 0  # 0: the whole table, or every table
     source: str = "/engine"
     id: str = "e"
+
+
+@dataclass
+class Connection:
+    """A player's only socket at the time."""
+
+    opened: int
+    closed: float = math.inf
+    reason: str = "ping-timeout"
+
+
+class Ending(NamedTuple):
+    """How a turn ends. There is no action or rule if the player or the engine ends it."""
+
+    at: int
+    bank_used: int
+    action: str | None = None
+    rule: str | None = None
+
+
+@dataclass
+class Player:
+    """What a player has used under a policy, which is given as the keys of its file."""
+
+    policy: Mapping[str, Any]
+    spent: int = 0
+    charged_until: int = 0
+    hands_since_refill: int = 0
+    grace_in_hand: int = 0
+    protected: int = 0
+    missed_in_a_row: int = 0
+    missed_hands: list[str] = field(default_factory=list)
+    """The hand of each decision that was made in the player's absence, since they last acted."""
+
+    @property
+    def budget_left(self) -> float:
+        budget = self.policy["budget"]
+        return seconds(budget["seconds"]) - self.spent if budget else math.inf
+
+    @property
+    def protection_left(self) -> int:
+        protection = self.policy["all_in_protection"]
+        return protection["uses"] - self.protected if protection else 0
+
+    @property
+    def advice(self) -> set[str]:
+        """All the advice that is due."""
+        return {
+            advice["advise"]
+            for advice in self.policy["advice"]
+            if len(self.missed_hands) >= (advice["after_decisions"] or math.inf)
+            or len({*self.missed_hands}) >= (advice["after_hands"] or math.inf)
+        }
+
+    def end_hand(self) -> None:
+        self.grace_in_hand, budget = 0, self.policy["budget"]
+        if budget and self.spent:
+            self.hands_since_refill += 1
+            if budget["per"] == "hand" or self.hands_since_refill == budget["refill_every_hands"]:
+                refill = seconds(budget["refill_seconds"] or budget["seconds"])
+                self.spent, self.hands_since_refill = max(0, self.spent - refill), 0
+
+    def leave_seat(self) -> None:
+        self.missed_in_a_row, self.missed_hands = 0, []
+        if self.policy["budget"] and self.policy["budget"]["per"] == "session":
+            self.spent = self.hands_since_refill = 0
+
+
+class Turn:
+    """One turn, given the payload of its `turn.started`.
+
+    A player who is connected at the end of the turn, or reconnects within it, must stay connected.
+    """
+
+    def __init__(
+        self, player: Player, start: int, data: Mapping[str, Any], connections: Sequence[Connection]
+    ) -> None:
+        self.player, self.start, self.data, self.connections = player, start, data, connections
+        self.policy = policy = player.policy
+        self.faces_bet = bool(data.get("to_call"))
+        self.has_stake = bool(data.get("contributed"))
+        if policy["grace_eligibility"] == "voluntary_chip" and "contributed_voluntarily" in data:
+            self.has_stake = bool(data["contributed_voluntarily"])
+        self.is_eligible = self.has_stake or policy["grace_eligibility"] == "nothing"
+        self.qualifies = (
+            bool(policy["grace"])
+            and "to_call" in data
+            and self.is_eligible
+            and (self.faces_bet or policy["free_check"] != "at_turn_end")
+        )
+        self.can_be_protected = self.faces_bet and self.has_stake and player.protection_left > 0
+        self.timer_end = self.end = start + seconds(data["turn_seconds"])
+        bank_rule = policy["time_bank_while_disconnected"]
+        conditions = {
+            "always": True,
+            "with_money_in_pot": self.has_stake,
+            "if_grace_eligible": self.qualifies,
+        }
+        if self.is_connected(self.timer_end) or conditions.get(bank_rule):
+            self.end += seconds(data.get("time_bank_seconds", 0))
+
+    def connection(self, at: int) -> Connection:
+        return [item for item in self.connections if item.opened <= at][-1]
+
+    def is_connected(self, at: int) -> bool:
+        return at < self.connection(at).closed
+
+    def play(self, acts: float, *, is_away: bool) -> Ending:
+        """Return how the turn ends if the player tries to act at this time, and charge for it."""
+        away_status = self.policy["away_status"] if is_away else "not_offered"
+        grace = None
+        if away_status != "not_offered":
+            deadline, rule = self.start, "away-status"
+        elif self.is_connected(self.end):
+            deadline, rule = self._connected_deadline(), "turn-timeout"
+        else:
+            deadline, rule, grace = self._disconnected_deadline()
+        ended = int(min(deadline, acts))
+        if grace and ended >= self.end:
+            self._charge(*grace, ended)
+        bank_used = max(0, min(ended, self.end) - self.timer_end)
+        if acts <= deadline:
+            self.player.missed_in_a_row, self.player.missed_hands = 0, []
+            return Ending(ended, bank_used)
+        if rule == "turn-timeout" and self.policy["on_connected_timeout"] == "engine":
+            return Ending(ended, bank_used)
+        self.player.missed_in_a_row += not self.is_connected(ended)
+        action, rule = self._verdict(rule, ended)
+        if rule == "away-status" or not self.is_connected(ended):
+            self.player.missed_hands.append(self.data["hand_id"])
+        return Ending(ended, bank_used, action, rule)
+
+    def _tier(self) -> int:
+        pots = (
+            self.data["pots"]
+            if self.policy["grace_pot_basis"] == "total"
+            else self.data["pots"][:1]
+        )
+        pot = sum(pots) / self.data["big_blind"]
+        tier = next(
+            tier
+            for tier in self.policy["grace"]
+            if pot < (tier["pot_below_big_blinds"] or math.inf)
+            and pot <= (tier["pot_at_most_big_blinds"] or math.inf)
+        )
+        return seconds(
+            tier["seconds"] or (tier["turn_time_factor"] or 0) * self.data["turn_seconds"]
+        )
+
+    def _limit(self) -> float:
+        """Return the most grace time that the player's earlier turns have left."""
+        if self.player.grace_in_hand == self.policy["grace_uses_per_hand"]:
+            return 0
+        series = self.policy["consecutive_grace_seconds"][: self.player.missed_in_a_row + 1]
+        return min(self.player.budget_left, seconds(series[-1]) if series else math.inf)
+
+    def _length(self) -> int:
+        return int(min(self._tier(), self._limit())) if self.qualifies else 0
+
+    def _connected_deadline(self) -> int:
+        policy, back = self.policy, self.connection(self.end).opened
+        deadline = self.end + seconds(policy["buffer_seconds"]) * (
+            policy["buffer_for"] == "everyone"
+        )
+        if self._length() or self.can_be_protected:
+            deadline = max(deadline, self.end + seconds(policy["disconnect_report_seconds"]))
+        if self._length() and back > self.start:
+            deadline = max(deadline, back + seconds(policy["min_seconds_after_return"]))
+        return deadline
+
+    def _disconnected_deadline(self) -> tuple[int, str, tuple[int, int] | None]:
+        """Return the deadline, the reason for it, and the grace period to charge."""
+        policy, lost = self.policy, int(self.connection(self.end).closed)
+        if not self.qualifies:
+            return self.end, "nothing-in-pot" if policy["grace"] else "no-grace", None
+        if policy["disconnected_before_turn"] == "no_grace" and lost <= self.start:
+            return self.end, "away-before-turn", None
+        begin = buffer_end = self.end + seconds(policy["buffer_seconds"])
+        stop, is_owed = begin + self._length(), self._limit() > 0
+        if policy["grace_starts_at"] == "disconnect":
+            begin = max(lost, self.player.charged_until)
+            stop = min(lost + self._tier(), begin + self._length())
+            is_owed = stop > self.end
+        charged = (begin, stop) if self._length() else None
+        if not is_owed:
+            return self.end, "grace-used-up", charged
+        deadline = stop
+        returns = [item for item in self.connections if item.opened > self.end]
+        if returns and (back := returns[0].opened) < deadline:
+            deadline = max(deadline, back + seconds(policy["min_seconds_after_return"]))
+            if policy["max_seconds_after_return"]:
+                deadline = max(
+                    buffer_end, min(deadline, back + seconds(policy["max_seconds_after_return"]))
+                )
+        if (uses := policy["grace_uses_per_turn"]) and len(returns) >= uses:
+            deadline = int(min(deadline, returns[uses - 1].closed))
+        return deadline, "turn-timeout" if self.is_connected(deadline) else "grace-expired", charged
+
+    def _charge(self, begin: int, stop: int, ended: int) -> None:
+        self.player.grace_in_hand += stop > self.end
+        if self.policy["budget"] and min(stop, ended) > begin:
+            self.player.spent += min(stop, ended) - begin
+            self.player.charged_until = min(stop, ended)
+
+    def _verdict(self, rule: str, at: int) -> tuple[str, str]:
+        policy = self.policy
+        if "cards" in self.data:
+            return "discard", "chosen-card" if "chosen" in self.data else "rightmost-card"
+        if rule in ("turn-timeout", "away-status"):
+            folds = self.faces_bet or (rule == "away-status" and policy["away_status"] == "fold")
+            return "fold" if folds else "check", rule
+        if not self.faces_bet:
+            if policy["free_check"] == "never":
+                return "fold", "no-free-check"
+            has_waited = rule in ("grace-expired", "grace-used-up")
+            return "check", "check-after-grace" if has_waited else "check-available"
+        is_protected = self.can_be_protected and rule != "away-before-turn"
+        if (
+            is_protected
+            and self.connection(at).reason not in policy["all_in_protection"]["not_for_reasons"]
+        ):
+            self.player.protected += 1
+            return "all_in", "all-in-protected"
+        return "fold", rule

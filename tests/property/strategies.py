@@ -10,7 +10,7 @@ from hypothesis import strategies as st
 from pydantic import ValidationError
 
 from statecharts.policies.policy import Policy
-from tests.property.harness import policy_file
+from tests.property.harness import build_policies, policy_file
 
 ADDA52_TIERS = [{"pot_below_big_blinds": 5, "seconds": 15}, {"seconds": 25}]
 OTHER_TIERS: list[list[dict[str, float]]] = [
@@ -95,6 +95,8 @@ def policy_configs(keys: list[str]) -> st.SearchStrategy[dict[str, Any]]:
         .filter(_is_valid)
     )
 
+
+CUSTOM_POLICIES = policy_configs([*KEY_VALUES]).map(lambda config: build_policies(config).default)
 
 TURN = {
     "player_id": "p9", "to_call": 100, "contributed": 50, "pots": [450, 120], "big_blind": 100,

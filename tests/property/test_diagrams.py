@@ -13,16 +13,16 @@ from unittest.mock import patch
 import pytest
 from hypothesis import example, given
 from hypothesis import strategies as st
+from statecharts.diagrams.analysis import reachable_entries
+from statecharts.model.transitions import TableEntry, Transition
 
 from actors.policy import scenarios
 from actors.shard.shard import Shard
 from statecharts import machine
 from statecharts.base.states import Trigger
-from statecharts.diagrams.analysis import reachable_entries
 from statecharts.diagrams.graph import Edge, build_graph
 from statecharts.model.context import Outage
 from statecharts.model.seat import Seat, Turn
-from statecharts.model.transitions import TableEntry, Transition
 from statecharts.policies.policy import Policies, Policy
 from tests.property.fuzz.corpus import SCENARIOS
 from tests.property.harness import END_OF_TIME, POLICIES, START, apply_event, build_policies

@@ -1,7 +1,8 @@
 """The operator's faults never cost a player time or money, and never hold a table for long.
 
 Each test plays one turn twice, with and without faults. The player behaves the same in real time.
-Times are in milliseconds.
+No decision comes earlier, and nothing more is charged. Every turn ends within a bound of running
+time. Times are in milliseconds.
 """
 
 from collections.abc import Iterator, Mapping, Sequence
@@ -9,7 +10,7 @@ from dataclasses import dataclass, field, replace
 from typing import Any
 
 import pytest
-from hypothesis import given, note
+from hypothesis import currently_in_test_context, example, given, note, settings
 from hypothesis import strategies as st
 
 from statecharts.base.time import MILLISECOND
@@ -29,15 +30,16 @@ from tests.property.cluster import (
     Step,
 )
 from tests.property.gateways import NEVER, Network, Socket, assign_gateways, gateway_reports
-from tests.property.harness import POLICIES, build_policies
+from tests.property.harness import POLICIES
 from tests.property.model import ModelEvent
-from tests.property.strategies import KEY_VALUES, policy_configs
+from tests.property.strategies import CUSTOM_POLICIES
 
 TURN_START = 10_000
 TURN_TIME = 10_000
 TURN_END = TURN_START + TURN_TIME
 MAX_CLOCK_LAG = 2000
 TICK_INTERVAL = 1000
+EXTENSION = 4000
 
 FACING_BET = {"to_call": 100, "contributed": 50, "pots": [150], "big_blind": 100}
 CAN_CHECK = {**FACING_BET, "to_call": 0}
@@ -57,9 +59,6 @@ class Play:
     """Its start and length."""
     heartbeats: bool = True
     starts: int = TURN_START
-
-
-EXTENSION = 4000
 
 
 def engine_events(policy: Policy, play: Play) -> Iterator[ModelEvent]:
@@ -85,9 +84,8 @@ def run(policy: Policy, play: Play, *faults: Fault) -> Result:
         reports = gateway_reports(gateway, network, HORIZON)
         events += ((sent, event) for sent, event in reports if sent < gateway.crashed)
     result = Cluster(Policies({policy.name: policy}, policy.name), events, faults).run()
-    note(
-        f"{'with' if faults else 'without'} faults: {result._replace(decision=result.decision and result.decision.rule, outages=[((o.start // 1000) % 10**5, (o.end - o.start) // 1000) for o in result.outages])}"
-    )
+    if currently_in_test_context():
+        note(f"{faults or 'no faults'}: {result._replace(decision=None)}, {action(result)}")
     return result
 
 
@@ -132,15 +130,18 @@ FAULTS = st.lists(FAULT, min_size=1, max_size=3)
 OVERLOADS = st.builds(
     Overload, TIMES, st.sampled_from([2000, 10_000, 100_000]), st.sampled_from([500, 4000, 20_000])
 )
-CUSTOM = policy_configs([*KEY_VALUES]).map(lambda config: build_policies(config).default)
 POLICY_NAMES = [*sorted(POLICIES.by_name), "custom"]
 
 
 def draw_policy(data: st.DataObject, name: str) -> Policy:
-    return POLICIES.by_name.get(name) or data.draw(CUSTOM)
+    return POLICIES.by_name.get(name) or data.draw(CUSTOM_POLICIES)
 
 
 # -- The properties
+
+
+def action(result: Result) -> str | None:
+    return result.decision.action if result.decision else None
 
 
 def uses_protection(policy: Policy, result: Result) -> bool:
@@ -148,59 +149,43 @@ def uses_protection(policy: Policy, result: Result) -> bool:
     return bool(protection and decision and decision.protection_left != protection.uses)
 
 
-def check_no_loss(policy: Policy, play: Play, *faults: Fault) -> None:
-    """Assert that the faults cost nothing, apart from the counter-examples at the end."""
+def without_counter_examples(policy: Policy, play: Play, faults: Sequence[Fault]) -> Play:
+    """Remove from a play what the counter-examples at the end of this file rely on."""
+    causes = set[str]()
     if policy.grace_starts_at == "disconnect":
-        has_gap = any(isinstance(fault, HeartbeatGap) for fault in faults)
-        play = replace(
-            play, extended=None, sockets=without_crashes(play) if has_gap else play.sockets
-        )
-    if any(map(is_undetected, faults)):
-        play = replace(play, sockets=without_late_reports(play))
-    faulty, normal = run(policy, play, *faults), run(policy, play)
-    tolerance = 0
+        play = replace(play, extended=None)
+        if any(isinstance(fault, HeartbeatGap) for fault in faults):
+            causes |= {"crash", "restart"}
+    for fault in faults:
+        if isinstance(fault, Overload) or (
+            isinstance(fault, BrokerDown) and fault.length < THRESHOLD
+        ):
+            causes |= {"ping-timeout", "restart"}
+    sockets = [
+        item._replace(cause="closed") if item.cause in causes else item for item in play.sockets
+    ]
+    return replace(play, sockets=sockets)
+
+
+def check_no_loss(policy: Policy, play: Play, *faults: Fault) -> Result:
+    """Assert that the faults bring no decision forward and charge nothing more."""
+    faulty, tolerance = run(policy, play, *faults), 0
     if faulty.start_error:
+        # Under a wrong clock, the turn is as good as one that really started a little earlier.
         starts = max(TURN_START - faulty.start_error, faulty.start_arrival - MAX_CLOCK_LAG)
         starts = min(starts, faulty.start_arrival)
-        assert starts >= TURN_START - MAX_CLOCK_LAG
-        if starts < (play.acts or NEVER):
-            normal = run(policy, replace(play, starts=starts))
+        play = replace(play, starts=starts) if starts < (play.acts or NEVER) else play
         if policy.grace_starts_at == "disconnect":
             tolerance = min(max(0, faulty.start_error), policy.report_wait // MILLISECOND)
+    normal = run(policy, play)
 
-    if not faulty.by_player:
-        assert not normal.by_player or faulty.ended >= normal.ended - tolerance, "time"
-        assert faulty.ended >= normal.ended - tolerance, "time"
-    if faulty.start_error and (faulty.ended > normal.ended or action(faulty) != action(normal)):
-        return
-    assert min(faulty.bank_used, play.bank) <= normal.bank_used, "bank"
-    assert faulty.budget_left >= normal.budget_left - tolerance, "budget"
-    assert uses_protection(policy, faulty) <= uses_protection(policy, normal), "protection"
-
-
-def action(result: Result) -> str | None:
-    return result.decision.action if result.decision else None
-
-
-def is_undetected(fault: Fault) -> bool:
-    """Return whether a fault delays ticks without being an outage."""
-    return isinstance(fault, Overload) or (
-        isinstance(fault, BrokerDown) and fault.length < THRESHOLD
-    )
-
-
-def without_crashes(play: Play) -> list[Socket]:
-    return [
-        socket._replace(cause="closed") if socket.cause in ("crash", "restart") else socket
-        for socket in play.sockets
-    ]
-
-
-def without_late_reports(play: Play) -> list[Socket]:
-    return [
-        socket._replace(cause="closed") if socket.cause in ("ping-timeout", "restart") else socket
-        for socket in play.sockets
-    ]
+    assert faulty.by_player or faulty.ended >= normal.ended - tolerance
+    has_gained = faulty.ended > normal.ended or action(faulty) != action(normal)
+    if not (faulty.start_error and has_gained):
+        assert min(faulty.bank_used, play.bank) <= normal.bank_used
+        assert faulty.budget_left >= normal.budget_left - tolerance
+        assert uses_protection(policy, faulty) <= uses_protection(policy, normal)
+    return faulty
 
 
 def longest_stop(play: Play, faults: Sequence[Fault]) -> int:
@@ -215,32 +200,193 @@ def longest_stop(play: Play, faults: Sequence[Fault]) -> int:
     return stopped
 
 
-def check_bound(policy: Policy, play: Play, *faults: Fault) -> Result:
-    """Assert that the turn ends within its timers, extension and the policy's allowance."""
-    result = run(policy, play, *faults)
+def check_bound(policy: Policy, play: Play, faults: Sequence[Fault], result: Result) -> None:
+    """Assert that a turn ended within its timers, its extension and the policy's allowance."""
     allowance = policy.allowance(TURN_TIME * MILLISECOND) // MILLISECOND
-    running_time = TURN_TIME + play.bank + (EXTENSION if play.extended else 0) + allowance
-    if not result.by_player:
-        assert result.ended <= result.start_arrival + running_time + longest_stop(play, faults), (
-            "bound"
-        )
+    bound = TURN_TIME + play.bank + (EXTENSION if play.extended else 0) + allowance
+    running_time = result.ended - result.start_arrival - longest_stop(play, faults)
+    if play.pause or policy.min_after_reconnect:
+        # A resume and the minimum time after a reconnect count from when they are processed.
+        bound += sum(fault.lag for fault in faults if isinstance(fault, Overload))
+    assert result.by_player or running_time <= bound
+
+
+def check_faults(policy: Policy, play: Play, *faults: Fault) -> Result:
+    play = without_counter_examples(policy, play, faults)
+    result = check_no_loss(policy, play, *faults)
+    check_bound(policy, play, faults, result)
     return result
 
 
-def check_connected(policy: Policy, play: Play, *faults: Fault) -> None:
-    play = replace(
-        play,
-        sockets=[Socket(2000, NEVER, "closed", sole=False)],
-        acts=None,
-        extended=None,
-        pause=None,
-    )
-    faults = tuple(fault for fault in faults if not isinstance(fault, HeartbeatGap))
-    faulty, normal = run(policy, play, *faults), run(policy, play)
-    assert faulty.ended <= normal.ended + longest_stop(play, faults), "connected"
+@pytest.mark.parametrize("name", POLICY_NAMES)
+@given(data=st.data(), play=plays(), faults=FAULTS)
+def test_faults_cost_the_player_nothing_and_the_turn_ends(
+    name: str, data: st.DataObject, play: Play, faults: list[Fault]
+) -> None:
+    check_faults(draw_policy(data, name), play, *faults)
 
 
-def check_all(policy, play, *faults):
-    check_no_loss(policy, play, *faults)
-    check_bound(policy, play, *faults)
-    check_connected(policy, play, *faults)
+@pytest.mark.parametrize("name", POLICY_NAMES)
+@settings(max_examples=settings().max_examples // 2)
+@given(data=st.data(), play=plays(), overload=OVERLOADS)
+def test_overload_costs_the_player_nothing_and_never_stops_the_clock(
+    name: str, data: st.DataObject, play: Play, overload: Overload
+) -> None:
+    assert check_faults(draw_policy(data, name), play, overload).outages == []
+
+
+def online(*times: int, cause: str = "closed") -> list[Socket]:
+    """Return the sockets of a player who alternately disconnects and reconnects at these times."""
+    changes = [2000, *times, NEVER]
+    return [
+        Socket(opened, died, cause, sole=False)
+        for opened, died in zip(changes[::2], changes[1::2], strict=False)
+    ]
+
+
+ADDA52, GGPOKER, PARTYPOKER, RELAX = (
+    POLICIES.by_name[name] for name in ("adda52", "ggpoker", "partypoker-classic", "relax")
+)
+
+
+@example(RELAX, [Step(19_000, 200)])
+@example(RELAX, [BrokerDown(16_000, 8000, 2750), Step(20_500, 1500)])
+@given(
+    st.sampled_from([*POLICIES.by_name.values()]),
+    FAULTS.map(lambda faults: [item for item in faults if not isinstance(item, HeartbeatGap)]),
+)
+def test_connected_player_gets_back_only_the_stopped_time(
+    policy: Policy, faults: list[Fault]
+) -> None:
+    play = Play(online(), bank=5000)
+    assert run(policy, play, *faults).ended <= run(policy, play).ended + longest_stop(play, faults)
+
+
+@pytest.mark.parametrize(
+    ("policy", "play", "faults"),
+    [
+        pytest.param(
+            ADDA52,
+            Play(online(14_500), pause=(22_750, 6000)),
+            [Step(25_250, -1500)],
+            id="clock set back during a pause",
+        ),
+        pytest.param(
+            ADDA52,
+            Play(online(), pause=(12_000, 1000)),
+            [Step(14_000, -10_000), Duplicates(15_000)],
+            id="pause repeated after the clock was set back",
+        ),
+        pytest.param(
+            ADDA52,
+            Play(online(15_000, 16_000, 18_000, cause="restart"), heartbeats=False),
+            [Step(17_000, -10_000)],
+            id="gateway reset after the clock was set back",
+        ),
+        pytest.param(
+            ADDA52,
+            Play(online()),
+            [BrokerDown(12_500, 30_000), Step(28_000, 60_000)],
+            id="clock steps forward during an outage",
+        ),
+        pytest.param(
+            RELAX,
+            Play(online(17_500, 20_500), bank=5000),
+            [Handover(18_500, 8000, -60_000)],
+            id="slow clock hides a handover",
+        ),
+        pytest.param(
+            GGPOKER,
+            Play(online(18_000)),
+            [Step(17_000, 10_000)],
+            id="disconnect after a forward step",
+        ),
+        pytest.param(
+            PARTYPOKER,
+            Play(online(25_500)),
+            [BrokerDown(16_250, 8000)],
+            id="protection that only the outage made necessary",
+        ),
+        pytest.param(
+            ADDA52,
+            Play(online(15_000, 21_000)),
+            [Overload(9000, 2000, 4000)],
+            id="backlog delays the start",
+        ),
+        pytest.param(
+            ADDA52,
+            Play(online(15_000, 21_000)),
+            [BrokerDown(17_000, 4000)],
+            id="reconnect between the original and the postponed end",
+        ),
+        pytest.param(
+            ADDA52,
+            Play(online(15_000, 20_500)),
+            [BrokerDown(19_500, 1750)],
+            id="reconnect after the end overtakes the tick",
+        ),
+        pytest.param(
+            RELAX,
+            Play(online(), CAN_CHECK, bank=5000),
+            [HeartbeatGap(17_000, 4000)],
+            id="heartbeats stall when the time bank is due",
+        ),
+        pytest.param(
+            ADDA52,
+            Play(online(), bank=5000, acts=23_000),
+            [BrokerDown(22_000, 30_000)],
+            id="action waits for the broker in the time bank",
+        ),
+    ],
+)
+def test_known_hard_case(policy: Policy, play: Play, faults: list[Fault]) -> None:
+    check_bound(policy, play, faults, check_no_loss(policy, play, *faults))
+
+
+# -- Counter-examples to the first property without its exceptions
+
+
+def test_turn_that_starts_early_also_ends_at_a_different_moment() -> None:
+    """Losing 2 seconds can cost more: only at the earlier end is the player disconnected."""
+    play = Play(online(17_000, 19_000), CAN_CHECK)
+    assert run(ADDA52, play).ended == 23_000
+    assert run(ADDA52, play, Step(3000, 10_000)).ended == 18_000
+
+
+def test_fast_clock_starts_a_grace_period_up_to_the_report_wait_early() -> None:
+    """To such a worker, a punctual disconnect looks like one that was reported late."""
+    play = Play(online(15_000))
+    assert run(GGPOKER, play).ended == 15_000 + 120_000
+    assert run(GGPOKER, play, Step(3000, 60_000)).ended == 12_000 + 120_000
+
+
+def test_wrong_clock_charges_for_the_protection_that_it_grants() -> None:
+    """A disconnect just after the turn cannot be told from one just before it."""
+    play = Play(online(21_000))
+    assert action(run(PARTYPOKER, play)) == "fold"
+    assert uses_protection(PARTYPOKER, run(PARTYPOKER, play, Step(3000, -10_000)))
+
+
+def test_crash_during_a_heartbeat_gap_counts_from_the_last_heartbeat() -> None:
+    play = Play(online(18_500, cause="crash"))
+    assert run(GGPOKER, play).ended == 18_000 + 120_000
+    assert run(GGPOKER, play, HeartbeatGap(12_500, 30_000)).ended == 12_000 + 120_000
+
+
+def test_extension_that_an_outage_makes_punctual_is_charged_as_time_bank() -> None:
+    play = Play(online(), bank=5000, extended=29_000)
+    assert run(ADDA52, play).bank_used == 5000
+    assert run(ADDA52, play, BrokerDown(22_000, 8000)).bank_used == 5000 + EXTENSION
+
+
+def test_only_a_late_extension_moves_a_grace_period_that_counts_from_the_disconnect() -> None:
+    play = Play(online(15_000), extended=20_500)
+    assert run(GGPOKER, play).ended == 15_000 + 120_000 + EXTENSION
+    assert run(GGPOKER, play, Handover(19_500, 1000)).ended < 15_000 + 120_000 + EXTENSION
+
+
+def test_report_that_overtakes_a_delayed_tick_is_not_waited_for() -> None:
+    """The player is treated as if their gateway had reported the dead socket at once."""
+    play = Play(online(18_500, cause="ping-timeout"), CAN_CHECK)
+    assert run(ADDA52, play).ended == 23_000
+    assert run(ADDA52, play, BrokerDown(19_500, 1750)).ended == 20_000

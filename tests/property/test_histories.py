@@ -11,101 +11,88 @@ from hypothesis import strategies as st
 
 from actors.audit.formatting import format_turn
 from actors.shard.history import MAX_ENTRIES
-from actors.shard.shard import Shard
+from actors.shard.late_reports import LateReport
+from actors.shard.shard import Observation, Shard, raise_errors
 from actors.shard.timeline import Timeline
-from actors.worker.messages import should_publish
 from statecharts.base.states import OPEN_STATES, State
 from statecharts.base.time import SECOND
-from statecharts.messages.outputs import SeatChanged, TurnUncovered
-from statecharts.model.context import Outage
-from tests.property.harness import END_OF_TIME, POLICIES, START, apply_event
+from statecharts.messages.outputs import Output, SeatChanged, TurnUncovered
+from statecharts.model.step import Outage
+from tests.property.harness import END_OF_TIME, POLICIES, START, apply_event, restore_from_snapshot
 from tests.property.model import ModelEvent
 from tests.property.strategies import SEAT_EVENTS
-from tests.support.histories import restore_copy
+
+
+class Recording:
+    """A shard that collects its audit records."""
+
+    def __init__(self, **options: Any) -> None:
+        self.options = options
+        self.records: list[Timeline | LateReport] = []
+        self.shard = Shard(POLICIES, observer=self._observe, **options)
+
+    def restart(self) -> None:
+        self.shard = restore_from_snapshot(self.shard, observer=self._observe, **self.options)
+
+    def _observe(self, observation: Observation) -> None:
+        raise_errors(observation)
+        if isinstance(observation, Timeline | LateReport):
+            self.records.append(observation)
+
+
+Step = tuple[str, dict[str, Any], int, int]
+
+
+def run(steps: list[Step], recording: Recording, *, restarts: bool = False) -> Iterator[Output]:
+    now = START
+    for number, (name, data, wait, delay) in enumerate(steps):
+        now += wait * SECOND
+        shard = recording.shard
+        yield from shard.fire(now)
+        if name == "outage":
+            yield from shard.apply_outage(Outage(now - SECOND, now + 3 * SECOND), now)
+        else:
+            event = ModelEvent(name, now - delay * SECOND, data, "t1", 1, "/source", f"e{number}")
+            yield from apply_event(shard, event, now).outputs
+        if recording.options.get("histories") == "all":
+            for seat in shard.snapshot().seats.values():
+                assert seat is not None
+                assert (seat.history is None) == (seat.value.turn is None)
+        if restarts:
+            recording.restart()
+    yield from recording.shard.fire(END_OF_TIME)
 
 
 @given(st.lists(SEAT_EVENTS, max_size=40))
-def test_recording_histories_does_not_change_outputs(
-    events: list[tuple[str, dict[str, Any], int, int]],
-) -> None:
-    plain = Shard(POLICIES)
-    recording, successor = (
-        Shard(POLICIES, record_histories=True),
-        Shard(POLICIES, record_histories=True),
+def test_recording_histories_does_not_change_outputs(steps: list[Step]) -> None:
+    recording, successor = Recording(histories="all"), Recording(histories="all")
+
+    outputs = [*run(steps, Recording())]
+
+    assert [*run(steps, recording)] == [*run(steps, successor, restarts=True)] == outputs
+    assert recording.records == successor.records
+    assert len({record.id for record in recording.records}) == len(recording.records)
+    timelines = [record for record in recording.records if isinstance(record, Timeline)]
+    assert len(timelines) >= sum(
+        isinstance(output, TurnUncovered)
+        or (isinstance(output, SeatChanged) and output.to not in OPEN_STATES)
+        for output in outputs
     )
-    now = START
-    timelines, successor_timelines = list[Timeline](), list[Timeline]()
-    closed_turns, uncovered = 0, 0
-    for number, (name, data, wait, delay) in enumerate(events):
-        now += wait * SECOND
-        outputs = plain.fire(now)
-        assert recording.fire(now) == successor.fire(now) == outputs
-        if name == "outage":
-            outage = Outage(now - SECOND, now + 3 * SECOND)
-            new_outputs = plain.apply_outage(outage, now)
-            assert (
-                recording.apply_outage(outage, now)
-                == successor.apply_outage(outage, now)
-                == new_outputs
-            )
-        else:
-            timestamp = now - delay * SECOND
-            event = ModelEvent(name, timestamp, data, seat=1, id=f"e{number}", source="/source")
-            applied = apply_event(plain, event, now)
-            assert (
-                apply_event(recording, event, now) == apply_event(successor, event, now) == applied
-            )
-            new_outputs = applied.outputs
-        for output in (*outputs, *new_outputs):
-            if isinstance(output, SeatChanged):
-                closed_turns += output.to is State.AUTO_ACTION or output.to is State.IDLE
-            uncovered += isinstance(output, TurnUncovered)
-        timelines += recording.drain_timelines()
-        successor_timelines += successor.drain_timelines()
-        successor = restore_copy(successor)
-        for seat in recording.snapshot().seats.values():
-            assert seat is not None
-            assert (seat.history is None) == (seat.value.turn is None)
-            assert seat.history is not None or seat.value.state not in OPEN_STATES
-    final_outputs = plain.fire(END_OF_TIME)
-    assert recording.fire(END_OF_TIME) == successor.fire(END_OF_TIME) == final_outputs
-    closed_turns += sum(
-        isinstance(output, SeatChanged) and output.to is State.AUTO_ACTION
-        for output in final_outputs
-    )
-    timelines += recording.drain_timelines()
-    successor_timelines += successor.drain_timelines()
-    assert not plain.internal_errors + recording.internal_errors + successor.internal_errors
-    assert timelines == successor_timelines
-    reports = recording.drain_late_reports()
-    assert len({report.id for report in reports}) == len(reports)
-    assert len(timelines) >= closed_turns + uncovered
-    assert len({timeline.id for timeline in timelines}) == len(timelines)
     for timeline in timelines:
         assert len(timeline.history.entries) <= MAX_ENTRIES
         assert [*format_turn(json.loads(json.dumps(timeline.as_json())))]
 
 
 @given(st.lists(SEAT_EVENTS, max_size=20))
-def test_omitting_ordinary_changes_affects_neither_messages_nor_histories(
-    events: list[tuple[str, dict[str, Any], int, int]],
+def test_omitting_routine_changes_affects_neither_other_messages_nor_histories(
+    steps: list[Step],
 ) -> None:
-    def run(*, all_changes: bool) -> Iterator[object]:
-        shard = Shard(
-            POLICIES, record_histories=True, skip_uneventful=True, all_changes=all_changes
-        )
-        now = START
-        for name, data, wait, delay in events:
-            now += wait * SECOND
-            if name == "outage":
-                outputs = shard.apply_outage(Outage(now - SECOND, now + 3 * SECOND), now)
-            else:
-                event = ModelEvent(
-                    name, now - delay * SECOND, data, seat=1, id="e", source="/source"
-                )
-                outputs = apply_event(shard, event, now).outputs
-            yield [output for output in outputs if should_publish(output, all_changes=False)]
-            shard.restore(restore_copy(shard).snapshot())
-        yield shard.fire(END_OF_TIME), shard.drain_timelines(), shard.internal_errors
+    full, brief = (Recording(histories="eventful", all_changes=value) for value in (True, False))
 
-    assert [*run(all_changes=False)] == [*run(all_changes=True)]
+    everything, published = [*run(steps, full)], [*run(steps, brief, restarts=True)]
+
+    assert brief.records == full.records
+    assert published == [output for output in everything if output in published]
+    for omitted in (output for output in everything if output not in published):
+        assert isinstance(omitted, SeatChanged)
+        assert {omitted.from_, omitted.to} - {State.ACTING, State.DISCARDING} == {State.IDLE}

@@ -1,15 +1,19 @@
-"""Retention guarantees: 32 turns and 8 sessions per seat, and 16 to 31 ended hands per table."""
+"""What a shard retains: 32 turns and 16 sessions per seat, 16 ended hands per table, for a day."""
 
+import json
 from dataclasses import replace
 
+import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from actors.shard.shard import Shard
-from statecharts.messages.outputs import DecisionMade, Output
-from tests.property.harness import END_OF_TIME, POLICIES, START, Harness, apply_event
+from actors.shard.shard import Shard, Verdict
+from statecharts.messages.outputs import DecisionMade, Output, TurnUncovered
+from tests.property.harness import END_OF_TIME, POLICIES, START, apply_event, decisions_in
 from tests.property.model import SECOND, ModelEvent
+from tests.support.snapshots import dump
 
+HOUR = 3600 * SECOND
 FREE_CHECK = {"turn_seconds": 20, "format": "cash", "to_call": 0, "contributed": 50, "pots": [150],
               "big_blind": 100}  # fmt: skip
 
@@ -30,22 +34,41 @@ def presence_event(session: str, timestamp: int, *, connected: bool) -> ModelEve
     )
 
 
+class Harness:
+    """A shard with a clock."""
+
+    def __init__(self) -> None:
+        self.shard, self.now, self.outputs = Shard(POLICIES), START, list[Output]()
+
+    def wait(self, until: int) -> None:
+        self.now = until
+        self.outputs += self.shard.fire(until)
+
+    def send(self, event: ModelEvent) -> Verdict:
+        result = apply_event(self.shard, event, self.now)
+        self.outputs += result.outputs
+        return result.verdict
+
+    def idle(self, hours: int) -> None:
+        """Let time pass while only another table is active."""
+        for _ in range(hours):
+            self.wait(self.now + HOUR)
+            self.send(ModelEvent("hand.ended", self.now, {"hand_id": f"h{self.now}"}, "other"))
+
+
 def rules(harness: Harness) -> list[str]:
-    return [str(output.rule) for output in harness.outputs if isinstance(output, DecisionMade)]
+    harness.wait(END_OF_TIME)
+    return [decision.rule for decision in decisions_in(harness.outputs)]
 
 
-@given(reports=st.lists(st.tuples(st.integers(1, 8), st.booleans(), st.sampled_from([0, 0, 1, 5]))))
-def test_eight_sessions_are_retained(
-    reports: list[tuple[int, bool, int]],
-) -> None:
+@given(closed=st.lists(st.integers(1, 16)) | st.permutations(range(1, 17)))
+def test_sixteen_sessions_are_retained(closed: list[int]) -> None:
     harness = Harness()
-    for session, connected, delay in reports:
-        harness.wait(harness.now + SECOND)
-        harness.send(
-            presence_event(f"s{session}", harness.now - delay * SECOND, connected=connected)
-        )
-    harness.send(start(1, harness.now))
-    harness.finish()
+    connects = [presence_event(f"s{number}", START, connected=True) for number in range(1, 17)]
+    disconnects = [presence_event(f"s{number}", START, connected=False) for number in closed]
+    for event in (*connects, *disconnects, *connects, start(1, START)):
+        harness.send(event)
+    assert rules(harness) == ["check-available" if len({*closed}) == 16 else "turn-timeout"]
 
 
 @given(
@@ -69,7 +92,6 @@ def test_closed_sessions_never_evict_a_live_one(
     if disconnects:
         harness.send(presence_event("main", harness.now + 1, connected=False))
     harness.send(start(1, harness.now))
-    harness.wait(END_OF_TIME)
     assert rules(harness) == ["check-available" if disconnects else "turn-timeout"]
 
 
@@ -91,8 +113,7 @@ def test_recent_closed_turns_are_retained(
     for number, same_source in duplicates:
         harness.wait(harness.now + SECOND)
         source = "/engine" if same_source else "/engine-2"
-        harness.send(start(number, START + number * SECOND, source))
-    harness.finish()
+        assert harness.send(start(number, START + number * SECOND, source)) is not Verdict.APPLIED
 
 
 @given(
@@ -106,8 +127,8 @@ def test_recent_ended_hands_are_retained(hands: list[int], duplicates: list[int]
         harness.wait(harness.now + SECOND)
     for number, hand in enumerate(duplicates):
         harness.wait(harness.now + SECOND)
-        harness.send(start(number, harness.now, hand=f"h{hand}"))
-    harness.finish()
+        verdict = harness.send(start(number, harness.now, hand=f"h{hand}"))
+        assert verdict is (Verdict.REJECTED if hand in hands else Verdict.APPLIED)
 
 
 @given(
@@ -171,4 +192,71 @@ def test_latest_start_is_retained_per_source() -> None:
     rejection = apply_event(harness.shard, replace(first, id="e0"), harness.now).rejection
     assert rejection is not None
     assert rejection.code == "out-of-order"
-    harness.finish()
+
+
+@pytest.mark.parametrize(
+    ("connected", "rule"), [(False, "check-available"), (True, "turn-timeout")]
+)
+def test_sessions_survive_a_day(connected: bool, rule: str) -> None:
+    harness = Harness()
+    harness.send(presence_event("s1", START, connected=True))
+    harness.send(presence_event("s2" if connected else "s1", START, connected=False))
+    harness.idle(24)
+    turn = start(1, harness.now)
+    # The engine's view applies only if the sessions have been forgotten.
+    harness.send(replace(turn, data={**turn.data, "connected": not connected}))
+    assert rules(harness) == [rule]
+
+
+@pytest.mark.parametrize("starts_first", [False, True])
+def test_pause_survives_a_day(starts_first: bool) -> None:
+    harness = Harness()
+    if starts_first:
+        harness.send(start(1, START))
+    harness.send(ModelEvent("table.paused", START, {}))
+    harness.idle(24)
+    if not starts_first:
+        harness.send(start(1, harness.now))
+    harness.wait(harness.now + HOUR // 2)
+    harness.send(ModelEvent("table.resumed", harness.now, {}))
+    (decision,) = decisions_in(harness.outputs + harness.shard.fire(END_OF_TIME))
+    assert decision.at == harness.now + 23 * SECOND
+
+
+def test_tables_that_are_never_closed_are_evicted() -> None:
+    harness = Harness()
+    harness.send(ModelEvent("gateway.heartbeat", START, {"ttl_seconds": 5}, source="/gateway"))
+    for table in ("seated", "decided", "paused"):
+        harness.send(replace(presence_event("s1", START, connected=True), table=table))
+    for table in ("decided", "paused"):
+        harness.send(replace(start(1, START), table=table))
+    for table in ("paused", "paused-and-empty"):
+        harness.send(ModelEvent("table.paused", START, {}, table))
+    for _ in range(27):  # a gateway that keeps running must not keep its old tables
+        harness.idle(1)
+        harness.send(
+            ModelEvent("gateway.heartbeat", harness.now, {"ttl_seconds": 5}, source="/gateway")
+        )
+    assert [*harness.shard.snapshot().tables] == ["other"]
+    assert len(harness.shard) == len(harness.shard.deadlines) == 0
+    notices = [output for output in harness.outputs if isinstance(output, TurnUncovered)]
+    assert [(notice.table_id, notice.reason) for notice in notices] == [("paused", "expired")]
+
+
+def test_table_that_plays_for_ever_stops_growing() -> None:
+    harness, sizes = Harness(), []
+    for number in range(200):
+        harness.wait(harness.now + 60 * SECOND)
+        now, ids = harness.now, {"turn_id": f"t{number}", "hand_id": f"h{number}"}
+        player = {"player_id": f"p{number}", "session_id": f"s{number}"}
+        turn = start(number, now, f"/engine-{number}", f"h{number}")
+        harness.send(replace(turn, data={**turn.data, **player}))
+        for name in ("player.connected", "player.away", "turn.extended", "card.chosen",
+                     "table.paused", "table.resumed", "seat.vacated", "hand.ended"):  # fmt: skip
+            data = {**ids, **player, "seconds": 1, "card": "As"}
+            assert (
+                harness.send(ModelEvent(name, now + 1, data, seat=1, source=turn.source))
+                is Verdict.APPLIED
+            )
+        sizes.append(len(json.dumps(dump(harness.shard.snapshot()))))
+    assert max(sizes[140:]) < 1.02 * max(sizes[:140])

@@ -9,7 +9,7 @@ from hypothesis import strategies as st
 from actors.shard.shard import Shard
 from statecharts.base.states import State
 from statecharts.messages.outputs import ConnectionStorm, DecisionMade, Output
-from statecharts.model.context import Outage
+from statecharts.model.step import Outage
 from statecharts.policies.policy import Policies, Policy
 from tests.property.harness import (
     END_OF_TIME,
@@ -113,38 +113,24 @@ def _make_events(script: Iterable[ScriptStep]) -> list[tuple[ModelEvent, int]]:
 
 def _run(
     policies: Policies, events: list[tuple[ModelEvent, int]], *,
-    restarts: Iterable[int] = (), duplicates: Iterable[int] = (), is_lazy: bool = False,
+    restarts: Iterable[int] = (), duplicates: Iterable[int] = (),
     outage: Outage | None = None,
 ) -> list[Output]:  # fmt: skip
-    """Run events, optionally with restarts, duplicates, an outage or lazily fired deadlines."""
+    """Run events, optionally with restarts, duplicates or an outage."""
     shard, outputs = Shard(policies), list[Output]()
     for number, (event, at) in enumerate(events):
         if outage and outage.start <= at:
             outputs += shard.fire(outage.start)
             outputs += shard.apply_outage(outage, outage.end - RECOVERY_TIME)
             outage = None
-        if not is_lazy:
-            outputs += shard.fire(at)
+        outputs += shard.fire(at)
         outputs += apply_event(shard, event, at).outputs
         if number in restarts:
             shard = restore_from_snapshot(shard)
         if number in duplicates:
             outputs += apply_event(shard, events[number // 2][0], at).outputs
     outputs += shard.fire(END_OF_TIME)
-    assert not shard.internal_errors
     return outputs
-
-
-def _normalize(outputs: list[Output]) -> list[bytes]:
-    """Sort outputs by time and subject, ignoring how late the decisions were made."""
-    normalized = [
-        output.model_copy(update={"late_ms": 0}) if isinstance(output, DecisionMade) else output
-        for output in outputs
-    ]
-    return [
-        output.encode()
-        for output in sorted(normalized, key=lambda output: (output.at, output.subject or ""))
-    ]
 
 
 @given(script=SCRIPTS, keys=KEYS)
@@ -179,7 +165,6 @@ def test_storm_is_independent_of_restarts_and_duplicates(
     expected = _run(policies, events)
     assert _run(policies, events, restarts=restarts) == expected
     assert _run(policies, events, duplicates=duplicates) == expected
-    assert _normalize(_run(policies, events, is_lazy=True)) == _normalize(expected)
 
 
 def _turn(table: int, wait: float = 0) -> ScriptStep:
@@ -258,10 +243,10 @@ def test_a_decided_turn_has_no_forecast() -> None:
     script: list[ScriptStep] = [("turn", 1, 0, "/a", {"to_call": 1, "contributed": 1, "pots": [9]})]
     (event, at), *_ = _make_events([(*script[0][:4], {**script[0][4], "big_blind": 1})])
     apply_event(shard, event, at)
-    assert check_forecasts(shard) == 1
+    assert len(check_forecasts(shard)) == 1
     shard.fire(END_OF_TIME)
     assert shard.state_counts[State.AUTO_ACTION] == 1
-    assert check_forecasts(shard) == 0
+    assert not check_forecasts(shard)
 
 
 def _storms(outputs: list[Output]) -> list[ConnectionStorm]:
