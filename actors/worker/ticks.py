@@ -83,7 +83,7 @@ class Ticker:
             self._steps_followed += 1
             self._outages.append(Outage(start, start + size))
             self._last_confirm += size
-            if size < 0:  # The shard's past moves too. A forward step only leaves a gap after it.
+            if size < 0:  # Only a backward step moves the times before it, and so their deadlines.
                 self._last_sent += size
                 self._running_until += size
                 for body in self._in_flight:

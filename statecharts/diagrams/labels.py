@@ -7,7 +7,7 @@ from statecharts.base.states import State
 from statecharts.base.time import SECOND
 from statecharts.notation import Branch, Guard, Node
 from statecharts.policies.policy import Policy, is_assumed
-from statecharts.policies.rules import ASSUMPTION, RATIONALES, Rule
+from statecharts.policies.rules import ASSUMPTION, CITED_DIGEST, RATIONALES, Rule
 from statecharts.verdict import Verdict
 
 VERDICT_COLUMNS = ("First row that applies", "Action", "Rule", "Source")
@@ -15,6 +15,11 @@ VERDICT_COLUMNS = ("First row that applies", "Action", "Rule", "Source")
 _ACTIONS = {"left-to-engine": "leave to the engine", "too-many-disconnects": "end the grace period"}
 """The effects that the target of a branch does not imply."""
 _DISCARDS = {Rule.CHOSEN_CARD: "discard that card", Rule.RIGHTMOST_CARD: "discard rightmost card"}
+
+
+def has_clauses(policy: Policy | None) -> bool:
+    """Return whether the clauses in `policies/adda52.md` may be cited."""
+    return policy is None or policy.digest == CITED_DIGEST
 
 
 def describe_branch(branch: Branch, signal: str, guard: str) -> str:
@@ -29,10 +34,10 @@ def describe_guards(conditions: Iterable[Guard], policy: Policy | None) -> str:
     return ", ".join(wording.get(guard, guard.label) for guard in conditions)
 
 
-def describe_verdict(verdict: Verdict, policy: Policy | None, *, clauses: bool) -> tuple[str, ...]:
-    """Return the cells of a row of the decision table. `clauses` cites those of adda52."""
-    if not clauses:
-        source = ASSUMPTION if policy is None or is_assumed(policy, verdict.keys) else "published"
+def describe_verdict(verdict: Verdict, policy: Policy | None) -> tuple[str, ...]:
+    """Return the cells of a row of the decision table."""
+    if not has_clauses(policy):
+        source = ASSUMPTION if policy and is_assumed(policy, verdict.keys) else "published"
     elif policy or RATIONALES[verdict.rule].source != ASSUMPTION:
         source = RATIONALES[verdict.rule].source
     else:
@@ -55,7 +60,7 @@ def describe_timer(node: Node, policy: Policy | None) -> Iterator[str]:
     elif policy and node.name is State.STORM_HOLD:
         yield f"up to {policy.storm.hold_seconds:g} s"
     else:
-        yield node.timer.label
+        yield f"timer: {node.timer.label}"
 
 
 def describe_settings(node: Node, policy: Policy) -> Iterator[str]:
@@ -93,13 +98,13 @@ def _wording(policy: Policy) -> Mapping[Guard, str]:
     )
     bank_condition = {
         "always": "",
-        "never": "connected",
-        "with_money_in_pot": f"connected or {money}",
-        "if_grace_eligible": eligible and f"connected or ({eligible})",
+        "never": "not disconnected",
+        "with_money_in_pot": f"not disconnected or {money}",
+        "if_grace_eligible": eligible and f"not disconnected or ({eligible})",
     }[policy.time_bank_while_disconnected]
     buffer_cases = ["grace period follows"] if policy.buffer else []
     if policy.buffer_if_connected:
-        buffer_cases.append("connected")
+        buffer_cases.append("not disconnected")
     elif policy.report_wait:
         buffer_cases.append("a disconnect report would matter")
     no_money = f"no {money}" if is_voluntary else "nothing in the pot"
@@ -109,7 +114,7 @@ def _wording(policy: Policy) -> Mapping[Guard, str]:
         guards.nothing_in_pot: f"facing a bet, {no_money}",
         guards.protected: f"not connected, facing a bet, {money}, all-in protection left",
         guards.grace_owed: _all_of(
-            "was not connected at end of turn",
+            "not connected at end of turn",
             eligible,
             policy.disconnected_before_turn == "no_grace" and "was connected in this turn",
             policy.can_use_up_grace and "grace time left",
@@ -145,7 +150,8 @@ def _describe_buffer(policy: Policy) -> Iterator[str]:
             "" if policy.buffer_if_connected else " if disconnected"
         )
     if policy.report_wait:
-        yield f"{policy.report_wait / SECOND:g} s if a disconnect report would matter"
+        condition = " if a disconnect report would matter" if policy.buffer else ""
+        yield f"{policy.report_wait / SECOND:g} s{condition}"
 
 
 def _describe_tiers(policy: Policy) -> Iterator[str]:
