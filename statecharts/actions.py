@@ -154,10 +154,15 @@ def extend_turn(step: Step) -> None:
 def start_bank(step: Step) -> None:
     """Start the time bank. It is free if the player gets it only through the benefit of doubt."""
     turn = step.turn
-    if not turn.in_bank:
-        is_owed_anyway = entitlements.has_bank_if_disconnected(turn)
-        turn.is_bank_free = entitlements.is_in_doubt(step) and not is_owed_anyway
-        turn.in_bank = True
+    if turn.in_bank:
+        return
+    # A reconnect that was ahead of a delayed tick has recorded a disconnect at the timer's end.
+    if entitlements.has_bank_if_disconnected(turn):
+        turn.presence_at_end = Presence.CONNECTED  # That was not the end of the turn.
+    else:
+        turn.had_outage |= turn.presence_at_end is Presence.DISCONNECTED
+        turn.is_bank_free = entitlements.is_in_doubt(step)
+    turn.in_bank = True
 
 
 def charge_bank(step: Step) -> None:
