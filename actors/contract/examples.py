@@ -11,6 +11,7 @@ from statecharts.base.states import State, Trigger
 from statecharts.base.time import from_rfc3339
 from statecharts.messages.errors import RejectionCode
 from statecharts.messages.outputs import (
+    Allowance,
     ConnectionStorm,
     DecisionMade,
     EventRefused,
@@ -205,7 +206,11 @@ _IN_BUFFER = SeatState(
     seat=4, state=State.BUFFER, seq=2, hand_id="h77", turn_id="h77-12", player_id="p9",
     engine=ENGINE, connected=False, until=f"{DAY}20:15:23.250000Z", act_by=f"{DAY}20:15:48.250000Z",
 )  # fmt: skip
-_TABLE = TableState(at=_at("20:15:21"), table_id="t1", seat=None, paused=False, seats=(_IN_BUFFER,))
+_TABLE = TableState(
+    at=_at("20:15:21"), table_id="t1", seat=None, paused=False, seats=(_IN_BUFFER,),
+    default_policy="adda52",
+    allowances=(Allowance(policy="adda52", seconds=28, turn_time_factor=0),),
+)  # fmt: skip
 
 OUTPUT_EXAMPLES: Mapping[str, tuple[Output, ...]] = {
     DecisionMade.name: (_FOLDED, _DISCARDED, _ALL_IN),

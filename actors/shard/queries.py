@@ -1,11 +1,33 @@
-"""The state of a seat, as reported in the reply to `table.query`."""
+"""The parts of the reply to `table.query`."""
 
-from statecharts.base.time import to_rfc3339
+from functools import lru_cache
+
+from statecharts.base.time import SECOND, to_rfc3339
 from statecharts.machine import forecast_deadline
-from statecharts.messages.outputs import SeatState
+from statecharts.messages.outputs import Allowance, SeatState
+from statecharts.messages.payloads import MAX_TURN_SECONDS
 from statecharts.model.context import ShardContext
 from statecharts.model.presence import Presence
 from statecharts.model.seat import Seat
+from statecharts.policies.policy import Policies
+
+
+@lru_cache(maxsize=1)
+def describe_allowances(policies: Policies) -> tuple[Allowance, ...]:
+    """Return a linear upper bound of each policy's allowance.
+
+    The allowance is a convex function of the turn time, so it stays below the line between its
+    values for the shortest and the longest turn.
+    """
+    longest = MAX_TURN_SECONDS * SECOND
+    return tuple(
+        Allowance(
+            policy=name,
+            seconds=policy.allowance(0) / SECOND,
+            turn_time_factor=(policy.allowance(longest) - policy.allowance(0)) / longest,
+        )
+        for name, policy in policies.by_name.items()
+    )
 
 
 def describe_seat(seat: Seat, context: ShardContext, *, with_decision: bool) -> SeatState:

@@ -17,7 +17,7 @@ from actors.shard import recorder
 from actors.shard.gateways import MAX_GATEWAYS, GatewayMonitor
 from actors.shard.history import empty_history
 from actors.shard.late_reports import LateReport
-from actors.shard.queries import describe_seat
+from actors.shard.queries import describe_allowances, describe_seat
 from actors.shard.seat_actor import SeatActor
 from actors.shard.shadow import Comparison
 from actors.shard.snapshots import SeatKey, ShardSnapshot
@@ -180,7 +180,15 @@ class Shard:
             for actor in self._store.affected_actors(event)
         )
         paused = table is not None and table.state.paused_at is not None
-        return TableState(at=at, table_id=event.table_id, seat=None, paused=paused, seats=seats)
+        return TableState(
+            at=at,
+            table_id=event.table_id,
+            seat=None,
+            paused=paused,
+            seats=seats,
+            default_policy=self.policies.default.name,
+            allowances=describe_allowances(self.policies),
+        )
 
     def fire(
         self, before: int, processed_at: int | None = None, limit: float = math.inf

@@ -403,6 +403,19 @@ class SeatState(BaseModel):
     """The unapplied `decision.made` event, with its original id. Always null for a gateway."""
 
 
+class Allowance(BaseModel):
+    """A policy adds at most `seconds + turn_time_factor * turn_seconds` after the time bank."""
+
+    model_config = ConfigDict(frozen=True, use_attribute_docstrings=True)
+
+    policy: str
+    """The policy's name."""
+    seconds: float
+    """The fixed part."""
+    turn_time_factor: float
+    """The part that grows with the turn time."""
+
+
 class TableState(Output):
     """The reply to `table.query`."""
 
@@ -414,11 +427,18 @@ class TableState(Output):
     seats: tuple[SeatState, ...]
     """The known seats in ascending order. Empty for an unknown table."""
 
+    default_policy: str
+    """The policy for turns that name none."""
+
+    allowances: tuple[Allowance, ...]
+    """For each policy, how long an engine must wait for a decision before it falls back."""
+
     def id(self) -> str:
         return digest128(self.name, self.model_dump_json(exclude={"trace"}))
 
     def data(self) -> dict[str, Any]:
-        return self.model_dump(mode="json", include={"table_id", "paused", "seats"})
+        fields = {"table_id", "paused", "seats", "default_policy", "allowances"}
+        return self.model_dump(mode="json", include=fields)
 
 
 class EventRefused(Output):

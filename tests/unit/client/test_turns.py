@@ -17,10 +17,10 @@ from tests.unit.client.test_contract import to_model
 
 IDS = {"table_id": "t1", "seat": 1, "hand_id": "h1", "turn_id": "u1", "player_id": "p1"}
 AMOUNTS = {"to_call": 100, "contributed": 50, "pots": [150], "big_blind": 100}
-ALLOWANCES = {
-    "house": outputs.Allowance(seconds=28, turn_time_factor=0),
-    "double": outputs.Allowance(seconds=10, turn_time_factor=2),
-}
+ALLOWANCES = [
+    outputs.Allowance(policy="house", seconds=28, turn_time_factor=0),
+    outputs.Allowance(policy="double", seconds=10, turn_time_factor=2),
+]
 OUTPUTS: dict[str, tuple[type[outputs.OutputEvent], dict[str, Any]]] = {
     "decision.made": (outputs.Decision, {"action": "fold"}),
     "event.refused": (outputs.EventRefused, {"refused_id": "start"}),

@@ -148,7 +148,7 @@ export interface TableState extends Table {
   seats: SeatState[];
   default_policy: string;
   /** The most that each policy adds: `seconds + turn_time_factor * turn_seconds`. */
-  allowances: Record<string, { seconds: number; turn_time_factor: number }>;
+  allowances: { policy: string; seconds: number; turn_time_factor: number }[];
 }
 
 export {};

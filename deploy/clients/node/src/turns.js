@@ -218,10 +218,10 @@ export class OpenTurns {
   }
 
   #allowanceMs({ policy, turn_seconds }) {
-    const { allowances = {}, default_policy } = this.#policies ?? {};
-    const name = policy || default_policy;
-    if (!Object.hasOwn(allowances, name)) return this.#options.allowanceSeconds * 1000;
-    return (allowances[name].seconds + allowances[name].turn_time_factor * turn_seconds) * 1000;
+    const name = policy || this.#policies?.default_policy;
+    const known = this.#policies?.allowances.find((allowance) => allowance.policy === name);
+    if (!known) return this.#options.allowanceSeconds * 1000;
+    return (known.seconds + known.turn_time_factor * turn_seconds) * 1000;
   }
 
   #allTurns() {

@@ -5,10 +5,10 @@ import { OpenTurns } from '../src/turns.js';
 
 const STEP_MS = 50;
 const IDS = { table_id: 't1', seat: 1, hand_id: 'h1', turn_id: 'u1', player_id: 'p1' };
-const allowances = {
-  house: { seconds: 28, turn_time_factor: 0 },
-  double: { seconds: 10, turn_time_factor: 2 },
-};
+const allowances = [
+  { policy: 'house', seconds: 28, turn_time_factor: 0 },
+  { policy: 'double', seconds: 10, turn_time_factor: 2 },
+];
 
 function withDates(data) {
   const times = ['time', 'until', 'act_by'].filter((key) => key in data);

@@ -285,11 +285,11 @@ class OpenTurns:
         self.end(turn, Outcome("fallback", action, card, reason=turn.reason))
 
     def _allowance(self, event: events.TurnStarted) -> float:
-        state = self._policies
-        known = state.allowances.get(event.policy or state.default_policy or "") if state else None
-        if known is None:
-            return self._default_allowance
-        return known.seconds + known.turn_time_factor * event.turn_seconds
+        if state := self._policies:
+            for known in state.allowances:
+                if known.policy == (event.policy or state.default_policy):
+                    return known.seconds + known.turn_time_factor * event.turn_seconds
+        return self._default_allowance
 
     def _all_turns(self) -> list[OpenTurn]:
         return [turn for table in self._tables.values() for turn in table.turns.values()]

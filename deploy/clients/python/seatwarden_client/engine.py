@@ -118,7 +118,7 @@ class Engine(Client):
             raise ValueError(f"turn {event.turn_id} is already open; use a new turn_id")
         state = self._turns.add(event)
         state.start_id = uuid4().hex
-        event = event.model_copy(update={"shadow": self._shadow})
+        event = event.model_copy(update={"shadow": self._shadow or None})
         if self._publisher.publish(event, event_id=state.start_id).done():
             state.is_reported = False  # The buffer is full.
         return Turn(self, self._turns, state)

@@ -94,7 +94,7 @@ class TurnStarted(SeatEvent):
     policy: Identifier | None = None
     connected: bool | None = None
     stack: Amount | None = None
-    shadow: bool = False
+    shadow: bool | None = None
 
     def payload(self) -> dict[str, Any]:
         """Return the CloudEvent's `data` attribute, including the kind of turn."""

@@ -52,7 +52,7 @@ class SeatChanged(TurnOutput):
     to: str
     trigger: str
     until: datetime | None
-    act_by: datetime | None = None
+    act_by: datetime | None
     connected: bool
     time_bank_used_ms: int | None = None
     budget_left_ms: int | None = None
@@ -122,18 +122,19 @@ class Allowance(BaseModel):
 
     model_config = OutputEvent.model_config
 
+    policy: str
     seconds: float
     turn_time_factor: float
 
 
 class TableState(OutputEvent):
-    """The reply to a query. An unknown table has no seats. `allowances` is keyed by policy."""
+    """The reply to a query. An unknown table has no seats."""
 
     table_id: str
     paused: bool
     seats: list[SeatState]
-    default_policy: str | None = None
-    allowances: dict[str, Allowance] = {}
+    default_policy: str
+    allowances: list[Allowance]
 
 
 _MODELS: dict[str, type[OutputEvent]] = {
