@@ -39,7 +39,7 @@ def open_turn(step: Step) -> None:
     """Start the turn's clock at the event's date, unless that would cost the player much time."""
     start, event, seat, context = step.payload(TurnStarted), step.event, step.seat, step.context
     _record_start(step, start)
-    clock = TurnClock(max(step.date, step.at - context.max_clock_lag))
+    clock = TurnClock(min(max(step.date, step.at - context.max_clock_lag), step.at))
     seat.turn = turn = Turn(
         start.turn_id,
         start.hand_id,
@@ -49,7 +49,7 @@ def open_turn(step: Step) -> None:
         step.table.recipient(event.source, step.date),
         step.source,
         step.date,
-        event.timestamp - step.date,
+        max(0, event.timestamp - step.at),
         *start_hashes(event),
         engine_connected=start.connected,
         stakes=_stakes(start, step.policy) if isinstance(start, BettingTurn) else _NO_STAKES,
@@ -60,6 +60,8 @@ def open_turn(step: Step) -> None:
     )
     if outages := [outage for outage in context.outages if outage[1] > clock.started]:
         turn.clock, turn.had_outage = clock.stop(outages), True
+    elif context.last_tick and max(step.date, context.last_tick) < clock.started:
+        turn.had_outage = True  # A backlog delayed the start, which also moves the end.
     sync_pauses(step)
     for extension in seat.extensions:  # an extension may arrive before the start
         if extension.turn == digest64(start.turn_id):
@@ -291,7 +293,7 @@ def decide(step: Step) -> None:
     # A grace period that counts from the disconnect may have run out within the turn.
     if not turn.grace and turn.away_at is None and (period := _chargeable_period(step)):
         _charge(step, *period)
-    if verdict.action is Action.ALL_IN and not is_unknown(step):
+    if verdict.action is Action.ALL_IN and not (is_unknown(step) or entitlements.is_in_doubt(step)):
         _use_protection(step)
     if policy.consecutive_grace_seconds and presence is Presence.DISCONNECTED:
         _spend(step, step.account.after_disconnected_turn(step.at))
