@@ -13,7 +13,6 @@ import pytest
 from actors.audit.answer import UNCOVERED_REASONS, explain_outcome, explain_sentences
 from actors.audit.facts import extract_facts
 from statecharts.base.digests import digest64
-from statecharts.base.time import SECOND
 from tests.support.histories import (
     DECISION_APPLIED,
     DISCARD,
@@ -21,7 +20,6 @@ from tests.support.histories import (
     FREE_CHECK,
     NEW_SESSION,
     SESSION,
-    START,
     TURN,
     ShardDriver,
     TimedEvent,
@@ -272,7 +270,7 @@ def test_clock_set_back_is_not_an_outage() -> None:
 
 def test_turn_paused_for_days() -> None:
     driver = ShardDriver().send(STARTED, TimedEvent("table.paused", 1, {}, subject="t1"))
-    driver.shard.fire(START + 3 * 86_400 * SECOND)
+    driver.send(TimedEvent("player.connected", 3 * 86_400, SESSION, subject="t2/1"))
     assert UNCOVERED_REASONS["expired"] in explain(driver)
 
 

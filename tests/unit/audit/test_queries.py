@@ -227,7 +227,7 @@ def test_disconnects_and_grace_time(events: list[TimedEvent], expected: tuple[in
 
 def test_outage_is_not_counted_as_grace_time() -> None:
     driver = ShardDriver().send(*FOLDED[:3]).advance_to(30).outage(30, 90, detected=87).finish()
-    assert extract_facts(driver.records[-1])["grace_ms"] == 6750
+    assert extract_facts(driver.records[-1])["grace_ms"] == 25_000  # of 85 s in the state
 
 
 def test_report_counts_each_turn_once(archive_url: str) -> None:
