@@ -22,7 +22,7 @@ def record_turn(*events: histories.TimedEvent, policy: str | None = None) -> Jso
     driver = histories.ShardDriver()
     if policy is not None:
         policies = with_default(parse(policy, "custom.yaml"))
-        driver = histories.ShardDriver(Shard(policies, record_histories=True), Shard(policies))
+        driver = histories.ShardDriver(Shard(policies, histories="all"), Shard(policies))
     reports = LateReportIndex()
     reports.update(driver.send(*events).finish().late_reports)
     data: Json = reports.merge(driver.records[-1])["data"]

@@ -17,6 +17,7 @@ from starlette.routing import Route
 from starlette.types import Receive, Scope, Send
 
 from actors.console.access import Access
+from actors.console.api import STREAM_SECONDS
 from actors.console.app import create_app
 from actors.console.diagrams import get_diagram
 from actors.console.errors import ApiError
@@ -73,7 +74,8 @@ class StubServer:
         listener = socket.create_server(("127.0.0.1", self._port))
         self._port = listener.getsockname()[1]
         self._running = AsyncExitStack()
-        await self._running.enter_async_context(serve_app(listener, self, LOG, "stub"))
+        serving = serve_app(listener, self, LOG, "stub", response_seconds=STREAM_SECONDS)
+        await self._running.enter_async_context(serving)
 
     async def stop(self) -> None:
         running, self._running = self._running, None

@@ -68,7 +68,7 @@ async def test_console_follows_a_failover(tab: Tab, broker: Broker, tmp_path: Pa
         await check_chart(tab)
         await check_turn_lookup(tab)
         await check_simulator(tab)
-        await start_turns(broker.url, ["invalid"], big_blind=0)
+        await start_turns(broker.url, ["invalid"], big_blind=-1)
         await check_redrive(tab)
         await check_without_a_broker(tab, access | archive)
         assert await console.stop() == 0

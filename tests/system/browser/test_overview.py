@@ -123,7 +123,7 @@ async def test_outages_and_storms(tab: Tab, server: StubServer) -> None:
         ["38 s", "0, 1, 2", "14", "4 more"]
     )
     await tab.expect_text("#storms tbody tr", "14 of 16")
-    await tab.expect_text("#seats", "storm hold")
+    await tab.expect_text("#seats", "storm hold gateway silent")
 
 
 async def test_incomplete_data_is_not_presented_as_an_idle_service(
