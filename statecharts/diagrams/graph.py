@@ -176,13 +176,12 @@ def build_graph(policy: Policy | None, *, recovery: bool = False) -> Graph:
         del vertices[last.source]
         edges.remove(last)
         edges = [replace(e, target=last.target) if e.target == last.source else e for e in edges]
+    rows = [Row(labels.describe_verdict(item, policy)) for item in reachable_verdicts(policy)]
     return Graph(
         f"Policy {policy.name}" if policy else "All policies",
         tuple(vertices.values()),
         tuple(edges),
-        tuple(
-            Row(labels.describe_verdict(verdict, policy)) for verdict in reachable_verdicts(policy)
-        ),
+        tuple(rows) if policy else _without_sources(rows),
     )
 
 
@@ -196,7 +195,7 @@ def build_diff(old_policy: Policy, new_policy: Policy, *, recovery: bool = False
     )
     # Clauses and sources are facts about a room's text, not changes of behaviour.
     old_edges, new_edges = ([replace(edge, clause="") for edge in g.edges] for g in (old, new))
-    old_rows, new_rows = ([Row((*row.cells[:-1], "")) for row in g.verdicts] for g in (old, new))
+    old_rows, new_rows = (_without_sources(graph.verdicts) for graph in (old, new))
     return Graph(
         f"Changes from {old_policy.name} to {new_policy.name}",
         vertices,
@@ -223,11 +222,15 @@ def _edges(
             source,
             _target_name(branch),
             labels.describe_branch(branch, signal, guard or ("else" if position > 1 else "")),
-            (labels.has_clauses(policy) and branch.clause) or "",
+            (branch.clause or "") if policy and labels.has_clauses(policy) else "",
             branch.recovery,
             tuple(ids[branch]),
             position if is_ordered and guard else None,
         )
+
+
+def _without_sources(rows: Iterable[Row]) -> tuple[Row, ...]:
+    return tuple(Row((*row.cells[:-1], "")) for row in rows)
 
 
 def _target_name(branch: Branch) -> str:

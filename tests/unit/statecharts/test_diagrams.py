@@ -66,7 +66,11 @@ def test_other_policies_cite_no_clauses() -> None:
     policy = make_policy(assumed=["free_check"])
     sources = {row.cells[2]: row.cells[3] for row in build_graph(policy).verdicts}
     assert (sources["check-available"], sources["grace-expired"]) == ("assumption", "published")
-    for text in (to_mermaid(build_graph(policy)), to_markdown(policy)):
+    for text in (
+        to_mermaid(build_graph(policy)),
+        to_mermaid(build_graph(None)),
+        to_markdown(policy),
+    ):
         assert "I.i" not in text
 
 
