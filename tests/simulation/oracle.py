@@ -24,6 +24,7 @@ from actors.worker.journal import records
 from actors.worker.journal.reader import FencingFilter
 from actors.worker.processor import dedup_key
 from actors.worker.ticks import TICK_TYPE
+from statecharts.base.states import Trigger
 from statecharts.base.time import from_seconds
 from statecharts.messages.errors import EventRejectedError
 from statecharts.messages.events import Event, decode
@@ -312,6 +313,11 @@ class Oracle:
         """Check that no decision is earlier in real time than it would be without faults."""
         plan = self._world.plan
         baseline = end_without_faults(plan, arrivals)
+        if any(offset < 0 for offset in plan.clock_offsets) or self._world.faults["clock-step"]:
+            # To a slow clock, a delayed pause looks punctual, so the time in transit is lost.
+            events = (arrival.event for arrival in arrivals if arrival.event)
+            paused = {event.table_id for event in events if event.name is Trigger.TABLE_PAUSED}
+            baseline = {turn: at for turn, at in baseline.items() if turn[0] not in paused}
         for turn, at in replay.decided.items():
             # To a fast clock, a punctual start looks delayed.
             earliest = at + min(max(0, replay.clock_errors[turn]), MAX_CLOCK_LAG)

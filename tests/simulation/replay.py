@@ -13,6 +13,7 @@ from statecharts.base.states import OPEN_STATES, State, Trigger
 from statecharts.messages.events import Event
 from statecharts.messages.outputs import DecisionMade, Output, SeatChanged
 from statecharts.messages.payloads import TurnStarted
+from statecharts.model.turn import Turn
 from tests.simulation.plan import Plan
 from tests.simulation.recorder import DeadlinesFired, EventApplied, Operation, OutageApplied
 
@@ -67,19 +68,16 @@ def end_without_faults(plan: Plan, arrivals: Iterable[Arrival]) -> dict[TurnKey,
     """Return when each turn is decided or closed if every event is processed without delay.
 
     Missing information gives a player extra time, and a delayed worker may not miss it. Heartbeats
-    are therefore left out, as are turns with a disconnect that is reported after a timer expired.
+    are therefore left out, as are turns with a presence report that a timer has overtaken.
     """
     shard, outputs, uncertain = Shard(plan.policies), [], set()
     for arrival in arrivals:
         if (event := arrival.event) is None or event.name is Trigger.GATEWAY_HEARTBEAT:
             continue
         outputs += shard.fire(arrival.at)
-        if event.name in DISCONNECT_TRIGGERS:
-            uncertain |= {
-                (seat.table_id, seat.turn.turn_id)
-                for seat in (actor.seat for actor in shard._store.affected_actors(event))
-                if seat.turn and seat.state in (State.TIME_BANK, State.BUFFER)
-            }
+        for seat in (actor.seat for actor in shard._store.affected_actors(event)):
+            if seat.turn and _is_delayed_report(event, seat.turn, seat.state):
+                uncertain.add((seat.table_id, seat.turn.turn_id))
         outputs += shard.apply(event, arrival.at).outputs
     return {
         (output.table_id, output.turn_id): output.at
@@ -89,3 +87,11 @@ def end_without_faults(plan: Plan, arrivals: Iterable[Arrival]) -> dict[TurnKey,
         and output.to not in OPEN_STATES
         and (output.table_id, output.turn_id) not in uncertain
     }
+
+
+def _is_delayed_report(event: Event, turn: Turn, state: State) -> bool:
+    if state not in (State.TIME_BANK, State.BUFFER):
+        return False
+    if event.name is Trigger.PLAYER_CONNECTED:
+        return event.timestamp <= turn.clock.instant(turn.end)
+    return event.name in DISCONNECT_TRIGGERS
