@@ -10,7 +10,8 @@ from actors.audit.database import Archive
 from actors.audit.schema import records
 from actors.policy import load_bundled, simulate
 from actors.shard import audit_messages
-from actors.shard.shard import Shard
+from actors.shard.shard import Observation, Shard
+from actors.shard.timeline import Timeline
 from actors.worker.messages import output_message
 from tests.support.service import TIMEOUT_SECONDS, Service
 from tests.support.workload import TimedEvent
@@ -23,10 +24,12 @@ def archiver_process(amqp_url: str, archive_url: str, **settings: str) -> Servic
 
 def simulated_records(events: Iterable[TimedEvent]) -> list[Any]:
     """Return the decisions that the events lead to, and the histories of all turns."""
-    shard = Shard(load_bundled(), record_histories=True)
+    observed: list[Observation] = []
+    shard = Shard(load_bundled(), histories="all", observer=observed.append)
     outputs = simulate.run_outputs((event.body for event in events), shard)
     decisions = [output_message(output) for output in outputs if output.name == "decision.made"]
-    return audit_messages.collect(decisions, shard.drain_timelines())
+    timelines = [item for item in observed if isinstance(item, Timeline)]
+    return audit_messages.collect(decisions, timelines)
 
 
 async def wait_for_record(archive: Archive, record_id: str) -> None:

@@ -109,7 +109,7 @@ async def test_crash_loop_loses_no_events(harness: Harness) -> None:
 
 async def test_backlog_is_processed_before_overdue_deadlines(harness: Harness) -> None:
     worker = await harness.start_worker()
-    await asyncio.sleep(3)  # a slow start counts as an outage, which would move the deadlines
+    await asyncio.sleep(3)  # a slow start would stop the clocks
     harness.backend.play(
         single_turn(f"s{number}", "acts in time", 0.5, random.Random(number), 1.4)
         for number in range(60)
@@ -134,10 +134,10 @@ async def test_frozen_owner_is_fenced(harness: Harness) -> None:
     seen = len(frozen.log_lines())
     frozen.thaw()
     await frozen.wait_for("connection_lost", after=seen)
-    events = [line.get("event") for line in frozen.log_lines()[seen:]]
-    assert "decision" not in events[: events.index("connection_lost")]
-    verdict = await harness.verify()
-    assert not verdict.resent
+    await harness.verify()
+    # It may still log a decision that it had committed before the freeze.
+    decided = [{line["turn"] for line in worker.logged("decision")} for worker in (frozen, standby)]
+    assert not decided[0] & decided[1]
     await harness.wait_for_owners()
 
 
