@@ -94,7 +94,7 @@ def close_turn(step: Step) -> None:
     turn, cause = step.turn, step.cause
     data = cause.data if isinstance(cause, Event) else None
     if turn.refund and isinstance(data, TurnActed) and data.by == "fallback":
-        # A `protection.reset` since the decision stays in force.
+        # A `protection.reset` since the decision still applies.
         uses = (use for use in step.account.protection_uses if use in turn.refund.protection_uses)
         step.store(replace(turn.refund, protection_uses=tuple(uses)))
     step.seat.remember_closed(turn.turn_id, turn.fingerprint)
