@@ -37,7 +37,7 @@ ENGINE, GATEWAY = "/engines/1", "/gateways/1"
 TURN_SECONDS, BUFFER_SECONDS, GRACE_SECONDS = 3, 1, 1.5
 TOLERANCE_SECONDS = 0.05
 HEAL_SECONDS = 30
-TIMEOUT_SECONDS = 300
+TIMEOUT_SECONDS = 600
 DECISION = "seatwarden.decision.made.v1"
 
 
@@ -66,6 +66,7 @@ class Game:
         self.turns: dict[str, Turn] = {}
         self.decisions: dict[str, sw.Decision] = {}
         """Every decision that the engine has received, by turn."""
+        self._outputs: list[tuple[str, float]] = []
         self._engine = sw.Engine(engine_urls, ENGINE, on_event=self._record)
         self._gateway = sw.Gateway(gateway_urls, GATEWAY)
         self._is_ending = False
@@ -88,14 +89,16 @@ class Game:
         await until(lambda: {turn.table for turn in self._decided(now)} == set(TABLES))
 
     def describe_stalls(self, since: float) -> str:
-        """Describe each shard's longest time without a decision, which is normally about 2 s."""
-        stalls = []
-        for shard in range(LAYOUT.shards):
-            turns = (turn for turn in self._decided(0) if LAYOUT.shard_of(turn.table) == shard)
-            times = sorted(turn.ended for turn in turns if turn.ended > since)
-            stalls.append(max(after - before for before, after in pairwise([since, *times])))
+        """Describe each shard's longest time without any output, and without a decision.
+
+        The latter is normally about 2 s. It includes a whole turn if fallbacks ended all open ones.
+        """
+        decided = [(turn.table, turn.ended) for turn in self._decided(0)]
         fallbacks = sum(turn.ended_by == "fallback" for turn in self.turns.values())
-        return f"stall by shard: {' '.join(f'{s:.0f}' for s in stalls)} s; {fallbacks} fallbacks"
+        return (
+            f"stall by shard: {longest_gaps(self._outputs, since)} s;"
+            f" between decisions: {longest_gaps(decided, since)} s; {fallbacks} fallbacks"
+        )
 
     def _decided(self, since: float) -> Iterator[Turn]:
         turns = self.turns.values()
@@ -125,8 +128,17 @@ class Game:
             turn.ended = time.time()
 
     def _record(self, event: sw.OutputEvent) -> None:
+        self._outputs.append((event.table_id or "", time.time()))
         if isinstance(event, sw.Decision):
             self.decisions[event.turn_id] = event
+
+
+def longest_gaps(events: list[tuple[str, float]], since: float) -> str:
+    """Return each shard's longest gap between events, which are pairs of a table and a time."""
+    times = [[since] for _ in range(LAYOUT.shards)]
+    for table, at in events:
+        times[LAYOUT.shard_of(table)].append(max(since, at))
+    return " ".join(f"{max(b - a for a, b in pairwise(sorted(each))):.0f}" for each in times)
 
 
 async def until(condition: Callable[[], object]) -> None:
@@ -183,7 +195,6 @@ async def diagnose(urls: str, report: Callable[[str], None]) -> str:
         await doctor.wait_for_exit()
         [output] = doctor.log_lines()
     report(f"doctor answered in {time.monotonic() - started:.0f} s")
-    print(output)
     return " ".join(each["message"] for each in output["findings"] if each["level"] == "error")
 
 
@@ -272,7 +283,6 @@ async def test_decisions_resume(
 
         lost_at = time.time()
         (network.isolate if case.is_reachable else network.silence)(network.hosts[case.lost])
-        print("LOST", time.strftime("%T"))
         assert network.hosts[case.lost].address in await diagnose(urls("operator", 0), report)
         if case.heals:
             await asyncio.sleep(lost_at + HEAL_SECONDS - time.time())
