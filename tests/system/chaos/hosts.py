@@ -146,6 +146,11 @@ def deploy_cluster(installation: Installation, *, default_timeouts: bool) -> Ite
     with home(installation) as node_home, ExitStack() as stack:
         passwords = node_home.directory / "secrets"
         generate_passwords(passwords)
+        # If this process is killed, this route remains, so that no client that outlives the
+        # namespaces reaches the default route. Otherwise all have stopped before it is deleted.
+        fallback = ("unreachable", f"{subnet}.0/24", "metric", "1000")
+        _run("ip", "route", "replace", *fallback)
+        stack.callback(_run, "ip", "route", "delete", *fallback)
         router = Namespace(stack, node_home, "sleep", "infinity")
         _run(*router.enter, "tee", "/proc/sys/net/ipv4/ip_forward", stdin="1")
         _connect(router, subnet, 0, ())
