@@ -12,7 +12,7 @@ LOOKBACK_MINUTES = 10
 """How much of the audit stream the checks read."""
 RECENTLY = f"in the last {LOOKBACK_MINUTES} minutes"
 MAX_AUDIT_MESSAGES = 20_000
-TIMEOUT_SECONDS = 9.0
+TIMEOUT_SECONDS = 8.0
 """With start-up and the closing of stuck connections, `doctor` then takes under 15 s."""
 
 
