@@ -252,10 +252,9 @@ _Line = TypeVar("_Line", Detail, Row)
 
 
 def _compare_sets(old: Sequence[_Member], new: Sequence[_Member]) -> tuple[_Member, ...]:
-    return (
-        *(item if item in old else replace(item, change=Change.ADDED) for item in new),
-        *(replace(item, change=Change.REMOVED) for item in old if item not in new),
-    )
+    current = [item if item in old else replace(item, change=Change.ADDED) for item in new]
+    removed = [replace(item, change=Change.REMOVED) for item in old if item not in new]
+    return tuple(current + removed)
 
 
 def _compare_lists(old: Sequence[_Line], new: Sequence[_Line]) -> Iterator[_Line]:
