@@ -7,10 +7,11 @@ time. Times are in milliseconds.
 
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
+from random import Random
 from typing import Any
 
 import pytest
-from hypothesis import currently_in_test_context, example, given, note, settings
+from hypothesis import currently_in_test_context, given, note, settings
 from hypothesis import strategies as st
 
 from statecharts.base.time import MILLISECOND
@@ -85,56 +86,68 @@ def run(policy: Policy, play: Play, *faults: Fault) -> Result:
         events += ((sent, event) for sent, event in reports if sent < gateway.crashed)
     result = Cluster(Policies({policy.name: policy}, policy.name), events, faults).run()
     if currently_in_test_context():
-        note(f"{faults or 'no faults'}: {result._replace(decision=None)}, {action(result)}")
+        note(f"{play} with {faults}: {action(result)}, {result._replace(decision=None)}")
     return result
 
 
-# -- Strategies
+# -- Generated cases
+# They are drawn uniformly. Hypothesis's own bias towards simple values rarely makes a fault matter.
 
-TIMES = st.sampled_from(range(TURN_END - 5000, TURN_END + 9000, 250)) | st.sampled_from(
-    range(3000, 60_000, 500)
-)
-TIMES_IN_TURN = TIMES.filter(lambda time: time > TURN_START)
-CAUSES = st.sampled_from(["closed", "closed", "ping-timeout", "crash", "restart"])
-
-
-@st.composite
-def plays(draw: st.DrawFn) -> Play:
-    changes = [2000, *sorted(draw(st.sets(TIMES, max_size=5))), NEVER]
-    return Play(
-        [
-            Socket(opened, died, draw(CAUSES), sole=False)
-            for opened, died in zip(changes[::2], changes[1::2], strict=False)
-        ],
-        draw(
-            st.sampled_from([FACING_BET, FACING_BET, CAN_CHECK, {**FACING_BET, "contributed": 0}])
-        ),
-        bank=draw(st.sampled_from([0, 5000])),
-        acts=draw(st.none() | st.none() | TIMES_IN_TURN),
-        extended=draw(st.none() | st.none() | TIMES_IN_TURN),
-        pause=draw(st.none() | st.none() | st.tuples(TIMES, st.sampled_from([1000, 6000]))),
-        heartbeats=draw(st.booleans()),
-    )
-
-
-CLOCK_ERRORS = st.sampled_from([200, 1500, 10_000, 60_000, -200, -1500, -10_000, -60_000])
-FAULT = st.one_of(
-    st.builds(BrokerDown, TIMES, st.sampled_from([3250, 8000, 30_000]), st.sampled_from([0, 2750])),
-    st.builds(BrokerDown, TIMES, st.sampled_from([500, 1750])),
-    st.builds(Handover, TIMES, st.sampled_from([0, 500, 8000]), st.just(0) | CLOCK_ERRORS),
-    st.builds(Step, TIMES, CLOCK_ERRORS),
-    st.builds(HeartbeatGap, TIMES, st.sampled_from([2000, 4000, 30_000])),
-    st.builds(Duplicates, TIMES),
-)
-FAULTS = st.lists(FAULT, min_size=1, max_size=3)
-OVERLOADS = st.builds(
-    Overload, TIMES, st.sampled_from([2000, 10_000, 100_000]), st.sampled_from([500, 4000, 20_000])
-)
+RANDOMS = st.randoms(use_true_random=True)
 POLICY_NAMES = [*sorted(POLICIES.by_name), "custom"]
+CAUSES = ("closed", "closed", "ping-timeout", "crash", "restart")
 
 
 def draw_policy(data: st.DataObject, name: str) -> Policy:
     return POLICIES.by_name.get(name) or data.draw(CUSTOM_POLICIES)
+
+
+def online(*times: int, cause: str = "closed") -> list[Socket]:
+    """Return the sockets of a player who alternately disconnects and reconnects at these times."""
+    changes = [2000, *times, NEVER]
+    return [
+        Socket(opened, died, cause, sole=False)
+        for opened, died in zip(changes[::2], changes[1::2], strict=False)
+    ]
+
+
+def random_time(rng: Random, earliest: int = 3000) -> int:
+    """Return a time, which is most often near the end of the turn."""
+    near = TURN_END - 5000, TURN_END + 9000
+    return rng.randrange(*rng.choice([near, near, (earliest, TURN_END), (earliest, 60_000)]), 250)
+
+
+def random_play(rng: Random) -> Play:
+    acts, extended, paused = (
+        random_time(rng, TURN_START + 250) if rng.random() < 0.25 else None for _ in range(3)
+    )
+    sockets = online(*sorted({random_time(rng) for _ in range(rng.randint(0, 5))}))
+    return Play(
+        [socket._replace(cause=rng.choice(CAUSES)) for socket in sockets],
+        rng.choice([FACING_BET, FACING_BET, CAN_CHECK, {**FACING_BET, "contributed": 0}]),
+        bank=rng.choice([0, 5000]),
+        acts=acts,
+        extended=extended,
+        pause=(paused - 3000, rng.choice([1000, 6000])) if paused else None,
+        heartbeats=rng.random() < 0.6,
+    )
+
+
+def random_faults(rng: Random) -> Iterator[Fault]:
+    for _ in range(rng.randint(1, 3)):
+        at, error = random_time(rng), rng.choice([200, 1500, 10_000, 60_000]) * rng.choice([1, -1])
+        yield rng.choice(
+            [
+                BrokerDown(at, rng.choice([3250, 8000, 30_000]), rng.choice([0, 2750])),
+                BrokerDown(at, rng.choice([500, 1750])),
+                Handover(at, rng.choice([0, 500, 8000])),
+                Handover(at, rng.choice([0, 500, 8000]), error),
+                Step(at, error),
+                Step(TURN_START - 3000, error),
+                HeartbeatGap(at, rng.choice([2000, 4000, 30_000])),
+                Duplicates(at),
+            ]
+        )
 
 
 # -- The properties
@@ -219,47 +232,46 @@ def check_faults(policy: Policy, play: Play, *faults: Fault) -> Result:
 
 
 @pytest.mark.parametrize("name", POLICY_NAMES)
-@given(data=st.data(), play=plays(), faults=FAULTS)
+@given(data=st.data(), rng=RANDOMS)
 def test_faults_cost_the_player_nothing_and_the_turn_ends(
-    name: str, data: st.DataObject, play: Play, faults: list[Fault]
+    name: str, data: st.DataObject, rng: Random
 ) -> None:
-    check_faults(draw_policy(data, name), play, *faults)
+    check_faults(draw_policy(data, name), random_play(rng), *random_faults(rng))
 
 
 @pytest.mark.parametrize("name", POLICY_NAMES)
 @settings(max_examples=settings().max_examples // 2)
-@given(data=st.data(), play=plays(), overload=OVERLOADS)
+@given(data=st.data(), rng=RANDOMS)
 def test_overload_costs_the_player_nothing_and_never_stops_the_clock(
-    name: str, data: st.DataObject, play: Play, overload: Overload
+    name: str, data: st.DataObject, rng: Random
 ) -> None:
-    assert check_faults(draw_policy(data, name), play, overload).outages == []
+    length, lag = rng.choice([2000, 10_000, 100_000]), rng.choice([500, 4000, 20_000])
+    overload = Overload(random_time(rng), length, lag)
+    assert check_faults(draw_policy(data, name), random_play(rng), overload).outages == []
 
 
-def online(*times: int, cause: str = "closed") -> list[Socket]:
-    """Return the sockets of a player who alternately disconnects and reconnects at these times."""
-    changes = [2000, *times, NEVER]
-    return [
-        Socket(opened, died, cause, sole=False)
-        for opened, died in zip(changes[::2], changes[1::2], strict=False)
-    ]
+def check_connected(policy: Policy, *faults: Fault) -> None:
+    play = Play(online(), bank=5000)
+    assert run(policy, play, *faults).ended <= run(policy, play).ended + longest_stop(play, faults)
 
+
+@given(policy=st.sampled_from([*POLICIES.by_name.values()]), rng=RANDOMS)
+def test_connected_player_gets_back_only_the_stopped_time(policy: Policy, rng: Random) -> None:
+    check_connected(
+        policy, *(item for item in random_faults(rng) if not isinstance(item, HeartbeatGap))
+    )
+
+
+# -- Cases that were hard to get right
 
 ADDA52, GGPOKER, PARTYPOKER, RELAX = (
     POLICIES.by_name[name] for name in ("adda52", "ggpoker", "partypoker-classic", "relax")
 )
 
 
-@example(RELAX, [Step(19_000, 200)])
-@example(RELAX, [BrokerDown(16_000, 8000, 2750), Step(20_500, 1500)])
-@given(
-    st.sampled_from([*POLICIES.by_name.values()]),
-    FAULTS.map(lambda faults: [item for item in faults if not isinstance(item, HeartbeatGap)]),
-)
-def test_connected_player_gets_back_only_the_stopped_time(
-    policy: Policy, faults: list[Fault]
-) -> None:
-    play = Play(online(), bank=5000)
-    assert run(policy, play, *faults).ended <= run(policy, play).ended + longest_stop(play, faults)
+def test_forward_step_does_not_hold_the_table() -> None:
+    check_connected(RELAX, Step(19_000, 200))
+    check_connected(RELAX, BrokerDown(16_000, 8000, 2750), Step(20_500, 1500))
 
 
 @pytest.mark.parametrize(
@@ -327,6 +339,12 @@ def test_connected_player_gets_back_only_the_stopped_time(
         ),
         pytest.param(
             RELAX,
+            Play(online(15_000, 20_250), bank=5000),
+            [Overload(15_000, 10_000, 500)],
+            id="reconnect overtakes the tick that denies the time bank",
+        ),
+        pytest.param(
+            RELAX,
             Play(online(), CAN_CHECK, bank=5000),
             [HeartbeatGap(17_000, 4000)],
             id="heartbeats stall when the time bank is due",
@@ -341,6 +359,11 @@ def test_connected_player_gets_back_only_the_stopped_time(
 )
 def test_known_hard_case(policy: Policy, play: Play, faults: list[Fault]) -> None:
     check_bound(policy, play, faults, check_no_loss(policy, play, *faults))
+
+
+def test_reconnect_that_overtakes_the_start_of_the_time_bank_earns_no_grace_period() -> None:
+    play = Play(online(15_000, 20_250), bank=5000)
+    assert run(ADDA52, play, Overload(15_000, 10_000, 500)).ended == run(ADDA52, play).ended
 
 
 # -- Counter-examples to the first property without its exceptions

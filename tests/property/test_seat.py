@@ -5,7 +5,7 @@ from dataclasses import replace
 from typing import Any
 
 from hypothesis import strategies as st
-from hypothesis.stateful import RuleBasedStateMachine, initialize, precondition, rule
+from hypothesis.stateful import RuleBasedStateMachine, initialize, rule
 
 from actors.policy.diff import possible_rules
 from actors.shard.shard import Shard, Verdict
@@ -24,8 +24,6 @@ from tests.property.harness import (
 from tests.property.model import SECOND, ModelEvent, seconds
 from tests.property.strategies import CUSTOM_POLICIES
 
-MAX_EVENTS = 32
-"""Beyond this, a seat may have forgotten the event that a duplicate repeats."""
 CARDS = ["As", "Kd", "7c"]
 FACING_BET = {"to_call": 100, "contributed": 50, "pots": [499], "big_blind": 100}
 
@@ -70,8 +68,8 @@ class SeatMachine(RuleBasedStateMachine):
     def begin(self, policy: Policy) -> None:
         policies = Policies({policy.name: policy}, policy.name)
         self.shard, self.restarted, self.repeating = (Shard(policies) for _ in range(3))
-        self.policy, self.now = policy, START
-        self.accepted: list[ModelEvent] = []
+        self.policy, self.now, self.was_paused = policy, START, False
+        self.repeatable: list[ModelEvent] = []
         self.outputs: list[Output] = []
         self.turn_counts = Counter[int]()
         self.bounds = Counter[str]()
@@ -95,6 +93,7 @@ class SeatMachine(RuleBasedStateMachine):
     def _send(self, name: str, timing: Timing, source: str, seat: int, **data: Any) -> bool:
         """Send an event, check the result, and return whether it was applied."""
         self._wait(timing[0])
+        self._repeat_earlier_events()
         event = ModelEvent(name, self.now - seconds(timing[1]), data, "t1", seat, source)
         result = apply_event(self.shard, event, self.now)
         self.restarted = restore_from_snapshot(self.restarted)
@@ -102,11 +101,22 @@ class SeatMachine(RuleBasedStateMachine):
             assert apply_event(other, event, self.now).outputs == result.outputs
         assert (result.verdict is Verdict.REJECTED) == (result.rejection is not None)
         assert result.reason or result.verdict is Verdict.APPLIED
-        self.accepted += [] if result.rejection else [event]
+        self.was_paused |= name == "table.paused"
+        # An engine that recovers twice repeats its pause on purpose, so a later resume does end it.
+        if not result.rejection and (name != "table.paused" or event.timestamp > self.now):
+            self.repeatable.append(event)
         self.outputs += result.outputs
         self._check_act_by(result.outputs)
         self._fire(self.now)  # A delayed start can set deadlines that have already passed.
         return result.verdict is Verdict.APPLIED
+
+    def _repeat_earlier_events(self) -> None:
+        count = len(self.repeatable)
+        for age in {0, 2, count // 2} & {*range(count)}:
+            result = apply_event(
+                self.repeating, replace(self.repeatable[-1 - age], id="new"), self.now
+            )
+            assert result.rejection or not result.outputs
 
     def _check_act_by(self, outputs: list[Output]) -> None:
         """Assert that `act_by` is the time of the decision if no further event arrives."""
@@ -124,7 +134,8 @@ class SeatMachine(RuleBasedStateMachine):
     # -- Turns
 
     @rule(timing=TIMINGS, seat=SEATS, hand=HANDS, player=PLAYERS, source=ENGINES, payload=PAYLOADS,
-          options=OPTIONS, timer=st.sampled_from([1, 5, 20]), bank=st.sampled_from([0, 0, 2, 30]))  # fmt: skip
+          options=OPTIONS, timer=st.sampled_from([1, 5, 20]),
+          bank=st.sampled_from([0, 0, 2, 30]))  # fmt: skip
     def turn_started(
         self, timing: Timing, seat: int, hand: str, player: str, source: str,
         payload: dict[str, Any], options: dict[str, Any], timer: int, bank: int,
@@ -139,7 +150,7 @@ class SeatMachine(RuleBasedStateMachine):
         self.bounds[ids["turn_id"]] += self.now + timers + self.policy.allowance(timer * SECOND)
 
     @rule(timing=TIMINGS, seat=SEATS, age=st.sampled_from([0, 0, 0, 0, -1, 1, 2]), source=ENGINES,
-          by=st.sampled_from(["player", "player", "decision", "fallback", "engine", None]))  # fmt: skip
+          by=st.sampled_from(["player", "decision", "fallback", "engine", None]))  # fmt: skip
     def turn_closed(self, timing: Timing, seat: int, age: int, source: str, by: str | None) -> None:
         name = "turn.acted" if by else "turn.cancelled"
         self._send(
@@ -202,25 +213,16 @@ class SeatMachine(RuleBasedStateMachine):
     def gateway_event(self, name: str, timing: Timing, gateway: str) -> None:
         self._send(name, timing, gateway, 0, gateway=gateway, ttl_seconds=2.5)
 
-    @precondition(lambda self: self.accepted)
-    @rule(timing=TIMINGS, age=st.integers(0, MAX_EVENTS - 1))
-    def duplicate(self, timing: Timing, age: int) -> None:
-        self._wait(timing[0])
-        event = replace(self.accepted[-1 - age % len(self.accepted)], id="new")
-        result = apply_event(self.repeating, event, self.now)
-        assert result.rejection or not result.outputs
-
     def teardown(self) -> None:
         if not hasattr(self, "shard"):
             return
         self._fire(END_OF_TIME)
         decisions = decisions_in(self.outputs)
         assert len({decision.turn_id for decision in decisions}) == len(decisions)
-        was_paused = any(event.type == "table.paused" for event in self.accepted)
         budget = self.policy.budget.capacity if self.policy.budget else 0
         for decision in decisions:
             assert decision.rule in possible_rules(self.policy)
-            assert was_paused or decision.at <= self.bounds[decision.turn_id]
+            assert self.was_paused or decision.at <= self.bounds[decision.turn_id]
             assert 0 <= (decision.budget_left_ms or 0) * MILLISECOND <= budget
             assert (decision.protection_left or 0) >= 0
         for seat in (1, 2):
