@@ -140,7 +140,7 @@ def apply_table_event(table: Table, event: Event, arrival: int, latest_date: int
     date = date_event(event.timestamp, arrival, latest_date)
     match event.name:
         case Trigger.HAND_ENDED:
-            return _end_hand(table, event.payload(HandEnded), source, date)
+            return _end_hand(table, event, source, date)
         case Trigger.TABLE_PAUSED | Trigger.TABLE_RESUMED:
             updated = _pause_or_resume(table, event, arrival, date)
         case Trigger.TABLE_CLAIMED if not table.claim or date > table.claim.date:
@@ -163,12 +163,13 @@ def _checksum(event: Event) -> int:
     return crc32(f"{event.source} {event.name} {event.seat} {event.data!r}".encode())
 
 
-def _end_hand(table: Table, payload: HandEnded, source: int, date: int) -> Table:
+def _end_hand(table: Table, event: Event, source: int, date: int) -> Table:
+    payload = event.payload(HandEnded)
     hand, players = digest64(payload.hand_id), payload.players
     watermarks = {item.source: item for item in table.hand_watermarks}
     current = watermarks.pop(source, HandWatermarks(source, date - 1))
     is_duplicate = hand in table.ended_hands
-    if is_duplicate and current.latest >= date:
+    if is_duplicate and (current.latest >= date or event.timestamp > date):
         return table
     earns_refill = not is_duplicate and (current.evicted is None or date > current.evicted)
     current = replace(current, latest=max(current.latest, date))
