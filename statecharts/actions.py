@@ -60,8 +60,7 @@ def open_turn(step: Step) -> None:
     )
     if outages := [outage for outage in context.outages if outage[1] > clock.started]:
         turn.clock, turn.had_outage = clock.stop(outages), True
-    elif context.last_tick and max(step.date, context.last_tick) < clock.started:
-        turn.had_outage = True  # A backlog delayed the start, which also moves the end.
+    turn.had_outage |= step.is_backlogged  # A delayed start also moves the end.
     sync_pauses(step)
     for extension in seat.extensions:  # an extension may arrive before the start
         if extension.turn == digest64(start.turn_id):

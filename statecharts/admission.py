@@ -329,6 +329,7 @@ def _admit_pause(step: Step) -> Admission:
     if step.seat.state not in OPEN_STATES:
         return Admission.NOT_AFFECTED
     sync_pauses(step)
+    step.turn.had_outage |= step.is_backlogged  # A delayed resume moves the end of the turn.
     return Admission.PAUSE_RECORDED
 
 

@@ -111,6 +111,12 @@ class Step(Struct):
         return self.event.timestamp > self.at
 
     @property
+    def is_backlogged(self) -> bool:
+        """Whether both the event's date and the ticks show that it has waited in the queue."""
+        last_tick = self.context.last_tick or self.at
+        return max(self.date, last_tick) < self.at - self.context.max_clock_lag
+
+    @property
     def now(self) -> int:
         """The reading of the turn's clock at this step. Time granted counts from here."""
         return self.turn.clock.reading(self.at)
