@@ -174,6 +174,7 @@ def without_counter_examples(policy: Policy, play: Play, faults: Sequence[Fault]
             isinstance(fault, BrokerDown) and fault.length < THRESHOLD
         ):
             causes |= {"ping-timeout", "restart"}
+            play = replace(play, pause=None)
     sockets = [
         item._replace(cause="closed") if item.cause in causes else item for item in play.sockets
     ]
@@ -218,8 +219,7 @@ def check_bound(policy: Policy, play: Play, faults: Sequence[Fault], result: Res
     allowance = policy.allowance(TURN_TIME * MILLISECOND) // MILLISECOND
     bound = TURN_TIME + play.bank + (EXTENSION if play.extended else 0) + allowance
     running_time = result.ended - result.start_arrival - longest_stop(play, faults)
-    if play.pause or policy.min_after_reconnect:
-        # A resume and the minimum time after a reconnect count from when they are processed.
+    if policy.min_after_reconnect:  # It counts from when the reconnect is processed.
         bound += sum(fault.lag for fault in faults if isinstance(fault, Overload))
     assert result.by_player or running_time <= bound
 
@@ -327,6 +327,12 @@ def test_forward_step_does_not_hold_the_table() -> None:
         ),
         pytest.param(
             ADDA52,
+            Play(online(15_000, 22_000), pause=(12_000, 1000)),
+            [Overload(12_500, 2000, 4000)],
+            id="backlog delays a resume",
+        ),
+        pytest.param(
+            ADDA52,
             Play(online(15_000, 21_000)),
             [BrokerDown(17_000, 4000)],
             id="reconnect between the original and the postponed end",
@@ -413,3 +419,10 @@ def test_report_that_overtakes_a_delayed_tick_is_not_waited_for() -> None:
     play = Play(online(18_500, cause="ping-timeout"), CAN_CHECK)
     assert run(ADDA52, play).ended == 23_000
     assert run(ADDA52, play, BrokerDown(19_500, 1750)).ended == 20_000
+
+
+def test_short_delay_of_a_resume_moves_the_end_of_the_turn() -> None:
+    """Like time in transit, it lengthens the pause. The player has disconnected by the new end."""
+    play = Play(online(22_000), CAN_CHECK, pause=(18_000, 1000))
+    assert run(ADDA52, play).ended == 24_000
+    assert run(ADDA52, play, BrokerDown(18_750, 1750)).ended == 22_500

@@ -181,6 +181,14 @@ def test_deadlines_fire_in_order_of_time_table_and_seat(
     assert fired == sorted(fired, key=lambda row: (row[0], str(row[1]), row[2] or 0))
 
 
+def test_duplicate_of_a_future_hand_end_does_not_hide_a_reused_hand_id() -> None:
+    harness, ended = Harness(), ModelEvent("hand.ended", START + HOUR, {"hand_id": "h"})
+    harness.send(ended)
+    harness.wait(START + SECOND)
+    assert harness.send(ended) is Verdict.IGNORED
+    assert harness.send(start(1, harness.now)) is Verdict.REJECTED
+
+
 def test_latest_start_is_retained_per_source() -> None:
     harness = Harness()
     first = start(1, harness.now, "/engine-1")
