@@ -191,9 +191,8 @@ class Turn:
 
     def _connected_deadline(self) -> int:
         policy, back = self.policy, self.connection(self.end).opened
-        deadline = self.end + seconds(policy["buffer_seconds"]) * (
-            policy["buffer_for"] == "everyone"
-        )
+        buffer = policy["buffer_seconds"] if policy["buffer_for"] == "everyone" else 0
+        deadline = self.end + seconds(buffer)
         if self._length() or self.can_be_protected:
             deadline = max(deadline, self.end + seconds(policy["disconnect_report_seconds"]))
         if self._length() and back > self.start:

@@ -136,18 +136,17 @@ def random_play(rng: Random) -> Play:
 def random_faults(rng: Random) -> Iterator[Fault]:
     for _ in range(rng.randint(1, 3)):
         at, error = random_time(rng), rng.choice([200, 1500, 10_000, 60_000]) * rng.choice([1, -1])
-        yield rng.choice(
-            [
-                BrokerDown(at, rng.choice([3250, 8000, 30_000]), rng.choice([0, 2750])),
-                BrokerDown(at, rng.choice([500, 1750])),
-                Handover(at, rng.choice([0, 500, 8000])),
-                Handover(at, rng.choice([0, 500, 8000]), error),
-                Step(at, error),
-                Step(TURN_START - 3000, error),
-                HeartbeatGap(at, rng.choice([2000, 4000, 30_000])),
-                Duplicates(at),
-            ]
-        )
+        kinds: list[Fault] = [
+            BrokerDown(at, rng.choice([3250, 8000, 30_000]), rng.choice([0, 2750])),
+            BrokerDown(at, rng.choice([500, 1750])),
+            Handover(at, rng.choice([0, 500, 8000])),
+            Handover(at, rng.choice([0, 500, 8000]), error),
+            Step(at, error),
+            Step(TURN_START - 3000, error),
+            HeartbeatGap(at, rng.choice([2000, 4000, 30_000])),
+            Duplicates(at),
+        ]
+        yield rng.choice(kinds)
 
 
 # -- The properties
