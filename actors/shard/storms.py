@@ -160,7 +160,7 @@ class StormDetector:
 def _player(seat: Seat, turn: Turn) -> Player:
     policy = turn.policy
     if seat.presence() is Presence.CONNECTED:
-        live = [item for item in seat.sessions if item.player == seat.player and not item.end]
+        live = [item for item in seat.sessions if item.player == seat.player and item.is_live]
         latest = max(live, key=lambda session: session.opened, default=None)
         return Player(policy.digest, latest.source if latest else ANY_GATEWAY, None)
     session = last_ended_session(seat.sessions, seat.player)

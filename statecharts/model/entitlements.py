@@ -60,7 +60,7 @@ def disconnect_reason(step: Step) -> str | None:
     own = [item for item in seat.sessions if item.player == seat.player]
     earlier = [item for item in own if (item.connected_at or 0) <= until]
     session = last_ended_session(earlier, seat.player)
-    if session is None or session.end is None or any(item.end is None for item in earlier):
+    if session is None or session.end is None or any(item.is_live for item in earlier):
         return None  # only the engine or a reconnect revealed the disconnect
     # A reason that arose afterwards does not count against the player.
     is_relevant = session.since <= until or session.end.reason == GATEWAY_RESET

@@ -109,6 +109,11 @@ class Session(Stored, frozen=True):
         return max(self.latest, self.since)
 
     @property
+    def is_live(self) -> bool:
+        """Whether the session is connected. One that is gone may have no `end` either."""
+        return self.status is SessionStatus.LIVE
+
+    @property
     def is_open(self) -> bool:
         """Whether the session is live or suspended."""
         return self.status <= SessionStatus.SUSPENDED

@@ -235,3 +235,11 @@ def test_duplicates_of_forgotten_hands_do_not_refill_the_budget() -> None:
     table.play(Script(FACING_BET, then=("repeat hands",)))
     table.play(Script(FACING_BET))
     assert table.player.budget_left == 0
+
+
+def test_session_from_before_leaving_the_seat_does_not_hide_a_disconnect_reason() -> None:
+    config = {"all_in_protection": {"uses": 1, "not_for_reasons": ["kicked"]}}
+    table = Table(build_policies(config).default)
+    table.play(Script(FACING_BET, lost=None, then=("leave",)))
+    table.play(Script(FACING_BET, reason="kicked"))
+    assert table.player.protection_left == 1
