@@ -140,11 +140,14 @@ class Turn:
     def play(self, acts: float, *, is_away: bool) -> Ending:
         """Return how the turn ends if the player tries to act at this time, and charge for it."""
         away_status = self.policy["away_status"] if is_away else "not_offered"
-        grace = None
+        grace, is_left_to_engine = None, False
         if away_status != "not_offered":
             deadline, rule = self.start, "away-status"
         elif self.is_connected(self.end):
-            deadline, rule = self._connected_deadline(), "turn-timeout"
+            deadline, rule = max(self._wait_end(), self._minimum_end()), "turn-timeout"
+            is_left_to_engine = (
+                self.policy["on_connected_timeout"] == "engine" and deadline == self._wait_end()
+            )
         else:
             deadline, rule, grace = self._disconnected_deadline()
         ended = int(min(deadline, acts))
@@ -154,7 +157,7 @@ class Turn:
         if acts <= deadline:
             self.player.missed_in_a_row, self.player.missed_hands = 0, []
             return Ending(ended, bank_used)
-        if rule == "turn-timeout" and self.policy["on_connected_timeout"] == "engine":
+        if is_left_to_engine:
             return Ending(ended, bank_used)
         self.player.missed_in_a_row += not self.is_connected(ended)
         action, rule = self._verdict(rule, ended)
@@ -189,15 +192,18 @@ class Turn:
     def _length(self) -> int:
         return int(min(self._tier(), self._limit())) if self.qualifies else 0
 
-    def _connected_deadline(self) -> int:
-        policy, back = self.policy, self.connection(self.end).opened
+    def _wait_end(self) -> int:
+        """Return until when events in transit are awaited for a connected player."""
+        policy = self.policy
         buffer = policy["buffer_seconds"] if policy["buffer_for"] == "everyone" else 0
         deadline = self.end + seconds(buffer)
         if self._length() or self.can_be_protected:
             deadline = max(deadline, self.end + seconds(policy["disconnect_report_seconds"]))
-        if self._length() and back > self.start:
-            deadline = max(deadline, back + seconds(policy["min_seconds_after_return"]))
         return deadline
+
+    def _minimum_end(self) -> int:
+        back, minimum = self.connection(self.end).opened, self.policy["min_seconds_after_return"]
+        return back + seconds(minimum) if self._length() and back > self.start else 0
 
     def _disconnected_deadline(self) -> tuple[int, str, tuple[int, int] | None]:
         """Return the deadline, the reason for it, and the grace period to charge."""
