@@ -10,6 +10,7 @@ import re
 from collections.abc import Iterable, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field
+from unittest import mock
 
 import structlog
 from hypothesis import example, given
@@ -170,6 +171,7 @@ def to_batches(bodies: Sequence[tuple[bytes, bool]]) -> list[bytes]:
     ]
 
 
+@mock.patch("actors.worker.rejections.BYTES_PER_SEPARATE", 1)  # Report each rejection separately.
 @given(GROUPS)
 @example([Group(0, [(b"\0", True)], BROADCAST_KEY, fails_over=False)])
 def test_batch_is_equivalent_to_single_events(groups: list[Group]) -> None:

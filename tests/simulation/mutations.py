@@ -242,7 +242,6 @@ MUTATIONS = {
         ("crash-at-step", "drop-connection"),
         # The last delivery of a batch is never acknowledged, so only larger batches lose events.
         {"prefetch": 50, "commit_batch_size": 50, "commit_interval_seconds": 0.5},
-        first_seed=24,
     ),
     "confirm-as-commit": Mutation(_confirm_as_commit, UNCOMMITTED_OUTPUT, ("freeze-and-failover",)),
     "no-deduplication": Mutation(_no_deduplication, r"applied \d+ times", ("requeue", "failover")),
@@ -261,16 +260,18 @@ MUTATIONS = {
         lambda: mock.patch.object(admission, "_admit_outage", _as_unaffected),
         "decided early",
         ("clock-step",),
+        first_seed=13,
     ),
     "unfinished-tick": Mutation(
         lambda: mock.patch.object(RecordingShard, "has_overdue", return_value=False),
         "interrupted DeadlinesFired",
         ("crash-at-step", "freeze"),
         {"commit_batch_size": 1},
+        first_seed=29,
     ),
     "reject-rest-of-batch": Mutation(_reject_rest_of_batch, LOST_EVENT, ("drop-connection",)),
     "partial-batch-commit": Mutation(
-        _partial_batch_commit, LOST_EVENT, ("crash-at-step", "drop-connection"), first_seed=39
+        _partial_batch_commit, LOST_EVENT, ("crash-at-step", "drop-connection")
     ),
     "apply-whole-shared-batch": Mutation(
         lambda: mock.patch("actors.worker.messages.select_owned", lambda delivery, _: delivery),

@@ -16,7 +16,7 @@ from itertools import pairwise
 from typing import Any
 
 from actors.broker.memory.queues import Stream
-from actors.broker.slots import GROUPS, is_routed_correctly, slot_of
+from actors.broker.slots import BROADCAST_KEY, GROUPS, is_routed_correctly, slot_of
 from actors.broker.topology import AUDIT, DEAD_LETTER_EXCHANGE, DEAD_LETTERS, DECISIONS, PROBE_TYPE
 from actors.broker.transport import Delivery, Message
 from actors.worker import messages
@@ -294,17 +294,20 @@ class Oracle:
         for seat in sorted(expected.keys() | actual.keys()):
             if expected[seat] != actual[seat]:
                 self._report(f"{queue}: {seat}: {_difference(expected[seat], actual[seat])}")
+        copies = Counter(arrival.message.body for arrival in arrivals)
+        letters = (item.body for item in history.outbox if item.exchange == DEAD_LETTER_EXCHANGE)
+        # The rejected elements of a batch may share one dead letter.
         dead = Counter(
-            message.body for message in history.outbox if message.exchange == DEAD_LETTER_EXCHANGE
+            body for item in letters for body in ([item] if item in copies else _elements(item))
         )
         rejected = {
             arrival.message.body
             for arrival in arrivals
             if (arrival.event in replay.rejected if arrival.event else not arrival.is_rerouted)
+            if arrival.message.routing_key != BROADCAST_KEY or queue == self._world.layout.queue(0)
         }
         if dead.keys() != rejected:
             self._report(f"{queue}: dead letters {dead}, expected {rejected}")
-        copies = Counter(arrival.message.body for arrival in arrivals)
         for body, count in dead.items():
             if count > copies[body]:
                 self._report(f"{queue}: {count} dead letters of {copies[body]} {body!r}")

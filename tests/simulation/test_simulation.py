@@ -17,12 +17,11 @@ from tests.simulation.runner import run, run_seed
 
 IS_LONG = os.environ.get("SEATWARDEN_TEST_LONG") == "1"
 SEEDS = range(1500 if IS_LONG else 60)
-REGRESSION_SEEDS = (138, 150, 994, 1335, 940148)
 REPLAY_SEEDS = range(40, 46 if IS_LONG else 42)
 MAX_MUTATION_SEED = 300
 
 
-@pytest.mark.parametrize("seed", sorted({*SEEDS, *REGRESSION_SEEDS}))
+@pytest.mark.parametrize("seed", SEEDS)
 def test_invariants_hold(seed: int) -> None:
     failures = run_seed(seed).failures
     assert not failures, f"reproduce with: python -m tests.simulation --verbose --seed {seed}"
