@@ -24,7 +24,8 @@ EVENT = event()
 def test_decoder_accepts_or_rejects_every_input(seed: int) -> None:
     generate = input_generator("decoder", Random(seed))
     results = {check(generate()) for _ in range(DECODER_INPUTS)}
-    assert {"turn.started", "batch", "malformed", "invalid", "too-large"} <= results
+    assert {"turn.started", "batch", "malformed", "invalid"} <= results
+    assert check(EVENT + b" " * 1_000_000) == "too-large"  # Too rare among so few inputs.
 
 
 async def test_worker_processes_every_event_once() -> None:
@@ -74,7 +75,7 @@ async def test_detects_internal_error(monkeypatch: pytest.MonkeyPatch) -> None:
     worker_target = WorkerTarget()
     await worker_target.run(EVENT)
     with monkeypatch.context() as patch:
-        patch.setattr(Shard, "last_arrival", lambda *_: 1 / 0)
+        patch.setattr(Shard, "_update_shared_state", lambda *_: 1 / 0)
         with pytest.raises(FuzzError):
             await worker_target.run(EVENT)
     await worker_target.close()
