@@ -1,9 +1,7 @@
-"""How fast one worker drains a backlog, with its decisions checked against the simulator.
+"""How fast one worker drains a backlog.
 
-The backlog lies in the past and contains a tick for every second, as it would behind a slow
-worker. Deadlines therefore fire in order, and the worker detects no outage within it.
-
-A tick is a timer message that a worker sends through a shard's queue.
+The worker's ticks wait behind the backlog, so no deadline fires within it, and the workload has no
+timeouts. Its turns start at their own dates, as in normal play. The latency parts cover decisions.
 """
 
 import asyncio
@@ -11,6 +9,7 @@ import json
 import time
 from bisect import bisect_left
 from collections.abc import Awaitable, Sequence
+from dataclasses import replace
 from datetime import datetime
 from pathlib import Path
 
@@ -18,7 +17,6 @@ import seatwarden_client as client
 from actors.broker.rabbitmq import RabbitTransport
 from actors.broker.topology import EVENTS
 from actors.broker.transport import Message
-from actors.worker.ticks import Tick
 from seatwarden_client.client import Client
 from seatwarden_client.events import PlayerConnected, PlayerDisconnected
 from statecharts.base.time import SECOND, from_seconds
@@ -58,15 +56,16 @@ def drain(
     """Publish a backlog, let a worker process it, and return its first and last samples."""
     end = from_seconds(time.time())
     start = end - from_seconds(mix.duration)
-    events = mix.events(start)
+    events = replace(mix, timeout_share=0).events(start)
     asyncio.run(_fill(url, events, range(start + SECOND, end, SECOND), batch=batch))
+    settings |= {"SEATWARDEN_MAX_CLOCK_LAG": "600"}
     with harness.running_worker(url, executable, **settings) as worker:
         samples = _watch_drain(worker, len(events))
-        _check_decisions(url, events)
+        _check_no_decisions(url)
     return samples
 
 
-async def _fill(url: str, events: Sequence[TimedEvent], ticks: range, *, batch: bool) -> None:
+async def _fill(url: str, events: Sequence[TimedEvent], seconds: range, *, batch: bool) -> None:
     connection = await RabbitTransport(url).connect()
     try:
         async with open_engine(url) as publisher:
@@ -76,13 +75,10 @@ async def _fill(url: str, events: Sequence[TimedEvent], ticks: range, *, batch: 
                     return _publish_with_client(publisher, event)
                 return connection.publish(Message(EVENTS, event.routing_key, event.body))
 
-            queues = [harness.LAYOUT.queue(shard) for shard in range(harness.LAYOUT.shards)]
             sent = 0
-            for tick_time in ticks:
-                due = bisect_left(events, tick_time, key=lambda event: event.time)
+            for second in seconds:
+                due = bisect_left(events, second, key=lambda event: event.time)
                 await asyncio.gather(*map(publish, events[sent:due]))
-                tick = Tick(f"bench-{tick_time}", tick_time)
-                await asyncio.gather(*(connection.publish(tick.message(queue)) for queue in queues))
                 sent = due
     finally:
         await connection.close()
@@ -114,10 +110,9 @@ def _watch_drain(worker: harness.Worker, count: int) -> tuple[harness.Sample, ha
     return first, last
 
 
-def _check_decisions(url: str, events: Sequence[TimedEvent]) -> None:
-    expected = harness.simulated_decisions(events)
+def _check_no_decisions(url: str) -> None:
     listener = harness.DecisionListener(url)
     listener.stopping = True
     listener.run()
-    if wrong := harness.wrong_turns(listener.decisions, expected, ("action", "rule", "deadline")):
-        raise BenchmarkError(f"{len(wrong)} decisions differ from the simulation: {wrong[:3]}")
+    if decided := sorted(listener.decisions):
+        raise BenchmarkError(f"{len(decided)} players acted in time but timed out: {decided[:3]}")

@@ -15,6 +15,7 @@ import pytest
 import zstandard
 from hypothesis import given
 from hypothesis import strategies as st
+from msgspec import structs
 
 from actors import policy as policies
 from actors.broker import streams
@@ -114,7 +115,7 @@ async def test_only_changed_gateways_are_written() -> None:
     journal = Journal(connection, STREAM, "first")
     await journal.open(POLICIES)
     full_size = await journal.commit(Record(ShardSnapshot({}, {}, gateways=gateways)))
-    gateways = (replace(gateways[0], expires_at=4), *gateways[1:])
+    gateways = (structs.replace(gateways[0], expires_at=4), *gateways[1:])
     assert await journal.commit(Record(ShardSnapshot({}, {}, gateways=gateways))) < full_size / 5
     for owner in ("second", "third"):
         journal = Journal(connection, STREAM, owner)
