@@ -17,7 +17,7 @@ START = 10**15
 
 def test_workload_is_unchanged() -> None:
     bodies = b"".join(sorted(event.body for event in MixedWorkload(2500, 60).events(START)))
-    assert md5(bodies, usedforsecurity=False).hexdigest() == "f43dcb032bcab7df9eeffa3a2911008d"
+    assert md5(bodies, usedforsecurity=False).hexdigest() == "80890ca6acda3a30c990ff7e8c39d11c"
 
 
 @pytest.mark.parametrize("workload", [MixedWorkload(20, 20, timeout_share=1), DisconnectStorm(20)])

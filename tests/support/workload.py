@@ -21,6 +21,7 @@ TURNS_PER_HAND = 12
 RECONNECT_SHARE = 0.05
 ENGINE_DELAY = 2.0
 """Time from a decision's deadline until the engine closes the turn."""
+BUFFER = 3.0
 GRACE_PERIOD = 18.0
 """Extra time that the default policy grants for the pot used here, including its buffer."""
 
@@ -176,8 +177,8 @@ class MixedWorkload:
         yield turn.started(self.turn_seconds, amounts)
         if disconnects:
             yield turn.disconnected(offset)
-        grace = GRACE_PERIOD if amounts is MONEY_IN_POT else 0
-        yield turn.acted(self.turn_seconds + grace + ENGINE_DELAY, "decision")
+        extra = GRACE_PERIOD if amounts is MONEY_IN_POT else 0 if disconnects else BUFFER
+        yield turn.acted(self.turn_seconds + extra + ENGINE_DELAY, "decision")
 
 
 @dataclass(frozen=True)

@@ -16,7 +16,6 @@ from actors.broker.memory import MemoryTransport
 from actors.broker.slots import routing_key, slot_of
 from actors.broker.topology import DEAD_LETTER_EXCHANGE, DEAD_LETTERS, EVENTS
 from actors.broker.transport import Delivery, Message
-from actors.shard.shard import Shard
 from actors.shard.snapshots import ShardSnapshot
 from actors.worker.journal import Record, records
 from actors.worker.journal.records import RECORD
@@ -345,12 +344,7 @@ def test_split_republishes_elements_and_rejects_malformed_batch() -> None:
     log = structlog.wrap_logger(structlog.ReturnLogger())
     metrics = Metrics()
     processor = DeliveryProcessor(
-        Shard(policies.load_bundled()),
-        Options(),
-        log,
-        metrics,
-        Record(ShardSnapshot({}, {})),
-        START,
+        policies.load_bundled(), Options(), log, metrics, Record(ShardSnapshot({}, {}))
     )
     # Each invalid byte became a three-byte character, so the key is too long to republish.
     key = "55." + 250 * "\N{REPLACEMENT CHARACTER}"

@@ -269,8 +269,8 @@ async def test_resharding_keeps_publisher(monkeypatch: pytest.MonkeyPatch) -> No
 
 def create_processor(options: Options = OPTIONS) -> DeliveryProcessor:
     log = structlog.wrap_logger(structlog.ReturnLogger())
-    shard, record = Shard(policies.load_bundled()), Record(ShardSnapshot({}, {}))
-    return DeliveryProcessor(shard, options, log, Metrics(), record, START)
+    record = Record(ShardSnapshot({}, {}))
+    return DeliveryProcessor(policies.load_bundled(), options, log, Metrics(), record)
 
 
 def test_split_batch_keeps_publisher() -> None:

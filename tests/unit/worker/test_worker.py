@@ -144,9 +144,9 @@ async def test_state_and_deadlines_survive_a_lost_connection() -> None:
         harness.drop_worker_connection("network failure")
         await settle()
         await harness.advance(29.1)
-        assert harness.decisions() == [
-            ("u1", "fold", "grace-expired", pytest.approx(38.5, abs=0.5))
-        ]
+        [(*decision, deadline)] = harness.decisions()
+        assert decision == ["u1", "fold", "grace-expired"]
+        assert 38 <= deadline <= 39, "the clock stops at the last tick"
 
 
 async def test_unconfirmed_decision_is_republished_unchanged() -> None:
