@@ -131,7 +131,7 @@ class FailoverTransport:
         return connection
 
     async def _watch(self, node: str, connection: Connection) -> None:
-        with suppress(TransportError):  # The connection's user is told when it fails.
+        with suppress(TransportError):  # The connection reports its own failure.
             while True:
                 await asyncio.sleep(CHECK_INTERVAL_SECONDS)
                 if other := await self._find_better_node(node, connection):
