@@ -118,7 +118,9 @@ async def test_extreme_binary_event_survives_rerouting_and_restart(blind: Any, p
         await harness.kill()
         harness.restart()
         await harness.advance(38)
-        assert harness.decisions() == [("u1", "fold", "grace-expired", pytest.approx(38, abs=1))]
+        [(*verdict, decided)] = harness.decisions()
+        assert verdict == ["u1", "fold", "grace-expired"]
+        assert 38 <= decided < 39  # The restart stopped the clock for a moment.
         (decision,) = harness.payloads("decision.made")
         audit = str(audit_records(harness.broker.messages(AUDIT)))
     assert f"'pots': [{pot!r}]" in audit
