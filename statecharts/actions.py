@@ -39,7 +39,8 @@ def open_turn(step: Step) -> None:
     """Start the turn's clock at the event's date, unless that would cost the player much time."""
     start, event, seat, context = step.payload(TurnStarted), step.event, step.seat, step.context
     _record_start(step, start)
-    clock = TurnClock(min(max(step.date, step.at - context.max_clock_lag), step.at))
+    earliest = context.shard_time(step.at) - context.max_clock_lag
+    clock = TurnClock(min(max(step.date, earliest), step.at))
     seat.turn = turn = Turn(
         start.turn_id,
         start.hand_id,
@@ -60,7 +61,6 @@ def open_turn(step: Step) -> None:
     )
     if outages := [outage for outage in context.outages if outage[1] > clock.started]:
         turn.clock, turn.had_outage = clock.stop(outages), True
-    turn.had_outage |= step.is_backlogged  # A delayed start also moves the end.
     sync_pauses(step)
     for extension in seat.extensions:  # an extension may arrive before the start
         if extension.turn == digest64(start.turn_id):

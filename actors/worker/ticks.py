@@ -16,13 +16,13 @@ from collections import OrderedDict
 from actors.broker.clock import Clock
 from actors.broker.topology import PROBE_TYPE
 from actors.broker.transport import Delivery, Message
-from statecharts.base.time import MILLISECOND, SECOND
+from statecharts.base.time import MILLISECOND
+from statecharts.model.context import TICK_INTERVAL
 from statecharts.model.step import Outage
 
 TICK_TYPE = "seatwarden.tick"
 PROBE_TTL_SECONDS = 1.0
 """The TTL of a probe."""
-TICK_INTERVAL = SECOND
 AFTER_DEADLINE = MILLISECOND
 MAX_IN_FLIGHT = 1000
 

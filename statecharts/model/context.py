@@ -15,7 +15,9 @@ from statecharts.policies.policy import Policy
 
 ANY_GATEWAY = 0
 MAX_CLOCK_LAG = 2 * SECOND
-"""By default, a turn starts at most this long before its `turn.started` arrives."""
+"""By default, a turn starts at most this long before the shard's time."""
+TICK_INTERVAL = SECOND
+"""A worker sends a tick through its shard's queue at least this often."""
 
 
 class Storm(Stored, frozen=True):
@@ -56,3 +58,7 @@ class ShardContext(Struct, frozen=True):
     max_clock_lag: int = MAX_CLOCK_LAG
     latest_date: int = 0
     """The latest date of any event so far."""
+
+    def shard_time(self, arrival: int) -> int:
+        """Return an event's arrival time, less any wait in a backlog: it precedes the next tick."""
+        return min(arrival, self.last_tick + TICK_INTERVAL) if self.last_tick else arrival

@@ -127,6 +127,14 @@ def test_event_ahead_of_a_delayed_tick_is_in_time(
     assert run.decisions() == decided
 
 
+@pytest.mark.parametrize(("dated", "decided"), [(10.5, 33.5), (-60, 32)])
+def test_backlog_does_not_delay_the_start_of_a_turn(dated: float, decided: float) -> None:
+    run = Run()
+    run.send("player.connected", 10, 10)
+    run.send("turn.started", dated, 100, tick=False)
+    assert run.decisions() == [decided]
+
+
 def test_disconnect_after_the_turn_earns_nothing_by_overtaking_the_tick() -> None:
     run = Run()
     run.send("turn.started", 0, 0)
