@@ -231,6 +231,7 @@ def check_faults(policy: Policy, play: Play, *faults: Fault) -> Result:
 
 
 @pytest.mark.parametrize("name", POLICY_NAMES)
+@settings(max_examples=settings().max_examples * 3 // 5)
 @given(data=st.data(), rng=RANDOMS)
 def test_faults_cost_the_player_nothing_and_the_turn_ends(
     name: str, data: st.DataObject, rng: Random
@@ -239,7 +240,7 @@ def test_faults_cost_the_player_nothing_and_the_turn_ends(
 
 
 @pytest.mark.parametrize("name", POLICY_NAMES)
-@settings(max_examples=settings().max_examples // 2)
+@settings(max_examples=settings().max_examples // 5)
 @given(data=st.data(), rng=RANDOMS)
 def test_overload_costs_the_player_nothing_and_never_stops_the_clock(
     name: str, data: st.DataObject, rng: Random

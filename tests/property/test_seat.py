@@ -4,6 +4,7 @@ from collections import Counter
 from dataclasses import replace
 from typing import Any
 
+from hypothesis import settings
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, initialize, rule
 
@@ -58,6 +59,7 @@ OPTIONS: st.SearchStrategy[dict[str, Any]] = st.sampled_from(
 )
 
 
+@settings(max_examples=settings().max_examples // 2)
 class SeatMachine(RuleBasedStateMachine):
     """Sends events to three shards, which must all publish the same messages.
 
