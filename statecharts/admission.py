@@ -15,6 +15,7 @@ from zlib import crc32
 from msgspec import json
 from msgspec.structs import replace
 
+from statecharts import ownership
 from statecharts.base import money
 from statecharts.base.digests import digest64
 from statecharts.base.states import (
@@ -67,7 +68,7 @@ class Admission(Enum):
 
     SESSION_RECORDED = "the session's status is recorded", None
     AWAY_STATUS_RECORDED = "a turn is decided immediately while its player is marked away", None
-    CARD_CHOSEN = "the player's latest choice replaces any earlier one", None
+    CARD_CHOSEN = "the latest choice of a card that the player holds applies", None
     CARD_CHOSEN_IN_ADVANCE = "the choice is stored until that hand's discard starts", None
     EXTENSION_BEFORE_START = "the extension is stored until its turn starts", None
     CLOSED_BEFORE_START = "that turn has not started, and will not be opened", None
@@ -427,8 +428,10 @@ def _update_sessions(step: Step) -> Sessions:
 
 def _update_session(step: Step, data: payloads.SessionPayload) -> Sessions:
     seat, id_, player = step.seat, digest64(data.session_id), digest64(data.player_id)
-    known = next((item for item in seat.sessions if (item.id, item.player) == (id_, player)), None)
-    session = known or Session(id_, player, step.source)
+    user = ownership.session_user(step.event)
+    named = (item for item in seat.sessions if (item.id, item.player) == (id_, player))
+    known = next((item for item in named if ownership.is_own(item, user)), None)
+    session = known or Session(id_, player, step.source, user=user)
     if isinstance(data, payloads.PlayerDisconnected):
         reason, trace = data.reason if data.reason in DISCONNECT_REASONS else None, step.event.trace
         end = SessionEnd(step.date, step.at, reason, trace.parent if trace else None)
@@ -480,6 +483,7 @@ def _mark_back(step: Step, player: int) -> bool:
 
 
 def _admit_choice(step: Step) -> Admission:
+    """Admit `card.chosen`. Only for the turn's engine may the result depend on the cards."""
     chosen, seat, turn = step.payload(payloads.CardChosen), step.seat, step.seat.turn
     choice = _as_choice(step, chosen, chosen.card)
     if choice.hand in step.table.ended_hands:
@@ -494,13 +498,15 @@ def _admit_choice(step: Step) -> Admission:
     if is_current:
         if seat.state not in OPEN_STATES:
             return Admission.TURN_CLOSED
-        _validate_card(step, chosen.card, step.turn.cards)
-    if choice in seat.choices or (is_current and _has_later_choice(step)):
+        if step.event.source == step.turn.engine:
+            _validate_card(step, chosen.card, step.turn.cards)
+    if any(replace(item, players=choice.players) == choice for item in seat.choices):
         return Admission.DUPLICATE
     seat.choices = (*seat.choices, choice)[-MAX_CHOICES:]
     if not is_current:
         return Admission.CARD_CHOSEN_IN_ADVANCE
-    step.turn.choice = choice
+    if choice.card in (None, *step.turn.cards) and not _has_later_choice(step):
+        step.turn.choice = choice
     return Admission.CARD_CHOSEN
 
 
@@ -520,7 +526,7 @@ def choice_at_start(step: Step, start: payloads.DiscardTurn) -> Choice | None:
 
 
 def _valid_choices(step: Step) -> list[Choice]:
-    """Return the stored choices that are for the open discard and name a card that is held."""
+    """Return the stored choices that are for the open discard and its player's cards."""
     turn = step.turn
     return [
         choice
@@ -529,6 +535,7 @@ def _valid_choices(step: Step) -> list[Choice]:
         and choice.hand == digest64(turn.hand_id)
         and choice.turn in (None, digest64(turn.turn_id))
         and choice.card in (None, *turn.cards)
+        and (choice.players is None or step.seat.player in choice.players)
     ]
 
 
@@ -542,7 +549,8 @@ def _as_choice(
     step: Step, data: payloads.CardChosen | payloads.DiscardTurn, card: str | None
 ) -> Choice:
     turn = None if data.turn_id is None else digest64(data.turn_id)
-    return Choice(digest64(data.hand_id), turn, card, step.source, step.date)
+    players = ownership.represented_players(step.event, step.table, step.seat)
+    return Choice(digest64(data.hand_id), turn, card, step.source, step.date, players)
 
 
 def _validate_card(step: Step, card: str | None, held: tuple[str, ...]) -> None:

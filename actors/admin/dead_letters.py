@@ -83,8 +83,8 @@ _REMEDIES: Mapping[RejectionCode, str] = {
         "Stop the engine from starting turns for players with no chips, then drop these."
     ),
     RejectionCode.FORBIDDEN_PUBLISHER: (
-        "Check the broker user in each message's detail. If it should be allowed, add it to"
-        " SEATWARDEN_PUBLISHERS, restart the workers and redrive. Otherwise drop these."
+        "Check the broker user in each message's detail. If it should be allowed, correct its"
+        " source or SEATWARDEN_PUBLISHERS, or claim the table, and redrive. Otherwise drop these."
     ),
     RejectionCode.FAILED: (
         "Report this internal error with the worker log. Redrive these once it is fixed."

@@ -172,7 +172,8 @@ def _event_row(entry: Entry, data: TurnData) -> _Row:
     name = entry["type"] or "message"
     label = "Action applied" if name == "turn.acted" else _humanize(name)
     if entry["verdict"] == "refused":
-        details = f"{name} ({entry['code']}): {entry['reason']}"
+        sender = f" from user {entry['user']}" if "user" in entry else ""
+        details = f"{name}{sender} ({entry['code']}): {entry['reason']}"
         return _Row(entry["arrival"], "Rejected", details, "yellow")
     if entry["verdict"] == "ignored":
         return _Row(entry["arrival"], "Ignored", name, "dim")
@@ -198,7 +199,7 @@ def _describe_payload(event_type: str, payload: Payload) -> Iterator[str]:
         case "turn.extended":
             yield f"by {payload['seconds']:g} s"
         case "card.chosen":
-            yield payload.get("card", "for another discard") or "choice withdrawn"
+            yield payload.get("card", "not a card of this discard") or "choice withdrawn"
         case "player.connected" | "player.disconnected":
             yield f"session {payload['session_id']}"
             if payload.get("sole"):

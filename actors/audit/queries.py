@@ -17,10 +17,12 @@ from actors.audit.facts import ACKNOWLEDGED, Decision, Event, find_ending
 from actors.audit.schema import Kind, players, records, state
 from actors.shard.late_reports import LateReportIndex
 from statecharts.base.formatting import escape_unprintable
-from statecharts.base.time import to_rfc3339
+from statecharts.base.states import Trigger
+from statecharts.base.time import from_rfc3339, to_rfc3339
 
 Condition = sa.ColumnElement[bool]
 _ID_FIELDS = ("turn", "hand", "player", "table")
+HIDDEN_CARD = "[hidden until the hand ends]"
 _MAX_GAPS_SHOWN = 10
 _MAX_REFUSALS_SHOWN = 5
 _other = records.alias("other")
@@ -122,6 +124,8 @@ def find_turns(
 ) -> Page:
     """Return the most complete record of each selected turn, with any late report merged in.
 
+    Here and in `find_decisions`, cards are `HIDDEN_CARD` until the hand has ended.
+
     Args:
         db: The transaction.
         turns: The filter. A turn's time is when it closed or, until then, when it was decided.
@@ -173,6 +177,14 @@ def find_moved_deadlines(db: sa.Connection, turns: TurnFilter, limit: int) -> li
     """Return up to `limit` state changes in which an outage moved a deadline, newest first."""
     rows = db.execute(_select(Kind.MOVED_DEADLINE).where(*turns.conditions()).limit(limit))
     return load_bodies(db, [row.body for row in rows])
+
+
+def describe_takeovers(db: sa.Connection, turns: TurnFilter) -> list[str]:
+    """Describe the latest takeovers, if the filter selects a table and not a part of it."""
+    query = _select(Kind.TAKEOVER).where(*turns.conditions()).limit(_MAX_REFUSALS_SHOWN)
+    line = "At {0}, user {user} ({source}) took over table {table_id} from user {previous_user}."
+    events = load_bodies(db, [row.body for row in db.execute(query)])
+    return [escape_unprintable(line.format(item["time"], **item["data"])) for item in events[::-1]]
 
 
 def describe_refusals(db: sa.Connection, turns: TurnFilter) -> list[str]:
@@ -227,4 +239,28 @@ def _load(
     events, reports = load_bodies(db, filter(None, (body, history, late_report))), LateReportIndex()
     if late_report:
         reports.update([events.pop()])
+    for event in events:
+        _hide_cards(db, event["data"])
     return reports, events
+
+
+def _hide_cards(db: sa.Connection, data: Event) -> None:
+    """Replace the cards in a history or a decision, unless its hand is known to have ended."""
+    places = [(data, "card")] if "card" in data else []
+    for entry in data.get("entries", ()):
+        payload = entry.get("payload", {})
+        places += [
+            (item, key) for item, key in ((entry, "card"), (payload, "chosen")) if key in item
+        ]
+        if (
+            entry.get("type") == Trigger.CARD_CHOSEN
+        ):  # Without a card, it named one that is not held.
+            places.append((payload, "card"))
+    if not places:
+        return
+    # An engine may have used the hand's id before.
+    since = from_rfc3339(data.get("started_at") or data["deadline"])
+    hand = TurnFilter(table=data["table_id"], hand=data["hand_id"], since=since)
+    if db.execute(_select(Kind.HAND_END).where(*hand.conditions()).limit(1)).first() is None:
+        for item, key in places:
+            item[key] = HIDDEN_CARD

@@ -10,7 +10,7 @@ import sqlalchemy as sa
 from actors.audit.chain import Record, find_players
 from actors.audit.facts import Event, extract_facts
 from actors.audit.schema import Kind, records
-from actors.shard import audit_messages, late_reports, shadow, timeline
+from actors.shard import audit_messages, late_reports, shadow, table_records, timeline
 from statecharts.base.digests import digest128
 from statecharts.base.states import Trigger
 from statecharts.base.time import from_rfc3339
@@ -20,6 +20,8 @@ _KINDS = {
     timeline.TYPE: Kind.TURN,
     late_reports.TYPE: Kind.LATE_REPORT,
     shadow.TYPE: Kind.COMPARISON,
+    table_records.TAKEOVER: Kind.TAKEOVER,
+    table_records.HAND_END: Kind.HAND_END,
     audit_messages.POLICY_TYPE: Kind.POLICY,
     "seatwarden.decision.made.v1": Kind.DECISION,
     "seatwarden.seat.changed.v1": Kind.MOVED_DEADLINE,
@@ -52,6 +54,8 @@ _REQUIRED: dict[Kind, dict[str, type]] = {
     Kind.REFUSAL: {"turn_id": str, "code": str, "detail": str},
     Kind.POLICY: {"name": str, "digest": str, "text": str},
     Kind.STORM: {"policy": dict, "one_of_them": str},
+    Kind.TAKEOVER: {"table_id": str, "user": str, "previous_user": str, "source": str},
+    Kind.HAND_END: {"table_id": str, "hand_id": str},
 }
 _INTEGERS = {column.name for column in records.c if isinstance(column.type, sa.Integer)}
 MALFORMED = (AttributeError, LookupError, TypeError, ValueError)
@@ -81,7 +85,9 @@ def to_record(event: Event, now: int = 0) -> Record | None:
             raise TypeError(f"{name} must be of type {expected.__name__}")
     time = now if kind is Kind.POLICY else from_rfc3339(event["time"])
     row: dict[str, Any] = {"id": event["id"], "time": time}
-    if kind not in {Kind.POLICY, Kind.STORM}:
+    if kind in {Kind.TAKEOVER, Kind.HAND_END}:
+        row |= {name: data.get(name) for name in _IDS}
+    elif kind not in {Kind.POLICY, Kind.STORM}:
         row |= {name: data.get(name) for name in _IDS} | extract_facts(event)
         row["turn_key"] = digest128(row["table_id"], row["seat"], row["hand_id"], row["turn_id"])
     row |= _own_columns(kind, data)

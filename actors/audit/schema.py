@@ -22,6 +22,8 @@ class Kind(StrEnum):
     MOVED_DEADLINE = "moved_deadline"
     REFUSAL = "refusal"
     STORM = "storm"
+    TAKEOVER = "takeover"
+    HAND_END = "hand_end"
     POLICY = "policy"
     GAP = "gap"
     UNREADABLE = "unreadable"

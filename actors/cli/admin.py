@@ -35,6 +35,7 @@ from actors.cli.connection import (
 from actors.cli.settings import SettingsError, describe_unknown_variables, load_settings
 from actors.policy import PolicyError
 from actors.worker import layout
+from actors.worker.permissions import PERMISSIONS
 from actors.worker.telemetry.logs import create_logger
 from statecharts.base.formatting import escape_unprintable
 from statecharts.base.time import to_rfc3339
@@ -148,13 +149,24 @@ def _add_backends(role: Producer, sources: list[str], amqp_url: str | None) -> N
     if not all(0 < len(source) <= MAX_STRING_LENGTH and source.isprintable() for source in sources):
         exit_with_error(f"a source needs 1 to {MAX_STRING_LENGTH} printable characters", EXIT_USAGE)
 
+    settings = require_settings(amqp_url)
+    if publishers := settings.options.publishers:
+        needed = PERMISSIONS[role]
+        for source in sources:
+            if needed not in publishers.permissions_of(publishers.owner_of(source)):
+                exit_with_error(
+                    f"no user with the permission {needed} owns the source {source};"
+                    " name it /USER/NAME, or check the prefixes in SEATWARDEN_PUBLISHERS",
+                    EXIT_USAGE,
+                )
+
     async def add(connection: Connection) -> None:
         for source in sources:
             required = topology.backend_topology(role, source)
             created = await layout.declare_missing(connection, required)
             typer.echo(f"{'created' if created else 'found'} and bound {required.queues[0].name}")
 
-    run_on_broker(require_settings(amqp_url), add)
+    run_on_broker(settings, add)
 
 
 def shards(amqp_url: AmqpOption = None, *, as_json: JsonOption = False) -> None:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import re
 from collections import Counter
 from collections.abc import AsyncIterator, Iterable, Mapping
 from contextlib import asynccontextmanager
@@ -47,9 +48,11 @@ DESCRIPTIONS = {
     "hand-id-reused": "A new turn had the hand id of a hand that had ended.",
     "out-of-order": "A turn was dated before the seat's latest turn or the player's departure.",
     "no-decision-to-make": "A turn was opened for a player who has no chips to act with.",
-    "forbidden-publisher": "The publisher is not permitted to send this event type.",
+    "forbidden-publisher": "The publisher lacks the permission, or does not own the target.",
     "failed": "The event could not be processed because of an internal error.",
 }
+WITHHELD = "This message may contain cards. Use `seatwarden dead-letters show` to read it."
+_MAY_HAVE_CARDS = re.compile("card|chosen|base64", re.IGNORECASE)
 Id = Annotated[str, Field(min_length=1, max_length=256)]
 
 
@@ -223,5 +226,10 @@ def _describe_letter(letter: DeadLetter, now: int) -> Json:
         "redriven": letter.redriven,
         "first_rejected": letter.first_rejected or None,
         "expected_rejection": predict_rejection(letter, now),
-        "body": letter.body[:MAX_BODY_BYTES].decode(errors="replace"),
+        "body": _describe_body(letter.body[:MAX_BODY_BYTES].decode(errors="replace")),
     }
+
+
+def _describe_body(text: str) -> str:
+    """Withhold a body that may contain cards. It may be malformed, so they cannot be cut out."""
+    return WITHHELD if _MAY_HAVE_CARDS.search(text.replace("\0", "")) else text

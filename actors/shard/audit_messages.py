@@ -1,6 +1,6 @@
 """The audit stream's messages: gzip-compressed JSON arrays of CloudEvents.
 
-A message holds the outputs, turn histories, late reports and comparisons of one commit. It starts
+A message holds the outputs, turn histories and other audit records of one commit. It starts
 with the text of every policy that they name, so it stays complete when older messages expire.
 """
 
@@ -17,9 +17,7 @@ import yaml
 
 from actors.broker.topology import AUDIT, DECISIONS, MAX_MESSAGE_BYTES
 from actors.broker.transport import Message
-from actors.shard.late_reports import LateReport
-from actors.shard.shadow import Comparison
-from actors.shard.timeline import Timeline
+from actors.shard.shard import AuditRecord
 from statecharts.messages.outputs import SOURCE
 from statecharts.policies.policy import Policy
 
@@ -33,9 +31,7 @@ _GZIP_LEVEL = 3
 """Much faster than the default, which matters in a storm, for up to a fifth more bytes."""
 
 
-def collect(
-    outgoing: Iterable[Message], turns: Iterable[Timeline | LateReport | Comparison]
-) -> list[Any]:
+def collect(outgoing: Iterable[Message], turns: Iterable[AuditRecord]) -> list[Any]:
     """Return a commit's CloudEvents. A decision is included even if its history was lost."""
     # Binding the stream to the exchange instead of copying the outputs would make every decision
     # routable, and so hide a missing engine queue.

@@ -54,6 +54,8 @@ class EventEntry(_Entry, frozen=True):
     presence: Presence | None
     """For a connection event, the player's presence afterwards."""
     payload: Payload
+    user: str | None = None
+    """The broker user that published the event, if known."""
 
 
 class TransitionEntry(_Entry, frozen=True):

@@ -87,6 +87,8 @@ class LateReport(NamedTuple):
     gateway: str
     disconnected_at: int
     missed: Missed
+    user: str | None = None
+    """The broker user that published the report, if known."""
 
     @property
     def id(self) -> str:
@@ -115,6 +117,7 @@ class LateReport(NamedTuple):
                 "gateway": self.gateway,
                 "disconnected_at": to_rfc3339(self.disconnected_at),
                 "missed": self.missed,
+                **({} if self.user is None else {"user": self.user}),
             },
         }
 

@@ -83,7 +83,7 @@ def record_rejection(
         payload = _recorded_payload(event, history, ())
         known = _header(event, at, min(event.timestamp, at))
         entry = EventEntry(*known, "refused", None, rejection.detail, code, None, payload)
-    actor.history = history.add(entry)
+    actor.history = history.add(replace(entry, user=identity.user))
 
 
 def record_abandoned(actor: SeatActor, before: Seat, notice: TurnUncovered) -> Timeline | None:
@@ -189,7 +189,7 @@ def _find_late_reports(actor: SeatActor, outcome: Outcome) -> Iterator[LateRepor
             remaining.append(timeout)
             continue
         report = outcome.at, timeout, event.name.value, event.gateway, end.date, timeout.missed(end)
-        yield LateReport(seat.table_id, seat.number, *report)
+        yield LateReport(seat.table_id, seat.number, *report, event.user)
     actor.timeouts = tuple(remaining)
 
 
@@ -221,6 +221,7 @@ def _event_entry(event: Event, outcome: Outcome, history: TurnHistory) -> EventE
         code=None,
         presence=presence,
         payload=_recorded_payload(event, history, turn.cards if turn else ()),
+        user=event.user,
     )
 
 

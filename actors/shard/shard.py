@@ -13,7 +13,7 @@ from typing import Literal, NamedTuple
 
 from msgspec import Struct
 
-from actors.shard import recorder
+from actors.shard import recorder, table_records
 from actors.shard.gateways import MAX_GATEWAYS, GatewayMonitor
 from actors.shard.history import empty_history
 from actors.shard.late_reports import LateReport
@@ -23,8 +23,9 @@ from actors.shard.shadow import Comparison
 from actors.shard.snapshots import SeatKey, ShardSnapshot
 from actors.shard.store import SWEEP_INTERVAL, DeadlineQueue, Seats, SeatStore, Tables
 from actors.shard.storms import DISCONNECT_TRIGGERS, StormDetector
+from actors.shard.table_records import TableRecord
 from actors.shard.timeline import Timeline
-from statecharts import machine
+from statecharts import machine, ownership
 from statecharts.admission import Admission
 from statecharts.base.digests import digest64
 from statecharts.base.states import OPEN_STATES, State, Trigger
@@ -80,7 +81,8 @@ class GatewayExpired(NamedTuple):
     source: str
 
 
-Observation = Outcome | Timeline | LateReport | Comparison | GatewayExpired | Exception
+AuditRecord = Timeline | LateReport | Comparison | TableRecord
+Observation = Outcome | AuditRecord | GatewayExpired | Exception
 """A step, an audit record that it completed, an expiry or an internal error."""
 
 
@@ -173,13 +175,17 @@ class Shard:
         return EventResult(Verdict.APPLIED, outputs)
 
     def query(self, event: Event, at: int, *, with_decisions: bool = True) -> TableState:
-        """Return the reply to `table.query`. Nothing changes."""
-        table = self._store.tables.get(event.table_id)
+        """Return the reply to `table.query`. Nothing changes.
+
+        A decision can name a card, so only the table's owner gets it.
+        """
+        table = self._store.table_state(event.table_id)
+        with_decisions = with_decisions and ownership.acts_as_owner(event, table)
         seats = tuple(
             describe_seat(actor.seat, self._context(event.table_id), with_decision=with_decisions)
             for actor in self._store.affected_actors(event)
         )
-        paused = table is not None and table.state.paused_at is not None
+        paused = table.paused_at is not None
         return TableState(at=at, table_id=event.table_id, seat=None, paused=paused, seats=seats)
 
     def fire(
@@ -267,6 +273,9 @@ class Shard:
                 return Admission.DUPLICATE
             if not was_down:
                 return None
+        named = None if event.seat is None else self._store.actor((event.table_id, event.seat))
+        table = self._store.table_state(event.table_id)
+        ownership.check(event, table, named.seat if named else None)
         policy = self._resolve_policy(event)
         actors = self._store.register_arrival(event, arrival)
         if not self._update_shared_state(event, arrival):
@@ -282,12 +291,23 @@ class Shard:
         admissions = self._step_all(actors, event, arrival, outputs, policy)
         if None in admissions:
             raise _failure(event)
-        if event.table_id and event.timestamp > arrival:
-            table = self._store.tables[event.table_id].state
-            self._store.update_table(event.table_id, table.remember(event, arrival))
+        if event.table_id:
+            self._finish_table(event, arrival, admissions)
         if event.name is Trigger.PLAYER_CONNECTED and admissions != [Admission.DUPLICATE]:
             self.gateways.record_connect(event.source, arrival, self.outages)
         return None if event.seat is None else admissions[0]
+
+    def _finish_table(self, event: Event, arrival: int, admissions: list[Admission | None]) -> None:
+        """Record in a table's state, and in the audit stream, what an accepted event implies."""
+        before = self._store.table_state(event.table_id)
+        table = ownership.record_owner(event, before.remember(event, arrival))
+        if event.seat is None or admissions == [Admission.TURN_STARTED]:
+            table = table_records.follow_hand(table, event, arrival)
+        if table is not before:
+            self._store.update_table(event.table_id, table)
+            if self._histories != "none":
+                for record in table_records.find_records(before, table, event, arrival):
+                    self.observer(record)
 
     def _update_shared_state(self, event: Event, arrival: int) -> bool:
         """Apply an event to table or gateway state. Return False if it is known to be redundant."""
@@ -530,6 +550,7 @@ def build_rejection_notice(
         recipient=identity.source,
         refused_source=identity.source,
         refused_id=identity.id,
+        refused_user=identity.user,
         hand_id=identity.hand_id,
         turn_id=identity.turn_id,
         player_id=identity.player_id,

@@ -61,6 +61,11 @@ class SeatStore:
         entry = self.tables.get(key[0])
         return entry.seats.get(key[1]) if entry else None
 
+    def table_state(self, table_id: str) -> Table:
+        """Return a table's state, which is that of a new table if it is unknown."""
+        entry = self.tables.get(table_id)
+        return entry.state if entry else _NEW_TABLE
+
     def affected_actors(self, event: Event) -> list[SeatActor]:
         """Return the existing actors that an event affects, ordered by table and seat."""
         if not event.table_id:

@@ -144,6 +144,7 @@ def _encode_event(entry: EventEntry) -> dict[str, Any]:
         "type": entry.name,
         "id": entry.id,
         "source": entry.source,
+        **({} if entry.user is None else {"user": entry.user}),
         "time": _optional_time(entry.timestamp),
         "arrival": to_rfc3339(entry.arrival),
         "effective_time": to_rfc3339(entry.effective_time),

@@ -242,7 +242,7 @@ class Lease:
             None if is_new else restored.last_heartbeat,
             restored.changes.watermark,
         )
-        self._owner = Owner(context.name, clock.now())
+        self._owner = Owner(context.name, clock.now(), context.options.publishers is not None)
         self._is_restored = True
 
     async def _loop(self, release: asyncio.Event, on_live: Callable[[], None]) -> None:

@@ -25,6 +25,7 @@ class Mailbox:
         self.urgent = asyncio.Event()
         """Set by a tick, a query or a full batch, none of which waits for the commit interval."""
         self._full_batch = min(options.commit_batch_size, options.prefetch - options.max_retained)
+        self._publishers = options.publishers
         self._received: deque[Delivery] = deque()
 
     def __len__(self) -> int:
@@ -32,6 +33,8 @@ class Mailbox:
 
     def put(self, delivery: Delivery) -> None:
         """Append a delivery."""
+        if self._publishers is not None:
+            delivery = self._publishers.drop_untrusted_headers(delivery)
         delivery = truncate_oversized(delivery)
         self._received.append(delivery)
         self.wakeup.set()

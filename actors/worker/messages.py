@@ -15,7 +15,7 @@ from statecharts.messages.errors import EventRejectedError
 from statecharts.messages.outputs import Output, SeatChanged
 
 REROUTED = "seatwarden-rerouted"
-"""Header that marks a rerouted event, so that it is never rerouted twice."""
+"""Header that marks a rerouted event, which is rejected if it reaches the wrong shard again."""
 REDRIVEN = "seatwarden-redriven"
 """Header with the number of times an event was redriven from the dead-letter queue."""
 FIRST_REJECTED = "seatwarden-first-refused"

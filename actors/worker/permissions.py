@@ -1,120 +1,169 @@
-"""Authorization of events by the broker user that published them.
+"""Which event types and sources a broker user may publish. `statecharts.ownership` does the rest.
 
 RabbitMQ rejects a message whose `user_id` is not the connection's user, so that property can be
 trusted. A republished event (rerouted, split from a batch or redriven) names its original publisher
-in a header. The header is trusted only from the service's own user and from users with the `relays`
-permission, so republishing neither adds nor removes permissions.
+in a header. The service's headers are trusted only from its own user and from users with the
+`relays` permission, so republishing neither adds nor removes permissions.
 """
 
 from collections.abc import Mapping
 from dataclasses import dataclass
-from enum import StrEnum
+from fnmatch import fnmatchcase
+
+from msgspec.structs import replace
 
 from actors.broker.transport import ORIGINAL_PUBLISHER_HEADER, Delivery
 from statecharts.messages.errors import EventRejectedError, RejectionCode
-from statecharts.messages.events import Event
+from statecharts.messages.events import Event, Permission
 from statecharts.messages.payloads import Producer
 
-EXAMPLE = "engine:turns,gateway:sessions,operator:relays"
-
-
-class Permission(StrEnum):
-    """A category of events that a broker user may publish."""
-
-    TURNS = "turns"
-    """Turn, hand, seat and table events."""
-    SESSIONS = "sessions"
-    """Connects, disconnects, and gateway heartbeats and resets."""
-    RELAYS = "relays"
-    """Other users' events, as republished by `dead-letters redrive` and `reshard`."""
-
-
-_PERMISSIONS = {Producer.ENGINE: Permission.TURNS, Producer.GATEWAY: Permission.SESSIONS}
+EXAMPLE = "engine:turns@/engines/,gateway:sessions@/gateways/,operator:relays"
+PERMISSIONS = {Producer.ENGINE: Permission.TURNS, Producer.GATEWAY: Permission.SESSIONS}
 """The permission needed to publish each producer's events."""
+_HEADER_PREFIX = "seatwarden-"
 
 
 @dataclass(frozen=True)
 class Publishers:
-    """The permissions of each broker user."""
+    """The permissions and sources of each broker user."""
 
     allowed: Mapping[str, frozenset[Permission]]
+    """By user name, or by a pattern in which `*` matches any text."""
+    prefixes: Mapping[str, str]
+    """The user that owns the sources with each prefix. No prefix starts with another."""
     service_user: str
     """The worker's own broker user, which may always relay."""
 
+    def permissions_of(self, user: str | None) -> frozenset[Permission]:
+        """Return the permissions of a user's own entry, or else of the first matching pattern."""
+        if user is None:
+            return frozenset()
+        if user in self.allowed:
+            return self.allowed[user]
+        matches = (granted for name, granted in self.allowed.items() if fnmatchcase(user, name))
+        return next(matches, frozenset())
+
+    def owner_of(self, source: str) -> str:
+        """Return the user that a source belongs to, or an empty string if there is none.
+
+        >>> publishers = parse_publishers(EXAMPLE, "seatwarden")
+        >>> [publishers.owner_of(name) for name in ("/engines/1", "/engine-blue/1", "urn:1")]
+        ['engine', 'engine-blue', '']
+        """
+        for prefix, user in self.prefixes.items():
+            if source.startswith(prefix):
+                return user
+        return source.split("/")[1] if source.startswith("/") else ""
+
+    def is_relay(self, user: str | None) -> bool:
+        """Return whether a user may republish events for others."""
+        return user == self.service_user or Permission.RELAYS in self.permissions_of(user)
+
+    def drop_untrusted_headers(self, delivery: Delivery) -> Delivery:
+        """Remove the service's own headers from a delivery, unless a relay published it."""
+        if not delivery.headers or self.is_relay(delivery.user):
+            return delivery
+        headers = delivery.headers.items()
+        kept = {name: value for name, value in headers if not name.startswith(_HEADER_PREFIX)}
+        return replace(delivery, headers=kept)
+
     def principal(self, delivery: Delivery) -> str | None:
         """Return the original publisher, or None if the message has no `user_id`."""
-        user = delivery.user
-        if user is None or not (
-            user == self.service_user or Permission.RELAYS in self.allowed.get(user, ())
-        ):
-            return user
         original = delivery.headers.get(ORIGINAL_PUBLISHER_HEADER)
-        return user if original is None else str(original)
+        is_relayed = original is not None and self.is_relay(delivery.user)
+        return str(original) if is_relayed else delivery.user
 
-    def is_engine(self, delivery: Delivery) -> bool:
-        """Return whether the original publisher has the permission `turns`."""
-        return Permission.TURNS in self.allowed.get(self.principal(delivery) or "", ())
-
-    def check(self, event: Event, delivery: Delivery) -> None:
-        """Check that the event's original publisher may publish it.
+    def authorize(self, event: Event, delivery: Delivery) -> Event:
+        """Return an event with the name and the permissions of its original publisher.
 
         Raises:
-            EventRejectedError: With the code `forbidden-publisher`, if it may not.
+            EventRejectedError: With the code `forbidden-publisher`, if that user may not publish
+                the event's type, or does not own its source or the gateway that it resets.
         """
-        principal = self.principal(delivery)
-        needed = {_PERMISSIONS[producer] for producer in event.type.producers}
-        if principal is not None and needed & self.allowed.get(principal, frozenset()):
-            return
-        requirement = f"{event.name} requires the permission {' or '.join(sorted(needed))}"
-        if principal is None:
-            problem = "the message has no user_id: set it to your broker user name"
-        elif principal in self.allowed:
-            problem = f"user {principal!r} only has {' and '.join(sorted(self.allowed[principal]))}"
-        else:
-            problem = f"user {principal!r} is not listed in SEATWARDEN_PUBLISHERS"
-        raise EventRejectedError(
-            RejectionCode.FORBIDDEN_PUBLISHER, f"{problem}; {requirement}", event.identity
-        )
+        user = self.principal(delivery)
+        granted = self.permissions_of(user)
+        if problem := self._find_problem(event, user, granted):
+            raise EventRejectedError(RejectionCode.FORBIDDEN_PUBLISHER, problem, event.identity)
+        return replace(event, user=user, permissions=granted)
+
+    def _find_problem(
+        self, event: Event, user: str | None, granted: frozenset[Permission]
+    ) -> str | None:
+        if user is None:
+            return "the message has no user_id: set it to your broker user name"
+        if not granted:
+            return f"user {user!r} is not listed in SEATWARDEN_PUBLISHERS"
+        needed = {PERMISSIONS[producer] for producer in event.type.producers}
+        if not needed & granted:
+            return (
+                f"user {user!r} only has {' and '.join(sorted(granted))};"
+                f" {event.name} requires the permission {' or '.join(sorted(needed))}"
+            )
+        for source in (event.source, event.gateway):
+            if self.owner_of(source) != user:
+                prefix = self._prefix_of(user) or f"/{user}/"
+                return f"user {user!r} does not own the source {source!r}; use {prefix}NAME"
+        return None
+
+    def _prefix_of(self, user: str) -> str | None:
+        return next((prefix for prefix, owner in self.prefixes.items() if owner == user), None)
 
     def __str__(self) -> str:
         """Return the permissions in the format of `SEATWARDEN_PUBLISHERS`."""
-        return ",".join(
-            f"{user}:{'+'.join(sorted(granted))}" for user, granted in self.allowed.items()
-        )
+        entries = []
+        for user, granted in self.allowed.items():
+            prefix = self._prefix_of(user)
+            entries.append(f"{user}:{'+'.join(sorted(granted))}{f'@{prefix}' if prefix else ''}")
+        return ",".join(entries)
 
 
 def parse_publishers(text: str, service_user: str) -> Publishers:
     """Parse the `SEATWARDEN_PUBLISHERS` setting.
 
-    >>> str(parse_publishers("engine:turns, backend:turns+sessions", "seatwarden"))
-    'engine:turns,backend:sessions+turns'
+    >>> str(parse_publishers("engine:turns@/engines/, backend-*:turns+sessions", "seatwarden"))
+    'engine:turns@/engines/,backend-*:sessions+turns'
 
     Args:
-        text: Comma-separated `user:permission` entries. Join several permissions with `+`.
+        text: Comma-separated `user:permission` entries. Join several permissions with `+`. A user
+            owns the sources under `/<user>/`, and those with a prefix that is appended after `@`.
         service_user: The user in the worker's broker URL.
 
     Raises:
-        ValueError: If an entry is malformed or repeated, the service user has a permission other
-            than `relays`, or no user has `turns` or no user has `sessions`.
+        ValueError: If an entry is malformed or repeated, prefixes overlap, the service user has a
+            permission other than `relays`, or no user has `turns` or no user has `sessions`.
     """
     allowed: dict[str, frozenset[Permission]] = {}
+    prefixes: dict[str, str] = {}
     for entry in text.split(","):
-        user, colon, names = entry.strip().rpartition(":")
+        grant, at, path = entry.strip().partition("@/")
+        user, colon, names = grant.rpartition(":")
         user = user.rstrip()
         if not colon or not user:
             raise ValueError(f"{entry.strip()!r} must be user:permission, for example {EXAMPLE}")
         if user in allowed:
             raise ValueError(f"user {user!r} is listed twice: join its permissions with +")
         allowed[user] = frozenset(_parse_permission(user, name) for name in names.split("+"))
-    if forbidden := allowed.get(service_user, frozenset()) - {Permission.RELAYS}:
+        if at:
+            _check_prefix(user, f"/{path}", prefixes)
+            prefixes[f"/{path}"] = user
+    publishers = Publishers(allowed, prefixes, service_user)
+    if forbidden := publishers.permissions_of(service_user) - {Permission.RELAYS}:
         raise ValueError(
             f"user {service_user!r} is the service's own user (in SEATWARDEN_AMQP_URL) and cannot"
             f" have {' or '.join(sorted(forbidden))}: use separate users for engines and gateways"
         )
-    for required in (Permission.TURNS, Permission.SESSIONS):
+    for required in PERMISSIONS.values():
         if not any(required in granted for granted in allowed.values()):
             raise ValueError(f"no user has the permission {required}: grant it to at least one")
-    return Publishers(allowed, service_user)
+    return publishers
+
+
+def _check_prefix(user: str, prefix: str, others: Mapping[str, str]) -> None:
+    if "*" in user:
+        raise ValueError(f"the pattern {user!r} cannot own {prefix}: a source has one user")
+    for other, owner in others.items():
+        if prefix.startswith(other) or other.startswith(prefix):
+            raise ValueError(f"the sources of {owner!r} and {user!r} overlap: change a prefix")
 
 
 def _parse_permission(user: str, name: str) -> Permission:

@@ -6,6 +6,7 @@ passed in, which are in microseconds since the epoch.
 
 from collections import OrderedDict, defaultdict
 from collections.abc import Callable, Iterable
+from dataclasses import replace
 from functools import partial
 from hashlib import blake2b
 
@@ -13,12 +14,13 @@ from msgspec import structs
 from prometheus_client import Counter
 from structlog.typing import FilteringBoundLogger
 
-from actors.broker.slots import BROADCAST_KEY, SLOTS, is_routed_correctly
+from actors.broker.slots import BROADCAST_KEY, SLOTS, is_routed_correctly, slot_of
 from actors.broker.topology import is_probe
 from actors.broker.transport import Delivery, Message
 from actors.shard.late_reports import LateReport
 from actors.shard.shadow import Comparison
 from actors.shard.shard import (
+    AuditRecord,
     EventResult,
     GatewayExpired,
     Observation,
@@ -27,6 +29,7 @@ from actors.shard.shard import (
     build_rejection_notice,
 )
 from actors.shard.spans import SpanCollector
+from actors.shard.table_records import TAKEOVER, TableRecord
 from actors.shard.timeline import Timeline
 from actors.worker import messages, replies, ticks
 from actors.worker.journal import Record
@@ -94,7 +97,7 @@ class DeliveryProcessor:
         )
         self.shard.restore(restored.changes)
         self.spans = spans
-        self.audit: list[Timeline | LateReport | Comparison] = []
+        self.audit: list[AuditRecord] = []
         """Audit records. The caller commits them and clears the list."""
         self._slots = slots
         self.last_heartbeat = restored.last_heartbeat
@@ -197,7 +200,8 @@ class DeliveryProcessor:
     def is_suspect(self, delivery: Delivery) -> bool:
         """Return whether a delivery is unprocessed and may have crashed previous owners."""
         count = delivery.headers.get("x-delivery-count")
-        if not isinstance(count, int) or count < POISON_DELIVERY_COUNT:
+        # Until the first redelivery, this header is whatever the publisher sent.
+        if not delivery.redelivered or not isinstance(count, int) or count < POISON_DELIVERY_COUNT:
             return False
         return not ticks.is_tick(delivery) and self._key(delivery) not in self._recent_keys
 
@@ -249,7 +253,9 @@ class DeliveryProcessor:
             (counter.labels(*labels) if labels else counter).inc(amount)
         self._pending_counts.clear()
         for decision in self._pending_decisions:
-            labels = decision.rule, decision.action, decision.policy.name
+            # A discard's rule would tell a gateway whether the player held the card that it sent.
+            rule = decision.action if decision.card else decision.rule
+            labels = rule, decision.action, decision.policy.name
             self._metrics.decisions.labels(*labels).inc()
             self._metrics.lateness_until_made.observe(decision.late_ms / 1000)
             self._log.info("decision", **_log_fields(decision))
@@ -326,29 +332,34 @@ class DeliveryProcessor:
             event = read()
         except EventRejectedError as rejection:
             return self._reject(extract(), rejection, now)
-        if self._publishers is not None:
-            try:
-                self._publishers.check(event, delivery)
-            except EventRejectedError as rejection:
-                return self._reject(extract(), rejection, now, event.name)
-        if event.name is Trigger.TABLE_QUERY:
-            return self._answer(event, extract(), now)
-        if not is_routed_correctly(delivery.routing_key, event.table_id):
-            if messages.REROUTED not in delivery.headers:
-                self._count(self._metrics.events, event.name, SkipReason.REROUTED)
-                return [messages.reroute(extract(), event.table_id, self._principal(delivery))]
-            self._count(self._metrics.misrouted)
-        return self._apply(event, extract, now)
-
-    def _answer(self, query: Event, delivery: Delivery, now: int) -> list[Message]:
         try:
-            replies.check_query(query, delivery)
+            event = self._authorize(event, delivery)
+        except EventRejectedError as rejection:
+            return self._reject(extract(), rejection, now, event.name)
+        # The routing key proves nothing: a CC header delivers a copy to any other shard.
+        is_here = is_routed_correctly(delivery.routing_key, event.table_id) and (
+            not event.table_id or slot_of(event.table_id) in self._slots
+        )
+        if event.name is Trigger.TABLE_QUERY:
+            return self._answer(event, extract(), now, is_here=is_here)
+        if is_here:
+            return self._apply(event, extract, now)
+        if messages.REROUTED in delivery.headers:
+            detail = "routing key: rerouted to the wrong shard; run `seatwarden topology check`"
+            misrouted = EventRejectedError(RejectionCode.INVALID, detail, event.identity)
+            return self._reject(extract(), misrouted, now, event.name)
+        self._count(self._metrics.events, event.name, SkipReason.REROUTED)
+        return [messages.reroute(extract(), event.table_id, self._principal(delivery))]
+
+    def _answer(
+        self, query: Event, delivery: Delivery, now: int, *, is_here: bool
+    ) -> list[Message]:
+        try:
+            replies.check_query(query, delivery, is_here=is_here)
         except EventRejectedError as rejection:
             return self._reject(delivery, rejection, now, query.name)
         # A decision can name a discarded card, which gateways may not read.
-        is_engine = delivery.routing_key.split(".")[1:2] != [Producer.GATEWAY.value] and (
-            self._publishers is None or self._publishers.is_engine(delivery)
-        )
+        is_engine = delivery.routing_key.split(".")[1:2] != [Producer.GATEWAY.value]
         state = self.shard.query(query, now, with_decisions=is_engine)
         self.replies.append(replies.reply_message(delivery, state))
         self._count(self._metrics.events, query.name, Verdict.APPLIED)
@@ -395,6 +406,7 @@ class DeliveryProcessor:
         self, delivery: Delivery, rejection: EventRejectedError, now: int, name: str = UNDECODED
     ) -> list[Message]:
         """Reject a message that was not applied to the shard."""
+        rejection.identity = replace(rejection.identity, user=self._user(delivery))
         self.shard.record_rejection(rejection, now)
         if self._group(delivery, rejection):
             return []
@@ -414,8 +426,10 @@ class DeliveryProcessor:
         if is_copy and rejection.code is not RejectionCode.FAILED:
             return []
         notice = build_rejection_notice(rejection, now, digest128(delivery.body.hex()))
-        if notice.recipient is None:
-            notice = notice.model_copy(update={"recipient": messages.find_sender(delivery)})
+        source, user = notice.recipient or messages.find_sender(delivery), self._user(delivery)
+        if source and self._publishers is not None and self._publishers.owner_of(source) != user:
+            source = None  # Its owner would take the refusal for one of its own events.
+        notice = notice.model_copy(update={"recipient": source, "refused_user": user})
         if self.spans is not None:
             self.spans.record_rejection(notice, rejection)
         if replies.can_reply(delivery):
@@ -433,13 +447,20 @@ class DeliveryProcessor:
             detail=rejection.detail,
             source=rejection.identity.source,
             id=rejection.identity.id,
+            user=self._user(delivery),
         )
-        # A worker may have forwarded this message. Record the user who first published it, so
-        # that the dead letter can be republished on their behalf.
-        principal = delivery.user if self._publishers is None else self._principal(delivery)
-        return messages.dead_letter(delivery, rejection, now, principal)
+        return messages.dead_letter(delivery, rejection, now, self._user(delivery))
 
     # -- Publisher identity
+
+    def _authorize(self, event: Event, delivery: Delivery) -> Event:
+        if self._publishers is not None:
+            return self._publishers.authorize(event, delivery)
+        return structs.replace(event, user=delivery.user) if delivery.user else event
+
+    def _user(self, delivery: Delivery) -> str | None:
+        """Return the user to name in records. A redrive publishes on that user's behalf."""
+        return delivery.user if self._publishers is None else self._principal(delivery)
 
     def _principal(self, delivery: Delivery) -> str | None:
         """Return the original publisher, or None if it is unknown or permissions are disabled."""
@@ -458,6 +479,12 @@ class DeliveryProcessor:
                     self.spans.record_step(observation)
             case Timeline() | Comparison():
                 self.audit.append(observation)
+            case TableRecord():
+                self.audit.append(observation)
+                if observation.type == TAKEOVER:
+                    self._log.info(
+                        "table_taken_over", table=observation.table_id, **observation.data
+                    )
             case LateReport():
                 self.audit.append(observation)
                 gateway = self._metrics.gateway_label(observation.gateway)
@@ -511,10 +538,9 @@ def _element(delivery: Delivery, batch: Batch, index: int) -> Delivery:
 
 
 def _log_fields(decision: DecisionMade) -> dict[str, object]:
-    """Return a decision's log fields. The only card included is the discarded one."""
+    """Return a decision's log fields, which include no card."""
     return {
         "action": decision.action.value,
-        **({"card": decision.card} if decision.card else {}),
         "rule": decision.rule.value,
         "table": decision.table_id,
         "seat": decision.seat,

@@ -7,7 +7,7 @@ from collections.abc import Iterable
 
 from structlog.typing import FilteringBoundLogger
 
-from actors.broker.slots import is_routed_correctly, slot_of
+from actors.broker.slots import slot_of
 from actors.broker.transport import Connection, Delivery, Message, Transport, TransportError
 from statecharts.messages.errors import EventRejectedError, RejectionCode
 from statecharts.messages.events import Event
@@ -29,14 +29,14 @@ def can_reply(delivery: Delivery) -> bool:
     )
 
 
-def check_query(query: Event, delivery: Delivery) -> None:
-    """Raise `EventRejectedError` if a query has no permitted reply address or the wrong slot."""
+def check_query(query: Event, delivery: Delivery, *, is_here: bool) -> None:
+    """Raise `EventRejectedError` if a query has no permitted reply address or is misrouted."""
     if not can_reply(delivery):
         detail = (
             "reply_to: set this AMQP property to amq.rabbitmq.reply-to, a server-named queue or a"
             " queue named reply.<name>; any correlation_id must be UTF-8"
         )
-    elif not is_routed_correctly(delivery.routing_key, query.table_id):
+    elif not is_here:
         # Rerouting would replace the routing key, whose role limits what the reply reveals.
         detail = f"routing key: a query for this table needs the slot {slot_of(query.table_id)}"
     else:

@@ -3,6 +3,7 @@
 import re
 from base64 import b64decode
 from collections.abc import Iterable, Mapping
+from enum import StrEnum
 from functools import cache
 from typing import Any
 
@@ -70,6 +71,19 @@ _SUBJECT_TABLE = re.compile(rf"({TABLE_ID_PATTERN})")
 _BY_FULL_TYPE = {full_type(name): event_type for name, event_type in EVENT_TYPES.items()}
 
 
+class Permission(StrEnum):
+    """What a broker user may publish."""
+
+    TURNS = "turns"
+    """Turn, hand, seat and table events."""
+    TAKEOVERS = "takeovers"
+    """`table.claimed` for a table that another user owns."""
+    SESSIONS = "sessions"
+    """Connects, disconnects, and gateway heartbeats and resets."""
+    RELAYS = "relays"
+    """Other users' events, as republished by `dead-letters redrive` and `reshard`."""
+
+
 class Event(Struct, frozen=True, gc=False):
     """A decoded event. Times are in microseconds since the Unix epoch.
 
@@ -83,6 +97,8 @@ class Event(Struct, frozen=True, gc=False):
         data: The payload. Use `payload` to narrow its type.
         arrival: The `arrival` extension attribute. Only simulations use it; workers ignore it.
         trace: The `traceparent` and `tracestate` extension attributes.
+        user: The broker user that published the event, if known. Never read from the body.
+        permissions: That user's permissions, or None if publishers are not authorized.
     """
 
     id: str
@@ -94,6 +110,8 @@ class Event(Struct, frozen=True, gc=False):
     data: Payload
     arrival: int | None = None
     trace: TraceContext | None = None
+    user: str | None = None
+    permissions: frozenset[Permission] | None = None
 
     def payload(self, model: type[PayloadT]) -> PayloadT:
         """Return the payload, typed as `model`.
@@ -121,9 +139,8 @@ class Event(Struct, frozen=True, gc=False):
         """The ids that identify this event in logs and rejections."""
         names = ("hand_id", "turn_id", "player_id")
         ids = {name: getattr(self.data, name, None) for name in names}
-        return EventIdentity(
-            self.source, self.id, self.table_id or None, self.seat, **ids, trace=self.trace
-        )
+        where = self.table_id or None, self.seat
+        return EventIdentity(self.source, self.id, *where, **ids, trace=self.trace, user=self.user)
 
 
 def decode(body: bytes) -> Event:

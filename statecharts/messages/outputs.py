@@ -400,7 +400,7 @@ class SeatState(BaseModel):
     act_by: Timestamp | None = None
     """When the service will decide the turn if no more events arrive, or null if it will not."""
     decision: dict[str, Any] | None = None
-    """The unapplied `decision.made` event, with its original id. Always null for a gateway."""
+    """The unapplied `decision.made` event, with its original id. Only the table's owner gets it."""
 
 
 class TableState(Output):
@@ -453,6 +453,9 @@ class EventRefused(Output):
     body_digest: str
     """A hash of the rejected bytes, which gives rejections of unreadable messages distinct ids."""
 
+    refused_user: str | None = None
+    """The broker user that published the rejected event. Omitted if it had no `user_id`."""
+
     def id(self) -> str:
         # Include the time: an event that is sent twice is rejected twice.
         event = (self.refused_source, self.refused_id, self.subject, self.hand_id, self.turn_id)
@@ -463,5 +466,5 @@ class EventRefused(Output):
         reason = {"refused_source", "refused_id", "code", "detail"}
         return {
             **self.model_dump(mode="json", include=reason),
-            **self.model_dump(include=ids, exclude_none=True),
+            **self.model_dump(include={*ids, "refused_user"}, exclude_none=True),
         }

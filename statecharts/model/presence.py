@@ -11,6 +11,7 @@ microseconds since the Unix epoch.
 """
 
 import math
+from collections import Counter
 from collections.abc import Callable, Iterable, Mapping
 from enum import IntEnum, StrEnum
 from typing import Self
@@ -97,6 +98,8 @@ class Session(Stored, frozen=True):
     end: SessionEnd | None = None
     disconnects: tuple[SessionEnd, ...] = ()
     """The most recent disconnects, kept so that a duplicate cannot end a reopened session."""
+    user: int = 0
+    """The broker user that reported the session. See `statecharts.ownership`."""
 
     @property
     def since(self) -> int:
@@ -231,10 +234,15 @@ def resume(session: Session, source: int) -> Session:
 
 
 def add_session(others: Iterable[Session], session: Session, acting_player: int) -> Sessions:
-    """Append a session. If there are too many, the acting player's are evicted last."""
+    """Append a session. If there are too many, evict one of the user that has the most.
+
+    The acting player's sessions are evicted last.
+    """
     kept = [*others]
     if len(kept) >= MAX_SESSIONS:
-        kept.remove(max(kept, key=lambda other: (other.player != acting_player, other.status)))
+        user = Counter(other.user for other in kept).most_common(1)[0][0]
+        own = (other for other in kept if other.user == user)
+        kept.remove(max(own, key=lambda other: (other.player != acting_player, other.status)))
     return (*kept, session)
 
 

@@ -40,6 +40,8 @@ class Choice(Stored, frozen=True):
     card: str | None
     source: int
     date: int
+    players: tuple[int, ...] | None = None
+    """The players for whom the publisher could choose, or None for all."""
 
 
 class Grace(Stored, frozen=True):

@@ -66,6 +66,8 @@ class Owner(NamedTuple):
 
     worker: str
     since: int
+    authorizes: bool = False
+    """Whether it authorizes publishers."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -82,7 +82,6 @@ class Metrics:
         self.internal_errors = counter(
             "internal_errors", "Unexpected exceptions while processing messages"
         )
-        self.misrouted = counter("misrouted_messages", "Events applied on the wrong shard")
         self.future_dated = counter("future_dated_events", "Events dated well after their arrival")
         self.journal_bytes = counter("journal_bytes", "Bytes written to the journals")
 

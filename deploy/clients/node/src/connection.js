@@ -1,5 +1,6 @@
 import { once } from 'node:events';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { checkServerIdentity } from 'node:tls';
 import amqp from 'amqplib';
 import { ClientError, withTimeout } from './errors.js';
 import { bindingKeys, queueName } from './routing.js';
@@ -125,6 +126,9 @@ export class Connection {
       noDelay: true,
       clientProperties: { connection_name: this.#options.sources[0] },
       ...this.#options.socketOptions,
+      // No option or environment variable may let an impostor steal the password.
+      rejectUnauthorized: true,
+      checkServerIdentity,
       signal: this.#abort.signal,
     });
     this.#model.on('error', this.destroy).on('close', this.destroy);

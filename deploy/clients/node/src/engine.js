@@ -49,8 +49,8 @@ export class Engine extends Client {
 
   async recover(table_id, turns = [], { downSince, paused } = {}) {
     turns.forEach(checkTurn);
+    this.publish('table.claimed', { table_id }); // Only the owner can pause the table.
     this.publish('table.paused', { table_id }, { time: downSince });
-    this.publish('table.claimed', { table_id });
     const timeoutMs = this.isAnswering ? 5000 : 2000;
     const { seats } = await this.query(table_id, { timeoutMs }).catch((error) => {
       if (error.code !== 'timeout') throw error;

@@ -21,7 +21,7 @@ export interface Options {
   maxPending?: number;
   /** The AMQP `user_id` property. Default: the user in the URL. */
   userId?: string;
-  /** Passed to amqplib, for example `ca`, `cert` and `key` for TLS. */
+  /** Passed to amqplib, for example `ca`, `cert` and `key` for TLS. Certificates are always verified. */
   socketOptions?: object;
   /** Default: `console`. */
   logger?: { warn(message: string): void; error(message: string): void };

@@ -179,7 +179,13 @@ def _prepare_url(url: str) -> str:
         raise ValueError(
             "the broker URL must have the form amqp[s]://user:password@host:port/vhost"
         )
-    if "heartbeat" in parse_qs(parts.query):
+    options = parse_qs(parts.query, keep_blank_values=True)
+    if "no_verify_ssl" in options:
+        raise ValueError(
+            "no_verify_ssl is not supported, because an impostor could steal the password;"
+            " to trust a private CA, add ?cafile=FILE to the broker URL"
+        )
+    if any(options.get("heartbeat", ())):
         return url
     query = f"{parts.query}&heartbeat={HEARTBEAT_SECONDS}".removeprefix("&")
     return parts._replace(query=query).geturl()

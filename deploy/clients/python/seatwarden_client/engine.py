@@ -164,8 +164,8 @@ class Engine(Client):
             One turn for each of `turns`, in order. Store their `event` again.
         """
         wanted = {(turn.seat, turn.turn_id): turn for turn in turns}
+        self.publish(events.TableClaimed(table_id=table_id))  # Only the owner can pause the table.
         self.publish(events.TablePaused(table_id=table_id), time=down_since)
-        self.publish(events.TableClaimed(table_id=table_id))
         try:
             table = await self.query(table_id, timeout_seconds=5 if self.is_answering else 2)
             states = {(state.seat, state.turn_id): state for state in table.seats if state.turn_id}
