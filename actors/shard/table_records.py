@@ -40,9 +40,9 @@ class TableRecord(NamedTuple):
         }
 
 
-def follow_hand(table: Table, event: Event, at: int) -> Table:
+def follow_hand(table: Table, event: Event, date: int) -> Table:
     """Update `discard_hand` for an applied event. A turn of a later hand also ends that hand."""
-    hand, data, date = table.discard_hand, event.data, min(event.timestamp, at)
+    hand, data = table.discard_hand, event.data
     if hand is not None:
         hand_id, started = hand
         is_over = isinstance(data, HandEnded) and data.hand_id == hand_id

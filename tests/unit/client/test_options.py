@@ -11,3 +11,9 @@ def test_invalid_url_is_rejected_without_showing_the_password(url: str) -> None:
         Gateway(["amqp://host", url], "/gateways/1")
     assert "secret" not in str(raised.value)
     assert raised.value.__context__ is None
+
+
+@pytest.mark.parametrize("query", ["no_verify_ssl=1", "heartbeat=5&no%5Fverify_ssl="])
+def test_certificate_checks_cannot_be_disabled(query: str) -> None:
+    with pytest.raises(ValueError, match="no_verify_ssl"):
+        Gateway(f"amqps://host/?{query}", "/gateways/1")

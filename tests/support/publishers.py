@@ -1,0 +1,93 @@
+"""The publisher permissions of the bundled deployments, and publishers that are subject to them."""
+
+import json
+from collections.abc import Mapping
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Any
+from uuid import uuid4
+
+import yaml
+
+from actors.broker.memory import MemoryTransport
+from actors.broker.slots import BROADCAST_KEY, slot_of
+from actors.broker.topology import EVENTS, Layout
+from actors.broker.transport import Delivery, Message, PublishResult, Queue, Topology
+from actors.worker.options import Options
+from actors.worker.permissions import parse_publishers
+from tests.support.workers import TURN, WorkerHarness, encode_event, settle
+
+_COMPOSE = yaml.safe_load((Path(__file__).parents[2] / "deploy" / "compose.yaml").read_text())
+BUNDLED: str = _COMPOSE["x-worker"]["environment"]["SEATWARDEN_PUBLISHERS"]
+DISCARD = {
+    "hand_id": "h1", "turn_id": "u1", "player_id": "p1", "turn_seconds": 2, "format": "cash",
+    "kind": "discard", "variant": "Crazy Pineapple",
+}  # fmt: skip
+"""A `turn.started` payload without `cards`."""
+
+
+def bundled_options(extra: str = "") -> Options:
+    """Return a worker's options with the bundled permissions, followed by `extra`."""
+    return Options(publishers=parse_publishers(BUNDLED + extra, "guest"))
+
+
+def foreign_slot(table_id: str, shards: int) -> int:
+    """Return a slot of a shard that does not own a table."""
+    layout = Layout(1, shards)
+    return layout.slots((layout.shard_of(table_id) + 1) % shards)[0]
+
+
+@dataclass
+class Backend:
+    """An engine or gateway that publishes to an in-memory broker as its own user."""
+
+    harness: WorkerHarness
+    user: str
+
+    def encode(
+        self, name: str, data: Mapping[str, Any], subject: str = "t1/1", source: str = ""
+    ) -> bytes:
+        """Return an event that is dated now, by default with the user's own source."""
+        source, now = source or f"/{self.user}/1", self.harness.clock.now()
+        return encode_event(name, f"{name}-{now}", data, subject, now, source=source)
+
+    async def send(
+        self, name: str, data: Mapping[str, Any], subject: str = "t1/1", source: str = ""
+    ) -> None:
+        """Publish an event with the correct routing key, and let 1 ms pass."""
+        key = f"{slot_of(subject.partition('/')[0])}.engine" if subject else BROADCAST_KEY
+        await self.send_body(self.encode(name, data, subject, source), key)
+
+    async def send_body(self, body: bytes, key: str = f"{slot_of('t1')}.engine") -> None:
+        """Publish an encoded event, and let 1 ms pass."""
+        await self.publish(Message(EVENTS, key, body, user=self.user))
+
+    async def publish(self, message: Message) -> None:
+        """Publish a message, and let 1 ms pass."""
+        connection = await MemoryTransport(self.harness.broker, user=self.user).connect()
+        assert await connection.publish(message) is PublishResult.CONFIRMED
+        await settle()
+        await connection.close()
+        await self.harness.advance(0.001)
+
+    async def start_turn(self, **changes: Any) -> None:
+        """Start the turn u1 of player p1, who faces a bet."""
+        await self.send("turn.started", {**TURN, "turn_id": "u1", **changes})
+
+    async def connect(self, session_id: str = "s1", player_id: str = "p1", **data: Any) -> None:
+        """Open a session."""
+        session = {"player_id": player_id, "session_id": session_id}
+        await self.send("player.connected", session | data)
+
+    async def query(self) -> dict[str, Any]:
+        """Return the `table.state` event of table t1, asking with an engine's routing key."""
+        replies: list[Delivery] = []
+        queue = f"reply.{uuid4().hex}"
+        connection = await MemoryTransport(self.harness.broker, user=self.user).connect()
+        await connection.declare(Topology(queues=(Queue(queue),)))
+        await connection.consume(queue, replies.append, prefetch=1)
+        body, key = self.encode("table.query", {}, "t1"), f"{slot_of('t1')}.engine"
+        await self.publish(Message(EVENTS, key, body, user=self.user, reply_to=queue))
+        await connection.close()
+        reply: dict[str, Any] = json.loads(replies[0].body)
+        return reply
