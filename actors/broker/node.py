@@ -195,7 +195,7 @@ class Node:
         self.directory.mkdir()
         (self.directory / "rabbitmq.conf").write_text(_CONFIG + extra_config)
         (self.directory / "enabled_plugins").write_text("[].\n")
-        self._environment = {
+        self.environment = {
             **home.environment,
             "RABBITMQ_NODENAME": self.name,
             "RABBITMQ_NODE_IP_ADDRESS": LOCALHOST,
@@ -240,7 +240,7 @@ class Node:
     def launch(self) -> None:
         """Start the node without waiting."""
         log = self.directory / "node.log"
-        self._processes = ProcessGroup(["rabbitmq-server"], self._environment, log)
+        self._processes = ProcessGroup(["rabbitmq-server"], self.environment, log)
 
     def wait(self) -> None:
         """Wait until the node has booted and all its listeners accept connections.
@@ -299,7 +299,7 @@ class Node:
         try:
             return subprocess.check_output(
                 argv,
-                env=self._environment,
+                env=self.environment,
                 input=stdin,
                 stderr=subprocess.STDOUT,
                 text=True,

@@ -132,7 +132,9 @@ async def test_forged_turn_on_another_shard_folds_nobody(served: DeployedBroker)
             await forge_turn(served, user, wrong, headers)
             await forge_turn(served, user, right, {**headers, "BCC": [wrong]})
         outputs = await read_outputs(served, refusals=6)
-        assert sorted((item["code"], item["refused_user"]) for item in outputs if "code" in item) == [
+        assert sorted(
+            (item["code"], item["refused_user"]) for item in outputs if "code" in item
+        ) == [
             ("forbidden-publisher", user) for user in ("engine-blue", "gateway") for _ in range(3)
         ]
         assert not any("action" in output for output in outputs)

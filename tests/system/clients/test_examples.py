@@ -1,9 +1,11 @@
 """The example backends and the Node.js client, against the real service."""
 
+import asyncio
 import json
 import os
 import re
 import shutil
+import ssl
 import subprocess
 import sys
 from collections.abc import AsyncIterator, Iterator
@@ -15,6 +17,8 @@ from actors.broker.node import Installation
 from seatwarden_client.testing import Seatwarden
 from tests.support.cli import invoke
 from tests.support.clients import CLIENTS, EXAMPLE_OUTPUT, FALLBACK_CASES, run
+from tests.support.publishers import BUNDLED
+from tests.support.rabbitmq.certificates import CertificateAuthority
 from tests.support.service import Service
 from tests.system.deployment.broker import DeployedBroker, deploy
 
@@ -73,7 +77,7 @@ def deployed_node(installation: Installation) -> Iterator[DeployedBroker]:
 @pytest.fixture
 async def deployed(deployed_node: DeployedBroker) -> AsyncIterator[DeployedBroker]:
     """Provide a broker with the bundled users, and a worker that checks each event's user."""
-    publishers = {"SEATWARDEN_PUBLISHERS": "engine:turns,gateway:sessions"}
+    publishers = {"SEATWARDEN_PUBLISHERS": BUNDLED}
     async with Service(deployed_node.url("seatwarden"), SETTINGS | publishers) as service:
         await service.wait_for("ready")
         yield deployed_node
@@ -109,6 +113,30 @@ async def test_node_client(
     monkeypatch.setenv("VECTORS", str(CLIENTS / "slots.json"))
     run("npm", "ci", *NPM_OPTIONS, cwd=node_package)
     run("node", "test/client.test.mjs", cwd=node_package)
+
+
+async def test_node_client_always_verifies_certificates(
+    node_package: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    authority = CertificateAuthority(tmp_path / "ca")
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+    context.load_cert_chain(*authority.sign("broker", host="DNS:localhost"))
+    run("npm", "ci", *NPM_OPTIONS, cwd=node_package)
+    monkeypatch.setenv("NODE_TLS_REJECT_UNAUTHORIZED", "0")
+    async with await asyncio.start_server(
+        lambda _, writer: writer.close(), "127.0.0.1", ssl=context
+    ) as server:
+        script = f"""
+            import {{ Connection }} from './src/connection.js';
+            const url = new URL('amqps://localhost:{server.sockets[0].getsockname()[1]}');
+            const socketOptions = {{ rejectUnauthorized: false }};
+            const connection = new Connection(url, {{ sources: [], timeoutMs: 60000, socketOptions }});
+            await connection.open();
+            console.log((await connection.ended).code);
+        """
+        command = ("node", "--no-warnings", "--input-type=module", "--eval", script)
+        output = await asyncio.to_thread(run, *command, cwd=node_package)
+    assert output.strip() == "UNABLE_TO_VERIFY_LEAF_SIGNATURE"
 
 
 def test_node_timeouts(node_package: Path, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -18,6 +18,7 @@ from seatwarden_client import (
     TablePaused,
 )
 from tests.support.clients import betting_turn
+from tests.support.publishers import BUNDLED
 from tests.support.service import Service
 from tests.support.workers import encode_event
 from tests.system.deployment.broker import DeployedBroker
@@ -25,7 +26,7 @@ from tests.system.deployment.broker import DeployedBroker
 
 @pytest.fixture(autouse=True)
 async def worker(deployed: DeployedBroker) -> AsyncIterator[Service]:
-    settings = {"SEATWARDEN_PUBLISHERS": "engine:turns,gateway:sessions"}
+    settings = {"SEATWARDEN_PUBLISHERS": BUNDLED}
     async with Service(deployed.url("seatwarden"), settings) as service:
         await service.wait_for("ready")
         yield service

@@ -16,6 +16,7 @@ from seatwarden_client import AccessDeniedError, BettingTurn, Engine, Gateway
 from seatwarden_client.events import GatewayReset
 from tests.support.cli import invoke
 from tests.support.clients import open_engine
+from tests.support.publishers import BUNDLED
 from tests.support.service import Service
 from tests.system.deployment.broker import VHOST, DeployedBroker
 
@@ -121,7 +122,7 @@ async def test_full_turn_with_restricted_users(deployed: DeployedBroker) -> None
 
 
 async def test_redrive_does_not_bypass_publisher_roles(deployed: DeployedBroker) -> None:
-    roles = {"SEATWARDEN_PUBLISHERS": "engine:turns,gateway:sessions,operator:relays"}
+    roles = {"SEATWARDEN_PUBLISHERS": BUNDLED}
     code = "forbidden-publisher"
 
     async def next_rejection() -> str:

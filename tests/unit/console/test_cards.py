@@ -77,7 +77,12 @@ async def staff_views(console: Client) -> list[str]:
     await console.update_archive()
     assert console.monitor.archive
     views = [(await console.get("/api/turn?table=t1&turn=u1")).body.decode()]
-    for options in ("--turn u1 -v", "--turn u1 --json", "--since 2026-01-01", "--since 2026-01-01 --json"):
+    for options in (
+        "--turn u1 -v",
+        "--turn u1 --json",
+        "--since 2026-01-01T00:00:00Z",
+        "--since 2026-01-01T00:00:00Z --json",
+    ):
         result = invoke("explain", *options.split(), "--archive", console.monitor.archive.name)
         assert result.exit_code == 0, result.output
         views.append(result.output)
