@@ -427,10 +427,9 @@ def _update_sessions(step: Step) -> Sessions:
 
 def _update_session(step: Step, data: payloads.SessionPayload) -> Sessions:
     seat, id_, player = step.seat, digest64(data.session_id), digest64(data.player_id)
-    user = ownership.session_user(step.event)
     named = (item for item in seat.sessions if (item.id, item.player) == (id_, player))
-    known = next((item for item in named if ownership.is_own(item, user)), None)
-    session = known or Session(id_, player, step.source, user=user)
+    known = next((item for item in named if ownership.is_own(item, step.event)), None)
+    session = known or Session(id_, player, step.source, user=step.event.user)
     if isinstance(data, payloads.PlayerDisconnected):
         reason, trace = data.reason if data.reason in DISCONNECT_REASONS else None, step.event.trace
         end = SessionEnd(step.date, step.at, reason, trace.parent if trace else None)

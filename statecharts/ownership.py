@@ -24,9 +24,6 @@ from statecharts.model.presence import Session
 from statecharts.model.seat import Seat
 from statecharts.model.table import Table
 
-ANYONE = 0
-"""The `user` of a session that was reported while publishers were not authorized."""
-
 
 def check(event: Event, table: Table, seat: Seat | None) -> None:
     """Check that an event concerns only what belongs to its publisher.
@@ -82,14 +79,9 @@ def _is_takeover(event: Event) -> bool:
     return event.name is Trigger.TABLE_CLAIMED and Permission.TAKEOVERS in (event.permissions or ())
 
 
-def session_user(event: Event) -> int:
-    """Return the `user` of a session that this event reports."""
-    return ANYONE if event.permissions is None else digest64(event.user or "")
-
-
-def is_own(session: Session, user: int) -> bool:
-    """Return whether a `session_user` may report on a session. Each user has its own ids."""
-    return session.user == user or ANYONE in (session.user, user)
+def is_own(session: Session, event: Event) -> bool:
+    """Return whether an event's publisher may report on a session. Each user has its own ids."""
+    return event.permissions is None or session.user in (None, event.user)
 
 
 def represented_players(event: Event, table: Table, seat: Seat) -> tuple[int, ...] | None:
@@ -98,8 +90,7 @@ def represented_players(event: Event, table: Table, seat: Seat) -> tuple[int, ..
 
 
 def _held_players(event: Event, seat: Seat) -> set[int]:
-    user = session_user(event)
-    return {item.player for item in seat.sessions if item.is_open and is_own(item, user)}
+    return {item.player for item in seat.sessions if item.is_open and is_own(item, event)}
 
 
 def _holds_player(event: Event, seat: Seat) -> bool:
@@ -114,7 +105,7 @@ def _holds_player(event: Event, seat: Seat) -> bool:
 
 def _is_foreign(event: Event, seat: Seat) -> bool:
     """Return whether only other users have reported the session that an event names."""
-    data, user = event.payload(SessionPayload), session_user(event)
+    data = event.payload(SessionPayload)
     key = digest64(data.session_id), digest64(data.player_id)
     named = [item for item in seat.sessions if (item.id, item.player) == key]
-    return bool(named) and not any(is_own(item, user) for item in named)
+    return bool(named) and not any(is_own(item, event) for item in named)

@@ -61,7 +61,7 @@ class Settings(BaseSettings):
     amqp_url: str = Field("amqp://guest:guest@127.0.0.1:5672/", validate_default=True, repr=False)
     """Comma-separated broker URLs. Validation adds the password and TLS paths set above."""
     publishers: str | None = None
-    """What each broker user may publish, for example `engine:turns@/engines/,gateway-*:sessions`."""
+    """What each broker user may publish, for example `engine:turns,gateway-*:sessions`."""
     policy: str = DEFAULT
     """Name or file of the policy for turns that do not specify one."""
     policies: Path | None = None

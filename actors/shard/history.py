@@ -123,6 +123,7 @@ class SessionSummary(Stored, frozen=True):
     since: int
     status: int
     """A `SessionStatus` value."""
+    user: str | None = None
 
 
 class Facts(Stored, frozen=True):

@@ -199,7 +199,7 @@ def _find_late_reports(actor: SeatActor, outcome: Outcome) -> Iterator[LateRepor
 def _summarize_sessions(seat: Seat, player_id: str) -> tuple[SessionSummary, ...]:
     player = digest64(player_id)
     return tuple(
-        SessionSummary(session.id, session.since, int(session.status))
+        SessionSummary(session.id, session.since, int(session.status), session.user)
         for session in seat.sessions
         if session.player == player
     )

@@ -135,6 +135,7 @@ def _encode_session(session: SessionSummary) -> dict[str, Any]:
         "session": session_digest(session.id),
         "status": SessionStatus(session.status).name.lower(),
         "since": to_rfc3339(session.since),
+        **({} if session.user is None else {"user": session.user}),
     }
 
 

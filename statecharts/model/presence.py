@@ -98,8 +98,8 @@ class Session(Stored, frozen=True):
     end: SessionEnd | None = None
     disconnects: tuple[SessionEnd, ...] = ()
     """The most recent disconnects, kept so that a duplicate cannot end a reopened session."""
-    user: int = 0
-    """The broker user that reported the session. See `statecharts.ownership`."""
+    user: str | None = None
+    """The broker user that reported the session, if known. See `statecharts.ownership`."""
 
     @property
     def since(self) -> int:

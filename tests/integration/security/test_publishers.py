@@ -35,7 +35,7 @@ QUEUES = {
 
 
 def add_backend(broker: DeployedBroker, *sources: str) -> subprocess.CompletedProcess[str]:
-    command = [sys.executable, RABBITMQ / "add_backend.py", broker.folder, *sources]
+    command = [sys.executable, str(RABBITMQ / "add_backend.py"), str(broker.folder), *sources]
     environment = broker.node.environment
     return subprocess.run(command, env=environment, capture_output=True, text=True, check=False)
 

@@ -130,9 +130,9 @@ async def test_node_client_always_verifies_certificates(
             import {{ Connection }} from './src/connection.js';
             const url = new URL('amqps://localhost:{server.sockets[0].getsockname()[1]}');
             const socketOptions = {{ rejectUnauthorized: false }};
-            const connection = new Connection(url, {{ sources: [], timeoutMs: 60000, socketOptions }});
-            await connection.open();
-            console.log((await connection.ended).code);
+            const link = new Connection(url, {{ sources: [], timeoutMs: 6e4, socketOptions }});
+            await link.open();
+            console.log((await link.ended).code);
         """
         command = ("node", "--no-warnings", "--input-type=module", "--eval", script)
         output = await asyncio.to_thread(run, *command, cwd=node_package)

@@ -5,6 +5,9 @@ from typing import Any
 
 import pytest
 
+from actors.admin.doctor import check_workers
+from actors.admin.findings import CheckContext, Level
+from actors.broker.memory import MemoryTransport
 from actors.broker.slots import routing_key, slot_of
 from actors.broker.topology import AUDIT, DECISIONS, EVENTS, Layout
 from actors.broker.transport import ORIGINAL_PUBLISHER_HEADER, Binding, Message, Queue, Topology
@@ -40,7 +43,7 @@ def refusals(harness: WorkerHarness) -> list[tuple[str, str | None]]:
 
 async def assert_turn_is_unaffected(harness: WorkerHarness) -> None:
     await harness.advance(24)
-    assert harness.decisions() == [("u1", "fold", "turn-timeout", pytest.approx(23, abs=0.01))]
+    assert harness.decisions() == [("u1", "fold", "turn-timeout", 23.001)]
 
 
 async def seat(harness: WorkerHarness) -> Any:
@@ -55,7 +58,7 @@ async def test_rerouted_header_does_not_start_a_turn_on_another_shard(
     harness: WorkerHarness, user: str
 ) -> None:
     attacker, key = Backend(harness, user), f"{foreign_slot('t1', SHARDS)}.gateway"
-    headers = {messages.REROUTED: 1, ORIGINAL_PUBLISHER_HEADER: "engine"}
+    headers: dict[str, str | int] = {messages.REROUTED: 1, ORIGINAL_PUBLISHER_HEADER: "engine"}
     body = attacker.encode("turn.started", FORGED_TURN)
     await attacker.publish(Message(EVENTS, key, body, headers=headers, user=user))
     assert refusals(harness) == [("turn-id-reused" if user == "engine" else FORBIDDEN, user)]
@@ -233,7 +236,22 @@ async def test_engines_of_one_user_share_its_tables(harness: WorkerHarness) -> N
     assert (await seat(harness))["engine"] == "/engines/2"
 
 
-# -- Records
+# -- Records and checks
+
+
+@pytest.mark.parametrize(
+    ("options", "level"), [(Options(), Level.WARNING), (bundled_options(), Level.OK)]
+)
+async def test_doctor_reports_the_workers_setting_not_its_own(
+    options: Options, level: Level
+) -> None:
+    async with running_worker(options) as harness:
+        await harness.advance(1)
+        connection = await MemoryTransport(harness.broker).connect()
+        for own in (Options(), bundled_options()):
+            context = CheckContext(own, harness.policies, harness.clock)
+            findings = await check_workers(connection, context)
+            assert [item.level for item in findings if item.check == "publishers"] == [level]
 
 
 async def test_history_names_the_user_of_each_event(harness: WorkerHarness) -> None:
@@ -245,6 +263,7 @@ async def test_history_names_the_user_of_each_event(harness: WorkerHarness) -> N
     await engine.publish(Message(EVENTS, f"{foreign_slot('t1', SHARDS)}.x", body, user="engine"))
     await harness.advance(1)
     [record] = audit_records(harness.broker.messages(AUDIT), "timeline")
+    assert [session["user"] for session in record["data"]["sessions"]] == ["gateway"]
     events = [entry for entry in record["data"]["entries"] if entry["kind"] == "event"]
     assert [(entry["user"], entry["verdict"]) for entry in events] == [
         ("engine", "applied"),
