@@ -131,7 +131,7 @@ class WorkerTarget:
         if self._harness is not None and self._inputs_run % INPUTS_PER_WORKER:
             return self._harness
         await self.close()
-        publishers = parse_publishers("engine:turns+sessions,gateway:sessions", "guest")
+        publishers = parse_publishers("engine:turns+sessions@/,gateway:sessions", "guest")
         harness = self._harness = WorkerHarness(Options(publishers=publishers))
         await harness.connect_backend()
         for user in USERS:

@@ -46,7 +46,8 @@ OPTIONS = Options(publishers=parse_publishers(SETTING, SERVICE_USER))
 KEY = routing_key("t1")
 
 
-DISCONNECT = encode_event("player.disconnected", "e-lost", {"player_id": "p1", "session_id": "s1"})
+SESSION = {"player_id": "p1", "session_id": "s1"}
+DISCONNECT = encode_event("player.disconnected", "e-lost", SESSION, source="/gateway")
 
 
 async def publish_as(
@@ -144,10 +145,7 @@ async def test_batch_events_are_authorized_individually() -> None:
 
 async def test_gateway_reset_requires_sessions_permission() -> None:
     async with running_worker(OPTIONS) as harness:
-        reset = encode_event("gateway.reset", "r", {"gateway": "/engine"}, "-")
-        session = {"player_id": "p1", "session_id": "s1"}
-        await publish_as(harness, "gateway", encode_event("player.connected", "c", session))
-        await publish_as(harness, "engine", turn_started())
+        reset = encode_event("gateway.reset", "r", {"gateway": "/gateway"}, "-", source="/gateway")
         await publish_as(harness, "engine", reset, BROADCAST_KEY)
         assert [code for _, code, _ in dead_letters(harness)] == ["forbidden-publisher"]
         await publish_as(harness, "gateway", reset.replace(b'"r"', b'"r2"'), BROADCAST_KEY)
@@ -224,7 +222,7 @@ async def test_redrive_succeeds_after_permission_is_granted() -> None:
     async with running_worker(OPTIONS) as harness:
         await publish_as(harness, "backend", turn_started())
         await harness.stop()
-        extended = parse_publishers(f"{SETTING},backend:turns+sessions", SERVICE_USER)
+        extended = parse_publishers(f"{SETTING},backend:turns+sessions@/engine", SERVICE_USER)
         harness.options = replace(harness.options, publishers=extended)
         harness.restart()
         await harness.worker.ready.wait()
@@ -269,8 +267,8 @@ async def test_resharding_keeps_publisher(monkeypatch: pytest.MonkeyPatch) -> No
 
 def create_processor(options: Options = OPTIONS) -> DeliveryProcessor:
     log = structlog.wrap_logger(structlog.ReturnLogger())
-    shard, record = Shard(policies.load_bundled()), Record(ShardSnapshot({}, {}))
-    return DeliveryProcessor(shard, options, log, Metrics(), record, START)
+    record = Record(ShardSnapshot({}, {}))
+    return DeliveryProcessor(policies.load_bundled(), options, log, Metrics(), record)
 
 
 def test_split_batch_keeps_publisher() -> None:
@@ -304,7 +302,7 @@ async def test_committed_rejection_survives_permission_change() -> None:
     async with running_worker(OPTIONS) as harness:
         await publish_as(harness, "gateway", turn_started())
         await harness.kill()
-        extended = parse_publishers("engine:turns,gateway:turns+sessions", SERVICE_USER)
+        extended = parse_publishers("engine:turns,gateway:turns+sessions@/engine", SERVICE_USER)
         harness.options = replace(harness.options, publishers=extended)
         harness.restart()
         await harness.worker.ready.wait()
@@ -339,7 +337,8 @@ def test_permitted_users_by_event_type(name: Trigger) -> None:
     permitted = set()
     for user in ("engine", "gateway", "operator", SERVICE_USER):
         with suppress(EventRejectedError):
-            publishers.check(event, Delivery(1, EVENTS, KEY, b"", user=user))
+            own = structs.replace(event, source=f"/{user}/1")
+            publishers.authorize(own, Delivery(1, EVENTS, KEY, b"", user=user))
             permitted.add(user)
     both, sessions = {"engine", "gateway"}, {"gateway"}
     shared = {*PLAYER_EVENTS, Trigger.TABLE_QUERY}
@@ -359,6 +358,9 @@ def test_permitted_users_by_event_type(name: Trigger) -> None:
         ("engine:turns", "no user has the permission sessions"),
         ("gateway:sessions,operator:relays", "no user has the permission turns"),
         ("seatwarden:turns,gateway:sessions", "user 'seatwarden' is the service's own"),
+        ("*:turns,gateway:sessions", "user 'seatwarden' is the service's own"),
+        ("a:turns@/x/,b:sessions@/x/y", "the sources of 'a' and 'b' overlap"),
+        ("a-*:turns@/x/,b:sessions", "a source has one user"),
     ],
 )
 def test_invalid_setting_is_rejected(text: str, message: str) -> None:
