@@ -195,7 +195,7 @@ _REJECTED = EventRefused(
     hand_id="h77", turn_id="h77-12", player_id="p9", code=RejectionCode.INVALID,
     detail='data.to_call: must be an integer in minor units or a decimal string such as "0.50"'
     ", not a JSON float",
-    body_digest="", recipient=ENGINE,
+    body_digest="", recipient=ENGINE, refused_user="engine",
 )  # fmt: skip
 _UNREADABLE = EventRefused(
     at=_at("20:15:00.262"), **_NO_SEAT, refused_source=None, refused_id=None, hand_id=None,

@@ -35,7 +35,8 @@ async def peek(deployed: DeployedBroker, role: Producer, source: str) -> bytes:
 
 @pytest.mark.parametrize("role", Producer)
 async def test_any_source_gets_its_own_messages(deployed: DeployedBroker, role: Producer) -> None:
-    sources = ["a.b", "a-b", "a%2Eb", "#", "*", "桌", "桌" * 40]
+    names = ["a.b", "a-b", "a%2Eb", "#", "*", "桌", "桌" * 40]
+    sources = [f"/{role.value}s/{name}" for name in names]
     command = ("topology", f"add-{role.value}", "--amqp", deployed.url("operator"))
     assert (await asyncio.to_thread(invoke, *command, "")).exit_code == 2
     assert (await asyncio.to_thread(invoke, *command, *sources, *sources)).exit_code == 0

@@ -114,6 +114,7 @@ export interface TurnUncovered extends TurnOutput {
 export interface Refusal extends Partial<Turn & Player> {
   refused_source: string | null;
   refused_id: string | null;
+  refused_user?: string;
   code: string;
   detail: string;
 }

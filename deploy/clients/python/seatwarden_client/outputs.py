@@ -79,6 +79,7 @@ class EventRefused(OutputEvent):
 
     refused_source: str | None
     refused_id: str | None
+    refused_user: str | None = None
     code: str
     detail: str
     seat: int | None = None
