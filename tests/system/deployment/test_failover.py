@@ -107,7 +107,7 @@ async def test_takeover_after_a_planned_stop(deployed: DeployedBroker) -> None:
 
 
 async def test_forged_reply_address_does_not_end_a_lease(deployed: DeployedBroker) -> None:
-    body = encode_event("table.query", "q", {}, "t1")
+    body = encode_event("table.query", "q", {}, "t1", source="/gateway/1")
     forged = aio_pika.Message(body, user_id="gateway", reply_to="amq.rabbitmq.reply-to.x.y")
     async with await aio_pika.connect(deployed.url("gateway")) as connection:
         exchange = await (await connection.channel()).get_exchange(EVENTS, ensure=False)
