@@ -26,7 +26,7 @@ FOLDER = Path(statecharts.__file__).parent / "policies" / "scenarios"
 FILES = sorted(FOLDER.glob("*.yaml"))
 
 
-NOT_IN_SCENARIOS = {(".traceparent", "str"), (".data.to_call", "str")}
+NOT_IN_SCENARIOS = {(".traceparent", "str"), (".data.to_call", "str"), (".data.refused_user", "str")}
 NOT_IN_EXAMPLES = {(".data.to_call", "str")}
 STORM_WITHOUT_HOLD = """
 policy: {name: house, grace: [], storm: {share: 0.1, at_least_players: 1}}
@@ -101,9 +101,10 @@ def test_examples_and_scenarios_have_the_same_fields(tmp_path: Path) -> None:
 
 
 def test_optional_fields_occur_present_and_absent() -> None:
+    """Scenarios have no broker users, so `worker/test_attacks.py` covers `refused_user`."""
     for name in OUTPUTS:
         data = load_schema(name)["properties"]["data"]
-        for optional in data["properties"].keys() - set(data["required"]):
+        for optional in data["properties"].keys() - {*data["required"], "refused_user"}:
             outputs = [
                 output for file in FILES for output in scenario_outputs(file) if output.name == name
             ]
