@@ -244,7 +244,7 @@ def _load(
     return reports, events
 
 
-def _hide_cards(db: sa.Connection, data: Event) -> None:
+def _hide_cards(db: sa.Connection, data: dict[str, Any]) -> None:
     """Replace the cards in a history or a decision, unless its hand is known to have ended."""
     places = [(data, "card")] if "card" in data else []
     for entry in data.get("entries", ()):

@@ -61,7 +61,7 @@ class Host(Node):
         self.address = address
         self.name = f"{name}@{address}"
         self._enter = namespace.enter
-        self._environment |= {
+        self.environment |= {
             "RABBITMQ_NODENAME": self.name,
             "RABBITMQ_USE_LONGNAME": "true",
             "RABBITMQ_NODE_IP_ADDRESS": address,
@@ -71,7 +71,7 @@ class Host(Node):
 
     def launch(self) -> None:
         argv = [*self._enter, "rabbitmq-server"]
-        self._processes = ProcessGroup(argv, self._environment, self.directory / "node.log")
+        self._processes = ProcessGroup(argv, self.environment, self.directory / "node.log")
 
     def wait(self) -> None:
         def has_booted() -> bool:

@@ -26,7 +26,11 @@ FOLDER = Path(statecharts.__file__).parent / "policies" / "scenarios"
 FILES = sorted(FOLDER.glob("*.yaml"))
 
 
-NOT_IN_SCENARIOS = {(".traceparent", "str"), (".data.to_call", "str"), (".data.refused_user", "str")}
+NOT_IN_SCENARIOS = {
+    (".traceparent", "str"),
+    (".data.to_call", "str"),
+    (".data.refused_user", "str"),
+}
 NOT_IN_EXAMPLES = {(".data.to_call", "str")}
 STORM_WITHOUT_HOLD = """
 policy: {name: house, grace: [], storm: {share: 0.1, at_least_players: 1}}
