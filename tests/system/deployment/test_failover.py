@@ -18,6 +18,7 @@ from seatwarden_client import (
     TablePaused,
 )
 from tests.support.clients import betting_turn
+from tests.support.publishers import BUNDLED
 from tests.support.service import Service
 from tests.support.workers import encode_event
 from tests.system.deployment.broker import DeployedBroker
@@ -25,7 +26,7 @@ from tests.system.deployment.broker import DeployedBroker
 
 @pytest.fixture(autouse=True)
 async def worker(deployed: DeployedBroker) -> AsyncIterator[Service]:
-    settings = {"SEATWARDEN_PUBLISHERS": "engine:turns,gateway:sessions"}
+    settings = {"SEATWARDEN_PUBLISHERS": BUNDLED}
     async with Service(deployed.url("seatwarden"), settings) as service:
         await service.wait_for("ready")
         yield service
@@ -106,7 +107,7 @@ async def test_takeover_after_a_planned_stop(deployed: DeployedBroker) -> None:
 
 
 async def test_forged_reply_address_does_not_end_a_lease(deployed: DeployedBroker) -> None:
-    body = encode_event("table.query", "q", {}, "t1")
+    body = encode_event("table.query", "q", {}, "t1", source="/gateway/1")
     forged = aio_pika.Message(body, user_id="gateway", reply_to="amq.rabbitmq.reply-to.x.y")
     async with await aio_pika.connect(deployed.url("gateway")) as connection:
         exchange = await (await connection.channel()).get_exchange(EVENTS, ensure=False)
