@@ -115,10 +115,12 @@ services:
     command: [console]
     environment:
       <<: *settings
+      SEATWARDEN_AMQP_URL: amqp://console@broker:5672/seatwarden
+      SEATWARDEN_AMQP_PASSWORD_FILE: /run/secrets/console
       SEATWARDEN_CONSOLE: 0.0.0.0:8642
-      SEATWARDEN_CONSOLE_TOKEN_FILE: /run/secrets/console
+      SEATWARDEN_CONSOLE_TOKEN_FILE: /run/secrets/console_token
       SEATWARDEN_ARCHIVE_URL_FILE: /run/secrets/archive_reader
-    secrets: [seatwarden, console, archive_reader]
+    secrets: [console, console_token, archive_reader]
     ports: ["127.0.0.1:8642:8642"]
     # The image's own health check queries a worker's health port.
     healthcheck:
@@ -199,6 +201,7 @@ secrets:
   seatwarden: {file: ./secrets/seatwarden}
   operator: {file: ./secrets/operator}
   console: {file: ./secrets/console}
+  console_token: {file: ./secrets/console_token}
   grafana: {file: ./secrets/grafana}
   archiver: {file: ./secrets/archiver}
   postgres: {file: ./secrets/postgres}

@@ -11,8 +11,9 @@ import re
 from collections import Counter
 from collections.abc import AsyncIterator, Iterable, Iterator, Mapping, Sequence
 from contextlib import asynccontextmanager
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from typing import Any, NamedTuple
+from uuid import uuid4
 
 import pydantic_core
 
@@ -29,6 +30,7 @@ from actors.broker.transport import (
     QueueStats,
     close_consumer,
 )
+from actors.shard import operations
 from actors.worker.messages import FIRST_REJECTED, PUBLISHER, REDRIVEN, TRUNCATED, relay_headers
 from statecharts.base.digests import digest128
 from statecharts.base.formatting import escape_unprintable
@@ -57,6 +59,7 @@ _TABLE = re.compile(TABLE_ID_PATTERN)
 _BROADCASTS = [full_type(name) for name, kind in EVENT_TYPES.items() if kind.scope is Scope.GLOBAL]
 _ANY_SLOT = "0.unreadable"
 """Routing key for a message without a readable table. Any shard can reject it."""
+_OPERATIONS_KEY = "0.operation"
 _REMEDIES: Mapping[RejectionCode, str] = {
     RejectionCode.MALFORMED: (
         "Make the publisher send CloudEvents 1.0 JSON (one event or an array), then drop these."
@@ -98,7 +101,7 @@ class QueueUnavailableError(Exception):
 
 
 class RedriveError(Exception):
-    """A redrive failed. The remaining messages stay in the queue."""
+    """A redrive or drop failed. The remaining messages stay in the queue."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -397,18 +400,23 @@ def predict_rejection(letter: DeadLetter, now: int) -> str | None:
     return None
 
 
-async def redrive(connection: Connection, consumer: Consumer, letters: Iterable[DeadLetter]) -> int:
+async def redrive(
+    connection: Connection,
+    consumer: Consumer,
+    letters: Sequence[DeadLetter],
+    by: operations.Attribution,
+) -> int:
     """Republish dead letters with their original publisher's permissions; return the count.
 
     Each is confirmed and acknowledged before the next is published, which preserves order. A crash
-    in between can duplicate one event, which the service ignores.
+    in between can duplicate one event, which the service ignores. The audit record is sent first.
 
     Raises:
         RedriveError: If the broker returns or rejects a message.
         ConnectionLostError: If the connection closes.
     """
-    count = 0
-    for letter in letters:
+    for count, letter in enumerate(letters):
+        await _record(connection, "redrive", letters, count, by)
         headers: dict[str, str | int] = {
             REDRIVEN: letter.redriven + 1,
             **relay_headers(letter.publisher or None),
@@ -418,20 +426,69 @@ async def redrive(connection: Connection, consumer: Consumer, letters: Iterable[
         message = Message(
             EVENTS, letter.routing_key, letter.body, letter.content_type, headers=headers
         )
-        result = await connection.publish(message)
-        if result is PublishResult.RETURNED:
-            raise RedriveError(
-                f"stopped after {pluralize(count, 'message')}: no queue is bound for routing key"
-                f" {letter.routing_key}; run `seatwarden topology check`"
-            )
-        if result is PublishResult.NACKED:
-            raise RedriveError(
-                f"stopped after {pluralize(count, 'message')}: the broker rejected a publish,"
-                " possibly because a shard queue is full; try again later"
-            )
+        await _publish(connection, message, count)
         await consumer.acknowledge(letter.tag)
-        count += 1
-    return count
+    return len(letters)
+
+
+async def drop(
+    connection: Connection,
+    consumer: Consumer,
+    letters: Sequence[DeadLetter],
+    by: operations.Attribution,
+) -> None:
+    """Delete dead letters, each after the broker has confirmed its audit record.
+
+    Raises:
+        RedriveError: If the broker returns or rejects a record.
+        ConnectionLostError: If the connection closes.
+    """
+    for count, letter in enumerate(letters):
+        await _record(connection, "drop", letters, count, by)
+        await consumer.acknowledge(letter.tag)
+
+
+async def _record(
+    connection: Connection,
+    action: operations.Action,
+    letters: Sequence[DeadLetter],
+    done: int,
+    by: operations.Attribution,
+) -> None:
+    """Request the audit record for the next dead letters, unless the last request named them."""
+    if done % operations.MAX_LETTERS:
+        return
+    affected = [
+        {
+            name: value[: operations.MAX_FIELD_LENGTH]
+            for name, value in (*letter.attributes.items(), ("code", letter.code))
+        }
+        | {"dead_letter_id": letter.id}
+        for letter in letters[done : done + operations.MAX_LETTERS]
+    ]
+    request = operations.Request(
+        **by.model_dump(),
+        nonce=uuid4().hex,
+        action=action,
+        dead_letters=[operations.AffectedLetter.model_validate(fields) for fields in affected],
+    )
+    body = request.model_dump_json().encode()
+    message = Message(EVENTS, _OPERATIONS_KEY, body, "application/json", operations.KIND)
+    await _publish(connection, message, done)
+
+
+async def _publish(connection: Connection, message: Message, done: int) -> None:
+    result = await connection.publish(replace(message, user=connection.user))
+    if result is PublishResult.RETURNED:
+        raise RedriveError(
+            f"stopped after {pluralize(done, 'message')}: no queue is bound for routing key"
+            f" {message.routing_key}; run `seatwarden topology check`"
+        )
+    if result is PublishResult.NACKED:
+        raise RedriveError(
+            f"stopped after {pluralize(done, 'message')}: the broker rejected a publish,"
+            " possibly because a shard queue is full; try again later"
+        )
 
 
 def get_remedy(code: str) -> str:

@@ -188,6 +188,7 @@ class Resharder:
                         EVENTS,
                         routing_key,
                         owned.body,
+                        kind=delivery.kind,
                         headers=headers,
                         reply_to=delivery.reply_to,
                         correlation_id=delivery.correlation_id,

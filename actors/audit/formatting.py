@@ -14,6 +14,7 @@ from actors.audit.answer import (
     UNCOVERED_REASONS,
     Entry,
     TurnData,
+    describe_contradiction,
     describe_late_report,
     describe_outage,
     elapsed,
@@ -293,6 +294,7 @@ def format_decision(decision: Decision) -> str:
     notes = [f"policy {data['policy']['name']}", f"decided {format_lateness(data['late_ms'])}"]
     if decision.late_disconnect is not None:
         notes.append(describe_late_report(decision.late_disconnect))
+    notes += map(describe_contradiction, decision.contradictions)
     return _format_list_item(data["deadline"], data, summary, *notes)
 
 

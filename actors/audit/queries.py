@@ -13,9 +13,11 @@ from typing import Any, NamedTuple
 import sqlalchemy as sa
 
 from actors.audit.chain import load_bodies
+from actors.audit.consistency import load_turns
 from actors.audit.facts import ACKNOWLEDGED, Decision, Event, find_ending
+from actors.audit.records import has_true_text
 from actors.audit.schema import Kind, players, records, state
-from actors.shard.late_reports import LateReportIndex
+from actors.shard.late_reports import ENTRY_KIND
 from statecharts.base.formatting import escape_unprintable
 from statecharts.base.time import to_rfc3339
 
@@ -28,12 +30,18 @@ _other = records.alias("other")
 _SAME_IDS = _other.c.turn_key == records.c.turn_key
 _SAME_TURN = _SAME_IDS & (_other.c.started_at == records.c.started_at)
 
-IS_BEST_RECORD = ~sa.exists().where(
-    _SAME_TURN,
-    _other.c.kind == records.c.kind,
-    sa.tuple_(_other.c.entry_count, _other.c.seq) > sa.tuple_(records.c.entry_count, records.c.seq),
-)
-"""Selects one record of each kind per turn: the most complete, and then the last written."""
+
+def _rank(table: sa.FromClause) -> sa.Tuple:
+    """Rank the records of a turn and kind. A history that ends the turn is never superseded."""
+    is_final = (table.c.kind == Kind.TURN) & table.c.ended_by.is_not(None)
+    revision = sa.case((table.c.kind == Kind.COMPARISON, table.c.entry_count), else_=0)
+    return sa.tuple_(sa.case((is_final, 1), else_=revision), -table.c.seq)
+
+
+_SIBLING = _SAME_TURN & (_other.c.kind == records.c.kind)
+_IS_FIRST_RECORD = ~sa.exists().where(_SIBLING, _other.c.seq < records.c.seq)
+IS_BEST_RECORD = ~sa.exists().where(_SIBLING, _rank(_other) > _rank(records))
+"""Selects one record of each kind per turn: the most complete, and then the first written."""
 
 
 @dataclass(frozen=True)
@@ -91,6 +99,8 @@ class Coverage(NamedTuple):
     gaps: list[Event]
     """The bodies of the gap records, newest first."""
     unreadable: int
+    pruned_before: int | None
+    """The latest cutoff of any prune."""
 
     def describe_period(self) -> str:
         """State the period covered and anything that is missing from it."""
@@ -99,6 +109,8 @@ class Coverage(NamedTuple):
             if self.since is None or self.until is None
             else f"The archive covers {to_rfc3339(self.since)} to {to_rfc3339(self.until)}."
         ]
+        if self.pruned_before is not None:
+            sentences.append(f"Records dated before {to_rfc3339(self.pruned_before)} were pruned.")
         sentences += (
             f"It has a gap from {gap['since'] or 'its start'} to {gap['until']} ({gap['reason']})."
             for gap in self.gaps[:_MAX_GAPS_SHOWN]
@@ -120,28 +132,28 @@ class Coverage(NamedTuple):
 def find_turns(
     db: sa.Connection, turns: TurnFilter, limit: int, before: Cursor | None = None
 ) -> Page:
-    """Return the most complete record of each selected turn, with any late report merged in.
+    """Return the combined record of each selected turn, as `TurnRecords.turn_of` describes.
 
     Args:
         db: The transaction.
-        turns: The filter. A turn's time is when it closed or, until then, when it was decided.
+        turns: The filter. It applies to a turn's first history, which no later record can change.
+            Its time is that of the decision or, without one, of the turn's end.
         limit: The page size.
         before: The `next` cursor of the previous page.
     """
-    query = _select(Kind.TURN, _related(_SAME_TURN, Kind.LATE_REPORT)).where(IS_BEST_RECORD)
+    query = _select(Kind.TURN, records.c.turn_key).where(_IS_FIRST_RECORD)
     if before is not None:
         query = query.where(sa.tuple_(records.c.time, records.c.seq) < tuple(before))
     found = {
-        Cursor(time, seq): bodies
+        Cursor(row.time, row.seq): row.turn_key
         for alternative in _assign_ids(turns)
-        for time, seq, *bodies in db.execute(
-            query.where(*alternative.conditions()).limit(limit + 1)
-        )
+        for row in db.execute(query.where(*alternative.conditions()).limit(limit + 1))
     }
     page = sorted(found, reverse=True)[:limit]
-    loaded = (_load(db, *found[cursor]) for cursor in page)
-    merged: list[Event] = [reports.merge(history) for reports, [history] in loaded]
-    return Page(merged, page[-1] if len(found) > limit else None)
+    loaded = load_turns(db, {found[cursor] for cursor in page})
+    combined = [(found[cursor], loaded[found[cursor]].turn_of(cursor.seq)) for cursor in page]
+    unique = {(key, turn["data"]["started_at"]): turn for key, turn in combined}
+    return Page([*unique.values()], page[-1] if len(found) > limit else None)
 
 
 def find_decisions(
@@ -155,17 +167,19 @@ def find_decisions(
         limit: The most decisions to return.
         unapplied: Whether to omit decisions for whose turn an engine has reported an action.
     """
-    decided = _SAME_IDS & (_other.c.decided_at == records.c.time)
-    started_at = _related(decided, Kind.TURN, "started_at")
-    late = _related(_SAME_IDS & (_other.c.started_at == started_at), Kind.LATE_REPORT)
-    query = _select(Kind.DECISION, late, _related(decided, Kind.TURN))
+    query = _select(Kind.DECISION, records.c.turn_key)
     if unapplied:
+        decided = _SAME_IDS & (_other.c.decided_at == records.c.time)
         query = query.where(~sa.exists().where(decided, _other.c.ended_by.in_(ACKNOWLEDGED)))
-    decisions = []
-    for _, _, *bodies in db.execute(query.where(*turns.conditions()).limit(limit)).all():
-        reports, (event, *history) = _load(db, *bodies)
-        ending = find_ending(history[0]["data"]["entries"]) if history else None
-        decisions.append(Decision(event, ending, reports.find(event["data"])))
+    rows = db.execute(query.where(*turns.conditions()).limit(limit)).all()
+    loaded, decisions = load_turns(db, {row.turn_key for row in rows}), []
+    for row, event in zip(rows, load_bodies(db, (row.body for row in rows)), strict=True):
+        stored = loaded[row.turn_key]
+        turn = stored.decided_turn(event["data"]["deadline"])
+        entries = turn["data"]["entries"] if turn else []
+        late = next((entry for entry in entries if entry["kind"] == ENTRY_KIND), None)
+        contradictions = [item.as_json() for item in stored.contradictions]
+        decisions.append(Decision(event, find_ending(entries), late, contradictions))
     return decisions
 
 
@@ -187,9 +201,12 @@ def describe_refusals(db: sa.Connection, turns: TurnFilter) -> list[str]:
 
 
 def policy_text(db: sa.Connection, digest: str) -> str | None:
-    """Return the YAML text of the policy with this digest, or None if it is not stored."""
-    row = db.execute(_select(Kind.POLICY).where(records.c.policy_digest == digest)).first()
-    return None if row is None else str(load_bodies(db, [row.body])[0]["data"]["text"])
+    """Return the YAML text of the policy with this digest, or None if no stored text has it."""
+    rows = db.execute(_select(Kind.POLICY).where(records.c.id == digest))
+    for data in (event["data"] for event in load_bodies(db, [row.body for row in rows])):
+        if data["digest"] == digest and has_true_text(data):
+            return str(data["text"])
+    return None
 
 
 def coverage(db: sa.Connection) -> Coverage:
@@ -197,19 +214,13 @@ def coverage(db: sa.Connection) -> Coverage:
     since, until = db.execute(sa.select(state.c.covered_since, state.c.covered_until)).one()
     gaps = load_bodies(db, [row.body for row in db.execute(_select(Kind.GAP))])
     unreadable = sa.select(sa.func.count()).where(records.c.kind == Kind.UNREADABLE)
-    return Coverage(since, until, gaps, db.execute(unreadable).scalar_one())
+    cutoff = sa.select(sa.func.max(records.c.pruned_before)).where(records.c.kind == Kind.PRUNE)
+    return Coverage(since, until, gaps, db.execute(unreadable).scalar_one(), db.scalar(cutoff))
 
 
 def _select(kind: Kind, *extra: sa.ColumnElement[Any]) -> sa.Select[*tuple[Any, ...]]:
     query = sa.select(records.c.time, records.c.seq, records.c.body, *extra)
     return query.where(records.c.kind == kind).order_by(records.c.time.desc(), records.c.seq.desc())
-
-
-def _related(match: Condition, kind: Kind, column: str = "body") -> sa.ScalarSelect[Any]:
-    """Select a column from the best record of one kind that matches the current row."""
-    query = sa.select(_other.c[column]).where(match, _other.c.kind == kind).correlate(records)
-    query = query.order_by(_other.c.entry_count.desc(), _other.c.seq.desc())
-    return query.limit(1).scalar_subquery()
 
 
 def _assign_ids(turns: TurnFilter) -> Iterator[TurnFilter]:
@@ -218,13 +229,3 @@ def _assign_ids(turns: TurnFilter) -> Iterator[TurnFilter]:
     for names in permutations(unset, len(turns.any_ids)):
         ids: dict[str, Any] = dict(zip(names, turns.any_ids, strict=True))
         yield replace(turns, **ids)
-
-
-def _load(
-    db: sa.Connection, body: bytes, late_report: bytes | None, history: bytes | None = None
-) -> tuple[LateReportIndex, list[Event]]:
-    """Decode the bodies that one turn has, and separate the late report from the others."""
-    events, reports = load_bodies(db, filter(None, (body, history, late_report))), LateReportIndex()
-    if late_report:
-        reports.update([events.pop()])
-    return reports, events

@@ -10,7 +10,7 @@ import sqlalchemy as sa
 from actors.audit.chain import Record, find_players
 from actors.audit.facts import Event, extract_facts
 from actors.audit.schema import Kind, records
-from actors.shard import audit_messages, late_reports, shadow, timeline
+from actors.shard import audit_messages, late_reports, operations, shadow, timeline
 from statecharts.base.digests import digest128
 from statecharts.base.states import Trigger
 from statecharts.base.time import from_rfc3339
@@ -21,6 +21,8 @@ _KINDS = {
     late_reports.TYPE: Kind.LATE_REPORT,
     shadow.TYPE: Kind.COMPARISON,
     audit_messages.POLICY_TYPE: Kind.POLICY,
+    operations.REDRIVE_TYPE: Kind.REDRIVE,
+    operations.DROP_TYPE: Kind.DROP,
     "seatwarden.decision.made.v1": Kind.DECISION,
     "seatwarden.seat.changed.v1": Kind.MOVED_DEADLINE,
     "seatwarden.connection.storm.v1": Kind.STORM,
@@ -31,7 +33,14 @@ _KINDS = {
 }
 _IDS = {"table_id": str, "seat": int, "hand_id": str, "turn_id": str, "player_id": str}
 _REQUIRED: dict[Kind, dict[str, type]] = {
-    Kind.TURN: {**_IDS, "policy": dict, "sessions": list, "entries": list, "omitted_entries": int},
+    Kind.TURN: {
+        **_IDS,
+        "started_at": str,
+        "policy": dict,
+        "sessions": list,
+        "entries": list,
+        "omitted_entries": int,
+    },
     Kind.DECISION: {
         **_IDS,
         "policy": dict,
@@ -52,6 +61,8 @@ _REQUIRED: dict[Kind, dict[str, type]] = {
     Kind.REFUSAL: {"turn_id": str, "code": str, "detail": str},
     Kind.POLICY: {"name": str, "digest": str, "text": str},
     Kind.STORM: {"policy": dict, "one_of_them": str},
+    Kind.REDRIVE: {"user": str, "reason": str, "dead_letters": list},
+    Kind.DROP: {"user": str, "reason": str, "dead_letters": list},
 }
 _INTEGERS = {column.name for column in records.c if isinstance(column.type, sa.Integer)}
 MALFORMED = (AttributeError, LookupError, TypeError, ValueError)
@@ -81,9 +92,9 @@ def to_record(event: Event, now: int = 0) -> Record | None:
             raise TypeError(f"{name} must be of type {expected.__name__}")
     time = now if kind is Kind.POLICY else from_rfc3339(event["time"])
     row: dict[str, Any] = {"id": event["id"], "time": time}
-    if kind not in {Kind.POLICY, Kind.STORM}:
+    if "turn_id" in _REQUIRED[kind]:
         row |= {name: data.get(name) for name in _IDS} | extract_facts(event)
-        row["turn_key"] = digest128(row["table_id"], row["seat"], row["hand_id"], row["turn_id"])
+        row["turn_key"] = turn_key(data)
     row |= _own_columns(kind, data)
     players = [("player_id", id_) for id_ in find_players(pydantic_core.to_json(event))]
     for name, value in (*row.items(), *players):
@@ -92,9 +103,23 @@ def to_record(event: Event, now: int = 0) -> Record | None:
     return {**row, "kind": kind.value, "body": event}
 
 
+def turn_key(data: Event) -> str:
+    """Return the `turn_key` column for a record's data."""
+    return digest128(*map(data.get, ("table_id", "seat", "hand_id", "turn_id")))
+
+
+def has_true_text(data: Event) -> bool:
+    """Return whether the text in a policy record's data has the stated name and digest."""
+    return audit_messages.is_policy_text(data["text"], data["name"], data["digest"])
+
+
 def _own_columns(kind: Kind, data: Event) -> dict[str, Any]:
     """Return the columns that only some kinds of record have."""
     row: dict[str, Any] = {}
+    if kind is Kind.POLICY:
+        # A false text is kept as evidence, and must not take the id of the true one.
+        is_true = has_true_text(data)
+        row["id"] = data["digest"] if is_true else digest128(data["digest"], data["text"])
     if kind is Kind.DECISION:
         row |= {"time": from_rfc3339(data["deadline"]), "late_ms": data["late_ms"]}
     if kind is Kind.COMPARISON:

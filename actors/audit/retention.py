@@ -6,6 +6,7 @@ import json
 import time
 import uuid
 import zlib
+from collections import deque
 from itertools import takewhile
 
 import sqlalchemy as sa
@@ -13,9 +14,9 @@ import sqlalchemy as sa
 from actors.audit import chain
 from actors.audit.database import Archive, ArchiveError
 from actors.audit.schema import Kind, players, records, state, unreadable
-from actors.audit.verification import Head, find_pruned
+from actors.audit.verification import Head, find_pruned, is_expired
 from actors.shard.audit_messages import MAX_BYTES
-from statecharts.base.time import to_rfc3339
+from actors.shard.operations import Attribution
 
 BATCH_SIZE = 5000
 """The records pruned per transaction. The archiver can write between transactions."""
@@ -24,25 +25,27 @@ _PAUSE_SECONDS = 0.1  # SQLite's writers do not queue for the lock, but poll at 
 
 def count_expired(db: sa.Connection, before: int) -> int:
     """Return the number of records that `prune` would delete."""
-    return db.scalar(sa.select(sa.func.count()).select_from(records).where(_expired(before))) or 0
+    return db.scalar(sa.select(sa.func.count()).select_from(records).where(is_expired(before))) or 0
 
 
-def prune(archive: Archive, before: int, now: int) -> None:
+def prune(archive: Archive, before: int, now: int, by: Attribution) -> None:
     """Delete the records dated before a time, and the player ids that only they contain.
 
-    Every transaction leaves a valid chain, so an interrupted prune can be repeated.
+    Every transaction is a complete prune with an earlier cutoff. So an interrupted prune leaves a
+    valid chain and can be repeated, and a forged one cannot pose as an interrupted one.
 
     Args:
         archive: A writable archive.
         before: The cutoff, which must not be later than `now`.
         now: The time of the prune.
+        by: Who prunes, and why.
     """
-    for step in (_delete_start, _write_tombstones):
-        while True:
-            with archive.write() as db:
-                if step(db, before, now) < BATCH_SIZE:
-                    break
-            time.sleep(_PAUSE_SECONDS)
+    with archive.read() as db:
+        cutoffs = _plan_cutoffs(db, before)
+    for cutoff in cutoffs:
+        with archive.write() as db:
+            _remove_expired(db, cutoff, now, by)
+        time.sleep(_PAUSE_SECONDS)
     delete_unused(archive)
 
 
@@ -65,8 +68,8 @@ def delete_unused(archive: Archive) -> None:
         db.execute(unreadable.delete().where(~sa.exists().where(records.c.id == unreadable.c.id)))
 
 
-def erase(archive: Archive, player_id: str, now: int) -> bool:
-    """Delete a player's id and the unreadable content that may contain it.
+def erase(archive: Archive, player_id: str, now: int, by: Attribution) -> bool:
+    """Delete a player's id and the unreadable content that may contain it, and record by whom.
 
     Returns:
         Whether anything was deleted.
@@ -82,7 +85,10 @@ def erase(archive: Archive, player_id: str, now: int) -> bool:
             db.execute(unreadable.delete().where(unreadable.c.id == id_))
         if found := bool(ref or ids):
             db.execute(players.delete().where(players.c.ref == ref))
-            chain.append(db, [{**_record(Kind.ERASURE, now, unreadable=ids), "player_ref": ref}])
+            count = sa.select(sa.func.count()).where(records.c.player_ref == ref)
+            affected = {"records": db.scalar(count) if ref else 0, "unreadable": ids}
+            record = _record(db, Kind.ERASURE, now, by, **affected)
+            chain.append(db, [{**record, "player_ref": ref}])
         for table in (players, unreadable):
             _clear_copies(db, table)
     if archive.path:
@@ -96,62 +102,60 @@ def erase(archive: Archive, player_id: str, now: int) -> bool:
     return found
 
 
-def _expired(before: int) -> sa.ColumnElement[bool]:
-    """Select old records, except those of a turn that also has a newer record."""
-    newer = records.alias()
-    return sa.and_(
-        records.c.kind.in_(set(Kind) - {*chain.SUPPORTING_KINDS, Kind.TOMBSTONE}),
-        records.c.time < before,
-        ~sa.exists().where(
-            newer.c.turn_key == records.c.turn_key,
-            newer.c.time >= before,
-            newer.c.started_at <= records.c.time,  # not a later turn that reuses the ids
-        ),
-    )
+def _plan_cutoffs(db: sa.Connection, before: int) -> list[int]:
+    """Return increasing cutoffs that each expire about a batch of records."""
+    times = sa.select(records.c.time).where(is_expired(before)).order_by(records.c.time)
+    with db.execute(times.execution_options(stream_results=True)) as result:
+        steps = {batch[-1] + 1 for batch in result.scalars().partitions(BATCH_SIZE)}
+    return [*sorted(steps)[:-1], before]
 
 
-def _delete_start(db: sa.Connection, before: int, now: int) -> int:
-    """Delete a batch from the start of the chain, and move the policies in it to the end."""
-    removable = sa.or_(
-        _expired(before),
-        records.c.kind.in_([Kind.POLICY, Kind.TOMBSTONE]),
-        records.c.kind.in_([Kind.PRUNE, Kind.ERASURE]) & (records.c.time < before),
-    )
-    query = sa.select(records, removable.label("removable")).order_by(records.c.seq)
-    rows = list(takewhile(lambda row: row.removable, db.execute(query.limit(BATCH_SIZE)).all()))
-    policies = [row for row in rows if row.kind == Kind.POLICY]
-    if len(policies) == len(rows):
-        return 0
-    _record_prune(db, before, now, Head(rows[-1].seq, rows[-1].hash))
-    db.execute(records.delete().where(records.c.seq <= rows[-1].seq))
-    for row in policies:
-        [body] = chain.load_bodies(db, [row.body])
-        chain.append(
-            db, [{column.name: getattr(row, column.name) for column in records.c} | {"body": body}]
-        )
-    return len(rows)
-
-
-def _write_tombstones(db: sa.Connection, before: int, now: int) -> int:
-    """Replace a batch of old records that were archived after a newer one."""
-    rows = db.execute(records.select().where(_expired(before)).limit(BATCH_SIZE)).mappings().all()
-    if rows:
-        _record_prune(db, before, now)
+def _remove_expired(db: sa.Connection, before: int, now: int, by: Attribution) -> None:
+    """Remove all that is expired at a cutoff, and record it."""
+    count_by_kind = sa.select(records.c.kind, sa.func.count()).group_by(records.c.kind)
+    if not (removed := dict(db.execute(count_by_kind.where(is_expired(before))).all())):
+        return
+    through = _delete_start(db, before) or find_pruned(db)
+    expired = records.select().where(is_expired(before)).limit(BATCH_SIZE)
+    while rows := db.execute(expired).mappings().all():
         db.execute(records.delete().where(records.c.seq.in_(row["seq"] for row in rows)))
         db.execute(records.insert(), [chain.tombstone(row) for row in rows])
-    return len(rows)
-
-
-def _record_prune(db: sa.Connection, before: int, now: int, through: Head | None = None) -> None:
-    previous = find_pruned(db)
-    seq, digest = through or previous.through
-    cutoff = to_rfc3339(max(before, previous.before or before))
-    chain.append(db, [_record(Kind.PRUNE, now, before=cutoff, through=seq, hash=digest.hex())])
+    body = {"removed": removed, "through": through.seq, "hash": through.hash.hex()}
+    chain.append(db, [{**_record(db, Kind.PRUNE, now, by, **body), "pruned_before": before}])
     since = sa.case((state.c.covered_until < before, state.c.covered_until), else_=before)
     db.execute(state.update().where(state.c.covered_since < before).values(covered_since=since))
 
 
-def _record(kind: Kind, now: int, **body: object) -> chain.Record:
+def _delete_start(db: sa.Connection, before: int) -> Head | None:
+    """Delete the start of the chain and move its policies to the end. Return the last deleted.
+
+    One expired record remains. Its tombstone proves that the deletion stopped before the cutoff.
+    """
+    removable = sa.or_(
+        is_expired(before),
+        records.c.kind == Kind.POLICY,
+        records.c.kind.in_([Kind.PRUNE, Kind.ERASURE, Kind.TOMBSTONE]) & (records.c.time < before),
+    )
+    query = sa.select(records.c.seq, records.c.kind, records.c.prev_hash, removable.label("is_old"))
+    with db.execute(query.order_by(records.c.seq).execution_options(stream_results=True)) as result:
+        start = takewhile(lambda row: row.is_old, result)
+        last = deque((row for row in start if row.kind not in chain.SUPPORTING_KINDS), maxlen=1)
+    if not last:
+        return None
+    is_deleted = records.c.seq < last[0].seq
+    is_text = (records.c.kind == Kind.POLICY) & (records.c.id == records.c.policy_digest)
+    policies = db.execute(records.select().where(is_deleted, is_text)).mappings().all()
+    db.execute(records.delete().where(is_deleted))
+    bodies = chain.load_bodies(db, (row["body"] for row in policies))
+    chain.append(db, ({**row, "body": body} for row, body in zip(policies, bodies, strict=True)))
+    return Head(last[0].seq - 1, last[0].prev_hash)
+
+
+def _record(
+    db: sa.Connection, kind: Kind, now: int, by: Attribution, **details: object
+) -> chain.Record:
+    login = None if db.dialect.name == "sqlite" else db.scalar(sa.select(sa.func.session_user()))
+    body = {"data": {**by.model_dump(), "login": login, **details}}
     return {"id": f"{kind}-{uuid.uuid4().hex}", "kind": kind.value, "time": now, "body": body}
 
 

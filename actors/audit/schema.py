@@ -27,6 +27,8 @@ class Kind(StrEnum):
     UNREADABLE = "unreadable"
     PRUNE = "prune"
     ERASURE = "erasure"
+    REDRIVE = "redrive"
+    DROP = "drop"
     TOMBSTONE = "tombstone"
 
 
@@ -74,6 +76,7 @@ records = sa.Table(
     sa.Column("gateway", EscapedText),
     sa.Column("comparison", EscapedText),  # a `shadow.Result`
     sa.Column("engine_action", EscapedText),
+    sa.Column("pruned_before", sa.BigInteger),
     sa.Column("body", sa.LargeBinary, nullable=False),
     sa.Column("prev_hash", sa.LargeBinary, nullable=False),
     sa.Column("hash", sa.LargeBinary, nullable=False),

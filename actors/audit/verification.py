@@ -1,19 +1,25 @@
-"""Check the archive's hash chain."""
+"""Check the archive's hash chain, its prunes and the consistency of its records."""
 
 from __future__ import annotations
 
+import zlib
+from collections.abc import Iterator
 from contextlib import closing
 from functools import lru_cache, partial
 from typing import NamedTuple
 
+import pydantic_core
 import sqlalchemy as sa
 
 from actors.audit import chain
+from actors.audit.consistency import KINDS, find_contradictions
 from actors.audit.database import ArchiveError
+from actors.audit.records import MALFORMED, has_true_text, turn_key
 from actors.audit.schema import Kind, players, records, state
 from statecharts.base.time import from_rfc3339, to_rfc3339
 
 _CACHED_PLAYERS = 100_000
+_ID_COLUMNS = ("table_id", "seat", "hand_id", "turn_id")
 
 
 class Head(NamedTuple):
@@ -26,13 +32,6 @@ class Head(NamedTuple):
         return f"{self.seq}:{self.hash.hex()}"
 
 
-class Pruned(NamedTuple):
-    """The last record deleted from the start of the chain, and the latest cutoff time."""
-
-    through: Head = Head(0, chain.GENESIS)
-    before: int | None = None
-
-
 class VerificationError(ArchiveError):
     """The chain fails verification at the record `seq`."""
 
@@ -42,7 +41,9 @@ class VerificationError(ArchiveError):
 
 
 def verify(db: sa.Connection, saved: Head | None = None) -> Head:
-    """Check every record and the player ids that it refers to, and return the head.
+    """Check the chain, its prunes and its player ids, and return the head.
+
+    An intact chain can still contain false records, which `find_forgeries` looks for.
 
     Args:
         db: A transaction from `Archive.read`.
@@ -51,15 +52,13 @@ def verify(db: sa.Connection, saved: Head | None = None) -> Head:
     Raises:
         VerificationError: For the first record that is altered or missing.
     """
-    head, before = pruned = find_pruned(db)
+    head = through = find_pruned(db)
+    prunes = _find_cutoffs(db)
     check_player = lru_cache(_CACHED_PLAYERS)(partial(_is_player_intact, db))
     with closing(chain.scan(db)) as batches:
         for row in (row for batch in batches for row in batch):
             head = _follow(head, row)
-            if row["kind"] == Kind.TOMBSTONE and (before is None or row["time"] >= before):
-                raise VerificationError(
-                    "record_missing", head.seq, "was removed, but not by a prune"
-                )
+            _check_removal(row, through, prunes)
             if not all(map(check_player, chain.referenced_players(row))):
                 raise VerificationError(
                     "player_altered", head.seq, "has a player id that was changed or deleted"
@@ -72,7 +71,8 @@ def verify(db: sa.Connection, saved: Head | None = None) -> Head:
                     " hash is from another archive",
                 )
     _check_end(db, head, saved)
-    if saved and 0 < saved.seq <= pruned.through.seq:
+    _check_prunes(db, prunes)
+    if saved and through.seq and 0 < saved.seq <= through.seq + 1:
         raise VerificationError(
             "head_pruned",
             saved.seq,
@@ -82,32 +82,109 @@ def verify(db: sa.Connection, saved: Head | None = None) -> Head:
     return head
 
 
+def find_forgeries(db: sa.Connection) -> list[VerificationError]:
+    """Return an error for each record of an intact chain that is false or contradicts another."""
+    errors: list[VerificationError] = []
+    with closing(chain.scan(db, records.c.kind.in_([*KINDS, Kind.POLICY]))) as batches:
+        errors += (error for batch in batches for row in batch for error in _check_content(row))
+    for rejected, accepted, subject in find_contradictions(db):
+        problem = f"contradicts record {accepted.seq} about {subject}"
+        ids = f"table {accepted.data.get('table_id')!r}, turn {accepted.data.get('turn_id')!r}"
+        errors.append(VerificationError("record_contradicts", rejected.seq, f"{problem}: {ids}"))
+    return sorted(errors, key=lambda error: error.seq)
+
+
+def is_expired(before: int) -> sa.ColumnElement[bool]:
+    """Select what a prune removes: old records, except those of a turn that has a newer one."""
+    newer = records.alias()
+    return sa.and_(
+        records.c.kind.in_(set(Kind) - {*chain.SUPPORTING_KINDS, Kind.TOMBSTONE}),
+        records.c.time < before,
+        ~sa.exists().where(
+            newer.c.turn_key == records.c.turn_key,
+            newer.c.time >= before,
+            newer.c.started_at <= records.c.time,  # not a later turn that reuses the ids
+        ),
+    )
+
+
 def summarize(db: sa.Connection) -> str:
     """Describe a verified chain, including the deletions for an operator to account for."""
     kind = records.c.kind
     counts = {row[0]: row[1] for row in db.execute(sa.select(kind, sa.func.count()).group_by(kind))}
     oldest = db.scalar(sa.select(sa.func.min(records.c.time)).where(kind == Kind.TURN))
     counts.pop(Kind.TOMBSTONE, None)
-    before = find_pruned(db).before
-    return (
-        f"Records intact: {sum(counts.values())}. Erasures: {counts.get(Kind.ERASURE, 0)}."
-        + ("" if before is None else f" Pruned before: {to_rfc3339(before)}.")
-        + ("" if oldest is None else f" Oldest turn: {to_rfc3339(oldest)}.")
+    return f"Records intact: {sum(counts.values())}. Erasures: {counts.get(Kind.ERASURE, 0)}." + (
+        "" if oldest is None else f" Oldest turn: {to_rfc3339(oldest)}."
     )
 
 
-def find_pruned(db: sa.Connection) -> Pruned:
-    """Return the extent of all pruning so far, which the latest prune record states."""
+def find_pruned(db: sa.Connection) -> Head:
+    """Return the last record deleted from the start of the chain, as the latest prune states."""
     latest = records.select().where(records.c.kind == Kind.PRUNE).order_by(records.c.seq.desc())
     if (row := db.execute(latest.limit(1)).mappings().first()) is None:
-        return Pruned()
+        return Head(0, chain.GENESIS)
     _check_hash(row)
     try:
         [body] = chain.load_bodies(db, [row["body"]])
-        through = Head(int(body["through"]), bytes.fromhex(body["hash"]))
-        return Pruned(through, from_rfc3339(body["before"]))
+        return Head(int(body["data"]["through"]), bytes.fromhex(body["data"]["hash"]))
     except (ArchiveError, LookupError, TypeError, ValueError):
         raise VerificationError("record_altered", row["seq"], "is not a valid prune") from None
+
+
+def _find_cutoffs(db: sa.Connection) -> dict[int, int]:
+    """Return the cutoff of each prune by its number, unless a later prune covers it."""
+    query = records.select().where(records.c.kind == Kind.PRUNE).order_by(records.c.seq.desc())
+    cutoffs: dict[int, int] = {}
+    for row in db.execute(query).mappings().all():
+        _check_hash(row)
+        if not isinstance(before := row["pruned_before"], int) or before > row["time"]:
+            raise VerificationError("record_altered", row["seq"], "is not a valid prune")
+        if not cutoffs or before > max(cutoffs.values()):
+            cutoffs[row["seq"]] = before
+    return cutoffs
+
+
+def _check_removal(row: sa.RowMapping, through: Head, prunes: dict[int, int]) -> None:
+    """Check that a later prune accounts for a tombstone, and a tombstone for a deleted start."""
+    if row["kind"] == Kind.TOMBSTONE:
+        if not any(seq > row["seq"] and before > row["time"] for seq, before in prunes.items()):
+            raise VerificationError("record_missing", row["seq"], "was removed, but not by a prune")
+    elif through.seq and row["seq"] == through.seq + 1:
+        raise VerificationError("record_missing", through.seq, "was removed, but not by a prune")
+
+
+def _check_prunes(db: sa.Connection, prunes: dict[int, int]) -> None:
+    """Check that each prune removed everything before its cutoff, and not only chosen records."""
+    for seq, before in prunes.items():
+        spared = sa.select(records.c.seq).where(is_expired(before), records.c.seq + 0 < seq)
+        if (survivor := db.scalar(spared.limit(1))) is not None:
+            raise VerificationError(
+                "prune_selective",
+                seq,
+                f"claims to prune everything before {to_rfc3339(before)}, but spared record"
+                f" {survivor}",
+            )
+
+
+def _check_content(row: sa.RowMapping) -> Iterator[VerificationError]:
+    """Check a policy's text, or that the columns by which a record is found match its body."""
+    try:
+        data = pydantic_core.from_json(zlib.decompress(row["body"]))["data"]
+        if row["kind"] == Kind.POLICY:
+            if not has_true_text(data):
+                problem = f"has a text that is not the policy {data['digest']!r}"
+                yield VerificationError("policy_mismatch", row["seq"], problem)
+            return
+        columns = {name: data[name] for name in _ID_COLUMNS}
+        columns |= {"player_ref": data["player_id"], "turn_key": turn_key(data)}
+        if row["kind"] != Kind.DECISION:
+            columns["started_at"] = from_rfc3339(data["started_at"])
+        if all(row[name] == value for name, value in columns.items()):
+            return
+    except (zlib.error, *MALFORMED):
+        pass
+    yield VerificationError("record_invalid", row["seq"], "has a body that does not match its ids")
 
 
 def _follow(head: Head, row: sa.RowMapping) -> Head:

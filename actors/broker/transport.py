@@ -210,6 +210,10 @@ class Connection(Protocol):
     """Resolves to the reason when the connection fails or is closed."""
 
     @property
+    def user(self) -> str:
+        """The user that this connection authenticated as."""
+
+    @property
     def broker_version(self) -> str:
         """The version that the broker announced, such as `3.10.8`."""
 

@@ -34,7 +34,16 @@ from actors.broker.clock import SystemClock
 from actors.broker.failover import check_subscribes
 from actors.broker.streams import StreamMissingError
 from actors.broker.transport import Connection, TransportError
-from actors.cli.common import EXIT_FAILURE, YesOption, confirm_or_exit, exit_with_error, parse_time
+from actors.cli.common import (
+    EXIT_FAILURE,
+    ReasonOption,
+    UserOption,
+    YesOption,
+    confirm_or_exit,
+    exit_with_error,
+    parse_time,
+    require_attribution,
+)
 from actors.cli.connection import (
     AmqpOption,
     JsonOption,
@@ -271,7 +280,7 @@ def verify(
         typer.Option(metavar="HASH", help="An earlier head hash, which the chain must contain."),
     ] = None,
 ) -> None:
-    """Check the hash chain, and print a head hash to keep elsewhere.
+    """Check the hash chain and look for contradictions. Print a head hash to keep elsewhere.
 
     Exit status: 0 if intact, 1 if the check fails, 2 for invalid input or a database error.
     """
@@ -285,10 +294,13 @@ def verify(
             current = verification.verify(db, saved)
         except verification.VerificationError as error:
             exit_with_error(f"verification failed: {error}", EXIT_FAILURE)
+        forgeries = verification.find_forgeries(db)
         typer.echo(f"{verification.summarize(db)}\n{coverage(db).describe_period()}", err=True)
     result = "The saved hash matches." if saved else "Only --head can detect a rewritten chain."
     typer.echo(f"{result} Keep this head hash outside the database:", err=True)
-    typer.echo(str(current))
+    typer.echo(str(current))  # The chain is intact, and its head also preserves the evidence.
+    if forgeries:
+        exit_with_error("\n  ".join(["verification failed:", *map(str, forgeries)]), EXIT_FAILURE)
 
 
 @archive_app.command("export")
@@ -324,6 +336,8 @@ def prune(
     check: Annotated[
         bool, typer.Option("--verify/--no-verify", help="Refuse to prune a damaged chain.")
     ] = True,
+    reason: ReasonOption = None,
+    user: UserOption = None,
     yes: YesOption = False,
     url: ArchiveOption = None,
 ) -> None:
@@ -331,11 +345,14 @@ def prune(
     cutoff, now = parse_time("--before", before) or 0, SystemClock().now()
     if cutoff > now:
         exit_with_error("--before: must not be in the future")
+    by = require_attribution(user, reason)
     with require_archive(url, writable=True) as archive:
         try:
             with archive.read() as db:
                 if (count := retention.count_expired(db, cutoff)) and check:
                     verification.verify(db)
+                    if forgeries := verification.find_forgeries(db):
+                        raise forgeries[0]
         except verification.VerificationError as error:
             exit_with_error(
                 f"{error}. Pruning could destroy the evidence; --no-verify prunes anyway",
@@ -344,7 +361,7 @@ def prune(
         if count:
             if not yes:
                 confirm_or_exit(f"Permanently delete {count} records from {archive.name}?")
-            retention.prune(archive, cutoff, now)
+            retention.prune(archive, cutoff, now, by)
         else:
             retention.delete_unused(archive)  # An earlier prune may have been interrupted.
     typer.echo(f"Records pruned: {count}. Save a new head hash with `seatwarden archive verify`.")
@@ -354,6 +371,8 @@ def prune(
 def erase(
     *,
     player: Annotated[str, typer.Option(metavar="ID", help="The player id to erase.")],
+    reason: ReasonOption = None,
+    user: UserOption = None,
     yes: YesOption = False,
     url: ArchiveOption = None,
 ) -> None:
@@ -363,10 +382,13 @@ def erase(
     """
     if not player or player.encode(errors="replace").decode() != player:
         exit_with_error("--player: must be a non-empty id in UTF-8")
+    by = require_attribution(user, reason)
+    if player in re.split(r"[\s,;:.()]+", by.reason):
+        exit_with_error("--reason: must not contain the player id, because the reason is kept")
     with require_archive(url, writable=True) as archive:
         if not yes:
             confirm_or_exit(f"Permanently erase the player id {player!r} from {archive.name}?")
-        if not retention.erase(archive, player, SystemClock().now()):
+        if not retention.erase(archive, player, SystemClock().now(), by):
             exit_with_error(
                 "the archive does not contain this id; it is misspelled, was never recorded or is"
                 " already erased (player_unknown)",

@@ -1,6 +1,9 @@
 """Exit statuses, options and argument errors shared by the commands."""
 
+import getpass
 import math
+import os
+from contextlib import suppress
 from pathlib import Path
 from typing import Annotated, Any, NoReturn
 
@@ -8,6 +11,7 @@ import typer
 from pydantic import ValidationError
 from typer.core import TyperGroup
 
+from actors.shard.operations import MAX_TEXT_LENGTH, Attribution
 from statecharts.base.time import from_rfc3339
 
 EXIT_FAILURE = 1
@@ -16,6 +20,14 @@ EXIT_USAGE = 2
 """An argument, setting or input file is invalid."""
 
 YesOption = Annotated[bool, typer.Option("--yes", help="Do not ask for confirmation.")]
+ReasonOption = Annotated[
+    str | None,
+    typer.Option(metavar="TEXT", help="Why, for the audit record, such as a ticket. Required."),
+]
+UserOption = Annotated[
+    str | None,
+    typer.Option(metavar="NAME", help="Your name, for the audit record. Default: your login name."),
+]
 PolicyOption = Annotated[
     str | None, typer.Option("--policy", metavar="NAME|FILE", help="Policy name or policy file.")
 ]
@@ -59,6 +71,20 @@ def confirm_or_exit(question: str) -> None:
         exit_with_error("not confirmed; nothing was changed (--yes skips the prompt)", EXIT_FAILURE)
     if not confirmed:
         exit_with_error("cancelled; nothing was changed", EXIT_FAILURE)
+
+
+def require_attribution(user: str | None, reason: str | None) -> Attribution:
+    """Return the values of --user and --reason, or exit if either is missing or invalid."""
+    if user is None:
+        with suppress(KeyError, OSError):  # A container's user may have no name.
+            user = os.environ.get("SUDO_USER") or getpass.getuser()
+    try:
+        return Attribution(user=user or "", reason=reason or "")
+    except ValidationError as error:
+        exit_with_error(
+            f"--{error.errors()[0]['loc'][0]}: the audit record needs this option, with up to"
+            f" {MAX_TEXT_LENGTH} characters of text"
+        )
 
 
 def parse_time(option: str, value: str | None) -> int | None:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
+import re
 import signal
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager, nullcontext
@@ -21,6 +22,7 @@ from structlog.typing import FilteringBoundLogger
 from actors.audit.archiver import Archiver
 from actors.audit.database import Archive, ArchiveError
 from actors.broker.clock import Clock, SystemClock
+from actors.broker.failover import check_subscribes
 from actors.broker.transport import Transport
 from actors.cli.archive import ArchiveOption
 from actors.cli.common import EXIT_FAILURE, exit_with_error
@@ -32,7 +34,7 @@ from actors.worker.telemetry.logs import StructlogHandler, create_logger
 DEFAULT_HOST = "127.0.0.1"
 DEFAULT_PORT = 8642
 DEFAULT_ADDRESS = f"{DEFAULT_HOST}:{DEFAULT_PORT}"
-REQUIRED_PACKAGES = ("itsdangerous", "starlette", "hypercorn")
+REQUIRED_PACKAGES = ("starlette", "hypercorn")
 MIN_TOKEN_LENGTH = 16
 TOKEN_VARIABLES = f"{PREFIX}CONSOLE_TOKEN or {PREFIX}CONSOLE_TOKEN_FILE"
 
@@ -52,6 +54,12 @@ class ConsoleSettings(BaseSettings):
     """A file that contains the access token."""
     console_origin: str = ""
     """Additional comma-separated origins, such as that of a reverse proxy."""
+    console_user_header: str = ""
+    """The header in which an authenticating proxy names the user."""
+    console_viewers: str = ""
+    """The comma-separated users who may view the console, or `*` for all."""
+    console_redrivers: str = ""
+    """The comma-separated users who may also redrive, or `*` for all."""
 
     @field_validator("console")
     @classmethod
@@ -76,6 +84,28 @@ class ConsoleSettings(BaseSettings):
     def _validate_origins(cls, text: str) -> str:
         _parse_origins(text)
         return text
+
+    @field_validator("console_user_header")
+    @classmethod
+    def _validate_header(cls, name: str) -> str:
+        if not re.fullmatch(r"[\w-]*", name, re.ASCII) or name.lower() == "authorization":
+            raise ValueError("must be the name of a header, such as X-Forwarded-User")
+        return name
+
+    @model_validator(mode="after")
+    def _validate_proxy(self) -> Self:
+        has_users = _parse_users(self.console_viewers) or _parse_users(self.console_redrivers)
+        if self.console_user_header and self.token is None:
+            raise ValueError(
+                f"console_user_header: set {TOKEN_VARIABLES} too. The proxy must send that token,"
+                " or any client could name a user"
+            )
+        if bool(self.console_user_header) != bool(has_users):
+            raise ValueError(
+                f"console_user_header: set it together with {PREFIX}CONSOLE_VIEWERS or"
+                f" {PREFIX}CONSOLE_REDRIVERS, or set none of them"
+            )
+        return self
 
     @model_validator(mode="after")
     def _validate_authentication(self) -> Self:
@@ -153,7 +183,7 @@ async def temporary_archive(
 
 
 async def _serve(settings: Settings, options: ConsoleSettings, archive: Archive | None) -> None:
-    from actors.console.access import Access  # noqa: PLC0415 - needs the http extra
+    from actors.console.access import Access, Proxy  # noqa: PLC0415 - needs the http extra
     from actors.console.app import serve_console  # noqa: PLC0415 - needs the http extra
 
     log = create_logger(settings.log_format, settings.log_level)
@@ -163,9 +193,11 @@ async def _serve(settings: Settings, options: ConsoleSettings, archive: Archive 
     for number in (signal.SIGTERM, signal.SIGINT):
         asyncio.get_running_loop().add_signal_handler(number, stopping.set)
     host, port = parse_address(options.console)
-    access = Access(host, options.token, _parse_origins(options.console_origin))
+    users = map(_parse_users, (options.console_viewers, options.console_redrivers))
+    proxy = Proxy(options.console_user_header, *users) if options.console_user_header else None
+    access = Access(host, options.token, _parse_origins(options.console_origin), proxy)
     has_broker = archive is None or "amqp_url" in settings.model_fields_set
-    transport = create_transport(settings) if has_broker else None
+    transport = create_transport(settings, "console", check_subscribes) if has_broker else None
     policies = require_policies(settings)
     listener = listen(host, port, f"{PREFIX}CONSOLE")
     async with serve_console(listener, access, transport, archive, policies, SystemClock(), log):
@@ -192,6 +224,10 @@ def _read_token(file: Path) -> str:
         raise ValueError(f"{file} is not a text file") from None
     except OSError as error:
         raise ValueError(f"{file} cannot be read: {error.strerror}") from None
+
+
+def _parse_users(text: str) -> frozenset[str]:
+    return frozenset(name.strip() for name in text.split(",")) - {""}
 
 
 def _parse_origins(text: str) -> tuple[str, ...]:

@@ -16,6 +16,7 @@ from actors.admin.dead_letters import (
     QueueUnavailableError,
     RedriveError,
     RedrivePlan,
+    drop,
     fetch_dead_letters,
     format_group,
     format_letter,
@@ -29,7 +30,16 @@ from actors.admin.dead_letters import (
 from actors.admin.formatting import pluralize
 from actors.broker.clock import SystemClock
 from actors.broker.transport import Connection
-from actors.cli.common import EXIT_FAILURE, YesOption, confirm_or_exit, exit_with_error, parse_time
+from actors.cli.common import (
+    EXIT_FAILURE,
+    ReasonOption,
+    UserOption,
+    YesOption,
+    confirm_or_exit,
+    exit_with_error,
+    parse_time,
+    require_attribution,
+)
 from actors.cli.connection import AmqpOption, JsonOption, require_settings, run_on_broker
 
 MAX_LISTED = 10
@@ -130,6 +140,8 @@ def redrive_(
     until: UntilOption = None,
     amqp_url: AmqpOption = None,
     *,
+    reason: ReasonOption = None,
+    user: UserOption = None,
     include_redriven: Annotated[
         bool,
         typer.Option("--include-redriven", help="Include messages that were already redriven."),
@@ -145,6 +157,7 @@ def redrive_(
     Messages that are unlikely to succeed are skipped unless selected by --code or --id.
     """
     selection = _build_filter(code, id_, source, table, type_, since, until)
+    by = None if dry_run else require_attribution(user, reason)
 
     async def republish(connection: Connection) -> tuple[RedrivePlan, int]:
         async with fetch_dead_letters(
@@ -160,15 +173,15 @@ def redrive_(
                 _print_by_reason(
                     plan.expected_rejections, "{count} will be rejected again ({reason}):"
                 )
-            if dry_run:
+            if by is None:
                 return plan, 0
-            return plan, await redrive(connection, fetched.consumer, plan.to_send)
+            return plan, await redrive(connection, fetched.consumer, plan.to_send, by)
 
     plan, count = run_on_broker(
         require_settings(amqp_url), republish, expected_errors=(QueueUnavailableError, RedriveError)
     )
     if as_json:
-        skipped = [{**to_summary(letter), "reason": reason} for letter, reason in plan.skipped]
+        skipped = [{**to_summary(letter), "reason": cause} for letter, cause in plan.skipped]
         rejections = [
             {"dead_letter_id": letter.id, "code": expected}
             for letter, expected in plan.expected_rejections
@@ -184,8 +197,8 @@ def redrive_(
         typer.echo(f"{len(plan.to_send)} would be redriven" if dry_run else f"{count} redriven")
 
 
-@dead_letters.command()
-def drop(
+@dead_letters.command("drop")
+def drop_(
     code: CodeOption = None,
     id_: IdOption = None,
     source: SourceOption = None,
@@ -196,6 +209,8 @@ def drop(
     amqp_url: AmqpOption = None,
     *,
     all_: Annotated[bool, typer.Option("--all", help="Drop all dead letters.")] = False,
+    reason: ReasonOption = None,
+    user: UserOption = None,
     yes: YesOption = False,
     assume_no_delivery_limit: NoDeliveryLimitOption = False,
     as_json: JsonOption = False,
@@ -204,6 +219,7 @@ def drop(
     selection = _build_filter(code, id_, source, table, type_, since, until)
     if selection.is_empty and not all_:
         exit_with_error("specify a filter, such as --code or --id, or --all")
+    by = require_attribution(user, reason)
     # Release the queue during the prompt, then drop only the messages that were confirmed.
     letters, _ = _fetch(amqp_url, selection, assume_no_delivery_limit=assume_no_delivery_limit)
     _exit_if_empty(letters)
@@ -217,12 +233,13 @@ def drop(
             connection, selection, assume_no_delivery_limit=assume_no_delivery_limit
         ) as fetched:
             selected = [letter for letter in fetched.letters if letter.id in confirmed_ids]
-            for letter in selected:
-                await fetched.consumer.acknowledge(letter.tag)
+            await drop(connection, fetched.consumer, selected, by)
             return len(selected)
 
     dropped = run_on_broker(
-        require_settings(amqp_url), acknowledge, expected_errors=(QueueUnavailableError,)
+        require_settings(amqp_url),
+        acknowledge,
+        expected_errors=(QueueUnavailableError, RedriveError),
     )
     typer.echo(json.dumps({"dropped": dropped}) if as_json else f"{dropped} dropped")
 

@@ -107,12 +107,8 @@ def explain(
                 found = _find_turns(db, turns, limit or TURN_LIMIT, ids or "this time range")
                 if policy_text:
                     _print_policies(db, found, as_json=as_json)
-                elif as_json:
-                    for record in found:
-                        answer = explain_outcome(record["data"])
-                        typer.echo(json.dumps({"answer": answer, "timeline": record}))
                 else:
-                    print_turns(found, Console(highlight=False), verbose=verbose)
+                    _print_explanations(found, verbose=verbose, as_json=as_json)
         except MALFORMED as error:
             exit_with_error(
                 f"cannot explain a record: {error!r}; upgrade seatwarden, or read the record with"
@@ -167,6 +163,25 @@ def _print_policies(db: sa.Connection, found: list[Event], *, as_json: bool) -> 
             exit_with_error(f"the archive has no text for the policy {digest!r}", EXIT_FAILURE)
         lines = map(escape_unprintable, [f"--- # digest {digest}", *text.splitlines()])
         typer.echo(json.dumps({"digest": digest, "text": text}) if as_json else "\n".join(lines))
+
+
+def _print_explanations(found: Sequence[Event], *, verbose: bool, as_json: bool) -> None:
+    """Print every turn that can be explained, and only then raise an error for any that cannot."""
+    readable, errors = [], []
+    for record in found:
+        try:
+            [*formatting.format_turn(record, verbose=verbose)]
+        except MALFORMED as error:
+            errors.append(error)
+        else:
+            readable.append(record)
+    if as_json:
+        for record in readable:
+            typer.echo(json.dumps({"answer": explain_outcome(record["data"]), "timeline": record}))
+    else:
+        print_turns(readable, Console(highlight=False), verbose=verbose)
+    if errors:
+        raise errors[0]
 
 
 def print_turns(found: Sequence[Event], console: Console, *, verbose: bool = False) -> None:

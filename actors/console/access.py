@@ -1,10 +1,10 @@
-"""Access rules: allowed hosts and origins, the token, sessions and rate limiting.
+"""Access rules: allowed hosts and origins, the token, users, sessions and rate limiting.
 
 If a token is configured, every client needs it. Loopback is not exempt, because behind a reverse
-proxy every request comes from there.
+proxy every request comes from there. With an authenticating proxy, only the proxy has the token,
+which is what makes the user's name in its header trustworthy.
 
-Sessions are signed rather than stored. They survive a restart and are valid on every console with
-the same token. Only changing the token revokes a stolen session.
+Sessions are kept in memory, so that signing out ends them. So does a restart.
 """
 
 from __future__ import annotations
@@ -17,39 +17,71 @@ from collections.abc import Callable
 from dataclasses import dataclass, field
 from ipaddress import ip_address
 from time import monotonic
+from typing import NamedTuple
 from urllib.parse import urlsplit
 
-from itsdangerous import TimestampSigner
 from structlog.typing import FilteringBoundLogger
 
 SESSION_SECONDS = 12 * 3600
+MAX_SESSIONS = 1_000
 MAX_FAILURES = 10
 FAILURE_WINDOW_SECONDS = 60.0
 MAX_ADDRESSES = 1_000
 WILDCARD_HOSTS = ("0.0.0.0", "::")  # noqa: S104 - compared with, not bound to
+EVERYONE = "*"
+
+
+class User(NamedTuple):
+    """An authenticated user and their rights."""
+
+    name: str
+    can_view: bool = True
+    can_redrive: bool = False
+
+
+ANONYMOUS = User("[anonymous]")
+"""The user of a console that has no token."""
+TOKEN_HOLDER = User("[token]", can_redrive=True)
+
+
+class Proxy(NamedTuple):
+    """The header in which a proxy names the user, and the names that have each right."""
+
+    header: str
+    viewers: frozenset[str]
+    redrivers: frozenset[str]
+
+    def user(self, name: str) -> User:
+        """Return a user's rights. The right to redrive includes the right to view."""
+        can_redrive = bool({name, EVERYONE} & self.redrivers)
+        return User(name, can_redrive or bool({name, EVERYONE} & self.viewers), can_redrive)
 
 
 class Access:
     """The access rules of one console."""
 
-    def __init__(self, host: str, token: str | None, origins: tuple[str, ...] = ()) -> None:
+    def __init__(
+        self,
+        host: str,
+        token: str | None,
+        origins: tuple[str, ...] = (),
+        proxy: Proxy | None = None,
+    ) -> None:
         """Set up the rules.
 
         Args:
             host: The host that the console listens on.
             token: The access token, or None for unauthenticated read-only access.
             origins: Additional origins under which the console is reachable.
+            proxy: The authenticating proxy, if any. It needs a token.
         """
+        self.proxy = proxy
         self._host = host.lower()
         self._origins = frozenset(origins)
         self._origin_hosts = {urlsplit(origin).netloc for origin in origins}
         self._token = token
-        self._signer = TimestampSigner(
-            token or secrets.token_bytes(),
-            salt="seatwarden.console.session",
-            key_derivation="hmac",
-            digest_method=hashlib.sha256,
-        )
+        self._sessions: OrderedDict[bytes, float] = OrderedDict()
+        """The expiry of each session by the digest of its cookie, oldest first."""
 
     @property
     def requires_token(self) -> bool:
@@ -92,12 +124,20 @@ class Access:
         return hmac.compare_digest(_digest(candidate), _digest(self._token))
 
     def create_session(self) -> str:
-        """Return a signed, timestamped value for the session cookie."""
-        return self._signer.sign(secrets.token_urlsafe(16)).decode()
+        """Start a session, ending the oldest if there are too many, and return its cookie."""
+        cookie = secrets.token_urlsafe(32)
+        self._sessions[_digest(cookie)] = monotonic() + SESSION_SECONDS
+        if len(self._sessions) > MAX_SESSIONS:
+            self._sessions.popitem(last=False)
+        return cookie
 
     def is_valid_session(self, cookie: str) -> bool:
-        """Return whether a cookie was signed with the current token and has not expired."""
-        return self._signer.validate(cookie, max_age=SESSION_SECONDS)
+        """Return whether a cookie belongs to a session that has neither ended nor expired."""
+        return monotonic() <= self._sessions.get(_digest(cookie), float("-inf"))
+
+    def end_session(self, cookie: str) -> None:
+        """End a session, if it exists."""
+        self._sessions.pop(_digest(cookie), None)
 
 
 @dataclass(slots=True)

@@ -6,7 +6,7 @@ import asyncio
 import json
 import re
 from collections import deque
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import suppress
 from dataclasses import asdict, replace
 from importlib.metadata import version
@@ -23,7 +23,7 @@ from actors.console.archive import query
 from actors.console.dead_letters import DeadLetters
 from actors.console.errors import ApiError, read_body
 from actors.console.projections.monitor import Monitor
-from actors.console.security import client_address, require_action_header
+from actors.console.security import COOKIE, client_address, require_action_header
 from actors.console.views import Json
 from statecharts.base.states import State
 from statecharts.base.time import from_rfc3339
@@ -40,15 +40,16 @@ UPDATE_SECONDS = 1.0
 CACHE_SECONDS = 0.9
 """How long all viewers share one computed overview."""
 EVENT_STREAM = "text/event-stream"
+Endpoint = Callable[[Request], Awaitable[Response]]
 
 
 class Api:
     """The API endpoints. They rely on `SecurityMiddleware` to authenticate requests."""
 
     def __init__(self, monitor: Monitor, access: Access) -> None:
-        """Create the endpoints. Redriving is enabled only if `access` requires a token."""
+        """Create the endpoints. Lookups of players, turns and dead letters are logged."""
         self._monitor = monitor
-        self._requires_token = access.requires_token
+        self._access = access
         self._dead_letters = DeadLetters(monitor.transport, monitor.clock, monitor.log)
         self._scenario_lock = asyncio.Lock()
         self._simulated_policies: deque[Policy] = deque(maxlen=diagrams.CACHE_SIZE)
@@ -62,32 +63,46 @@ class Api:
         """Return the routes."""
         return [
             Route("/api/info", self._info),
-            Route("/api/overview", self._overview),
-            Route("/api/report", self._report),
+            Route("/api/overview", self._logged(self._overview)),
+            Route("/api/report", self._logged(self._report)),
             Route("/api/diagrams", self._list_diagrams),
             Route("/api/diagram", self._diagram),
-            Route("/api/seats", self._seats),
-            Route("/api/turns", self._turns),
-            Route("/api/turn", self._turn),
+            Route("/api/seats", self._logged(self._seats)),
+            Route("/api/turns", self._logged(self._turns)),
+            Route("/api/turn", self._logged(self._turn)),
             Route("/api/policies", self._policies),
             Route("/api/simulate", self._simulate, methods=["POST"]),
-            Route("/api/dead-letters", self._list_dead_letters),
+            Route("/api/dead-letters", self._logged(self._list_dead_letters)),
             Route("/api/dead-letters/redrive", self._redrive, methods=["POST"]),
-            Route("/api/live", self._live),
+            Route("/api/live", self._logged(self._live)),
         ]
 
     def close(self) -> None:
         """End all event streams, which would otherwise prevent a graceful shutdown."""
         self._closed.set()
 
-    async def _info(self, _: Request) -> Response:
+    def _logged(self, endpoint: Endpoint) -> Endpoint:
+        async def log_and_handle(request: Request) -> Response:
+            self._monitor.log.info(
+                "console_lookup",
+                user=request.user.name,
+                address=client_address(request),
+                path=request["path"],
+                query=dict(request.query_params),
+            )
+            return await endpoint(request)
+
+        return log_and_handle
+
+    async def _info(self, request: Request) -> Response:
         return JSONResponse(
             {
                 "version": version("seatwarden"),
                 "policy": self._monitor.policies.default.name,
                 "has_broker": self._monitor.transport is not None,
-                "can_redrive": self._requires_token,
-                "requires_token": self._requires_token,
+                "can_redrive": request.user.can_redrive,
+                "requires_token": self._access.requires_token,
+                "user": request.user.name if self._access.proxy else None,
             }
         )
 
@@ -163,16 +178,22 @@ class Api:
         return JSONResponse(await self._dead_letters.summary())
 
     async def _redrive(self, request: Request) -> Response:
-        if not self._requires_token:
+        if not self._access.requires_token:
             raise ApiError(
                 403,
                 "read-only",
                 "the console is read-only because it has no access token",
                 "Set SEATWARDEN_CONSOLE_TOKEN or SEATWARDEN_CONSOLE_TOKEN_FILE and restart it.",
             )
+        if not (user := request.user).can_redrive:
+            self._monitor.log.warning("console_access_denied", user=user.name, right="redrive")
+            advice = "Ask an administrator to add you to SEATWARDEN_CONSOLE_REDRIVERS."
+            raise ApiError(403, "forbidden", f"{user.name} may not redrive", advice)
         require_action_header(request, "redrive")
         body = await read_body(request, MAX_REDRIVE_BYTES)
-        return JSONResponse(await self._dead_letters.redrive(body, client_address(request)))
+        return JSONResponse(
+            await self._dead_letters.redrive(body, user.name, client_address(request))
+        )
 
     async def _live(self, request: Request) -> Response:
         if request.method == "HEAD":
@@ -182,14 +203,18 @@ class Api:
                 503, "too-many-streams", f"{MAX_STREAMS} pages are open", "Close some of them."
             )
         headers = {"x-accel-buffering": "no"}
-        return StreamingResponse(self._events(), media_type=EVENT_STREAM, headers=headers)
+        cookie = request.cookies.get(COOKIE, "")
+        events = self._events(cookie if self._access.is_valid_session(cookie) else None)
+        return StreamingResponse(events, media_type=EVENT_STREAM, headers=headers)
 
-    async def _events(self) -> AsyncIterator[str]:
+    async def _events(self, session: str | None) -> AsyncIterator[str]:
         loop = asyncio.get_running_loop()
         deadline = loop.time() + STREAM_SECONDS
         self._streams += 1
         try:
             while loop.time() < deadline and not self._closed.is_set():
+                if session is not None and not self._access.is_valid_session(session):
+                    return
                 self._monitor.keep_alive()
                 yield f"event: overview\ndata: {json.dumps(self._cached_overview())}\n\n"
                 with suppress(TimeoutError):

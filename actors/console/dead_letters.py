@@ -28,6 +28,7 @@ from actors.broker.topology import DEAD_LETTERS
 from actors.broker.transport import Connection, Transport, TransportError
 from actors.console.errors import ApiError
 from actors.console.views import Json
+from actors.shard.operations import Attribution, Text
 from statecharts.messages.errors import format_errors
 
 MAX_DEAD_LETTERS = 2_000
@@ -54,10 +55,11 @@ Id = Annotated[str, Field(min_length=1, max_length=256)]
 
 
 class _Selection(BaseModel):
-    """The dead letters to redrive."""
+    """The dead letters to redrive, and why."""
 
     model_config = ConfigDict(extra="forbid", strict=True)
 
+    reason: Text
     code: Id | None = None
     ids: Annotated[list[Id], Field(min_length=1, max_length=MAX_DEAD_LETTERS)] | None = None
 
@@ -93,11 +95,12 @@ class DeadLetters:
                 self._cache = now, await self._summarize()
             return self._cache[1]
 
-    async def redrive(self, body: bytes, address: str) -> Json:
+    async def redrive(self, body: bytes, user: str, address: str) -> Json:
         """Republish the selected dead letters in order, skipping any that were redriven before.
 
         Args:
-            body: A JSON object with either `code` or `ids`.
+            body: A JSON object with a `reason`, and either `code` or `ids`.
+            user: The user's name, for the audit record.
             address: The client's address, for the log.
 
         Raises:
@@ -106,14 +109,14 @@ class DeadLetters:
         try:
             selection = _Selection.model_validate_json(body)
         except ValidationError as error:
-            advice = 'Send {"code": ...} or {"ids": [...]}.'
+            advice = 'Send {"reason": ..., "code": ...} or {"reason": ..., "ids": [...]}.'
             raise ApiError(
                 422, "invalid-request", format_errors(error, "body")[0], advice
             ) from None
         async with self._lock:
             self._cache = None
             # Cancellation between publishing and acknowledging would duplicate a message.
-            return await asyncio.shield(self._redrive_and_log(selection, address))
+            return await asyncio.shield(self._redrive_and_log(selection, user, address))
 
     async def _summarize(self) -> Json:
         async with self._connect() as connection:
@@ -131,18 +134,19 @@ class DeadLetters:
             ],
         }
 
-    async def _redrive_and_log(self, selection: _Selection, address: str) -> Json:
+    async def _redrive_and_log(self, selection: _Selection, user: str, address: str) -> Json:
         ids = tuple(selection.ids or ())
-        log = self._log.bind(address=address, code=selection.code, ids=len(ids))
+        criteria = Filter(ids, (selection.code,) if selection.code else ())
+        log = self._log.bind(user=user, address=address, code=selection.code, ids=len(ids))
         try:
-            result = await self._redrive(Filter(ids, (selection.code,) if selection.code else ()))
+            result = await self._redrive(criteria, Attribution(user=user, reason=selection.reason))
         except ApiError as error:
             log.warning("console_redrive_failed", reason=str(error))
             raise
         log.info("console_redrive", redriven=result["redriven"], remaining=result["remaining"])
         return result
 
-    async def _redrive(self, criteria: Filter) -> Json:
+    async def _redrive(self, criteria: Filter, by: Attribution) -> Json:
         async with self._connect() as connection:
             if (count := await _queue_length(connection)) > MAX_DEAD_LETTERS:
                 raise ApiError(409, "queue-too-long", _too_many(count), USE_COMMAND)
@@ -150,7 +154,7 @@ class DeadLetters:
                 plan = plan_redrive(
                     held.letters, criteria, self._clock.now(), include_redriven=False
                 )
-                redriven = await redrive(connection, held.consumer, plan.to_send)
+                redriven = await redrive(connection, held.consumer, plan.to_send, by)
                 notes = [
                     *_count_reasons("skipped", plan.skipped),
                     *_count_reasons("will be rejected again", plan.expected_rejections),

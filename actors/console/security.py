@@ -12,8 +12,17 @@ from starlette.responses import JSONResponse, RedirectResponse, Response
 from starlette.types import ASGIApp, Message, Receive, Scope, Send
 from structlog.typing import FilteringBoundLogger
 
-from actors.console.access import SESSION_SECONDS, Access, RateLimiter
+from actors.console.access import (
+    ANONYMOUS,
+    SESSION_SECONDS,
+    TOKEN_HOLDER,
+    Access,
+    Proxy,
+    RateLimiter,
+    User,
+)
 from actors.console.errors import ApiError, read_body
+from actors.shard.operations import MAX_TEXT_LENGTH
 
 HOME = "/overview"
 PAGES = (HOME, "/chart", "/turn", "/report", "/simulator", "/dead-letters")
@@ -45,23 +54,37 @@ class Authenticator:
         self._log = log
         self._limiter = RateLimiter(log)
 
-    def allows(self, request: Request) -> bool:
-        """Return whether a request has a valid session or bearer token, or needs neither.
+    def identify(self, request: Request) -> User | None:
+        """Return the user of a request, or None if it lacks a valid session or bearer token.
 
         Raises:
-            ApiError: If the token is wrong and the client is rate limited.
+            ApiError: If the token is wrong and the client is rate limited, or if the proxy does not
+                name a user who may view the console.
         """
         if not self.access.requires_token:
-            return True
+            return ANONYMOUS
         if self.access.is_valid_session(request.cookies.get(COOKIE, "")):
-            return True
+            return TOKEN_HOLDER
         scheme, _, token = request.headers.get("authorization", "").partition(" ")
-        return scheme.lower() == "bearer" and self._check_token(token, request)
+        has_token = scheme.lower() == "bearer" and self._check_token(token, request)
+        if (proxy := self.access.proxy) is None:
+            return TOKEN_HOLDER if has_token else None
+        # A second header would be the client's own, which the proxy has failed to replace.
+        names = [_decode(name).strip() for name in request.headers.getlist(proxy.header)]
+        if not has_token or len(names) != 1 or not 0 < len(names[0]) <= MAX_TEXT_LENGTH:
+            raise _proxy_required(proxy)
+        if not (user := proxy.user(names[0])).can_view:
+            self._log.warning("console_access_denied", user=user.name, right="view")
+            advice = "Ask an administrator to add you to SEATWARDEN_CONSOLE_VIEWERS."
+            raise ApiError(403, "forbidden", f"{user.name} may not view the console", advice)
+        return user
 
     async def sign_in(self, request: Request) -> Response:
         """Exchange the token in a submitted form for a session cookie."""
         if not self.access.requires_token:
             return RedirectResponse(HOME, HTTPStatus.SEE_OTHER)
+        if self.access.proxy is not None:
+            raise _proxy_required(self.access.proxy)
         try:
             form = parse_qs((await read_body(request, MAX_FORM_BYTES)).decode(), max_num_fields=8)
         except ValueError:
@@ -82,8 +105,9 @@ class Authenticator:
         return response
 
     async def sign_out(self, request: Request) -> Response:
-        """Delete the browser's session cookie."""
+        """End the session, and delete the browser's cookie."""
         require_action_header(request, "sign-out")
+        self.access.end_session(request.cookies.get(COOKIE, ""))
         self._log.info("console_signed_out", address=client_address(request))
         response = JSONResponse({"signed_out": True})
         response.delete_cookie(COOKIE, httponly=True, samesite="strict", secure=_is_https(request))
@@ -133,10 +157,13 @@ class SecurityMiddleware:
         await handler(scope, receive, send_with_headers)
 
     def _authorize(self, request: Request) -> ASGIApp:
-        """Return the wrapped application, or a redirect to the sign-in page."""
+        """Set `request.user` and return the application, or a redirect to the sign-in page."""
         _check_source(request, self._authenticator.access)
         path = request["path"]
-        if path == SIGN_IN or path.startswith("/static/") or self._authenticator.allows(request):
+        if path == SIGN_IN or path.startswith("/static/"):
+            return self._app
+        if user := self._authenticator.identify(request):
+            request.scope["user"] = user
             return self._app
         if path.startswith("/api/"):
             raise ApiError(
@@ -167,6 +194,20 @@ def require_action_header(request: Request, action: str) -> None:
 def client_address(request: Request) -> str:
     """Return the peer's IP address, or an empty string if it is unknown."""
     return request.client.host if request.client else ""
+
+
+def _proxy_required(proxy: Proxy) -> ApiError:
+    return ApiError(
+        403,
+        "proxy-required",
+        "the request does not come from the authenticating proxy",
+        f"Use the proxy. It must send the token as Authorization: Bearer, and one {proxy.header}.",
+    )
+
+
+def _decode(header: str) -> str:
+    """Read a header as UTF-8, which proxies use. Starlette has decoded it as Latin-1."""
+    return header.encode("latin-1").decode(errors="backslashreplace")
 
 
 def _check_source(request: Request, access: Access) -> None:

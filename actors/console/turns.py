@@ -69,7 +69,7 @@ async def get_turn(monitor: Monitor, match: TurnFilter) -> Json:
     if seat := next(_open_turns(monitor, match), None):
         return {**NO_RECORD, "open": seat}
     page, coverage = await _search(monitor, match, 1, None)
-    if not page.turns and match.until:  # A decided turn gets a later time when it closes.
+    if not page.turns and match.until:  # A turn's closing can be archived before its decision.
         page, coverage = await _search(monitor, replace(match, until=None), 1, None)
     if not page.turns:
         raise ApiError(404, "unknown-turn", "this turn is not in the archive", coverage)
@@ -83,7 +83,7 @@ def summarize_record(record: Event) -> Json:
     return {
         **{name: data[name] for name in (*ID_FIELDS, "seat")},
         **{name: decision.get(name) for name in _SUMMARY_FIELDS},
-        "at": record["time"],
+        "at": decision.get("deadline", record["time"]),
         "open": False,
     }
 

@@ -18,6 +18,7 @@ import yaml
 from actors.broker.topology import AUDIT, DECISIONS, MAX_MESSAGE_BYTES
 from actors.broker.transport import Message
 from actors.shard.late_reports import LateReport
+from actors.shard.operations import Operation
 from actors.shard.shadow import Comparison
 from actors.shard.timeline import Timeline
 from statecharts.messages.outputs import SOURCE
@@ -34,7 +35,7 @@ _GZIP_LEVEL = 3
 
 
 def collect(
-    outgoing: Iterable[Message], turns: Iterable[Timeline | LateReport | Comparison]
+    outgoing: Iterable[Message], turns: Iterable[Timeline | LateReport | Comparison | Operation]
 ) -> list[Any]:
     """Return a commit's CloudEvents. A decision is included even if its history was lost."""
     # Binding the stream to the exchange instead of copying the outputs would make every decision
@@ -86,6 +87,16 @@ def decode(body: bytes) -> list[Any]:
     if isinstance(records := pydantic_core.from_json(text, allow_inf_nan=False), list):
         return records
     raise ValueError("the message is not a JSON array")
+
+
+@lru_cache
+def is_policy_text(text: str, name: str, digest: str) -> bool:
+    """Return whether the text in a policy record is a policy with this name and digest."""
+    try:
+        policy = Policy.model_validate(yaml.safe_load(text))
+    except (yaml.YAMLError, ValueError, RecursionError):
+        return False
+    return (policy.name, policy.digest) == (name, digest)
 
 
 def _policy_record(policy: Policy) -> dict[str, Any]:

@@ -41,12 +41,14 @@ class Publishers:
     service_user: str
     """The worker's own broker user, which may always relay."""
 
+    def is_relay(self, user: str | None) -> bool:
+        """Return whether a user may republish events for others."""
+        return user == self.service_user or Permission.RELAYS in self.allowed.get(user or "", ())
+
     def principal(self, delivery: Delivery) -> str | None:
         """Return the original publisher, or None if the message has no `user_id`."""
         user = delivery.user
-        if user is None or not (
-            user == self.service_user or Permission.RELAYS in self.allowed.get(user, ())
-        ):
+        if not self.is_relay(user):
             return user
         original = delivery.headers.get(ORIGINAL_PUBLISHER_HEADER)
         return user if original is None else str(original)

@@ -11,11 +11,13 @@ from hashlib import blake2b
 
 from msgspec import structs
 from prometheus_client import Counter
+from pydantic import ValidationError
 from structlog.typing import FilteringBoundLogger
 
 from actors.broker.slots import BROADCAST_KEY, SLOTS, is_routed_correctly
 from actors.broker.topology import is_probe
 from actors.broker.transport import Delivery, Message
+from actors.shard import operations
 from actors.shard.late_reports import LateReport
 from actors.shard.shadow import Comparison
 from actors.shard.shard import (
@@ -38,7 +40,7 @@ from statecharts.base.states import Trigger
 from statecharts.base.time import SECOND, from_seconds, to_rfc3339
 from statecharts.machine import Outcome
 from statecharts.messages.batches import Batch, is_batch, split
-from statecharts.messages.errors import EventRejectedError, RejectionCode
+from statecharts.messages.errors import EventRejectedError, RejectionCode, format_errors
 from statecharts.messages.events import Event, decode
 from statecharts.messages.outputs import (
     ConnectionStorm,
@@ -94,7 +96,7 @@ class DeliveryProcessor:
         )
         self.shard.restore(restored.changes)
         self.spans = spans
-        self.audit: list[Timeline | LateReport | Comparison] = []
+        self.audit: list[Timeline | LateReport | Comparison | operations.Operation] = []
         """Audit records. The caller commits them and clears the list."""
         self._slots = slots
         self.last_heartbeat = restored.last_heartbeat
@@ -186,7 +188,23 @@ class DeliveryProcessor:
         if is_batch(delivery.body):
             return self._process_batch(delivery, now)
         self.events += 1
+        if delivery.kind == operations.KIND:
+            return self._record_operation(delivery, now)
         return self._process_event(partial(decode, delivery.body), delivery, lambda: delivery, now)
+
+    def _record_operation(self, delivery: Delivery, now: int) -> list[Message]:
+        """Write the audit record of a redrive or a drop."""
+        if self._publishers is not None and not self._publishers.is_relay(delivery.user):
+            detail = f"user {delivery.user!r} needs the permission relays to record an operation"
+            rejection = EventRejectedError(RejectionCode.FORBIDDEN_PUBLISHER, detail)
+            return self._reject(delivery, rejection, now)
+        try:
+            request = operations.Request.model_validate_json(delivery.body)
+        except ValidationError as error:
+            rejection = EventRejectedError(RejectionCode.INVALID, format_errors(error, "body")[0])
+            return self._reject(delivery, rejection, now)
+        self.audit.append(operations.Operation(request, delivery.user, now))
+        return []
 
     def fire(self, before: int, now: int) -> list[Message]:
         """Fire one batch of a tick's deadlines, and return the messages to publish."""

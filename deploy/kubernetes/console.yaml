@@ -7,7 +7,7 @@ metadata:
   namespace: seatwarden
   labels: {app.kubernetes.io/name: seatwarden-console}
 spec:
-  replicas: 1
+  replicas: 1 # Sessions are kept in memory.
   selector:
     matchLabels: {app.kubernetes.io/name: seatwarden-console}
   template:
@@ -31,6 +31,7 @@ spec:
           envFrom:
             - configMapRef: {name: seatwarden}
           env:
+            - {name: SEATWARDEN_AMQP_URL, value: "amqp://console@rabbitmq.rabbitmq.svc.cluster.local:5672/seatwarden"}
             - {name: SEATWARDEN_CONSOLE, value: "0.0.0.0:8642"}
             - {name: SEATWARDEN_CONSOLE_TOKEN_FILE, value: /etc/seatwarden/secrets/console-token}
             - {name: SEATWARDEN_ARCHIVE_URL_FILE, value: /etc/seatwarden/secrets/archive-url}
@@ -50,4 +51,4 @@ spec:
             - {name: secrets, mountPath: /etc/seatwarden/secrets, readOnly: true}
       volumes:
         - name: secrets
-          secret: {secretName: seatwarden, defaultMode: 0440}
+          secret: {secretName: seatwarden-console, defaultMode: 0440}

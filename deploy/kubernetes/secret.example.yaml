@@ -9,6 +9,16 @@ metadata:
 type: Opaque
 stringData:
   amqp-password: ""
+---
+apiVersion: v1
+kind: Secret
+metadata:
+  name: seatwarden-console
+  namespace: seatwarden
+  labels: {app.kubernetes.io/name: seatwarden-console}
+type: Opaque
+stringData:
+  amqp-password: ""
   console-token: ""
   archive-url: "" # read-only
 ---

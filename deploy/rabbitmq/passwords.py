@@ -4,7 +4,7 @@
     python3 deploy/rabbitmq/passwords.py FOLDER
 
 FOLDER receives definitions.json, archive.sql, a URL file for each archive role, and a password file
-for each broker user, the console, Grafana and the PostgreSQL superuser.
+for each broker user, Grafana and the PostgreSQL superuser, and the console's token.
 Existing passwords are kept. To rotate one, delete its file and run this script again.
 
 Only the owner can open the folder. The files inside are world-readable, because they are mounted
@@ -25,7 +25,7 @@ from urllib.parse import unquote, urlsplit
 
 DEFINITIONS = Path(__file__).with_name("definitions.json")
 ARCHIVE_SQL = Path(__file__).resolve().parents[1] / "postgresql" / "archive.sql"
-OTHER_SECRETS = ("console", "grafana", "postgres")
+OTHER_SECRETS = ("console_token", "grafana", "postgres")
 ARCHIVE_ROLES = ("archive_writer", "archive_reader")
 SALT_BYTES = 4
 READ_ONLY = 0o444

@@ -9,6 +9,7 @@ import { announce, initPage, reportErrors, showDeadLetterCount } from "./page.js
 const SHELL_SAFE = /^[\w.-]+$/;
 const READ_ONLY =
   "Read-only. To redrive here, restart the console with SEATWARDEN_CONSOLE_TOKEN set.";
+const NOT_PERMITTED = "Read-only. To redrive here, ask to be added to SEATWARDEN_CONSOLE_REDRIVERS.";
 
 let consoleInfo = null;
 
@@ -31,7 +32,9 @@ async function loadDeadLetters() {
   setChildren(
     byId("groups"),
     warning && renderNotice("warning", warning),
-    total > 0 && consoleInfo?.can_redrive === false && el("p", { class: "notice" }, READ_ONLY),
+    total > 0 &&
+      consoleInfo?.can_redrive === false &&
+      el("p", { class: "notice" }, consoleInfo.user ? NOT_PERMITTED : READ_ONLY),
     groups.map(renderGroup),
   );
   announce(pluralize(total, "dead letter"));
@@ -40,7 +43,8 @@ async function loadDeadLetters() {
 function renderGroup(group, index) {
   const { code, count, redriven, examples, expected_rejections: rejections } = group;
   const titleId = `group-${index}`;
-  const command = `seatwarden dead-letters ${group.retryable ? "redrive" : "drop"} --code ${code}`;
+  const action = group.retryable ? "redrive" : "drop";
+  const command = `seatwarden dead-letters ${action} --code ${code} --reason TEXT`;
   const eligible = count - redriven;
   return el(
     "section",
@@ -149,6 +153,7 @@ function confirmRedrive(request) {
   byId("confirm").classList.toggle("primary", rejections < count);
   const dialog = byId("confirm-dialog");
   dialog.returnValue = "cancel";
+  byId("reason").value = "";
   dialog.showModal();
   return new Promise((resolve) => {
     dialog.onclose = () => resolve(dialog.returnValue === "confirm");
@@ -158,7 +163,7 @@ function confirmRedrive(request) {
 async function redrive(selection) {
   const { redriven, remaining, notes } = await post(
     "/api/dead-letters/redrive",
-    selection,
+    { ...selection, reason: byId("reason").value },
     "redrive",
   );
   const summary = `${redriven} redriven, ${remaining} remaining`;
@@ -168,5 +173,6 @@ async function redrive(selection) {
   announce(summary);
 }
 
+byId("cancel").addEventListener("click", () => byId("confirm-dialog").close());
 byId("refresh").addEventListener("click", refresh);
 refresh();

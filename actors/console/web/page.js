@@ -18,11 +18,12 @@ export async function initPage() {
       `seatwarden ${printable(info.version)} · Default policy: `,
       el("bdi", {}, printable(info.policy)),
       " · Times in UTC",
+      info.user && [" · Signed in as ", el("bdi", {}, printable(info.user))],
       !info.can_redrive && " · Read-only",
       !info.has_broker && " · Archive only: live pages need a broker URL",
     );
     if (!info.has_broker) hideLivePages();
-    byId("sign-out").hidden = !info.requires_token;
+    byId("sign-out").hidden = !info.requires_token || Boolean(info.user); // The proxy has the session.
     return info;
   } catch (error) {
     showError(error);

@@ -37,6 +37,7 @@ def upgrade() -> None:
         sa.Column("gateway", sa.Text),
         sa.Column("comparison", sa.Text),
         sa.Column("engine_action", sa.Text),
+        sa.Column("pruned_before", sa.BigInteger),
         sa.Column("body", sa.LargeBinary, nullable=False),
         sa.Column("prev_hash", sa.LargeBinary, nullable=False),
         sa.Column("hash", sa.LargeBinary, nullable=False),
