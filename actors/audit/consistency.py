@@ -173,11 +173,7 @@ def _find_disagreement(accepted: Stored, record: Stored) -> str | None:
 def _is_same_turn(accepted: Stored, record: Stored) -> bool:
     if record.kind == Kind.DECISION:
         return bool(_decision(accepted).get("deadline") == record.data["deadline"])
-    return accepted.kind != Kind.DECISION and _start(accepted) == _start(record)
-
-
-def _start(record: Stored) -> int:
-    return from_rfc3339(record.data["started_at"])
+    return bool(accepted.data.get("started_at") == record.data["started_at"])
 
 
 def _overlaps(accepted: Stored, record: Stored) -> bool:
@@ -235,14 +231,18 @@ def _differ(first: Event, second: Event) -> bool:
 def _compare_histories(first: Event, second: Event) -> str | None:
     short, long = (event["data"] for event in sorted((first, second), key=_progress))
     added = _added_entries(short, long)
-    if _is_closed(short) and find_ending(short["entries"]) != find_ending(long["entries"]):
+    endings = {find_ending(data["entries"]) for data in (short, long)}
+    if _is_closed(short) and (added or len(endings) > 1):
         return "how the turn ended"
-    if (added and _is_closed(short)) or not all(map(_can_follow_decision, added)):
+    if not all(map(_can_follow_decision, added)):
         return "what happened after the decision"
     if added and not _is_readable(_combine(first, second)) and _is_readable(first):
         return "the format of the record"
-    if _is_sequel(long):
-        return None
+    return None if _is_sequel(long) else _compare_start(short, long, added)
+
+
+def _compare_start(short: Event, long: Event, added: list[Event]) -> str | None:
+    """Compare the part that the longer history should only repeat."""
     old, new = (_identify(find_decision(data["entries"]) or {}) for data in (short, long))
     if old != new:
         return "the decision"

@@ -113,7 +113,8 @@ def _plan_cutoffs(db: sa.Connection, before: int) -> list[int]:
 def _remove_expired(db: sa.Connection, before: int, now: int, by: Attribution) -> None:
     """Remove all that is expired at a cutoff, and record it."""
     count_by_kind = sa.select(records.c.kind, sa.func.count()).group_by(records.c.kind)
-    if not (removed := dict(db.execute(count_by_kind.where(is_expired(before))).all())):
+    removed = {row[0]: row[1] for row in db.execute(count_by_kind.where(is_expired(before)))}
+    if not removed:
         return
     through = _delete_start(db, before) or find_pruned(db)
     expired = records.select().where(is_expired(before)).limit(BATCH_SIZE)

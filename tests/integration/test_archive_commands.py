@@ -9,32 +9,33 @@ from collections.abc import Iterator
 from dataclasses import replace
 from pathlib import Path
 from typing import Any
+from unittest.mock import Mock
 
 import pytest
 import sqlalchemy as sa
 
 from actors.audit import chain, database, retention
 from actors.audit.database import Archive, ArchiveError, open_archive
-from actors.audit.records import to_record
+from actors.audit.records import to_record, turn_key
 from actors.audit.schema import Kind, players, records, state, unreadable
 from actors.audit.verification import Head, VerificationError, verify
+from actors.shard import audit_messages
 from statecharts.base.time import to_rfc3339
 from tests.support.cli import invoke
-from tests.support.histories import FOLDED, play
+from tests.support.dead_letters import BY
+from tests.support.histories import FOLDED, POLICIES, play
 
 NOW = 1000
-POLICY = {"id": "policy", "kind": "policy", "time": 1, "body": {"text": "grace: 25"}}
+REASON = "--user", BY.user, "--reason", BY.reason
+[MESSAGE] = audit_messages.encode(play(*FOLDED).records, POLICIES.by_digest)
+POLICY = to_record(audit_messages.decode(MESSAGE.body)[0], now=1) or {}
 
 
 def turn(time: int, player: str = "bob", **columns: object) -> chain.Record:
-    body = {"data": {"player_id": player}}
-    return {
-        "id": f"r{time}",
-        "kind": "turn",
-        "time": time,
-        "player_id": player,
-        "body": body,
-    } | columns
+    ids = {"table_id": "t1", "seat": 1, "hand_id": "h1", "turn_id": f"u{time}", "player_id": player}
+    body = {"data": {**ids, "started_at": to_rfc3339(time)}}
+    key = {"turn_key": turn_key(ids), "started_at": time}
+    return {"id": f"r{time}", "kind": "turn", "time": time, "body": body} | ids | key | columns
 
 
 def append(archive: Archive, *new: chain.Record) -> None:
@@ -107,7 +108,7 @@ def test_deleted_records_and_changed_players_are_named(archive: Archive) -> None
     assert failure(archive, delete(3, 4), edit(6, rule="x")) == ("record_missing", 3)
     assert failure(archive, delete(6)) == ("tail_truncated", 6)
     assert failure(archive, edit(3, **chain.tombstone(rows(archive)[3]))) == ("record_missing", 3)
-    retention.erase(archive, "ann", NOW)
+    retention.erase(archive, "ann", NOW, BY)
     for change in (players.delete(), players.update().values(player_id="eve")):
         assert failure(archive, change.where(players.c.player_id == "bob")) == ("player_altered", 3)
 
@@ -130,7 +131,7 @@ def test_verify_sees_one_snapshot(archive: Archive) -> None:
     with archive.read() as db:
         head = verify(db)
         append(archive, turn(70))
-        retention.prune(archive, 40, NOW)
+        retention.prune(archive, 40, NOW, BY)
         assert verify(db) == head
 
 
@@ -139,31 +140,84 @@ def test_a_saved_head_is_valid_until_pruned(
 ) -> None:
     monkeypatch.setattr(retention, "BATCH_SIZE", 2)
     saved = head_of(archive)
-    retention.erase(archive, "bob", NOW)
+    retention.erase(archive, "bob", NOW, BY)
     append(archive, turn(70), turn(31), turn(32))
     for before, remaining in (
         (40, ["r50", "r60", "r70"]),
         (60, ["r60", "r70"]),
         (5, ["r60", "r70"]),
     ):
-        retention.prune(archive, before, NOW)
+        retention.prune(archive, before, NOW, BY)
         head_of(archive, saved)
         assert [row["id"] for row in exported("--kind", "turn")] == remaining
-    retention.prune(archive, NOW + 1, NOW + 1)
+    retention.prune(archive, NOW + 1, NOW + 1, BY)
     assert failure(archive, saved=saved) == ("head_pruned", 6)
     assert [row["body"] for row in exported() if row["kind"] != "prune"] == [POLICY["body"]]
 
 
 def test_a_prune_does_not_excuse_other_deletions(archive: Archive) -> None:
-    retention.prune(archive, 40, NOW)
-    newer, policy = (chain.tombstone(rows(archive)[seq]) for seq in (6, 8))
+    retention.prune(archive, 40, NOW, BY)
+    newer, policy = (chain.tombstone(rows(archive)[seq]) for seq in (6, 7))
     assert failure(archive, delete(4)) == ("record_missing", 4)
     assert failure(archive, delete(5)) == ("record_missing", 5)
     assert failure(archive, edit(5, turn_id="x")) == ("record_altered", 5)
     assert failure(archive, edit(6, **newer)) == ("record_missing", 6)
     assert failure(archive, edit(6, **newer | {"time": 39})) == ("record_altered", 6)
-    assert failure(archive, edit(8, **policy)) == ("record_altered", 8)
-    assert failure(archive, edit(9, body=b"x")) == ("record_altered", 9)
+    assert failure(archive, edit(7, **policy)) == ("record_altered", 7)
+    assert failure(archive, edit(8, body=b"x")) == ("record_altered", 8)
+
+
+def forge_prune(archive: Archive, before: int, through: int = 0, now: int = NOW) -> None:
+    digest = rows(archive)[through]["hash"] if through else chain.GENESIS
+    body = {"data": {"through": through, "hash": digest.hex()}}
+    append(
+        archive, {"id": "x", "kind": "prune", "time": now, "pruned_before": before, "body": body}
+    )
+
+
+def test_a_forged_prune_cannot_remove_a_chosen_turn(archive: Archive) -> None:
+    saved = head_of(archive)
+    forge_prune(archive, 51)
+    with archive.write() as db:
+        db.execute(edit(4, **chain.tombstone(rows(archive)[4])))
+    assert failure(archive, saved=saved) == ("prune_selective", 7)
+    assert invoke("archive", "verify", "--head", str(saved)).exit_code == 1
+    result = invoke("explain", "--turn", "u50")
+    assert (result.exit_code, to_rfc3339(51) in result.stderr) == (1, True)
+
+
+def test_a_forged_prune_cannot_understate_its_cutoff(archive: Archive) -> None:
+    forge_prune(archive, 5, through=2)
+    assert failure(archive, delete(1, 2)) == ("record_missing", 2)
+    tombstone = edit(3, **chain.tombstone(rows(archive)[3]))
+    assert failure(archive, delete(1, 2), tombstone) == ("record_missing", 3)
+
+
+def test_a_prune_does_not_cover_records_archived_after_it(archive: Archive) -> None:
+    retention.prune(archive, 40, NOW, BY)
+    append(archive, turn(35))
+    retention.prune(archive, 15, NOW, BY)
+    seq = head_of(archive).seq
+    tombstone = edit(seq, **chain.tombstone(rows(archive)[seq]))
+    assert failure(archive, tombstone) == ("record_missing", seq)
+
+
+def test_an_interrupted_prune_verifies(archive: Archive, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(retention, "BATCH_SIZE", 1)
+    heads = set()
+    monkeypatch.setattr(retention, "time", Mock(sleep=lambda _: heads.add(head_of(archive))))
+    retention.prune(archive, 55, NOW, BY)
+    assert len(heads) == 4
+
+
+def test_prunes_and_erasures_name_the_user_and_the_reason(archive: Archive) -> None:
+    for command in (("erase", "--player", "bob"), ("prune", "--before", to_rfc3339(40))):
+        assert invoke("archive", *command, "--yes", *REASON).exit_code == 0
+    erasure, prune = exported("--kind", "prune", "--kind", "erasure")
+    by = {**BY.model_dump(), "login": archive.engine.url.username}
+    assert erasure["body"]["data"] == {**by, "records": 3, "unreadable": []}
+    assert prune["body"]["data"].items() >= {**by, "removed": {"turn": 3}}.items()
+    assert prune["pruned_before"] == to_rfc3339(40)
 
 
 def test_prune_keeps_whole_turns_and_their_players(archive: Archive) -> None:
@@ -176,7 +230,8 @@ def test_prune_keeps_whole_turns_and_their_players(archive: Archive) -> None:
     with archive.write() as db:
         db.execute(state.update().values(covered_since=10, covered_until=60))
         db.execute(unreadable.insert(), [{"id": id_, "content": b""} for id_ in ("r30", "r50")])
-    assert invoke("archive", "prune", "--before", to_rfc3339(40), stdin="y\n").exit_code == 0
+    options = "--before", to_rfc3339(40), "--no-verify", *REASON
+    assert invoke("archive", "prune", *options, stdin="y\n").exit_code == 0
     assert [row["id"] for row in exported("--player", "bob")] == ["r50", "r39", "r41"]
     with archive.read() as db:
         verify(db)
@@ -186,12 +241,15 @@ def test_prune_keeps_whole_turns_and_their_players(archive: Archive) -> None:
 
 
 def test_refused_commands_change_nothing(archive: Archive) -> None:
-    prune, original = f"prune --before {to_rfc3339(40)}", rows(archive)
+    prune, original = f"prune --reason=test --before {to_rfc3339(40)}", rows(archive)
     for command, status in {
         prune: 1,
         "prune --before 2100-01-01T00:00:00Z --yes": 2,
-        "erase --player bob": 1,
-        "erase --player bo --yes": 1,
+        f"prune --before {to_rfc3339(40)} --yes": 2,
+        "erase --player bob --yes": 2,
+        "erase --player bob --yes --reason=for:bob": 2,
+        "erase --player bob --reason=test": 1,
+        "erase --player bo --yes --reason=test": 1,
         "erase --player= --yes": 2,
         "verify --head=": 2,
     }.items():
@@ -222,7 +280,7 @@ def test_an_erased_id_is_nowhere_in_the_database(archive: Archive, tmp_path: Pat
     saved = head_of(archive)
     assert {row["kind"] for row in exported("--player", player)} >= {Kind.TURN, Kind.DECISION}
 
-    assert invoke("archive", "erase", "--player", player, "--yes").exit_code == 0
+    assert invoke("archive", "erase", "--player", player, "--yes", *REASON).exit_code == 0
 
     head_of(archive, saved)
     assert {row["player_id"] for row in exported("--turn", "h77-12")} == {chain.ERASED}
@@ -244,8 +302,8 @@ def test_erase_reports_a_reader_that_holds_the_log(
         with archive.read() as db:
             verify(db)
             with pytest.raises(ArchiveError, match="erase_incomplete"):
-                retention.erase(archive, "secret", NOW)
-        retention.erase(archive, "secret", NOW)
+                retention.erase(archive, "secret", NOW, BY)
+        retention.erase(archive, "secret", NOW, BY)
         assert not any(b"secret" in path.read_bytes() for path in tmp_path.iterdir())
 
 

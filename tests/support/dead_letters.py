@@ -9,12 +9,14 @@ from typing import Any
 from actors.broker.slots import routing_key
 from actors.broker.topology import DEAD_LETTER_EXCHANGE, DEFAULT_RETENTION, EVENTS
 from actors.broker.transport import Connection, Delivery, Message
+from actors.shard.operations import Attribution
 from actors.worker import layout
 from actors.worker.messages import FIRST_REJECTED, REDRIVEN, dead_letter
 from statecharts.base.time import SECOND, from_rfc3339, to_rfc3339
 from statecharts.messages.errors import EventRejectedError, RejectionCode
 
 NOW = from_rfc3339("2026-03-01T20:15:00Z")
+BY = Attribution(user="ann", reason="ticket 7")
 
 
 def make_event(

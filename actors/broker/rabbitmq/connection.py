@@ -105,6 +105,7 @@ class RabbitConnection:
 
     def __init__(self, session: Session, transport: RabbitTransport) -> None:
         self.lost = session.lost
+        self.user = session.user
         self.broker_version = session.broker_version
         self._session = session
         self._transport = transport

@@ -25,6 +25,8 @@ from tests.support.rabbitmq.proxy import Proxy
 
 def run_command(broker: Broker, *arguments: str, stdin: str | None = None) -> Result:
     command = ["dead-letters", *arguments, "--amqp", broker.url]
+    if arguments[0] in {"redrive", "drop"}:
+        command += ["--reason", "ticket 7"]
     return CliRunner().invoke(app, command, input=stdin)
 
 
@@ -191,6 +193,7 @@ def test_redrive_reports_skipped_messages(broker: Broker) -> None:
     published = [
         message for shard in range(2) for message in peek(broker, Layout(1, 2).queue(shard))
     ]
+    published = [message for message in published if message.kind is None]
     assert [message.body for message in published] == BODIES[:3]
     assert {message.headers[REDRIVEN] for message in published} == {1}
     assert len(peek(broker)) == 2

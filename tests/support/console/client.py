@@ -19,7 +19,7 @@ from actors.audit.archiver import Archiver
 from actors.audit.database import Archive
 from actors.broker.memory import MemoryTransport
 from actors.console import api, views
-from actors.console.access import Access
+from actors.console.access import Access, Proxy
 from actors.console.app import create_app
 from actors.console.projections.monitor import Monitor
 from actors.console.security import Authenticator
@@ -120,6 +120,7 @@ async def running_console(
     *,
     token: str | None = None,
     origins: tuple[str, ...] = (),
+    proxy: Proxy | None = None,
     archive: Archive | None = None,
     has_broker: bool = True,
 ) -> AsyncIterator[Client]:
@@ -127,7 +128,7 @@ async def running_console(
     log = structlog.wrap_logger(structlog.ReturnLogger(), [capture])
     transport = MemoryTransport(harness.broker) if has_broker else None
     service = Monitor(transport, archive, harness.policies, harness.clock, log)
-    access = Access("127.0.0.1", token, origins)
+    access = Access("127.0.0.1", token, origins, proxy)
     app = create_app(api.Api(service, access).routes(), Authenticator(access, log))
     task = asyncio.create_task(service.run())
     try:

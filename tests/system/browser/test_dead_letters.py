@@ -33,10 +33,11 @@ async def test_redrive_needs_confirmation(tab: Tab, server: StubServer) -> None:
     await page.get_by_role("button", name="Cancel").click()
     assert server.redriven == []
     await button.click()
+    await page.get_by_label("Reason").fill("ticket 7")
     await page.get_by_role("button", name="Redrive", exact=True).click()
     await tab.expect_text("#result", "12 redriven")
     await tab.expect_text("#result", "All were published.")
-    assert server.redriven == [{"code": "invalid"}]
+    assert server.redriven == [{"code": "invalid", "reason": "ticket 7"}]
     await tab.expect_stat("Dead letters", "1")
     await expect(page.locator("#result")).to_be_focused()
     await tab.expect_text("#announcement", "12 redriven")
@@ -54,9 +55,10 @@ async def test_redrive_one_message(tab: Tab, server: StubServer) -> None:
     await expect(section).to_contain_text("2026-03-01 20:14:59.500")
     await section.get_by_role("button", name="Redrive message").first.click()
     await tab.expect_text("dialog", "letter-failed-0")
+    await page.get_by_label("Reason").fill("ticket 7")
     await page.get_by_role("button", name="Redrive", exact=True).click()
     await tab.expect_text("#result", "1 redriven, 12 remaining")
-    assert server.redriven == [{"ids": ["letter-failed-0"]}]
+    assert server.redriven == [{"ids": ["letter-failed-0"], "reason": "ticket 7"}]
 
 
 async def test_read_only_console_shows_commands(tab: Tab, server: StubServer) -> None:

@@ -174,5 +174,6 @@ async def check_redrive(tab: Tab) -> None:
             await page.get_by_role("button", name="Refresh").click()
             await asyncio.sleep(0.5)
     await page.get_by_role("button", name="Redrive all (1)").click()
+    await page.get_by_label("Reason").fill("ticket 7")
     await page.get_by_role("button", name="Redrive", exact=True).click()
     await tab.expect_text("#result", "1 redriven")

@@ -136,7 +136,14 @@ async def test_redrive_does_not_bypass_publisher_roles(deployed: DeployedBroker)
         assert "user_id" in await next_rejection()
 
         for _ in range(2):
-            redrive = ("dead-letters", "redrive", "--code", code, "--include-redriven")
+            redrive = (
+                "dead-letters",
+                "redrive",
+                "--reason=test",
+                "--code",
+                code,
+                "--include-redriven",
+            )
             assert "3 redriven" in await run_as_operator(deployed, *redrive, **roles)
             for _ in range(3):
                 await next_rejection()
@@ -148,7 +155,7 @@ async def test_redrive_does_not_bypass_publisher_roles(deployed: DeployedBroker)
         await publish(deployed, "engine", "turn.started", TURN)
         await receive(deployed, "decision.made", rule="nothing-in-pot")
     assert "3 dropped" in await run_as_operator(
-        deployed, "dead-letters", "drop", "--code", code, "--yes"
+        deployed, "dead-letters", "drop", "--reason=test", "--code", code, "--yes"
     )
 
 

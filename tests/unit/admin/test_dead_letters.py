@@ -27,6 +27,7 @@ from actors.worker.messages import FIRST_REJECTED, REDRIVEN, reroute
 from statecharts.base.time import SECOND
 from statecharts.messages.errors import RejectionCode
 from tests.support.dead_letters import (
+    BY,
     NOW,
     make_dead_letter,
     make_event,
@@ -50,7 +51,7 @@ async def redrive_all(connection: MemoryConnection, selection: Filter | None = N
     selection = selection or Filter()
     async with fetch_dead_letters(connection, selection) as fetched:
         plan = plan_redrive(fetched.letters, selection, NOW, include_redriven=False)
-        return await redrive(connection, fetched.consumer, plan.to_send)
+        return await redrive(connection, fetched.consumer, plan.to_send, BY)
 
 
 def dead_letter_bodies(broker: MemoryBroker) -> list[bytes]:
@@ -243,7 +244,7 @@ async def redrive_to_worker(harness: WorkerHarness, *, include_redriven: bool = 
         plan = plan_redrive(
             fetched.letters, BY_CODE, harness.clock.now(), include_redriven=include_redriven
         )
-        count = await redrive(connection, fetched.consumer, plan.to_send)
+        count = await redrive(connection, fetched.consumer, plan.to_send, BY)
     await connection.close()
     await settle()
     return count

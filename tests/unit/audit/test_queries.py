@@ -362,7 +362,7 @@ def test_stored_policy_text_is_the_policy_used() -> None:
 def test_not_found_states_the_period_and_gaps(tmp_path: Path) -> None:
     path = tmp_path / "a.db"
     with archived(path, play(*FOLDED)), archived(path, play(*OTHER)) as db:
-        since, until, [gap], _ = coverage(db)
+        since, until, [gap], *_ = coverage(db)
     result = call("--hand", "h1", "--archive", str(path))
     assert result.exit_code == 1
     for value in ("hand h1", to_rfc3339(since or 0), to_rfc3339(until or 0), gap["reason"]):

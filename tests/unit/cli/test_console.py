@@ -63,6 +63,21 @@ def test_invalid_origin_is_rejected(text: str) -> None:
     assert "SEATWARDEN_CONSOLE_ORIGIN:" in startup_error(SEATWARDEN_CONSOLE_ORIGIN=text)
 
 
+@pytest.mark.parametrize(
+    "settings",
+    [
+        {"USER_HEADER": "X-User", "VIEWERS": "*"},
+        {"USER_HEADER": "X-User", "TOKEN": TOKEN, "VIEWERS": ","},
+        {"USER_HEADER": "X User", "TOKEN": TOKEN, "VIEWERS": "*"},
+        {"TOKEN": TOKEN, "REDRIVERS": "bob"},
+    ],
+)
+def test_incomplete_proxy_settings_are_rejected(settings: dict[str, str]) -> None:
+    error = startup_error(**{f"SEATWARDEN_CONSOLE_{name}": text for name, text in settings.items()})
+    assert "SEATWARDEN_CONSOLE_USER_HEADER:" in error
+    assert TOKEN not in error
+
+
 def test_unusable_address() -> None:
     assert "host:port" in startup_error("--listen", "here")
     with socket.create_server(("127.0.0.1", 0)) as taken:

@@ -1,8 +1,6 @@
-"""Host and origin rules, session signing and rate limiting."""
+"""Host and origin rules, sessions and rate limiting."""
 
 from __future__ import annotations
-
-import time
 
 import pytest
 import structlog
@@ -10,6 +8,7 @@ import structlog
 from actors.console.access import (
     FAILURE_WINDOW_SECONDS,
     MAX_ADDRESSES,
+    MAX_SESSIONS,
     SESSION_SECONDS,
     WILDCARD_HOSTS,
     Access,
@@ -96,35 +95,18 @@ def test_rate_limiter_memory_is_bounded() -> None:
     assert not limiter.retry_after("10.9.9.9")
 
 
-@pytest.mark.parametrize(
-    ("age", "valid"),
-    [(0, True), (SESSION_SECONDS, True), (SESSION_SECONDS + 1, False), (-60, False)],
-)
+@pytest.mark.parametrize(("age", "valid"), [(SESSION_SECONDS, True), (SESSION_SECONDS + 1, False)])
 def test_session_lifetime(age: int, valid: bool, monkeypatch: pytest.MonkeyPatch) -> None:
     access = Access("127.0.0.1", TOKEN)
-    monkeypatch.setattr(time, "time", lambda: 1_700_000_000)
+    monkeypatch.setattr("actors.console.access.monotonic", lambda: 100)
     session = access.create_session()
-    monkeypatch.setattr(time, "time", lambda: 1_700_000_000 + age)
+    monkeypatch.setattr("actors.console.access.monotonic", lambda: 100 + age)
     assert access.is_valid_session(session) is valid
 
 
-def test_session_is_valid_only_with_the_same_token() -> None:
-    session = Access("127.0.0.1", TOKEN).create_session()
-    assert Access("10.0.0.7", TOKEN).is_valid_session(session)
-    assert not Access("127.0.0.1", TOKEN + "x").is_valid_session(session)
-    assert not Access("127.0.0.1", None).is_valid_session(session)
-
-
-def test_tampered_session_is_rejected() -> None:
+def test_only_the_latest_sessions_of_this_console_are_valid() -> None:
     access = Access("127.0.0.1", TOKEN)
-    nonce, issued, signature = access.create_session().split(".")
-    for forged in (
-        f"x{nonce}.{issued}.{signature}",
-        f"{nonce}.AAAA{issued}.{signature}",
-        f"{nonce}.{issued}.",
-        "",
-        "..",
-        "\u00e9.x.y",
-        "9" * 5_000,
-    ):
-        assert not access.is_valid_session(forged), forged
+    oldest, *others = (access.create_session() for _ in range(MAX_SESSIONS + 1))
+    assert all(map(access.is_valid_session, others))
+    foreign = Access("127.0.0.1", TOKEN).create_session()
+    assert not any(map(access.is_valid_session, (oldest, foreign, others[0][:-1], "", "\u00e9")))

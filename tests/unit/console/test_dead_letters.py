@@ -39,6 +39,8 @@ async def console_with_dead_letters(
 
 
 async def redrive(console: Client, body: object, **headers: str) -> Response:
+    if isinstance(body, dict):
+        body = {"reason": "ticket 7", **body}
     response = await console.post(
         "/api/dead-letters/redrive", body, **{**REDRIVE_HEADERS, **headers}
     )
@@ -47,7 +49,8 @@ async def redrive(console: Client, body: object, **headers: str) -> Response:
 
 
 def redriven_ids(harness: WorkerHarness) -> list[str]:
-    return [json.loads(item.body)["id"] for item in harness.broker.messages("redriven")]
+    events = (item for item in harness.broker.messages("redriven") if item.kind is None)
+    return [json.loads(item.body)["id"] for item in events]
 
 
 async def test_messages_are_grouped_by_code() -> None:

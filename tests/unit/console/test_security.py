@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 from urllib.parse import urlencode, urlsplit
 
 import pytest
@@ -10,7 +11,7 @@ from actors.console import api
 from actors.console.access import Access
 from actors.console.security import COOKIE, PAGES, SECURITY_HEADERS
 from tests.support.console.client import HOST, TOKEN, Client, Response, running_console
-from tests.support.workers import WorkerHarness
+from tests.support.workers import WorkerHarness, settle
 
 PROXY = "https://console.example.org"
 SIGN_OUT = {"x-seatwarden-console": "sign-out"}
@@ -175,6 +176,17 @@ async def test_forged_origin_is_rejected(secured: Client, origin: str, path: str
     response = await secured.post(path, {}, origin=origin, authorization=f"Bearer {TOKEN}")
     assert response.status == 403
     assert response.json["error"]["code"] == "origin-not-allowed"
+
+
+async def test_sign_out_ends_the_session_and_its_event_stream(secured: Client) -> None:
+    cookie, other = await sign_in(secured), await sign_in(secured)
+    stream = asyncio.create_task(secured.get("/api/live", cookie=cookie))
+    await settle()
+    assert not stream.done()
+    await secured.post("/api/sign-out", {}, cookie=cookie, **SIGN_OUT)
+    assert (await stream).status == 200
+    assert (await secured.get("/api/info", cookie=cookie)).status == 401
+    assert (await secured.get("/api/info", cookie=other)).status == 200
 
 
 async def test_sign_out_clears_the_cookie(secured: Client) -> None:

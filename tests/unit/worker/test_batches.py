@@ -28,6 +28,7 @@ from actors.worker.telemetry.metrics import Metrics
 from statecharts.messages import events
 from statecharts.messages.batches import CONTENT_TYPE, MAX_EVENTS
 from statecharts.messages.errors import RejectionCode
+from tests.support.dead_letters import BY
 from tests.support.telemetry import counts, observed
 from tests.support.workers import (
     JOURNAL,
@@ -280,7 +281,7 @@ async def redrive_letters(harness: WorkerHarness, selection: Filter) -> int:
         for letter in fetched.letters:
             assert letter.routing_key == (KEY if letter.table else "32-63.redriven")
         plan = plan_redrive(fetched.letters, selection, harness.clock.now(), include_redriven=False)
-        sent = await redrive(connection, fetched.consumer, plan.to_send)
+        sent = await redrive(connection, fetched.consumer, plan.to_send, BY)
     await connection.close()
     await settle()
     return sent

@@ -30,6 +30,7 @@ from statecharts.base.states import Trigger
 from statecharts.messages.errors import EventRejectedError, RejectionCode
 from statecharts.messages.events import decode
 from statecharts.messages.payloads import EVENT_TYPES
+from tests.support.dead_letters import BY
 from tests.support.telemetry import counts
 from tests.support.workers import (
     START,
@@ -187,7 +188,7 @@ async def redrive_letters(harness: WorkerHarness, user: str = "operator") -> int
     selection = Filter(codes=tuple(RejectionCode))
     async with fetch_dead_letters(connection, selection) as fetched:
         plan = plan_redrive(fetched.letters, selection, harness.clock.now(), include_redriven=True)
-        sent = await redrive(connection, fetched.consumer, plan.to_send)
+        sent = await redrive(connection, fetched.consumer, plan.to_send, BY)
     await connection.close()
     await settle()
     return sent

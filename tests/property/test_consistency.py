@@ -1,0 +1,89 @@
+"""The records that a shard writes never contradict each other, in whatever order they are stored."""
+
+import json
+from collections import defaultdict
+from random import Random
+from typing import Any
+from unittest.mock import patch
+
+from hypothesis import given
+from hypothesis import strategies as st
+
+from actors.audit.consistency import KINDS, Stored, TurnRecords
+from actors.audit.facts import find_ending
+from actors.audit.records import has_true_text, to_record
+from actors.audit.schema import Kind
+from actors.shard import audit_messages, history
+from actors.shard.late_reports import LateReport
+from actors.shard.shadow import Comparison
+from actors.shard.shard import Observation, Shard
+from actors.shard.timeline import Timeline
+from statecharts.base.time import SECOND
+from statecharts.messages.outputs import Output
+from statecharts.model.step import Outage
+from tests.property.harness import START, apply_event, build_policies, decisions_in
+from tests.property.model import ModelEvent
+from tests.property.strategies import KEY_VALUES, SEAT_EVENTS, policy_configs
+
+Step = tuple[str, dict[str, Any], int, int]
+OTHER_STEPS = st.tuples(
+    st.sampled_from(["new journal", "table.paused", "table.resumed", "gateway.heartbeat"]),
+    st.just({}),
+    st.sampled_from([0, 4]),
+    st.just(0),
+)
+
+
+def run(config: dict[str, Any], steps: list[Step]) -> list[Any]:
+    """Return the audit stream's records."""
+    policies, observed, outputs = build_policies(config), list[Observation](), list[Output]()
+    shard, now = Shard(policies, histories="all", observer=observed.append), START
+    for number, (name, data, wait, delay) in enumerate(steps):
+        now += wait * SECOND
+        outputs += shard.fire(now)
+        if name == "new journal":  # The shard forgets the ids that were used.
+            shard = Shard(policies, histories="all", observer=observed.append)
+            now += 3 * SECOND
+        elif name == "outage":
+            outputs += shard.apply_outage(Outage(now - SECOND, now + 3 * SECOND), now)
+        else:
+            event = ModelEvent(
+                name, now - delay * SECOND, data, seat=1, id=f"e{number}", source="/source"
+            )
+            outputs += apply_event(shard, event, now).outputs
+    outputs += shard.fire(now + 3600 * SECOND)
+    assert not [item for item in observed if isinstance(item, Exception)]
+    events = [
+        *(decision.cloudevent() for decision in decisions_in(outputs)),
+        *(o.as_json() for o in observed if isinstance(o, Timeline | LateReport | Comparison)),
+    ]
+    messages = audit_messages.encode(json.loads(json.dumps(events)), policies.by_digest)
+    return [event for message in messages for event in audit_messages.decode(message.body)]
+
+
+@given(
+    config=policy_configs([*KEY_VALUES]),
+    steps=st.lists(st.one_of(*[SEAT_EVENTS] * 2, OTHER_STEPS), min_size=10, max_size=80),
+    limit=st.sampled_from([12, history.MAX_ENTRIES]),
+    random=st.randoms(),
+)
+def test_true_records_are_consistent(
+    config: dict[str, Any], steps: list[Step], limit: int, random: Random
+) -> None:
+    with patch.multiple(history, MAX_ENTRIES=limit, PROTECTED_ENTRIES=limit // 2):
+        events = run(config, steps)
+    random.shuffle(events)
+    groups = defaultdict[str, list[Stored]](list)
+    for seq, event in enumerate(events):
+        record = to_record(event)
+        assert record is not None
+        if record["kind"] in KINDS:
+            groups[record["turn_key"]].append(Stored(seq, record["kind"], event))
+        else:
+            assert has_true_text(event["data"])
+    for stored in groups.values():
+        turn = TurnRecords(stored)
+        assert turn.contradictions == []
+        for item in stored:
+            if item.kind == Kind.TURN and (ending := find_ending(item.data["entries"])):
+                assert find_ending(turn.turn_of(item.seq)["data"]["entries"]) == ending
