@@ -19,10 +19,12 @@ from actors.audit.records import has_true_text
 from actors.audit.schema import Kind, players, records, state
 from actors.shard.late_reports import ENTRY_KIND
 from statecharts.base.formatting import escape_unprintable
-from statecharts.base.time import to_rfc3339
+from statecharts.base.states import Trigger
+from statecharts.base.time import from_rfc3339, to_rfc3339
 
 Condition = sa.ColumnElement[bool]
 _ID_FIELDS = ("turn", "hand", "player", "table")
+HIDDEN_CARD = "[hidden until the hand ends]"
 _MAX_GAPS_SHOWN = 10
 _MAX_REFUSALS_SHOWN = 5
 _other = records.alias("other")
@@ -38,6 +40,7 @@ def _rank(table: sa.FromClause) -> sa.Tuple:
     return sa.tuple_(sa.case((is_final, 1), else_=revision), -table.c.seq)
 
 
+_HAS_KEY = records.c.turn_key != ""  # Only a forged record has none.
 _SIBLING = _SAME_TURN & (_other.c.kind == records.c.kind)
 _IS_FIRST_RECORD = ~sa.exists().where(_SIBLING, _other.c.seq < records.c.seq)
 IS_BEST_RECORD = ~sa.exists().where(_SIBLING, _rank(_other) > _rank(records))
@@ -134,6 +137,8 @@ def find_turns(
 ) -> Page:
     """Return the combined record of each selected turn, as `TurnRecords.turn_of` describes.
 
+    Here and in `find_decisions`, cards are `HIDDEN_CARD` until the hand has ended.
+
     Args:
         db: The transaction.
         turns: The filter. It applies to a turn's first history, which no later record can change.
@@ -141,7 +146,7 @@ def find_turns(
         limit: The page size.
         before: The `next` cursor of the previous page.
     """
-    query = _select(Kind.TURN, records.c.turn_key).where(_IS_FIRST_RECORD)
+    query = _select(Kind.TURN, records.c.turn_key).where(_HAS_KEY, _IS_FIRST_RECORD)
     if before is not None:
         query = query.where(sa.tuple_(records.c.time, records.c.seq) < tuple(before))
     found = {
@@ -153,6 +158,8 @@ def find_turns(
     loaded = load_turns(db, {found[cursor] for cursor in page})
     combined = [(found[cursor], loaded[found[cursor]].turn_of(cursor.seq)) for cursor in page]
     unique = {(key, turn["data"]["started_at"]): turn for key, turn in combined}
+    for turn in unique.values():
+        _hide_cards(db, turn["data"])
     return Page([*unique.values()], page[-1] if len(found) > limit else None)
 
 
@@ -167,7 +174,7 @@ def find_decisions(
         limit: The most decisions to return.
         unapplied: Whether to omit decisions for whose turn an engine has reported an action.
     """
-    query = _select(Kind.DECISION, records.c.turn_key)
+    query = _select(Kind.DECISION, records.c.turn_key).where(_HAS_KEY)
     if unapplied:
         decided = _SAME_IDS & (_other.c.decided_at == records.c.time)
         query = query.where(~sa.exists().where(decided, _other.c.ended_by.in_(ACKNOWLEDGED)))
@@ -179,6 +186,7 @@ def find_decisions(
         entries = turn["data"]["entries"] if turn else []
         late = next((entry for entry in entries if entry["kind"] == ENTRY_KIND), None)
         contradictions = [item.as_json() for item in stored.contradictions]
+        _hide_cards(db, event["data"])
         decisions.append(Decision(event, find_ending(entries), late, contradictions))
     return decisions
 
@@ -187,6 +195,14 @@ def find_moved_deadlines(db: sa.Connection, turns: TurnFilter, limit: int) -> li
     """Return up to `limit` state changes in which an outage moved a deadline, newest first."""
     rows = db.execute(_select(Kind.MOVED_DEADLINE).where(*turns.conditions()).limit(limit))
     return load_bodies(db, [row.body for row in rows])
+
+
+def describe_takeovers(db: sa.Connection, turns: TurnFilter) -> list[str]:
+    """Describe the latest takeovers, if the filter selects a table and not a part of it."""
+    query = _select(Kind.TAKEOVER).where(*turns.conditions()).limit(_MAX_REFUSALS_SHOWN)
+    line = "At {0}, user {user} ({source}) took over table {table_id} from user {previous_user}."
+    events = load_bodies(db, [row.body for row in db.execute(query)])
+    return [escape_unprintable(line.format(item["time"], **item["data"])) for item in events[::-1]]
 
 
 def describe_refusals(db: sa.Connection, turns: TurnFilter) -> list[str]:
@@ -229,3 +245,25 @@ def _assign_ids(turns: TurnFilter) -> Iterator[TurnFilter]:
     for names in permutations(unset, len(turns.any_ids)):
         ids: dict[str, Any] = dict(zip(names, turns.any_ids, strict=True))
         yield replace(turns, **ids)
+
+
+def _hide_cards(db: sa.Connection, data: Event) -> None:
+    """Replace the cards in a history or a decision, unless its hand is known to have ended."""
+    places = [(data, "card")] if "card" in data else []
+    for entry in data.get("entries", ()):
+        payload = entry.get("payload", {})
+        places += [
+            (item, key) for item, key in ((entry, "card"), (payload, "chosen")) if key in item
+        ]
+        if (
+            entry.get("type") == Trigger.CARD_CHOSEN
+        ):  # Without a card, it named one that is not held.
+            places.append((payload, "card"))
+    if not places:
+        return
+    # An engine may have used the hand's id before.
+    since = from_rfc3339(data.get("started_at") or data["deadline"])
+    hand = TurnFilter(table=data["table_id"], hand=data["hand_id"], since=since)
+    if db.execute(_select(Kind.HAND_END).where(*hand.conditions()).limit(1)).first() is None:
+        for item, key in places:
+            item[key] = HIDDEN_CARD

@@ -10,7 +10,7 @@ import sqlalchemy as sa
 from actors.audit.chain import Record, find_players
 from actors.audit.facts import Event, extract_facts
 from actors.audit.schema import Kind, records
-from actors.shard import audit_messages, late_reports, operations, shadow, timeline
+from actors.shard import audit_messages, late_reports, operations, shadow, table_records, timeline
 from statecharts.base.digests import digest128
 from statecharts.base.states import Trigger
 from statecharts.base.time import from_rfc3339
@@ -20,6 +20,8 @@ _KINDS = {
     timeline.TYPE: Kind.TURN,
     late_reports.TYPE: Kind.LATE_REPORT,
     shadow.TYPE: Kind.COMPARISON,
+    table_records.TAKEOVER: Kind.TAKEOVER,
+    table_records.HAND_END: Kind.HAND_END,
     audit_messages.POLICY_TYPE: Kind.POLICY,
     operations.REDRIVE_TYPE: Kind.REDRIVE,
     operations.DROP_TYPE: Kind.DROP,
@@ -63,6 +65,8 @@ _REQUIRED: dict[Kind, dict[str, type]] = {
     Kind.STORM: {"policy": dict, "one_of_them": str},
     Kind.REDRIVE: {"user": str, "reason": str, "dead_letters": list},
     Kind.DROP: {"user": str, "reason": str, "dead_letters": list},
+    Kind.TAKEOVER: {"table_id": str, "user": str, "previous_user": str, "source": str},
+    Kind.HAND_END: {"table_id": str, "hand_id": str},
 }
 _INTEGERS = {column.name for column in records.c if isinstance(column.type, sa.Integer)}
 MALFORMED = (AttributeError, LookupError, TypeError, ValueError)
@@ -92,7 +96,9 @@ def to_record(event: Event, now: int = 0) -> Record | None:
             raise TypeError(f"{name} must be of type {expected.__name__}")
     time = now if kind is Kind.POLICY else from_rfc3339(event["time"])
     row: dict[str, Any] = {"id": event["id"], "time": time}
-    if "turn_id" in _REQUIRED[kind]:
+    if kind in {Kind.TAKEOVER, Kind.HAND_END}:
+        row |= {name: data.get(name) for name in _IDS}
+    elif "turn_id" in _REQUIRED[kind]:
         row |= {name: data.get(name) for name in _IDS} | extract_facts(event)
         row["turn_key"] = turn_key(data)
     row |= _own_columns(kind, data)

@@ -135,6 +135,7 @@ def _encode_session(session: SessionSummary) -> dict[str, Any]:
         "session": session_digest(session.id),
         "status": SessionStatus(session.status).name.lower(),
         "since": to_rfc3339(session.since),
+        **({} if session.user is None else {"user": session.user}),
     }
 
 
@@ -144,6 +145,7 @@ def _encode_event(entry: EventEntry) -> dict[str, Any]:
         "type": entry.name,
         "id": entry.id,
         "source": entry.source,
+        **({} if entry.user is None else {"user": entry.user}),
         "time": _optional_time(entry.timestamp),
         "arrival": to_rfc3339(entry.arrival),
         "effective_time": to_rfc3339(entry.effective_time),

@@ -1,4 +1,4 @@
-"""The records that a shard writes never contradict each other, in whatever order they are stored."""
+"""The records that a shard writes never contradict each other, in any order."""
 
 import json
 from collections import defaultdict
@@ -28,7 +28,7 @@ from tests.property.strategies import KEY_VALUES, SEAT_EVENTS, policy_configs
 Step = tuple[str, dict[str, Any], int, int]
 OTHER_STEPS = st.tuples(
     st.sampled_from(["new journal", "table.paused", "table.resumed", "gateway.heartbeat"]),
-    st.just({}),
+    st.just({"ttl_seconds": 5}),
     st.sampled_from([0, 4]),
     st.just(0),
 )

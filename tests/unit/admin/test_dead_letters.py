@@ -59,7 +59,8 @@ def dead_letter_bodies(broker: MemoryBroker) -> list[bytes]:
 
 
 def shard_messages(broker: MemoryBroker) -> list[Message]:
-    return [message for queue in SHARDS for message in broker.messages(queue)]
+    """Return the events in the shards' queues, without the requests for audit records."""
+    return [item for queue in SHARDS for item in broker.messages(queue) if item.kind is None]
 
 
 async def test_reading_preserves_queue_order(
@@ -167,12 +168,18 @@ async def test_plan_skips_unlikely_retries_unless_selected(
 
 
 async def test_interrupted_redrive_duplicates_at_most_one_event(
-    broker: MemoryBroker, connection: MemoryConnection
+    broker: MemoryBroker, connection: MemoryConnection, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     sent = [make_event(id_="e1"), make_event(id_="e2")]
     await populate_broker(connection, [make_dead_letter(body) for body in sent])
-    [peer] = broker.connections
-    broker.lose_confirms()
+    [peer], publish = broker.connections, connection.publish
+
+    async def lose_confirm_of_event(message: Message) -> object:
+        if message.kind is None:
+            broker.lose_confirms()
+        return await publish(message)
+
+    monkeypatch.setattr(connection, "publish", lose_confirm_of_event)
     redriving = asyncio.create_task(redrive_all(connection))
     await settle()
     assert [message.body for message in shard_messages(broker)] == [sent[0]]
@@ -193,7 +200,7 @@ async def test_unroutable_redrive_keeps_the_dead_letters(
     await populate_broker(connection, [make_dead_letter(body) for body in sent])
     for queue in SHARDS:
         broker.delete(queue)
-    with pytest.raises(RedriveError, match=r"after 0 messages.*routing key 55\.t1"):
+    with pytest.raises(RedriveError, match=r"after 0 messages.*no queue is bound"):
         await redrive_all(connection)
     assert dead_letter_bodies(broker) == sent
 

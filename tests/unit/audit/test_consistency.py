@@ -8,6 +8,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+from msgspec import structs
 
 from actors.audit import chain, retention
 from actors.audit.database import Archive
@@ -203,8 +204,9 @@ def test_a_truncated_history_keeps_what_its_first_record_had(tmp_path: Path) -> 
 def test_a_history_lost_after_the_decision_is_continued(tmp_path: Path, order: int) -> None:
     driver = ShardDriver().send(*FOLDED[:3]).advance_to(49)
     snapshot = driver.shard.snapshot()
-    seats = {key: seat and seat._replace(history=None) for key, seat in snapshot.seats.items()}
-    driver.shard.restore(snapshot._replace(seats=seats))
+    for key, seat in snapshot.seats.items():
+        snapshot.seats[key] = seat and structs.replace(seat, history=None)
+    driver.shard.restore(snapshot)
     events = records_of(driver.send(*FOLDED[3:]))
     assert find_decision(driver.entries) is None
     store(path := tmp_path / "a.db", *events[::order])
@@ -225,6 +227,7 @@ def test_an_erasure_between_two_records_is_no_contradiction(archive_url: str) ->
 def test_a_record_cannot_hide_behind_other_columns(archive_url: str, column: str) -> None:
     store(archive_url, DECISION, DECIDED, CLOSED)
     append(archive_url, forge(ACTED), **{column: None})
+    assert examine(archive_url)[0][0]["entries"] == ENTRIES
     result = invoke("archive", "verify", "--archive", archive_url)
     assert (result.exit_code, "record_invalid" in result.stderr) == (1, True)
 
