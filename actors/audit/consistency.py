@@ -30,7 +30,7 @@ KINDS = (Kind.TURN, Kind.DECISION, Kind.LATE_REPORT, Kind.COMPARISON)
 BATCH_SIZE = 500
 _DECISION_FIELDS = ("action", "card", "rule", "deadline")
 _ENTRY_FIELDS = (
-    *("kind", "type", "id", "source", "time", "arrival", "verdict"),
+    *("kind", "type", "id", "source", "user", "time", "arrival", "verdict"),
     *("at", "from", "to", "until", "presence", "start", "end", *_DECISION_FIELDS),
 )
 """The fields that two copies of an entry share. An upgrade may reword or add others."""

@@ -1,7 +1,7 @@
 """Encode turn histories as CloudEvents for the audit stream.
 
-A decided turn is written twice: at the decision, and again when the engine closes it. Readers
-keep the record with the greater `entry_count`.
+A decided turn is written twice: at the decision, and again when the engine closes it. The second
+record may only add to the first, which `actors.audit.consistency` checks.
 """
 
 from __future__ import annotations
