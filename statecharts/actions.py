@@ -94,7 +94,7 @@ def close_turn(step: Step) -> None:
     turn, cause = step.turn, step.cause
     data = cause.data if isinstance(cause, Event) else None
     if turn.refund and isinstance(data, TurnActed) and data.by == "fallback":
-        # A `protection.reset` since the decision stays in force.
+        # A `protection.reset` since the decision still applies.
         uses = (use for use in step.account.protection_uses if use in turn.refund.protection_uses)
         step.store(replace(turn.refund, protection_uses=tuple(uses)))
     step.seat.remember_closed(turn.turn_id, turn.fingerprint)
@@ -154,10 +154,15 @@ def extend_turn(step: Step) -> None:
 def start_bank(step: Step) -> None:
     """Start the time bank. It is free if the player gets it only through the benefit of doubt."""
     turn = step.turn
-    if not turn.in_bank:
-        is_owed_anyway = entitlements.has_bank_if_disconnected(turn)
-        turn.is_bank_free = entitlements.is_in_doubt(step) and not is_owed_anyway
-        turn.in_bank = True
+    if turn.in_bank:
+        return
+    # A reconnect that was ahead of a delayed tick has recorded a disconnect at the timer's end.
+    if entitlements.has_bank_if_disconnected(turn):
+        turn.presence_at_end = Presence.CONNECTED  # That was not the end of the turn.
+    else:
+        turn.had_outage |= turn.presence_at_end is Presence.DISCONNECTED
+        turn.is_bank_free = entitlements.is_in_doubt(step)
+    turn.in_bank = True
 
 
 def charge_bank(step: Step) -> None:

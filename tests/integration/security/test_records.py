@@ -93,10 +93,11 @@ async def test_operations_reach_the_archive(deployed: DeployedBroker, archive_ur
         return result.stdout
 
     async def wait_for_dead_letter() -> None:
-        while (overview := await asyncio.to_thread(request, "/api/overview"))["loading"] or (
-            not json.loads(await run("dead-letters", "list", "--json"))["count"]
-        ):
-            await asyncio.sleep(0.2)
+        while True:
+            overview = await asyncio.to_thread(request, "/api/overview")
+            count = json.loads(await run("dead-letters", "list", "--json"))["count"]
+            if count and overview["shards"] and not overview["loading"]:
+                break
         assert (overview["errors"], len(overview["shards"])) == ([], 1)
 
     async with (
