@@ -103,7 +103,9 @@ def _new_history(outcome: Outcome) -> TurnHistory:
     data, turn, last = outcome.cause.payload(TurnStarted), outcome.seat.turn, outcome.effects[-1]
     assert isinstance(last, Change | TurnUncovered)  # noqa: S101 - the two results of a start
     policy = last.turn.policy if isinstance(last, Change) else last.policy
-    started = turn.clock.started if turn else outcome.date
+    # The start identifies a turn, also one whose event is replayed after a journal was lost.
+    earliest = outcome.at - outcome.context.max_clock_lag
+    started = turn.clock.started if turn else max(outcome.date, earliest)
     sessions = _summarize_sessions(outcome.seat, data.player_id)
     ids = data.turn_id, data.hand_id, data.player_id
     return TurnHistory(*ids, started, (policy.name, policy.digest), sessions)

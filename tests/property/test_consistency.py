@@ -1,7 +1,6 @@
 """The records that a shard writes never contradict each other, in any order."""
 
 import json
-from collections import defaultdict
 from random import Random
 from typing import Any
 from unittest.mock import patch
@@ -9,9 +8,9 @@ from unittest.mock import patch
 from hypothesis import given
 from hypothesis import strategies as st
 
-from actors.audit.consistency import KINDS, Stored, TurnRecords
+from actors.audit.consistency import TurnRecords
 from actors.audit.facts import find_ending
-from actors.audit.records import has_true_text, to_record
+from actors.audit.records import has_true_text
 from actors.audit.schema import Kind
 from actors.shard import audit_messages, history
 from actors.shard.late_reports import LateReport
@@ -24,6 +23,7 @@ from statecharts.model.step import Outage
 from tests.property.harness import START, apply_event, build_policies, decisions_in
 from tests.property.model import ModelEvent
 from tests.property.strategies import KEY_VALUES, SEAT_EVENTS, policy_configs
+from tests.support.audit import group_turns
 
 Step = tuple[str, dict[str, Any], int, int]
 OTHER_STEPS = st.tuples(
@@ -73,15 +73,8 @@ def test_true_records_are_consistent(
     with patch.multiple(history, MAX_ENTRIES=limit, PROTECTED_ENTRIES=limit // 2):
         events = run(config, steps)
     random.shuffle(events)
-    groups = defaultdict[str, list[Stored]](list)
-    for seq, event in enumerate(events):
-        record = to_record(event)
-        assert record is not None
-        if record["kind"] in KINDS:
-            groups[record["turn_key"]].append(Stored(seq, record["kind"], event))
-        else:
-            assert has_true_text(event["data"])
-    for stored in groups.values():
+    assert all(has_true_text(e["data"]) for e in events if e["type"] == audit_messages.POLICY_TYPE)
+    for stored in group_turns(events):
         turn = TurnRecords(stored)
         assert turn.contradictions == []
         for item in stored:

@@ -1,6 +1,7 @@
 """In-memory audit streams filled from simulated turns."""
 
 import asyncio
+from collections import defaultdict
 from collections.abc import Iterable, Iterator
 from contextlib import contextmanager
 from pathlib import Path
@@ -9,7 +10,9 @@ from typing import Any
 import sqlalchemy as sa
 
 from actors.audit.archiver import Archiver
+from actors.audit.consistency import KINDS, Contradiction, Stored, TurnRecords
 from actors.audit.database import Archive
+from actors.audit.records import to_record
 from actors.broker.memory import MemoryBroker, MemoryTransport
 from actors.broker.topology import shared_topology
 from actors.broker.transport import Connection, Message
@@ -29,6 +32,20 @@ def audit_records(messages: Iterable[Message], name: str = "") -> list[Any]:
     """Return the records in audit messages whose type contains `name`."""
     bodies = (message.body for message in messages if message.kind == audit_messages.KIND)
     return [item for body in bodies for item in audit_messages.decode(body) if name in item["type"]]
+
+
+def group_turns(events: Iterable[Any]) -> list[list[Stored]]:
+    """Group audit records by their turn's ids, numbered and deduplicated as in an archive."""
+    groups = defaultdict[str, list[Stored]](list)
+    for seq, event in enumerate({event["id"]: event for event in events}.values()):
+        if (record := to_record(event)) and record["kind"] in KINDS:
+            groups[record["turn_key"]].append(Stored(seq, record["kind"], event))
+    return [*groups.values()]
+
+
+def find_contradictions(events: Iterable[Any]) -> list[Contradiction]:
+    """Return the contradictions that `archive verify` would find among audit records."""
+    return [item for group in group_turns(events) for item in TurnRecords(group).contradictions]
 
 
 async def audit_with(*contents: ShardDriver | Message) -> Connection:

@@ -173,6 +173,7 @@ async def test_backends_cannot_declare_or_bind(connection: AbstractConnection, u
         ("gateway", ("gateway./gateway/1",)),
         ("reader", ("reader.decisions",)),
         ("archiver", (AUDIT,)),
+        ("console", (AUDIT, LAYOUT, DEAD_LETTERS, *SERVICE_QUEUES[:2])),
         ("seatwarden", SERVICE_QUEUES),
         ("operator", SERVICE_QUEUES),
     ],

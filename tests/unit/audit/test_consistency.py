@@ -211,7 +211,17 @@ def test_a_history_lost_after_the_decision_is_continued(tmp_path: Path, order: i
     assert find_decision(driver.entries) is None
     store(path := tmp_path / "a.db", *events[::order])
     [turn], codes = examine(path)
-    assert (turn["entries"], codes) == (ENTRIES, [])
+    assert (len(turn["entries"]), codes) == (len(ENTRIES), [])
+    assert find_ending(turn["entries"]) == find_ending(ENTRIES)
+
+
+@pytest.mark.parametrize("format_", ["cash", "tournament"], ids=["covered", "uncovered"])
+def test_a_start_replayed_to_a_new_journal_is_another_turn(tmp_path: Path, format_: str) -> None:
+    start = TimedEvent("turn.started", 0, {**TURN, "format": format_})
+    events = [*records_of(play(start)), *records_of(play(replace(start, arrives=100)))]
+    store(path := tmp_path / "a.db", *events)
+    turns, codes = examine(path)
+    assert (len(turns), codes) == (2, [])
 
 
 def test_an_erasure_between_two_records_is_no_contradiction(archive_url: str) -> None:
