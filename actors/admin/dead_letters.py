@@ -474,11 +474,11 @@ async def _record(
     )
     body = request.model_dump_json().encode()
     message = Message(EVENTS, _OPERATIONS_KEY, body, "application/json", operations.KIND)
-    await _publish(connection, message, done)
+    await _publish(connection, replace(message, user=connection.user), done)
 
 
 async def _publish(connection: Connection, message: Message, done: int) -> None:
-    result = await connection.publish(replace(message, user=connection.user))
+    result = await connection.publish(message)
     if result is PublishResult.RETURNED:
         raise RedriveError(
             f"stopped after {pluralize(done, 'message')}: no queue is bound for routing key"

@@ -235,7 +235,8 @@ async def test_redrive_requires_relays_permission() -> None:
     async with running_worker(OPTIONS) as harness:
         await publish_as(harness, "gateway", turn_started())
         assert await redrive_letters(harness, "stranger") == 1
-        assert [publisher for *_, publisher in dead_letters(harness)] == ["stranger"]
+        # The request for an audit record is rejected too.
+        assert [publisher for *_, publisher in dead_letters(harness)] == ["stranger"] * 2
         assert await decided_turns(harness) == set()
 
 
