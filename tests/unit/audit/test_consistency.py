@@ -204,11 +204,10 @@ def test_a_truncated_history_keeps_what_its_first_record_had(tmp_path: Path) -> 
 def test_a_history_lost_after_the_decision_is_continued(tmp_path: Path, order: int) -> None:
     driver = ShardDriver().send(*FOLDED[:3]).advance_to(49)
     snapshot = driver.shard.snapshot()
-    for key, seat in snapshot.seats.items():
-        snapshot.seats[key] = seat and structs.replace(seat, history=None)
-    driver.shard.restore(snapshot)
+    seats = {k: seat and structs.replace(seat, history=None) for k, seat in snapshot.seats.items()}
+    driver.shard.restore(replace(snapshot, seats=seats))
     events = records_of(driver.send(*FOLDED[3:]))
-    assert find_decision(driver.entries) is None
+    assert find_decision([*driver.entries]) is None
     store(path := tmp_path / "a.db", *events[::order])
     [turn], codes = examine(path)
     assert (len(turn["entries"]), codes) == (len(ENTRIES), [])

@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 
 from actors.cli.settings import SettingsError, load_settings
-from actors.worker.permissions import Permission
+from statecharts.messages.events import Permission
 from tests.support.cli import invoke
 from tests.support.rabbitmq.certificates import CertificateAuthority, KeyPair
 
