@@ -50,7 +50,7 @@ async def test_finds_a_turn_by_any_id(harness: WorkerHarness, console: Client, i
     [turn] = result["turns"]
     assert turn == {
         "table_id": "t1", "seat": 1, "hand_id": "h1", "turn_id": "u1", "player_id": "p1",
-        "at": "2026-03-01T12:00:05.000000Z", "action": "check", "rule": "check-available",
+        "at": "2026-03-01T12:00:01.000000Z", "action": "check", "rule": "check-available",
         "late_ms": turn["late_ms"], "open": False,
     }  # fmt: skip
 
@@ -146,7 +146,7 @@ async def test_late_report_is_shown_and_counted(harness: WorkerHarness, console:
 
 
 async def test_filters_and_pages(harness: WorkerHarness, console: Client) -> None:
-    for turn_id in ("u1", "u 2", "u3"):  # They close after 5, 11 and 17 seconds.
+    for turn_id in ("u1", "u 2", "u3"):  # They are decided after 1, 7 and 13 seconds.
         await play_decided_turn(harness, console, turn_id)
     await harness.start_turn("u4")
     await harness.advance(1)
@@ -155,7 +155,7 @@ async def test_filters_and_pages(harness: WorkerHarness, console: Client) -> Non
         "u+2": [["u 2"]],
         "&player=h1": [[]],
         "&hand=h1&since=2026-03-01T12:00:12Z": [["u4", "u3"]],
-        "&since=2026-03-01T12:00&until=2026-03-01T12:00:11Z": [["u1"]],
+        "&since=2026-03-01T12:00&until=2026-03-01T12:00:07Z": [["u1"]],
     }.items():
         assert await all_pages(console, query, 2) == expected
 
