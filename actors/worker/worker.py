@@ -377,6 +377,7 @@ async def _consume_probes(connection: Connection) -> None:
 def _describe(problems: tuple[UnreadyShard, ...]) -> str:
     """Summarize the shards that are not ready.
 
+    >>> from actors.worker.supervisor import OwnershipState
     >>> inactive = UnreadyShard(3, OwnershipState.INACTIVE, 0, "")
     >>> _describe((inactive, UnreadyShard(5, OwnershipState.FAILING, 0, "timeout")))
     'shards not ready: 3 (inactive), 5 (failing: timeout)'
