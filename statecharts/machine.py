@@ -99,6 +99,14 @@ class Outcome(Struct, frozen=True):
             return effect.until == effect.turn.date + effect.turn.timer_end
         return effect.source in _FIRST_STATES and effect.target is State.IDLE
 
+    def is_forecast(self, effect: Change | TurnOutput) -> bool:
+        """Return whether an effect changes neither state nor deadline, but only `act_by`."""
+        return (
+            isinstance(effect, Change)
+            and effect.source is effect.target
+            and effect.until == self.before.deadline
+        )
+
     def messages(self, *, with_routine: bool = True) -> list[Output]:
         """Return the messages to publish, in order."""
         effects = [item for item in self.effects if with_routine or not self.is_routine(item)]
@@ -170,7 +178,7 @@ def step(seat: Seat, cause: Cause, at: int, policy: Policy, context: ShardContex
         _send(draft, Signal.CLOSE)
     if admission.signal:
         _send(draft, admission.signal)
-    if not draft.effects and draft.seat.deadline != seat.deadline:
+    if not draft.effects and _moves_deadline(draft, seat):
         _record_change(draft, seat.state, draft.transition or admission.id)
     if admission in _DEPARTURES:
         forget_departed(draft, admission)
@@ -252,6 +260,20 @@ def _send(draft: Step, signal: Signal) -> None:
         seat.turn.deadline = timer.expiry(seat.turn) if timer else None
     if seat.state is not source:
         _record_change(draft, source, draft.transition or "", previous_turn)
+
+
+def _moves_deadline(draft: Step, before: Seat) -> bool:
+    """Return whether a step moved the state's deadline or, after the turn timer, the decision."""
+    seat, context = draft.seat, draft.context
+    if seat.deadline != before.deadline:
+        return True
+    # The end of the turn timer is always announced, so a forecast before it can wait until then.
+    return (
+        seat.state in OPEN_STATES
+        and seat.state not in _FIRST_STATES
+        and forecast_deadline(seat, replace(context, table=draft.table))
+        != forecast_deadline(before, context)
+    )
 
 
 def _record_change(draft: Step, source: State, transition: str, closed: Turn | None = None) -> None:

@@ -359,6 +359,7 @@ def _elapsed(timestamp: int) -> float:
 def _collect(outputs: list[Output]) -> dict[str, list[Entry]]:
     """Convert outputs to scenario notation, grouped by kind of expectation."""
     entries: dict[str, list[Entry]] = {kind: [] for kind in _KINDS}
+    states: dict[tuple[str | None, int | None], Entry] = {}
     for output in outputs:
         at, seat = _elapsed(output.at), {"seat": output.seat, "table": output.table_id}
         if isinstance(output, DecisionMade):
@@ -367,7 +368,10 @@ def _collect(outputs: list[Output]) -> dict[str, list[Entry]]:
             entries["decisions"].append([at, output.action.value, attributes])
         elif isinstance(output, SeatChanged):
             until = None if output.until is None else _elapsed(output.until)
-            entries["states"].append([at, output.to.value, until, seat])
+            key, state = (output.table_id, output.seat), [output.to.value, until]
+            if states.get(key) != state:  # Otherwise only `act_by` has changed.
+                entries["states"].append([at, *state, seat])
+            states[key] = state
             if output.time_bank_used_ms is not None:
                 entries["time_bank_used"].append([at, output.time_bank_used_ms / 1000, {}])
         elif isinstance(output, TurnUncovered):

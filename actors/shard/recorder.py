@@ -118,7 +118,8 @@ def _append(actor: SeatActor, history: TurnHistory, outcome: Outcome) -> Iterato
     for effect in outcome.effects:
         if (effect.turn if isinstance(effect, Change) else effect).turn_id != history.turn_id:
             continue
-        entries.append(_effect_entry(effect, outcome))
+        if not outcome.is_forecast(effect):
+            entries.append(_effect_entry(effect, outcome))
         if isinstance(effect, TurnUncovered):
             is_closed = is_complete = True
         elif isinstance(effect, Change) and effect.target not in OPEN_STATES:
