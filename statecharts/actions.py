@@ -141,9 +141,9 @@ def _stakes(start: BettingTurn, policy: Policy) -> Stakes:
 
 
 def extend_turn(step: Step) -> None:
-    """Extend the turn timer, or the time bank if it has started. The turn gets a new end."""
+    """Extend the turn timer, or the time bank if it ran at the event's date. The end moves."""
     turn, duration = step.turn, from_seconds(step.payload(TurnExtended).seconds)
-    if turn.in_bank:
+    if turn.in_bank and step.used > turn.timer_end:
         turn.bank += duration
     else:
         turn.extension += duration

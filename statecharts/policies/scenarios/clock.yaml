@@ -52,6 +52,13 @@ scenarios:
       - [5, player.disconnected, {}]
       - [21, turn.extended, {seconds: 30}]
     states: [[0, acting, 20], [20, buffer, 23], [21, acting, 50], [50, buffer, 53], [53, disconnection_grace, 68], [68, auto_action]]
+  - name: an extension in transit when the time bank starts is not charged to it
+    events:
+      - [0, turn.started, {to_call: 100, contributed: 50, pots: [450], time_bank_seconds: 60}]
+      - [19, turn.extended, {seconds: 10, arrives: 21}]
+      - [32, turn.acted]
+    states: [[0, acting, 20], [20, time_bank, 80], [21, time_bank, 90], [32, idle]]
+    time_bank_used: [[32, 2]]
   - name: extension during the time bank counts as time bank use
     events:
       - [0, turn.started, {to_call: 0, contributed: 50, pots: [450], time_bank_seconds: 10}]
