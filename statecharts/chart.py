@@ -5,6 +5,7 @@ Before an event reaches the chart, `admission` reduces it to a signal. When the 
 
 Of a signal's branches, the first whose guards hold is taken. If none does, the enclosing state
 handles the signal. `policies/adda52.md` lists the clauses and assumptions that are cited.
+The lengths of the buffer and the grace period come from the policy: see `policies/adda52.yaml`.
 """
 
 # fmt: off
