@@ -330,7 +330,11 @@ def _admit_pause(step: Step) -> Admission:
     if step.seat.state not in OPEN_STATES:
         return Admission.NOT_AFFECTED
     sync_pauses(step)
-    step.turn.had_outage |= step.is_backlogged  # A delayed resume moves the end of the turn.
+    turn = step.turn
+    if turn.skew and step.event.name is Trigger.TABLE_PAUSED and step.table.paused_at is not None:
+        # The table can date the pause only by its arrival, but the turn knows the engine's clock.
+        turn.clock = turn.clock.stop([(min(step.event.timestamp - turn.skew, step.at), step.at)])
+    turn.had_outage |= step.is_backlogged  # A delayed resume moves the end of the turn.
     return Admission.PAUSE_RECORDED
 
 

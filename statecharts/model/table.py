@@ -148,7 +148,9 @@ def apply_table_event(table: Table, event: Event, arrival: int, latest_date: int
         case Trigger.TABLE_PAUSED | Trigger.TABLE_RESUMED:
             updated = _pause_or_resume(table, event, arrival, date)
         case Trigger.TABLE_CLAIMED if not table.claim or date > table.claim.date:
-            updated = replace(table, claim=Claim(event.source, date))
+            # A claim starts a recovery, so its backdated pause is new even if it repeats a date.
+            others = tuple(item for item in table.pause_events if item.source != source)
+            updated = replace(table, claim=Claim(event.source, date), pause_events=others)
         case Trigger.TABLE_CLOSED:
             closings = add_if_newer(table.closings, PlayerEvent(0, source, date))
             if closings is not table.closings:

@@ -16,3 +16,18 @@ scenarios:
       - [5, table.paused, {arrives: 15}]
       - [60, table.resumed, {}]
     decisions: [[75, check]]
+  - name: after a new claim, a repeated backdated pause stops the table again
+    events:
+      - [0, turn.started, {connected: false}]
+      - [10, table.paused, {arrives: 15}]
+      - [15, table.resumed]
+      - [24, table.claimed]
+      - [10, table.paused, {arrives: 24}]
+      - [60, table.resumed]
+    decisions: [[70, check]]
+  - name: an engine whose clock is ahead can still backdate a pause
+    events:
+      - [100, turn.started, {connected: false, arrives: 0}]
+      - [110, table.paused, {arrives: 18}]
+      - [118, table.resumed, {arrives: 18}]
+    decisions: [[28, check]]
