@@ -270,7 +270,6 @@ def _chargeable_period(step: Step) -> tuple[int, int] | None:
 def _charge(step: Step, start: int, period_end: int) -> None:
     turn, policy, account = step.turn, step.turn.policy, step.account
     hand, end = digest64(turn.hand_id), min(step.used, period_end)
-    turn.grace_used = max(0, end - max(start, turn.end))
     if policy.grace_uses_per_hand is not None and period_end > turn.end:
         account = account.for_hand(hand)
         account = replace(account, hand_uses=account.hand_uses + 1)

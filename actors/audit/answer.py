@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 from typing import Any
 
-from actors.audit.facts import Ending, find_decision, find_ending, has_no_session
+from actors.audit.facts import Ending, find_decision, find_ending, has_no_session, is_applied
 from actors.shard.late_reports import ENTRY_KIND, TOO_LATE
 from actors.shard.timeline import session_digest
 from statecharts.admission import Admission
@@ -37,6 +37,11 @@ _HEADLINES: Mapping[str, str] = {
     Action.POST: "Posted the bring-in",
     Action.STAND_PAT: "Stood pat",
 }
+_INFINITIVES: Mapping[str, str] = {
+    Action.ALL_IN: "treat the player as all-in",
+    Action.POST: "post the bring-in",
+    Action.STAND_PAT: "stand pat",
+}
 _TIMED_OUT = "the player timed out while disconnected"
 _REASONS: Mapping[str, str] = {
     Rule.CHECK_AVAILABLE: f"{_TIMED_OUT} and had no bet to call",
@@ -62,6 +67,7 @@ _UNDECIDED_ENDINGS = {
     "decision": "The engine reported applying a decision{action} at {time}, but none was made.",
 }
 _REPLACEMENTS = {
+    "decision": "another action",
     "player": "the player's action",
     "engine": "its own action",
     "fallback": "its fallback",
@@ -106,6 +112,7 @@ def explain_sentences(data: TurnData) -> list[str]:
             *_describe_backlog(entries, ending),
             *late,
             *_describe_postponements(entries),
+            *_describe_totals(data["facts"]),
         ]
     else:
         sentences = [
@@ -113,6 +120,7 @@ def explain_sentences(data: TurnData) -> list[str]:
             *(late or _describe_connection(data, decision)),
             *_describe_wait(data, decision),
             *_describe_postponements(entries),
+            *_describe_totals(data["facts"]),
             *_describe_delivery(decision, ending),
         ]
     if has_no_session(data) and (decision or (ending and ending.by in {"engine", "fallback"})):
@@ -153,7 +161,10 @@ def _describe_decision(
     reason = _REASONS.get(rule, f"rule {rule} applied")
     if rule in _GRACE_RULES and not _had_grace_period(entries):
         reason = "the extra time ran out"
-    if ending is None or ending.by == "decision":
+    if ending is None:
+        yield f"Decided to {_INFINITIVES.get(action, action)}{card} at {deadline}: {reason}."
+        return
+    if is_applied(decision, ending):
         yield f"{_HEADLINES.get(action, action)}{card} at {deadline}: {reason}."
         return
     if origin := _REPLACEMENTS.get(ending.by):
@@ -216,7 +227,7 @@ def _describe_connection(data: TurnData, decision: Entry) -> Iterator[str]:
                 f"The gateway dated it {format_time_of_day(late['time'])}, within the deadline,"
                 " but it was behind the timeout in the service's queue."
             )
-    elif presence == Presence.DISCONNECTED and not data["omitted_entries"]:
+    elif presence == Presence.DISCONNECTED:
         yield "No later reconnect is recorded for this turn."
 
 
@@ -224,8 +235,7 @@ def _describe_connected(data: TurnData, entries: list[Entry]) -> Iterator[str]:
     """Describe a player who was connected at the decision, given the entries up to it."""
     changes = [*_presence_changes(entries, None)]
     last = changes[-1] if changes and changes[-1]["connected"] else _find_reconnect(entries)
-    recorded = sum(map(_is_reconnect, entries))
-    if last is None or recorded < data["facts"]["reconnects"]:  # the latest may have been omitted
+    if last is None or data["omitted_entries"]:  # the latest may have been omitted
         yield "The player counted as connected at the deadline."
         timeout = data.get("connected_timeout")
         yield from _describe_other_sessions(data, timeout["sessions"] if timeout else [])
@@ -270,6 +280,8 @@ def _describe_silence(data: TurnData) -> str:
 def _describe_disconnect(data: TurnData, entries: list[Entry]) -> str:
     if (time := data["facts"]["disconnected_at"]) is None:
         return "The engine reported the player as disconnected when the turn started."
+    if data["facts"]["lost_to_gateway"]:
+        return f"The player's gateway failed at about {_format_disconnect_time(data)}."
     reports = (
         entry
         for entry in entries
@@ -279,11 +291,11 @@ def _describe_disconnect(data: TurnData, entries: list[Entry]) -> str:
     )
     if (event := next(reports, None)) is None:
         return f"The player disconnected at {_format_disconnect_time(data)}."
-    note = " when their gateway failed" if event["type"] == Trigger.GATEWAY_RESET else ""
+    note = ""
     if elapsed(event["arrival"], event["time"]) > _SKEW_TOLERANCE:
-        note += f" (the gateway's clock was ahead, and showed {format_time_of_day(event['time'])})"
+        note = f" (the gateway's clock was ahead, and showed {format_time_of_day(event['time'])})"
     elif (delay := elapsed(time, event["arrival"])) >= _NOTABLE_EVENT_DELAY:
-        note += f" (reported {format_duration(delay)} later)"
+        note = f" (reported {format_duration(delay)} later)"
     return f"The player disconnected at {format_time_of_day(time)}{note}."
 
 
@@ -339,6 +351,14 @@ def _describe_postponements(entries: list[Entry]) -> Iterator[str]:
             yield f"The deadline moved to {until}, because {describe_outage(entry)}."
 
 
+def _describe_totals(facts: Entry | None) -> Iterator[str]:
+    if facts and facts["gateway_failed"]:
+        yield "The operator was at fault: a gateway's failure cut the player off."
+    if facts and facts["extra_time_ms"]:
+        extra = format_duration(facts["extra_time_ms"] * MILLISECOND)
+        yield f"The report counts {extra} of extra time for this turn."
+
+
 def describe_outage(entry: Entry) -> str:
     """State what an outage entry did to the turn's clock."""
     if (length := elapsed(entry["start"], entry["end"])) < 0:
@@ -366,7 +386,7 @@ def _describe_delivery(decision: Entry, ending: Ending | None) -> Iterator[str]:
         yield f"The service issued the decision {format_duration(delay)} late."
     if ending is None:
         yield "No engine has confirmed that it applied the decision."
-    elif ending.by == "decision":
+    elif is_applied(decision, ending):
         time = format_time_of_day(ending.at)
         yield f"The engine confirmed the decision{_action_suffix(ending)} at {time}."
 

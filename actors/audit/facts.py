@@ -9,11 +9,13 @@ from typing import Any, NamedTuple
 from statecharts.base.states import State
 from statecharts.base.time import from_rfc3339
 from statecharts.model.presence import Presence
+from statecharts.policies.rules import Action
 
 Event = Mapping[str, Any]
 
 ACKNOWLEDGED = ("decision", "player", "engine", "fallback")
 """The values of `Ending.by` for which the engine has reported an action."""
+_POKER_ACTIONS = {*Action, "call", "bet", "raise"}
 
 
 class Ending(NamedTuple):
@@ -27,6 +29,11 @@ class Ending(NamedTuple):
     """The action that the engine reported, if any."""
     applied_at: str | None = None
     """When the engine applied it, by its own clock."""
+
+    @property
+    def is_action(self) -> bool:
+        """Whether the engine reported an action."""
+        return self.by in ACKNOWLEDGED
 
     @property
     def time(self) -> str:
@@ -46,7 +53,7 @@ class Decision(NamedTuple):
     @property
     def is_acknowledged(self) -> bool:
         """Whether the engine has reported an action for the turn: this decision or another."""
-        return self.ending is not None and self.ending.by in ACKNOWLEDGED
+        return self.ending is not None and self.ending.is_action
 
 
 def find_decision(entries: list[Event]) -> Event | None:
@@ -64,6 +71,17 @@ def find_ending(entries: list[Event]) -> Ending | None:
             by = payload["by"] if cause["type"] == "turn.acted" else cause["type"]
             return Ending(by, entry["at"], reason, payload.get("action"), cause["time"])
     return None
+
+
+def is_applied(decision: Event, ending: Ending | None) -> bool:
+    """Return whether the engine confirmed a decision, and did not name a different action.
+
+    Engines have their own names for actions, so an unknown name is taken to mean the decided one.
+    """
+    if ending is None or ending.by != "decision":
+        return False
+    name = (ending.action or "").lower().replace("-", "_").replace(" ", "_")
+    return name == decision["action"] or name not in _POKER_ACTIONS
 
 
 def has_no_session(data: Event) -> bool:
@@ -89,9 +107,16 @@ def extract_facts(event: Event) -> dict[str, Any]:
     entries = data.get("entries", [])
     decision, ending = find_decision(entries) or data, find_ending(entries)
     facts = data.get("facts") or {}  # only the history of a covered turn has them
-    is_disconnected = facts.get("presence") == Presence.DISCONNECTED
+    presence, extra_ms = facts.get("presence"), facts.get("extra_time_ms", 0)
+    is_protected = (
+        decision.get("action") == Action.ALL_IN
+        and facts.get("excused") is False
+        and (is_applied(decision, ending) or not (ending and ending.is_action))
+    )
     # A silent gateway alone is not a disconnect.
-    disconnects = facts["disconnects"] if is_disconnected or facts.get("reconnects") else 0
+    is_known = presence == Presence.DISCONNECTED or facts.get("reconnects")
+    # A second session can earn what a disconnect earns, while the first appears to stay open.
+    disconnects = max(facts["disconnects"] if is_known else 0, int(extra_ms > 0 or is_protected))
     acted = "rule" not in decision and ending is not None and ending.by == "player"
     return {
         "started_at": from_rfc3339(data["started_at"]) if "started_at" in data else None,
@@ -102,6 +127,8 @@ def extract_facts(event: Event) -> dict[str, Any]:
         "action": decision.get("action"),
         "gateway": data.get("gateway"),
         "disconnects": disconnects,
-        "returned": int(disconnects > 0 and (acted or not is_disconnected)),
-        "grace_ms": facts.get("grace_used_ms", 0),
+        "returned": int(disconnects > 0 and (acted or presence == Presence.CONNECTED)),
+        "extra_ms": extra_ms,
+        "protected": int(is_protected),
+        "missed": data.get("missed"),
     }

@@ -20,7 +20,8 @@ from actors.audit.answer import (
     explain_sentences,
     session_name,
 )
-from actors.audit.facts import Decision, Event, find_decision, find_ending
+from actors.audit.facts import Decision, Event, find_decision, is_applied
+from actors.audit.reply import write_reply
 from actors.shard.history import Payload
 from actors.shard.late_reports import ENTRY_KIND
 from statecharts.base.formatting import (
@@ -51,7 +52,7 @@ _GATEWAY_LABELS = {
 }
 _SESSION_STATUSES = {"live": "connected", "suspended": "gateway silent", "gone": "expired"}
 _ACTION_ORIGINS = {
-    "decision": "as decided",
+    "decision": "in response to the decision",
     "player": "chosen by the player",
     "engine": "chosen by the engine",
     "fallback": "the engine's fallback",
@@ -106,9 +107,8 @@ def _summary_fields(record: Event, *, verbose: bool) -> Iterator[tuple[str, str]
     yield "Policy", f"{policy} (digest {data['policy']['digest']})" if verbose else policy
     if decision := find_decision(data["entries"]):
         yield "Rule", _format_rule(decision)
-        ending = find_ending(data["entries"])
-        if ending is None or ending.by == "decision":
-            yield "Reply", f'"{decision["player_message"]}"'
+    if reply := write_reply(data):
+        yield "Reply", f'"{reply}"'
     if verbose:
         for session in data["sessions"]:
             status = _SESSION_STATUSES.get(session["status"], "disconnected")
@@ -160,9 +160,8 @@ def _is_routine(entry: Entry) -> bool:
 
 
 def _format_raw_fields(entry: Entry) -> Iterator[Line]:
-    hidden = {"kind", "player_message"}
     for name, value in entry.items():
-        if name not in hidden and value is not None:
+        if name != "kind" and value is not None:
             label = f"{'':<{_RAW_INDENT}}{name:<16}"
             text = value if isinstance(value, str) else json.dumps(value, ensure_ascii=False)
             yield Line(label + text, "dim", len(label))
@@ -300,8 +299,10 @@ def _format_response(decision: Decision) -> str:
     if decision.ending is None:
         return "unconfirmed"
     by, time = decision.ending.by, format_time_of_day(decision.ending.time)
-    if by == "decision":
+    if is_applied(decision.event["data"], decision.ending):
         return f"applied at {time}"
+    if by == "decision":
+        return f"replaced by another action ({decision.ending.action}) at {time}"
     if by == "fallback":
         return f"replaced by the engine's fallback at {time}"
     if decision.is_acknowledged:

@@ -1,4 +1,4 @@
-"""The operator's report: whether the policy works, and who uses the most grace time."""
+"""The operator's report: whether the policy works, and who gains most by disconnecting."""
 
 from __future__ import annotations
 
@@ -16,6 +16,14 @@ from statecharts.base.time import SECOND, to_rfc3339
 
 Rows = list[dict[str, Any]]
 _DAY = 86_400 * SECOND
+_ALWAYS = sa.true()
+_history = records.alias("history")
+_IS_COSTLY = (records.c.missed != "nothing") & ~sa.exists().where(
+    _history.c.turn_key == records.c.turn_key,
+    _history.c.started_at == records.c.started_at,
+    _history.c.ended_by == "player",
+)
+"""Selects the late reports that cost something. None did if the engine let the player act."""
 
 
 @dataclass(frozen=True)
@@ -55,8 +63,11 @@ class Report:
         returned: Those of them in which the player was back in time.
         days: `turns`, `disconnects` and `returned` for each UTC `day` with a recorded turn.
         actions: The `count` of decisions by `rule` and `action`, most frequent first.
-        late_reports: The `count` of late reports by `gateway`, most frequent first.
-        grace_users: `grace_ms`, the `turns` that used it and `returned`, by `player_id`.
+        late_reports: The `count` by `gateway` of those that cost a player a grace period or
+            all-in protection, most frequent first.
+        extra_time: The `turns` with extra time, `returned` and `extra_ms` by `player_id`, most
+            time first. This and `protection` leave out what the operator caused.
+        protection: The `count` of turns with all-in protection by `player_id`, most first.
         fallbacks: The turns that an engine ended with its fallback, because no decision reached it.
         shadow: The comparison with the engines' own timeouts, if they reported any.
     """
@@ -70,7 +81,8 @@ class Report:
     days: Rows
     actions: Rows
     late_reports: Rows
-    grace_users: Rows
+    extra_time: Rows
+    protection: Rows
     fallbacks: int
     shadow: ShadowReport | None
 
@@ -92,9 +104,22 @@ def build_report(
         query = query.where(records.c.kind == kind, IS_BEST_RECORD, *in_range)
         return [dict(row) for row in db.execute(query).mappings()]
 
-    def count_by(kind: Kind, *keys: sa.ColumnElement[str]) -> Rows:
-        count = sa.func.count().label("count")
-        return fetch(kind, sa.select(*keys, count).group_by(*keys).order_by(count.desc(), *keys))
+    count = sa.func.count().label("count")
+
+    def count_by(kind: Kind, *keys: sa.ColumnElement[str], where: Condition = _ALWAYS) -> Rows:
+        query = sa.select(*keys, count).where(where)
+        return fetch(kind, query.group_by(*keys).order_by(count.desc(), *keys))
+
+    def rank_players(having: Condition, *columns: sa.Label[int]) -> Rows:
+        """List the players with the highest values of the last column."""
+        player = sa.func.coalesce(players.c.player_id, ERASED).label("player_id")
+        query = (
+            sa.select(player, *columns)
+            .select_from(records.outerjoin(players, players.c.ref == records.c.player_ref))
+            .where(having)
+            .group_by(players.c.player_id, records.c.player_ref)
+        )
+        return fetch(Kind.TURN, query.order_by(columns[-1].desc(), player).limit(top))
 
     def total(kind: Kind, *conditions: Condition) -> int:
         [row] = fetch(kind, sa.select(sa.func.count().label("total")).where(*conditions))
@@ -125,15 +150,7 @@ def build_report(
     days = fetch(
         Kind.TURN, sa.select(day, turns, disconnects, returned).group_by("day").order_by("day")
     )
-    grace = sa.cast(sa.func.sum(records.c.grace_ms), sa.BigInteger).label("grace_ms")
-    player = sa.func.coalesce(players.c.player_id, ERASED).label("player_id")
-    grace_users = (
-        sa.select(player, turns, returned, grace)
-        .select_from(records.outerjoin(players, players.c.ref == records.c.player_ref))
-        .where(records.c.grace_ms > 0)
-        .group_by(players.c.player_id, records.c.player_ref)
-        .order_by(grace.desc(), player)
-    )
+    extra = sa.cast(sa.func.sum(records.c.extra_ms), sa.BigInteger).label("extra_ms")
     return Report(
         since=None if since is None else to_rfc3339(since),
         until=None if until is None else to_rfc3339(until),
@@ -143,8 +160,9 @@ def build_report(
         returned=sum(row["returned"] for row in days),
         days=[{**row, "day": to_rfc3339(row["day"] * _DAY)[:10]} for row in days],
         actions=count_by(Kind.DECISION, records.c.rule, records.c.action),
-        late_reports=count_by(Kind.LATE_REPORT, records.c.gateway),
-        grace_users=fetch(Kind.TURN, grace_users.limit(top)),
+        late_reports=count_by(Kind.LATE_REPORT, records.c.gateway, where=_IS_COSTLY),
+        extra_time=rank_players(records.c.extra_ms > 0, turns, returned, extra),
+        protection=rank_players(records.c.protected > 0, count),
         fallbacks=total(Kind.TURN, records.c.ended_by == "fallback"),
         shadow=compare_timeouts(),
     )

@@ -70,7 +70,9 @@ records = sa.Table(
     sa.Column("disconnects", sa.Integer),
     sa.Column("returned", sa.Integer),  # 1 if the player came back in time
     sa.Column("late_ms", sa.BigInteger),
-    sa.Column("grace_ms", sa.BigInteger),
+    sa.Column("extra_ms", sa.BigInteger),
+    sa.Column("protected", sa.Integer),  # 1 if the player's own disconnect earned protection
+    sa.Column("missed", EscapedText),  # what a late report cost the player
     sa.Column("gateway", EscapedText),
     sa.Column("comparison", EscapedText),  # a `shadow.Result`
     sa.Column("engine_action", EscapedText),

@@ -161,7 +161,7 @@ def report(
     archive: ArchiveOption = None,
     amqp_url: AmqpOption = None,
 ) -> None:
-    """Report disconnects, automatic actions, late reports, grace time and shadow mode."""
+    """Report disconnects, automatic actions, extra time, protection and shadow mode."""
     start, end = parse_range(since, until)
     with read_archive(archive, amqp_url) as db:
         result = build_report(db, start, end, top)
@@ -181,10 +181,11 @@ def _print_report(result: Report) -> None:
         f"Returned in time:  {result.returned}{share}\n"
         f"Engine fallbacks:  {result.fallbacks}"
     )
-    users = [{**row, "grace_ms": f"{row['grace_ms'] / 1000:.1f} s"} for row in result.grace_users]
+    users = [{**row, "extra_ms": f"{row['extra_ms'] / 1000:.1f} s"} for row in result.extra_time]
     _print_table("Automatic actions by rule", ("RULE", "ACTION", "COUNT"), result.actions)
     _print_table("Late reports by gateway", ("GATEWAY", "COUNT"), result.late_reports)
-    _print_table("Most grace time used", ("PLAYER", "TURNS", "RETURNED", "GRACE TIME"), users)
+    _print_table("Most extra time used", ("PLAYER", "TURNS", "RETURNED", "EXTRA TIME"), users)
+    _print_table("Most all-in protection used", ("PLAYER", "TURNS"), result.protection)
     if shadow := result.shadow:
         typer.echo(
             f"\nTimeouts by the engine: {shadow.timeouts}\n"

@@ -17,6 +17,7 @@ from actors.audit.answer import explain_outcome
 from actors.audit.facts import Event
 from actors.audit.queries import TurnFilter
 from actors.audit.records import MALFORMED
+from actors.audit.reply import write_reply
 from actors.cli.archive import (
     ArchiveOption,
     HandOption,
@@ -109,8 +110,9 @@ def explain(
                     _print_policies(db, found, as_json=as_json)
                 elif as_json:
                     for record in found:
-                        answer = explain_outcome(record["data"])
-                        typer.echo(json.dumps({"answer": answer, "timeline": record}))
+                        data = record["data"]
+                        texts = {"answer": explain_outcome(data), "reply": write_reply(data)}
+                        typer.echo(json.dumps({**texts, "timeline": record}))
                 else:
                     print_turns(found, Console(highlight=False), verbose=verbose)
         except MALFORMED as error:

@@ -233,6 +233,7 @@ def _run_scenario(scenario: Scenario, policies: Policies) -> tuple[Json, list[Ou
             if isinstance(output, EventRefused)
         ],
         **(describe_record(record["data"]) if record else NO_RECORD),
+        "reply": None,  # No engine applies a simulated decision.
     }
     return run, outputs
 

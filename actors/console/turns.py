@@ -12,6 +12,7 @@ from actors.audit import queries
 from actors.audit.answer import explain_sentences, session_ids
 from actors.audit.facts import Event, find_decision
 from actors.audit.queries import Cursor, TurnFilter
+from actors.audit.reply import write_reply
 from actors.console.archive import query, transitions_taken
 from actors.console.errors import ApiError
 from actors.console.projections.monitor import Monitor
@@ -22,6 +23,7 @@ from statecharts.base.time import to_rfc3339
 NO_RECORD: Json = {
     "record": None,
     "explanation": [],
+    "reply": None,
     "rule": None,
     "path": [],
     "rule_source": None,
@@ -30,7 +32,7 @@ NO_RECORD: Json = {
 UNSUPPORTED_RECORD = "This record cannot be explained. A newer version may have written it."
 ID_FIELDS = ("turn_id", "hand_id", "table_id", "player_id")
 _SUMMARY_FIELDS = ("action", "rule", "late_ms")
-_RULE_FIELDS = (*_SUMMARY_FIELDS, "card", "basis", "clause", "player_message", "deadline")
+_RULE_FIELDS = (*_SUMMARY_FIELDS, "card", "basis", "clause", "deadline")
 
 
 async def find_turns(
@@ -100,6 +102,7 @@ def describe_record(data: Event) -> Json:
     try:
         return description | {
             "explanation": explain_sentences(data),
+            "reply": write_reply(data),
             "rule_source": decision and describe_rule_source(decision["basis"], decision["clause"]),
             "sessions": _describe_sessions(data),
         }

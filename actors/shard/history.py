@@ -13,6 +13,7 @@ from typing import Any, Literal
 from msgspec import ValidationError, convert
 from msgspec.structs import replace
 
+from statecharts.base.states import GRACE_STATES
 from statecharts.model.presence import Presence
 from statecharts.model.stored import Stored
 from statecharts.model.turn import Turn
@@ -129,10 +130,32 @@ class Facts(Stored, frozen=True):
     presence: Presence
     disconnects: int
     reconnects: int
-    grace_used: int
-    """The grace time after the turn that was not caused by the operator."""
+    extra_time: int
+    """The time used after `turn_time` through a disconnect or reconnect, unless it is excused."""
     disconnected_at: int | None
     """When the player's last session ended, if they were not connected throughout."""
+    lost_to_gateway: bool = False
+    """Whether that session ended because its gateway was reset or fell silent."""
+    gateway_failed: bool = False
+    """Whether such a failure left the player without a connection at any time in the turn."""
+    is_excused: bool = False
+    """Whether a gateway's failure, an outage or a storm affected the time after the turn."""
+    turn_time: int = 0
+    """The turn timer, the engine's extensions, and the time bank if it started."""
+    elapsed: int = 0
+    """How long the turn's clock ran."""
+
+
+class Tally(Stored, frozen=True):
+    """What `Facts` need to know about the earlier steps of a turn."""
+
+    gateway_failed: bool = False
+    is_cut_off: bool = False
+    """Whether a gateway's failure caused the latest disconnect or reconnect."""
+    excused_from: int | None = None
+    """The reading of the turn's clock after which extra time is the operator's doing."""
+    late_extension: int = 0
+    """The time that the engine added after the extra time had started."""
 
 
 class TurnHistory(Stored, frozen=True):
@@ -153,13 +176,16 @@ class TurnHistory(Stored, frozen=True):
     timed_out_at: int | None = None
     """When the player's time ran out, if they counted as connected."""
     facts: Facts | None = None
+    tally: Tally = Tally()
 
     def add(self, *entries: Entry) -> TurnHistory:
         """Return a copy with entries appended, dropping the least important beyond the limit."""
         kept, omitted = [*self.entries, *entries], self.omitted
         while len(kept) > MAX_ENTRIES:
             # The last two may be the event that closed the turn, and the closing itself.
-            middle = range(PROTECTED_ENTRIES, len(kept) - 2)
+            middle = [*range(PROTECTED_ENTRIES, len(kept) - 2)]
+            if self.facts and (late := _find_late_change(kept, self.facts.presence)) in middle:
+                middle.remove(late)
             del kept[min(middle, key=lambda index: _importance(kept[index]))]
             omitted += 1
         return replace(self, entries=tuple(kept), omitted=omitted)
@@ -173,9 +199,26 @@ def empty_history(turn: Turn) -> TurnHistory:
 
 def _importance(entry: Entry) -> int:
     """Rank an entry. The lowest rank is dropped first, and the oldest entry within a rank."""
-    if not isinstance(entry, EventEntry):
-        return 2
-    return int(entry.verdict == "applied")
+    match entry:
+        case EventEntry():
+            return int(entry.verdict == "applied")
+        case TransitionEntry() if entry.processed_at is None and (
+            entry.source in GRACE_STATES or entry.target not in GRACE_STATES
+        ):
+            return 2  # Events can cause any number of these.
+        case OutageEntry():
+            return 3
+    return 4  # Timeouts, the start of the extra time and the decision, which `explain` cites.
+
+
+def _find_late_change(entries: list[Entry], presence: Presence) -> int:
+    """Return the index of the first connect or disconnect that missed the decision, or 0."""
+    is_decided, unchanged = False, (None, presence, Presence.UNKNOWN)
+    for index, entry in enumerate(entries):
+        is_decided |= isinstance(entry, DecisionEntry)
+        if is_decided and isinstance(entry, EventEntry) and entry.presence not in unchanged:
+            return index
+    return 0
 
 
 def load(data: object) -> TurnHistory | None:

@@ -159,18 +159,8 @@ class LateReportIndex:
         return self._entries.get(tuple(data[name] for name in ID_FIELDS))
 
     def merge(self, record: Record) -> dict[str, Any]:
-        """Return a turn's record with any late report added to its entries and player message."""
+        """Return a turn's record with any late report added to its entries."""
         data = record["data"]
         if (late := self.find(data)) is None:
             return {**record}
-        reason = (
-            "Your connection had been lost by then, but this was detected"
-            f" {TOO_LATE[late['missed']]}."
-        )
-        entries = [
-            {**entry, "player_message": f"{entry['player_message']} {reason}"}
-            if entry["kind"] == "decision"
-            else entry
-            for entry in data["entries"]
-        ]
-        return {**record, "data": {**data, "entries": [*entries, late]}}
+        return {**record, "data": {**data, "entries": [*data["entries"], late]}}

@@ -13,7 +13,6 @@ from actors.shard.history import (
     DecisionEntry,
     Entry,
     EventEntry,
-    Facts,
     OutageEntry,
     Payload,
     SessionSummary,
@@ -23,6 +22,7 @@ from actors.shard.history import (
 )
 from actors.shard.late_reports import MAX_TIMEOUTS, RETENTION, LateReport, find_timeout
 from actors.shard.seat_actor import SeatActor
+from actors.shard.tally import find_facts, start_tally, update_tally, used_time
 from actors.shard.timeline import Timeline
 from statecharts.admission import Admission
 from statecharts.base.digests import digest64
@@ -32,10 +32,9 @@ from statecharts.messages.errors import EventRejectedError
 from statecharts.messages.events import Event
 from statecharts.messages.outputs import DecisionMade, SeatAdvice, TurnOutput, TurnUncovered
 from statecharts.messages.payloads import CardChosen, TurnActed, TurnStarted
-from statecharts.model.presence import Presence, last_ended_session
+from statecharts.model.presence import Presence
 from statecharts.model.seat import Seat
 from statecharts.model.step import Change, Outage, TimerFired
-from statecharts.model.turn import Turn
 
 _ID_FIELDS = ("hand_id", "turn_id", "player_id")
 _OTHER_TURN_FIELDS = ("hand_id", "turn_id")
@@ -93,7 +92,9 @@ def record_abandoned(actor: SeatActor, before: Seat, notice: TurnUncovered) -> T
         return None
     change = at, before.state, State.IDLE, Trigger.DEADLINE, None, ABANDONED, before.presence()
     history = history.add(UncoveredEntry(at, notice.reason), TransitionEntry(*change, None))
-    history = replace(history, facts=before.turn and _facts(before.turn, before))
+    if before.turn:
+        facts = find_facts(history.tally, before, before.turn.clock.reading(at))
+        history = replace(history, facts=facts)
     return Timeline(before.table_id, before.number, at, history)
 
 
@@ -106,7 +107,8 @@ def _new_history(outcome: Outcome) -> TurnHistory:
     started = turn.clock.started if turn else outcome.date
     sessions = _summarize_sessions(outcome.seat, data.player_id)
     ids = data.turn_id, data.hand_id, data.player_id
-    return TurnHistory(*ids, started, (policy.name, policy.digest), sessions)
+    tally = start_tally(outcome.seat)
+    return TurnHistory(*ids, started, (policy.name, policy.digest), sessions, tally=tally)
 
 
 def _append(actor: SeatActor, history: TurnHistory, outcome: Outcome) -> Iterator[Timeline]:
@@ -114,6 +116,8 @@ def _append(actor: SeatActor, history: TurnHistory, outcome: Outcome) -> Iterato
     entries: list[Entry] = []
     if isinstance(outcome.cause, Event):
         entries.append(_event_entry(outcome.cause, outcome, history))
+    if (tally := update_tally(history.tally, outcome)) is not history.tally:
+        history = replace(history, tally=tally)
     is_closed = is_complete = False
     for effect in outcome.effects:
         if (effect.turn if isinstance(effect, Change) else effect).turn_id != history.turn_id:
@@ -123,7 +127,8 @@ def _append(actor: SeatActor, history: TurnHistory, outcome: Outcome) -> Iterato
             is_closed = is_complete = True
         elif isinstance(effect, Change) and effect.target not in OPEN_STATES:
             is_closed, is_complete = effect.target is State.IDLE, True
-            history = replace(history, facts=history.facts or _facts(effect.turn, outcome.before))
+            facts = history.facts or find_facts(tally, outcome.before, used_time(outcome))
+            history = replace(history, facts=facts)
         elif isinstance(effect, Change) and effect.source is State.IDLE:
             started, outages = history.started_at, outcome.context.outages
             during = (outage for outage in outages if outage[1] > started)
@@ -156,12 +161,6 @@ def _is_uneventful(entry: Entry) -> bool:
         and entry.verdict != "refused"
         and entry.name not in PRESENCE_TRIGGERS
     )
-
-
-def _facts(turn: Turn, seat: Seat) -> Facts:
-    session = last_ended_session(seat.sessions, seat.player) if turn.disconnects else None
-    counts = turn.disconnects, turn.reconnects, turn.grace_used
-    return Facts(seat.presence(), *counts, session.since if session else None)
 
 
 # -- Late reports

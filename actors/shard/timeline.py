@@ -30,15 +30,7 @@ from statecharts.chart import TRANSITIONS
 from statecharts.machine import ABANDONED
 from statecharts.messages.outputs import SOURCE
 from statecharts.model.presence import Presence, SessionStatus
-from statecharts.policies.rules import (
-    ASSUMPTION,
-    CITED_DIGEST,
-    RATIONALES,
-    Action,
-    Basis,
-    Rule,
-    explain_to_player,
-)
+from statecharts.policies.rules import ASSUMPTION, CITED_DIGEST, RATIONALES, Basis, Rule
 
 NAME = "turn.timeline"
 TYPE = f"seatwarden.{NAME}.v1"
@@ -114,8 +106,13 @@ def _encode_facts(facts: Facts) -> dict[str, Any]:
         "presence": facts.presence.value,
         "disconnects": facts.disconnects,
         "reconnects": facts.reconnects,
-        "grace_used_ms": facts.grace_used // MILLISECOND,
         "disconnected_at": _optional_time(facts.disconnected_at),
+        "lost_to_gateway": facts.lost_to_gateway,
+        "gateway_failed": facts.gateway_failed,
+        "turn_time_ms": facts.turn_time // MILLISECOND,
+        "elapsed_ms": facts.elapsed // MILLISECOND,
+        "extra_time_ms": facts.extra_time // MILLISECOND,
+        "excused": facts.is_excused,
     }
 
 
@@ -205,7 +202,6 @@ def _encode_decision(entry: DecisionEntry) -> dict[str, Any]:
         "rule": str(entry.rule),
         "basis": str(entry.basis),
         "clause": RATIONALES[rule].source if entry.basis == Basis.TEXT else ASSUMPTION,
-        "player_message": explain_to_player(rule, Action(entry.action)),
         "deadline": to_rfc3339(entry.at),
         "processed_at": to_rfc3339(entry.processed_at),
         "late_ms": _delay_ms(entry.at, entry.processed_at),

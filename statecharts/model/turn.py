@@ -120,8 +120,6 @@ class Turn(Struct, array_like=True, gc=False):
 
     # Results
     bank_used: int = 0
-    grace_used: int = 0
-    """The grace time after the turn that was not caused by the operator."""
     decision: DecisionMade | None = None
     """The decision, kept for queries until the engine closes the turn."""
     refund: Account | None = None

@@ -1,7 +1,7 @@
 """The actions and rules that decisions carry, and their explanations for players.
 
 Clause labels such as `I.i` refer to adda52's published policy; see `adda52.md`. The explanations
-must hold under every policy.
+must hold under every policy, and whoever caused a disconnect.
 """
 
 from collections.abc import Mapping
@@ -67,17 +67,17 @@ CITED_DIGEST = "e907eb11ad61dd63"
 RATIONALES: Mapping[Rule, Rationale] = {
     Rule.CHECK_AVAILABLE: Rationale(
         "I.i",
-        "You were disconnected when your time ran out. There was no bet to call, so you checked "
-        "automatically.",
+        "We had lost contact with you when your time ran out. There was no bet to call, so you "
+        "checked automatically.",
     ),
     Rule.NOTHING_IN_POT: Rationale(
         "I.ii.A",
-        "You were disconnected and facing a bet when your time ran out. You had no money in the "
-        "pot that qualified for a grace period, so your hand was folded.",
+        "We had lost contact with you and you were facing a bet when your time ran out. You had no "
+        "money in the pot that qualified for a grace period, so your hand was folded.",
     ),
     Rule.GRACE_EXPIRED: Rationale(
         "I.ii.B",
-        "We had lost contact with you and you were facing a bet when the grace period ended, so "
+        "We had lost contact with you and you were facing a bet when the extra time ran out, so "
         "your hand was folded.",
     ),
     Rule.TURN_TIMEOUT: Rationale(
@@ -86,23 +86,23 @@ RATIONALES: Mapping[Rule, Rationale] = {
     ),
     Rule.AWAY_BEFORE_TURN: Rationale(
         ASSUMPTION,
-        "You disconnected before your turn and did not reconnect during it. No grace period "
+        "We lost contact with you before your turn and did not regain it. No grace period "
         "applies in that case, so your hand was folded.",
     ),
     Rule.NO_GRACE: Rationale(
         ASSUMPTION,
-        "You were disconnected and facing a bet when your time ran out. This game has no grace "
-        "period, so your hand was folded.",
+        "We had lost contact with you and you were facing a bet when your time ran out. This game "
+        "has no grace period, so your hand was folded.",
     ),
     Rule.CHECK_AFTER_GRACE: Rationale(
         ASSUMPTION,
-        "We had lost contact with you when the grace period ended. There was no bet to call, so "
+        "We had lost contact with you when the extra time ran out. There was no bet to call, so "
         "you checked automatically.",
     ),
     Rule.NO_FREE_CHECK: Rationale(
         ASSUMPTION,
-        "You did not reconnect in time, so your hand was folded. In this game, that applies even "
-        "when there is no bet to call.",
+        "We had lost contact with you when your time ran out, so your hand was folded. In this "
+        "game, that applies even when there is no bet to call.",
     ),
     Rule.CHOSEN_CARD: Rationale(
         "D6a",
@@ -122,8 +122,8 @@ RATIONALES: Mapping[Rule, Rationale] = {
     ),
     Rule.GRACE_USED_UP: Rationale(
         ASSUMPTION,
-        "You were disconnected and facing a bet when your time ran out. You had no grace time "
-        "left, so your hand was folded.",
+        "We had lost contact with you and you were facing a bet when your time ran out. You had no "
+        "grace time left, so your hand was folded.",
     ),
     Rule.AWAY_STATUS: Rationale(
         ASSUMPTION,

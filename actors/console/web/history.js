@@ -67,6 +67,8 @@ export function renderTurn(turn, headingTag = "h2") {
       Delay: decision && renderDelay(decision.late_ms),
     }),
     sessions.length > 0 && renderSessions(sessions),
+    turn.reply && el(headingTag, {}, "Reply to the player"),
+    turn.reply && el("p", { class: "reply" }, printable(turn.reply)),
     el(headingTag, {}, "Timeline"),
     renderTimeline(entries),
     el(headingTag, {}, "History"),
@@ -187,7 +189,6 @@ function describeDecision(decision) {
       Deadline: formatPreciseTime(decision.deadline),
       Processed: formatPreciseTime(decision.processed_at),
       Delay: renderDelay(decision.late_ms),
-      Message: printable(decision.player_message),
     },
   };
 }

@@ -1,4 +1,4 @@
-/* The Report page: whether the policy works, and who uses the most grace time. */
+/* The Report page: whether the policy works, and who gains most by disconnecting. */
 
 import { get } from "./api.js";
 import { renderDecision, renderId, renderProperties, renderTable } from "./components.js";
@@ -48,11 +48,15 @@ async function showReport() {
       { label: "Gateway", render: (row) => renderId(row.gateway) },
       barColumn("Count", lateReports, "count"),
     ]),
-    renderSection("Players who used the most grace time", report.grace_users, [
+    renderSection("Players who used the most extra time", report.extra_time, [
       { label: "Player", render: renderPlayerLink },
       { label: "Turns", render: (row) => formatNumber(row.turns) },
       RETURNED,
-      barColumn("Grace time", report.grace_users, "grace_ms", formatDuration),
+      barColumn("Extra time", report.extra_time, "extra_ms", formatDuration),
+    ]),
+    renderSection("Players who used the most all-in protection", report.protection, [
+      { label: "Player", render: renderPlayerLink },
+      barColumn("Turns", report.protection, "count"),
     ]),
   );
   announce(`Report on ${pluralize(disconnects, "disconnect")}`);

@@ -104,7 +104,7 @@ class Dataset:
         ]
         late = [{"gateway": row["gateway"], "count": 3} for row in self.storms]
         users = [
-            {"player_id": player, "turns": 9, "returned": 7, "grace_ms": 240_000 // rank}
+            {"player_id": player, "turns": 9, "returned": 7, "extra_ms": 240_000 // rank}
             for rank, player in enumerate(players, 1)
         ]
         keys = "comparison", "engine_action", "action", "rule", "count"
@@ -118,7 +118,9 @@ class Dataset:
             )
         ]
         shadow = ShadowReport(81, 19, 8, 54, 31, 2, timeouts)
-        return Report(None, None, COVERAGE, 200, 140, 105, days, actions, late, users, 3, shadow)
+        protected = [{"player_id": player, "count": 2} for player in players]
+        lists = days, actions, late, users, protected
+        return Report(None, None, COVERAGE, 200, 140, 105, *lists, 3, shadow)
 
 
 def timestamp(at: datetime) -> str:
@@ -280,7 +282,7 @@ def hostile() -> Dataset:
     data.by_minute[50] = dict.fromkeys(HOSTILE, 1)
     data.transitions = {text: {"taken": 3, "late": 1} for text in HOSTILE}
     ids = {"table_id", "player_id", "hand_id", "turn_id", "id", "source", "session_id"}
-    free_text = {"reason", "name", "player_message", "clause", "rule", "trigger", "code", "digest"}
+    free_text = {"reason", "name", "clause", "rule", "trigger", "code", "digest"}
     _inject(data.record, texts, ids | free_text)
     for entry in data.record["entries"]:
         if entry["kind"] == "event":

@@ -90,6 +90,7 @@ async def open_search(tab: Tab) -> None:
 async def open_turn(tab: Tab) -> None:
     await tab.open(TURN)
     await tab.expect_text("#turn", "Folded")
+    await tab.expect_text(".reply", "Your turn in hand")
     await tab.page.locator(".badge-step").first.wait_for()
 
 
@@ -97,6 +98,7 @@ async def open_report(tab: Tab) -> None:
     await tab.open("/report")
     await tab.expect_stat("Returned in time", "105 (75%)")
     await tab.expect_stat("Cut off early", "54")
+    await tab.expect_text("#report", "most all-in protection")
     await tab.page.get_by_role("img", name="140 disconnects by day").wait_for()
 
 

@@ -132,7 +132,7 @@ async def check_turn_lookup(tab: Tab) -> None:
     links = page.locator("#results a")
     await expect(links).to_have_count(len(TABLES))
     await page.get_by_role("link", name=f"t-{TABLES[0]}", exact=True).click()
-    await expect(page.locator(".outcome")).to_contain_text("Folded")
+    await expect(page.locator(".outcome")).to_contain_text("Decided to fold")
     await tab.expect_text(".history", "grace-expired")
     await page.locator(".badge-step").first.wait_for()
 
@@ -158,7 +158,7 @@ async def check_simulator(tab: Tab) -> None:
     await page.locator("#policy option").first.wait_for(state="attached")
     await page.get_by_label("Policy", exact=True).select_option("adda52")
     await page.get_by_role("button", name="Simulate").click()
-    await expect(page.locator(".outcome")).to_contain_text("Folded")
+    await expect(page.locator(".outcome")).to_contain_text("Decided to fold")
     scenario = await page.get_by_label("Scenario file for").input_value()
     assert "grace-expired" in scenario
     await page.get_by_text("Use a scenario file").click()

@@ -12,6 +12,7 @@ import pytest
 
 from actors.audit.answer import UNCOVERED_REASONS, explain_outcome, explain_sentences
 from actors.audit.facts import extract_facts
+from actors.audit.reply import write_reply
 from statecharts.base.digests import digest64
 from tests.support.histories import (
     DECISION_APPLIED,
@@ -47,7 +48,7 @@ def answer(*events: TimedEvent) -> str:
 
 
 def test_fold_with_late_reconnect() -> None:
-    headline, disconnect, reconnect, gateway_time, confirmation = explain_sentences(
+    headline, disconnect, reconnect, gateway_time, _, confirmation = explain_sentences(
         play(*FOLDED).records[-1]["data"]
     )
     assert headline.startswith("Folded at 20:15:48.250")
@@ -71,14 +72,14 @@ def test_gateway_expiry_and_recovery_are_explained(times: list[int], shown: str)
 
 def test_unconfirmed_check() -> None:
     text = answer(STARTED, TimedEvent("player.disconnected", 5, SESSION))
-    assert text.startswith("Checked at 20:15:20.000")
+    assert text.startswith("Decided to check at 20:15:20.000")
     assert "No later reconnect" in text
     assert "No engine has confirmed" in text
 
 
 def test_rightmost_discard() -> None:
     text = answer(TimedEvent("turn.started", 0, DISCARD))
-    assert text.startswith("Discarded 7c at 20:15:13.000")
+    assert text.startswith("Decided to discard 7c at 20:15:13.000")
     assert "rightmost" in text
 
 
@@ -196,8 +197,8 @@ def test_timeout_after_reconnect() -> None:
 @pytest.mark.parametrize(
     ("keys", "at", "expected"),
     [
-        ({}, 21, "Folded at 20:15:48.250"),
-        ({"grace": [], "all_in_protection": {"uses": 1}}, 21, "Treated as all-in"),
+        ({}, 21, "Decided to fold at 20:15:48.250"),
+        ({"grace": [], "all_in_protection": {"uses": 1}}, 21, "treat the player as all-in"),
         ({"min_seconds_after_return": 10}, 19, "until 20:15:29.000"),
     ],
 )
@@ -214,7 +215,7 @@ def test_expired_heartbeat() -> None:
     data = play(*FOLDED[:2], beat).records[-1]["data"]
     text = explain_outcome(data)
     assert "no heartbeats after 20:15:05.000" in text
-    assert "disconnected" not in text + entries_of(data["entries"], "decision")[0]["player_message"]
+    assert "disconnected" not in f"{text} {write_reply(data)}"
     assert extract_facts({"data": data})["disconnects"] == 0
 
 
@@ -244,7 +245,7 @@ def test_totals_hold_when_entries_were_omitted() -> None:
     assert "disconnected at 20:15:33.950" in text
     assert "101 times" in text
     assert "confirmed the decision" in text
-    assert (facts["disconnects"], facts["returned"], facts["grace_ms"]) == (101, 0, 25_000)
+    assert (facts["disconnects"], facts["returned"], facts["extra_ms"]) == (101, 0, 28_000)
 
 
 def test_omitted_reconnect_is_not_replaced_by_an_earlier_one() -> None:
@@ -303,13 +304,13 @@ STORM = (
 
 def test_storm_extends_grace_period() -> None:
     text = explain(play_with_policy(HOLD, *STORM))
-    assert text.startswith("Folded at 20:15:48.500")
+    assert text.startswith("Decided to fold at 20:15:48.500")
     assert "grace period was extended by 500 ms, from 20:15:48.000 to 20:15:48.500" in text
 
 
 def test_storm_without_grace_period() -> None:
     text = explain(play_with_policy({**HOLD, "grace": []}, *STORM))
-    assert text.startswith("Folded at 20:15:48.500")
+    assert text.startswith("Decided to fold at 20:15:48.500")
     assert "28.5 s, from 20:15:20.000 to 20:15:48.500" in text
     assert "grace" not in text
 

@@ -123,6 +123,7 @@ def test_reply_names_the_action_taken(rule: Rule, to_call: int, action: Action) 
     events = [TimedEvent("turn.started", 0, {**TURN, "to_call": to_call})]
     if rule is Rule.AWAY_STATUS:
         events.insert(0, TimedEvent("player.away", -1, {"player_id": "p9"}))
+    events.append(TimedEvent("turn.acted", 30, {**DECISION_APPLIED, "action": action}))
     reply = explain_to_player(rule, action)
     assert reply in render(play_with_policy({"away_status": "check_else_fold"}, *events))
     assert ("fold" in reply) == (action is Action.FOLD)
@@ -166,7 +167,7 @@ def test_only_chosen_cards_are_shown(verbose: bool) -> None:
         for at, card in ((3, "As"), (4, "Kd"), (5, "Qh"))
     ]
     text = render(play(TimedEvent("turn.started", 0, DISCARD), *choices), verbose=verbose)
-    assert text.startswith("Discarded Kd at 20:15:13.000")
+    assert text.startswith("Decided to discard Kd at 20:15:13.000")
     assert set(re.findall(r"\b(?:As|Kd|7c|Qh)\b", text)) == {"As", "Kd"}
 
 

@@ -208,26 +208,26 @@ PAUSE = TimedEvent("table.paused", 25, {}, subject="t1")
 @pytest.mark.parametrize(
     ("events", "expected"),
     [
-        (FOLDED, (1, 0, 25_000)),
-        ([*FOLDED[:3], BACK, CALLED], (1, 1, 10_000)),
+        (FOLDED, (1, 0, 28_000)),
+        ([*FOLDED[:3], BACK, CALLED], (1, 1, 13_000)),
         ([*FOLDED[:3], replace(BACK, seconds=9), replace(CALLED, seconds=10)], (1, 1, 0)),
         (
             [*FOLDED[:3], BACK, replace(BACK, name="player.disconnected", seconds=32)],
-            (2, 0, 25_000),
+            (2, 0, 28_000),
         ),
-        ([*FOLDED[:3], PAUSE, replace(PAUSE, name="table.resumed", seconds=85)], (1, 0, 25_000)),
-        ([TimedEvent("player.disconnected", -1, SESSION), FOLDED[1]], (1, 0, 25_000)),
+        ([*FOLDED[:3], PAUSE, replace(PAUSE, name="table.resumed", seconds=85)], (1, 0, 28_000)),
+        ([TimedEvent("player.disconnected", -1, SESSION), FOLDED[1]], (1, 0, 28_000)),
         (OTHER, (0, 0, 0)),
     ],
 )
-def test_disconnects_and_grace_time(events: list[TimedEvent], expected: tuple[int, ...]) -> None:
+def test_disconnects_and_extra_time(events: list[TimedEvent], expected: tuple[int, ...]) -> None:
     facts = extract_facts(play(*events).records[-1])
-    assert (facts["disconnects"], facts["returned"], facts["grace_ms"]) == expected
+    assert (facts["disconnects"], facts["returned"], facts["extra_ms"]) == expected
 
 
-def test_outage_is_not_counted_as_grace_time() -> None:
+def test_outage_is_not_counted_as_extra_time() -> None:
     driver = ShardDriver().send(*FOLDED[:3]).advance_to(30).outage(30, 90, detected=87).finish()
-    assert extract_facts(driver.records[-1])["grace_ms"] == 25_000  # of 85 s in the state
+    assert extract_facts(driver.records[-1])["extra_ms"] == 28_000  # of 85 s in the state
 
 
 def test_report_counts_each_turn_once(archive_url: str) -> None:
@@ -242,11 +242,11 @@ def test_report_counts_each_turn_once(archive_url: str) -> None:
         {"rule": rule, "action": "fold", "count": 1} for rule in ("grace-expired", "turn-timeout")
     ]
     assert report["late_reports"] == [{"gateway": "/gw", "count": 1}]
-    assert report["grace_users"] == [
-        {"player_id": "p9", "turns": 2, "returned": 1, "grace_ms": 35_000}
+    assert report["extra_time"] == [
+        {"player_id": "p9", "turns": 2, "returned": 1, "extra_ms": 41_000}
     ]
-    assert {"(50%)", "/gw", "35.0"} <= set(command().stdout.split())
-    assert command("--until", to_rfc3339(START)).stdout.count("none") == 3
+    assert {"(50%)", "/gw", "41.0"} <= set(command().stdout.split())
+    assert command("--until", to_rfc3339(START)).stdout.count("none") == 4
 
 
 # -- The command

@@ -61,8 +61,8 @@ async def test_archive_needs_no_broker(
     async with running_console(harness, archive=archive, has_broker=has_broker) as support:
         page = (await support.get("/api/turns?player=p1")).json
         assert (len(page["turns"]), bool(page["warnings"])) == (1, has_broker)
-        [player] = (await support.get("/api/report")).json["grace_users"]
-        assert (player["player_id"], player["grace_ms"]) == ("p1", 15_000)
+        [player] = (await support.get("/api/report")).json["extra_time"]
+        assert (player["player_id"], player["extra_ms"]) == ("p1", 18_000)
         assert (await support.get("/api/report?since=2026-03-02T00:00")).json["turns"] == 0
         assert (await support.get("/api/dead-letters")).status == 503
     harness.broker.start()

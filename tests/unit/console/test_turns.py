@@ -141,7 +141,7 @@ async def test_late_report_is_shown_and_counted(harness: WorkerHarness, console:
     turn = (await console.get("/api/turn?table=t1&turn=u1")).json
     late = turn["record"]["entries"][-1]
     assert TOO_LATE["grace"] in turn["explanation"][1]
-    assert TOO_LATE["grace"] in turn["rule"]["player_message"]
+    assert TOO_LATE["grace"] in turn["reply"]
     assert counts(harness.worker.metrics.late_disconnects) == {(late["gateway"], "grace"): 1}
 
 

@@ -23,7 +23,6 @@ from statecharts.base.time import SECOND
 from statecharts.messages.errors import EventRejectedError
 from statecharts.messages.events import decode
 from statecharts.messages.outputs import DecisionMade, TurnUncovered
-from statecharts.policies.rules import Action, Rule, explain_to_player
 from tests.support.histories import (
     DECISION_APPLIED,
     DISCARD,
@@ -122,7 +121,6 @@ def test_timer_transition_entry() -> None:
 def test_decision_entry() -> None:
     (decision,) = entries_of(play(*FOLDED).entries, "decision")
     assert (decision["rule"], decision["clause"]) == ("grace-expired", "I.ii.B")
-    assert decision["player_message"] == explain_to_player(Rule.GRACE_EXPIRED, Action.FOLD)
     assert decision["late_ms"] == 3
 
 
@@ -300,7 +298,12 @@ def test_truncation_keeps_first_and_last_entries() -> None:
         "presence": "disconnected",
         "disconnects": 70,
         "reconnects": 69,
-        "grace_used_ms": 25_000,
+        "lost_to_gateway": False,
+        "gateway_failed": False,
+        "turn_time_ms": 20_000,
+        "elapsed_ms": 48_000,
+        "extra_time_ms": 28_000,
+        "excused": False,
         "disconnected_at": "2026-03-01T20:15:37.900000Z",
     }
 
