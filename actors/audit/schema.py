@@ -22,11 +22,15 @@ class Kind(StrEnum):
     MOVED_DEADLINE = "moved_deadline"
     REFUSAL = "refusal"
     STORM = "storm"
+    TAKEOVER = "takeover"
+    HAND_END = "hand_end"
     POLICY = "policy"
     GAP = "gap"
     UNREADABLE = "unreadable"
     PRUNE = "prune"
     ERASURE = "erasure"
+    REDRIVE = "redrive"
+    DROP = "drop"
     TOMBSTONE = "tombstone"
 
 
@@ -76,6 +80,7 @@ records = sa.Table(
     sa.Column("gateway", EscapedText),
     sa.Column("comparison", EscapedText),  # a `shadow.Result`
     sa.Column("engine_action", EscapedText),
+    sa.Column("pruned_before", sa.BigInteger),
     sa.Column("body", sa.LargeBinary, nullable=False),
     sa.Column("prev_hash", sa.LargeBinary, nullable=False),
     sa.Column("hash", sa.LargeBinary, nullable=False),

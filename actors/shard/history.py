@@ -55,6 +55,8 @@ class EventEntry(_Entry, frozen=True):
     presence: Presence | None
     """For a connection event, the player's presence afterwards."""
     payload: Payload
+    user: str | None = None
+    """The broker user that published the event, if known."""
 
 
 class TransitionEntry(_Entry, frozen=True):
@@ -122,6 +124,7 @@ class SessionSummary(Stored, frozen=True):
     since: int
     status: int
     """A `SessionStatus` value."""
+    user: str | None = None
 
 
 class Facts(Stored, frozen=True):

@@ -82,7 +82,7 @@ def record_rejection(
         payload = _recorded_payload(event, history, ())
         known = _header(event, at, min(event.timestamp, at))
         entry = EventEntry(*known, "refused", None, rejection.detail, code, None, payload)
-    actor.history = history.add(entry)
+    actor.history = history.add(replace(entry, user=identity.user))
 
 
 def record_abandoned(actor: SeatActor, before: Seat, notice: TurnUncovered) -> Timeline | None:
@@ -104,7 +104,9 @@ def _new_history(outcome: Outcome) -> TurnHistory:
     data, turn, last = outcome.cause.payload(TurnStarted), outcome.seat.turn, outcome.effects[-1]
     assert isinstance(last, Change | TurnUncovered)  # noqa: S101 - the two results of a start
     policy = last.turn.policy if isinstance(last, Change) else last.policy
-    started = turn.clock.started if turn else outcome.date
+    # The start identifies a turn, also one whose event is replayed after a journal was lost.
+    earliest = outcome.at - outcome.context.max_clock_lag
+    started = turn.clock.started if turn else max(outcome.date, earliest)
     sessions = _summarize_sessions(outcome.seat, data.player_id)
     ids = data.turn_id, data.hand_id, data.player_id
     tally = start_tally(outcome.seat)
@@ -188,7 +190,7 @@ def _find_late_reports(actor: SeatActor, outcome: Outcome) -> Iterator[LateRepor
             remaining.append(timeout)
             continue
         report = outcome.at, timeout, event.name.value, event.gateway, end.date, timeout.missed(end)
-        yield LateReport(seat.table_id, seat.number, *report)
+        yield LateReport(seat.table_id, seat.number, *report, event.user)
     actor.timeouts = tuple(remaining)
 
 
@@ -198,7 +200,7 @@ def _find_late_reports(actor: SeatActor, outcome: Outcome) -> Iterator[LateRepor
 def _summarize_sessions(seat: Seat, player_id: str) -> tuple[SessionSummary, ...]:
     player = digest64(player_id)
     return tuple(
-        SessionSummary(session.id, session.since, int(session.status))
+        SessionSummary(session.id, session.since, int(session.status), session.user)
         for session in seat.sessions
         if session.player == player
     )
@@ -220,6 +222,7 @@ def _event_entry(event: Event, outcome: Outcome, history: TurnHistory) -> EventE
         code=None,
         presence=presence,
         payload=_recorded_payload(event, history, turn.cards if turn else ()),
+        user=event.user,
     )
 
 

@@ -1,7 +1,7 @@
 """Encode turn histories as CloudEvents for the audit stream.
 
-A decided turn is written twice: at the decision, and again when the engine closes it. Readers
-keep the record with the greater `entry_count`.
+A decided turn is written twice: at the decision, and again when the engine closes it. The second
+record may only add to the first, which `actors.audit.consistency` checks.
 """
 
 from __future__ import annotations
@@ -132,6 +132,7 @@ def _encode_session(session: SessionSummary) -> dict[str, Any]:
         "session": session_digest(session.id),
         "status": SessionStatus(session.status).name.lower(),
         "since": to_rfc3339(session.since),
+        **({} if session.user is None else {"user": session.user}),
     }
 
 
@@ -141,6 +142,7 @@ def _encode_event(entry: EventEntry) -> dict[str, Any]:
         "type": entry.name,
         "id": entry.id,
         "source": entry.source,
+        **({} if entry.user is None else {"user": entry.user}),
         "time": _optional_time(entry.timestamp),
         "arrival": to_rfc3339(entry.arrival),
         "effective_time": to_rfc3339(entry.effective_time),

@@ -16,6 +16,7 @@ from seatwarden_client import AccessDeniedError, BettingTurn, Engine, Gateway
 from seatwarden_client.events import GatewayReset
 from tests.support.cli import invoke
 from tests.support.clients import open_engine
+from tests.support.publishers import BUNDLED
 from tests.support.service import Service
 from tests.system.deployment.broker import VHOST, DeployedBroker
 
@@ -121,7 +122,7 @@ async def test_full_turn_with_restricted_users(deployed: DeployedBroker) -> None
 
 
 async def test_redrive_does_not_bypass_publisher_roles(deployed: DeployedBroker) -> None:
-    roles = {"SEATWARDEN_PUBLISHERS": "engine:turns,gateway:sessions,operator:relays"}
+    roles = {"SEATWARDEN_PUBLISHERS": BUNDLED}
     code = "forbidden-publisher"
 
     async def next_rejection() -> str:
@@ -136,7 +137,14 @@ async def test_redrive_does_not_bypass_publisher_roles(deployed: DeployedBroker)
         assert "user_id" in await next_rejection()
 
         for _ in range(2):
-            redrive = ("dead-letters", "redrive", "--code", code, "--include-redriven")
+            redrive = (
+                "dead-letters",
+                "redrive",
+                "--reason=test",
+                "--code",
+                code,
+                "--include-redriven",
+            )
             assert "3 redriven" in await run_as_operator(deployed, *redrive, **roles)
             for _ in range(3):
                 await next_rejection()
@@ -148,7 +156,7 @@ async def test_redrive_does_not_bypass_publisher_roles(deployed: DeployedBroker)
         await publish(deployed, "engine", "turn.started", TURN)
         await receive(deployed, "decision.made", rule="nothing-in-pot")
     assert "3 dropped" in await run_as_operator(
-        deployed, "dead-letters", "drop", "--code", code, "--yes"
+        deployed, "dead-letters", "drop", "--reason=test", "--code", code, "--yes"
     )
 
 
