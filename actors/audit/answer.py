@@ -229,12 +229,13 @@ def _describe_connection(data: TurnData, decision: Entry) -> Iterator[str]:
         is_known = presence == Presence.DISCONNECTED
         yield _describe_disconnect(data, entries[:index]) if is_known else _describe_silence(data)
         if timeout:
-            yield "That was after the turn had ended, so it gave no extra time."
+            yield "They still counted as connected when the turn ended, so they got no extra time."
     if facts["disconnects"] > 1:
         yield f"The service lost contact with the player {facts['disconnects']} times in this turn."
 
-    changes = _presence_changes(entries[index + 1 :], presence)
-    late = next((event for event in changes if event["presence"] != Presence.UNKNOWN), None)
+    events = (entry for entry in entries[index + 1 :] if entry["kind"] == "event")
+    unchanged = None, presence, Presence.UNKNOWN
+    late = next((event for event in events if event.get("presence") not in unchanged), None)
     if late is not None:
         change = _LATE_CHANGES.get(late["type"], "A disconnect")
         yield f"{change} was reported {_format_late_arrival(late['arrival'], decision)}."
@@ -249,7 +250,7 @@ def _describe_connection(data: TurnData, decision: Entry) -> Iterator[str]:
 
 def _describe_connected(data: TurnData, entries: list[Entry]) -> Iterator[str]:
     """Describe a player who was connected at the decision, given the entries up to it."""
-    changes = [*_presence_changes(entries, None)]
+    changes = [*_presence_changes(entries)]
     last = changes[-1] if changes and changes[-1]["connected"] else _find_reconnect(entries)
     if last is None or data["omitted_entries"]:  # the latest may have been omitted
         yield "The player counted as connected at the deadline."
@@ -276,8 +277,9 @@ def _find_reconnect(entries: list[Entry]) -> Entry | None:
     return None
 
 
-def _presence_changes(entries: list[Entry], presence: str | None) -> Iterator[Entry]:
-    """Yield the events that change the player's presence, given its initial value if known."""
+def _presence_changes(entries: list[Entry]) -> Iterator[Entry]:
+    """Yield the events that change the player's presence."""
+    presence = None
     for entry in entries:
         if entry["kind"] == "transition" and presence is None:
             presence = entry["presence"]

@@ -53,7 +53,11 @@ def _describe_time(facts: Entry, decision: Entry | None) -> str:
 
 def _describe_connection(facts: Entry) -> Iterator[str]:
     if facts["presence"] != Presence.CONNECTED and facts["disconnected_at"]:
-        yield f"Our last contact with you was at {format_time_of_day(facts['disconnected_at'])}."
+        time = format_time_of_day(facts["disconnected_at"])
+        if facts["lost_to_gateway"]:
+            yield f"Your connection failed on our side at about {time}."
+        else:
+            yield f"Your connection ended at {time}."
 
 
 def _describe_outcome(decision: Entry | None, ending: Ending | None) -> Iterator[str]:

@@ -180,7 +180,8 @@ def _print_explanations(found: Sequence[Event], *, verbose: bool, as_json: bool)
             readable.append(record)
     if as_json:
         for record in readable:
-            typer.echo(json.dumps({"answer": explain_outcome(record["data"]), "timeline": record}))
+            answer, reply = explain_outcome(record["data"]), write_reply(record["data"])
+            typer.echo(json.dumps({"answer": answer, "reply": reply, "timeline": record}))
     else:
         print_turns(readable, Console(highlight=False), verbose=verbose)
     if errors:

@@ -6,6 +6,7 @@ A `sole` session replaces the player's other sessions.
 from __future__ import annotations
 
 import re
+from dataclasses import replace
 from unittest.mock import patch
 
 import pytest
@@ -185,7 +186,7 @@ def test_disconnect_reported_after_deadline() -> None:
 
 def test_disconnect_during_the_wait() -> None:
     text = answer(*FOLDED[:2], TimedEvent("player.disconnected", 21, SESSION))
-    assert "after the turn had ended" in text
+    assert "connected when the turn ended" in text
     assert "20:15:20.250, and the service waited 3 s" in text
 
 
@@ -254,6 +255,37 @@ def test_omitted_reconnect_is_not_replaced_by_an_earlier_one() -> None:
     assert "connected at the deadline" in text
 
 
+def test_first_late_reconnect_is_never_omitted() -> None:
+    later = [replace(event, seconds=event.seconds + 25) for event in flap(50)]
+    text = answer(*FOLDED[:3], *flap(100), *later, CLOSED)
+    assert "reconnect was reported at 20:15:49.000" in text
+
+
+def test_failure_detected_after_the_reconnect_is_the_operators() -> None:
+    beat = TimedEvent("gateway.heartbeat", 19, {"ttl_seconds": 6}, source=FOLDED[0].source)
+    reconnect = TimedEvent("player.connected", 22, NEW_SESSION, source="/gateways/eu-2")
+    events = [*FOLDED[:2], reconnect, TimedEvent("turn.acted", 40, RAISE)]
+    assert "19.75 s of extra time" in answer(*events)
+    text = answer(*events[:2], beat, *events[2:])
+    assert "operator was at fault" in text
+    assert "extra time" not in text
+
+
+def test_late_extension_is_not_extra_time() -> None:
+    reconnect = TimedEvent("player.connected", 21, NEW_SESSION)
+    extension = TimedEvent("turn.extended", 22, {"turn_id": "h77-12", "seconds": 10})
+    text = answer(*FOLDED[:3], reconnect, extension, TimedEvent("turn.acted", 35.25, RAISE))
+    assert "counts 5 s of extra time" in text
+
+
+@pytest.mark.parametrize(
+    ("name", "is_fold"), [("FOLD", True), ("muck", True), ("Check", False), ("all-in", False)]
+)
+def test_engine_names_the_action(name: str, is_fold: bool) -> None:
+    closing = TimedEvent("turn.acted", 49, {**DECISION_APPLIED, "action": name})
+    assert answer(*FOLDED[:3], closing).startswith("Folded") == is_fold
+
+
 def test_action_ahead_of_the_timeout_in_a_backlog() -> None:
     driver = ShardDriver().send(STARTED)
     assert "queue" not in answer(STARTED, TimedEvent("turn.acted", 19, RAISE))
@@ -306,6 +338,7 @@ def test_storm_extends_grace_period() -> None:
     text = explain(play_with_policy(HOLD, *STORM))
     assert text.startswith("Decided to fold at 20:15:48.500")
     assert "grace period was extended by 500 ms, from 20:15:48.000 to 20:15:48.500" in text
+    assert "counts 28 s of extra time" in text
 
 
 def test_storm_without_grace_period() -> None:
@@ -313,6 +346,7 @@ def test_storm_without_grace_period() -> None:
     assert text.startswith("Decided to fold at 20:15:48.500")
     assert "28.5 s, from 20:15:20.000 to 20:15:48.500" in text
     assert "grace" not in text
+    assert "report counts" not in text
 
 
 def test_action_during_storm_hold() -> None:

@@ -1,0 +1,339 @@
+"""Play generated turns as a player, the gateways and the engine, and record what really happened.
+
+The record uses only what these parties did and the messages that the engine received. It reads no
+history and no state of the service. Times are milliseconds after `START`, when every turn begins.
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, field
+from typing import Any
+
+from hypothesis import strategies as st
+
+from actors.shard.shard import Shard
+from statecharts.base.time import MILLISECOND, from_rfc3339
+from statecharts.model.step import Outage
+from statecharts.policies.policy import Policies, Policy
+from tests.support.histories import POLICIES, START, TURN, ShardDriver, TimedEvent
+
+TURN_TIME = 20_000
+DETECTION = 20
+"""How long after its last heartbeat a gateway is reset or expires."""
+GRACE: dict[str, Any] = {"name": "house", "grace": [{"seconds": 25}]}
+PROTECTION = {"all_in_protection": {"uses": 1}}
+HOUSE_RULES: dict[str, dict[str, Any]] = {
+    "edited": {**GRACE, "name": "adda52"},
+    # The fraction keeps this deadline apart from the times of events.
+    "minimum": {**GRACE, "min_seconds_after_return": 10.07},
+    "protection": {**GRACE, **PROTECTION, "grace": []},
+    "both": {**GRACE, **PROTECTION},
+}
+EXTRA_STATES = {"disconnection_grace", "returned"}
+
+
+@dataclass(frozen=True)
+class Script:
+    """A turn to play. Each of its `moves` is a wait in milliseconds and a method of `Table`."""
+
+    moves: list[tuple[int, str]]
+    response: str = "apply"
+    """What the engine does with a decision: a `by` value, `apply`, `other`, `none` or `end`."""
+    policy: str = "adda52"
+    player: str = "p9"
+    to_call: int = 100
+    before: str | None = None
+    """A move to make before the turn."""
+    late_report: bool = False
+    """Whether open sessions turn out, after the decision, to have been dead."""
+
+
+def reconnects(count: int) -> list[tuple[int, str]]:
+    """Return the moves of a player who reconnects five times a second."""
+    return [(100, "drop"), (100, "connect")] * count
+
+
+_WAITS = (100, 900, 2000, 6000, 18_000, 21_000)
+_MOVES = ("drop", "drop", "connect", "connect", "crash", "silence", "outage", "recover")
+_EPISODES = [
+    *([(wait, move)] for wait in _WAITS for move in _MOVES),
+    *(reconnects(count) for count in (1, 2, 27, 40)),
+]
+_ENDS = [[], [], [], [(2000, "act")], [(18_000, "act")], [(9000, "fallback")]]
+SCRIPTS = st.builds(
+    Script,
+    moves=st.builds(
+        lambda episodes, end: [move for episode in (*episodes, end) for move in episode],
+        st.lists(st.sampled_from(_EPISODES), max_size=8),
+        st.sampled_from(_ENDS),
+    ),
+    response=st.sampled_from(
+        ["apply", "apply", "other", "none", "end", "player", "engine", "fallback"]
+    ),
+    policy=st.sampled_from(["adda52", *HOUSE_RULES]),
+    player=st.sampled_from(["p1", "p2", "p3"]),
+    to_call=st.sampled_from([100, 100, 100, 0]),
+    before=st.sampled_from([None, None, "drop", "crash", "connect"]),
+    late_report=st.booleans(),
+)
+
+
+@dataclass
+class Session:
+    """A connection, which has a gateway of its own."""
+
+    id: str
+    opened: int
+    ended: int | None = None
+    cause: str | None = None
+    """The move that ended it."""
+
+    @property
+    def gateway(self) -> str:
+        return f"/gateways/{self.id}"
+
+
+@dataclass
+class Truth:
+    """What happened in a turn, up to its decision or closing unless stated otherwise."""
+
+    presence: str = "connected"
+    loss: tuple[int, str | None] | None = None
+    """When and how contact with the player was last lost."""
+    losses: int = 0
+    was_disconnected: bool = False
+    gateway_failed: bool = False
+    connects: list[int] = field(default_factory=list)
+    recoveries: list[tuple[str, int]] = field(default_factory=list)
+    outages: list[tuple[int, int]] = field(default_factory=list)
+    deadlines: list[int] = field(default_factory=list)
+    """The deadlines that the engine was told."""
+    has_extra_time: bool = False
+    excused_from: int | None = None
+    """When the operator became responsible for the time after the turn."""
+    decision: dict[str, Any] | None = None
+    ended: int | None = None
+    closing: tuple[str, str | None, int] | None = None
+    """Who closed the turn, with which action and when."""
+    late_changes: list[tuple[str, int]] = field(default_factory=list)
+    """The moves that changed the player's presence between the decision and the closing."""
+    late_report: tuple[str, int, int] | None = None
+    """The gateway, and when the disconnect happened and was reported."""
+
+    def reading(self, time: int) -> int:
+        """Return how long the turn's clock had run at a time."""
+        return time - sum(end - start for start, end in self.outages if end <= time)
+
+    @property
+    def extra_time(self) -> int:
+        """The time after the turn that the player's own connection earned."""
+        assert self.ended is not None
+        end = self.ended if self.excused_from is None else min(self.ended, self.excused_from)
+        return max(0, self.reading(end) - TURN_TIME) if self.has_extra_time else 0
+
+
+class Table:
+    """Plays one script."""
+
+    def __init__(self, script: Script, table_id: str = "t1") -> None:
+        self.script, self.id, self.truth = script, table_id, Truth()
+        available = POLICIES
+        if keys := HOUSE_RULES.get(script.policy):
+            available = Policies({keys["name"]: Policy.model_validate(keys)}, keys["name"])
+        self.driver = ShardDriver(Shard(available, histories="all"), Shard(available))
+        self.sessions: list[Session] = []
+        self.now, self._received = -9000, 0
+        self._is_cut_off = self._was_silent_at_end = False
+        self._play()
+
+    # -- Moves
+
+    def connect(self) -> None:
+        self.sessions.append(session := Session(f"s{len(self.sessions)}", self.now))
+        if self._is_open:
+            self.truth.connects.append(self.now)
+            self._is_cut_off &= self.truth.presence != "connected"
+        self._send_session("player.connected", session, self.now)
+
+    def drop(self) -> None:
+        if session := self._end_oldest("drop"):
+            self._send_session("player.disconnected", session, self.now)
+
+    def crash(self) -> None:
+        if session := self._end_oldest("crash"):
+            self._send_heartbeat(session, 600)
+            self.now += DETECTION
+            self._send("gateway.reset", {"gateway": session.gateway}, "", session.gateway)
+
+    def silence(self) -> None:
+        if session := self._end_oldest("silence"):
+            self._send_heartbeat(session, DETECTION / 1000)
+            self.now += DETECTION + 1
+
+    def recover(self) -> None:
+        if session := next((item for item in self.sessions if item.cause == "silence"), None):
+            session.ended = session.cause = None
+            if self._is_open:
+                self.truth.recoveries.append((session.gateway, self.now))
+            self._send_heartbeat(session, 600)
+
+    def outage(self) -> None:
+        start, self.now = self.now, self.now + 7000
+        if self._is_open:
+            self.truth.outages.append((start, self.now))
+        outage = Outage(START + start * MILLISECOND, START + self.now * MILLISECOND)
+        self.driver.control.apply_outage(outage, outage.end)
+        self.driver.outputs += self.driver.shard.apply_outage(outage, outage.end)
+
+    def act(self) -> None:
+        if self._is_open:
+            self._close("player", "call")
+
+    def fallback(self) -> None:
+        if self._is_open:
+            self._close("fallback", "fold")
+
+    # -- The script
+
+    def _play(self) -> None:
+        script, truth = self.script, self.truth
+        self.connect()
+        if script.before:
+            self._move(3000, script.before)
+        self._wait(-self.now)
+        self._send("turn.started", {**TURN, "player_id": script.player, "to_call": script.to_call})
+        self._observe_presence("start")
+        self.now = 10  # Events never coincide with a deadline.
+        for wait, move in script.moves:
+            if truth.closing is None:
+                self._move(wait, move)
+        while truth.ended is None:
+            self._wait(1000)
+        if truth.closing is None:
+            self._wait(500)
+            self._respond()
+        if truth.decision and script.late_report and truth.presence == "connected":
+            self._report_late()
+
+    def _move(self, wait: int, move: str) -> None:
+        self._wait(wait)
+        start = self.now
+        getattr(self, move)()
+        self._wait(0)
+        if start > 0:
+            self._observe_presence(move)
+        self.now += (start - self.now) % 100  # back onto the grid of event times
+
+    def _respond(self) -> None:
+        assert self.truth.decision is not None
+        match self.script.response:
+            case "apply":
+                self._close("decision", self.truth.decision["action"])
+            case "other":
+                is_check = self.truth.decision["action"] == "check"
+                self._close("decision", "fold" if is_check else "check")
+            case "end":
+                self.truth.closing = "hand.ended", None, self.now
+                self._send("hand.ended", {"hand_id": TURN["hand_id"]}, self.id)
+            case "player" | "engine" | "fallback" as by:
+                self._close(by, "call" if by == "player" else "fold")
+
+    def _report_late(self) -> None:
+        """Report that the only session, which has been open throughout, died within the turn."""
+        if len(self.sessions) == 1 and not self.truth.losses and not self.sessions[0].cause:
+            self._wait(1000)
+            self.truth.late_report = self.sessions[0].gateway, 15_000, self.now
+            self._send_session("player.disconnected", self.sessions[0], 15_000)
+
+    def _close(self, by: str, action: str) -> None:
+        self.truth.closing = by, action, self.now
+        self.truth.ended = self.truth.ended or self.now
+        ids = {name: TURN[name] for name in ("hand_id", "turn_id")}
+        self._send("turn.acted", {**ids, "by": by, "action": action})
+
+    # -- The record
+
+    @property
+    def _is_open(self) -> bool:
+        return self.now >= 0 and self.truth.ended is None
+
+    @property
+    def _presence(self) -> str:
+        causes = {session.cause for session in self.sessions}
+        return "connected" if None in causes else "unknown" if "silence" in causes else "gone"
+
+    def _observe_presence(self, move: str) -> None:
+        truth, presence = self.truth, self._presence
+        if not self._is_open:
+            if truth.closing is None and presence not in {truth.presence, "unknown"}:
+                truth.late_changes.append((move, self.now))
+            return
+        was_connected, truth.presence = truth.presence == "connected", presence
+        truth.was_disconnected |= presence == "gone" or bool(truth.losses and truth.connects)
+        if presence == "connected" or not was_connected:
+            return
+        ended = [item for item in self.sessions if presence == "gone" or item.cause == "silence"]
+        truth.loss = max((item.ended or 0, item.cause) for item in ended)
+        truth.losses += 1
+        self._is_cut_off = truth.loss[1] != "drop"
+        truth.gateway_failed |= self._is_cut_off
+        if self._is_cut_off and truth.has_extra_time:
+            self._excuse(truth.loss[0])
+
+    def _wait(self, duration: int) -> None:
+        """Let time pass, and receive the engine's messages."""
+        truth = self.truth
+        self.now += duration
+        self.driver.advance_to(self.now / 1000)
+        messages, self._received = self.driver.outputs[self._received :], len(self.driver.outputs)
+        for message in (output.cloudevent() for output in messages):
+            data = message["data"]
+            if data.get("until"):
+                truth.deadlines.append(to_time(data["until"]))
+            if data.get("from") == "acting" and data["to"] != "acting":
+                self._was_silent_at_end = truth.presence == "unknown"
+            if data.get("to") in EXTRA_STATES and not truth.has_extra_time:
+                truth.has_extra_time = True
+                self._blame()
+            if "decision.made" in message["type"]:
+                truth.decision, truth.ended = data, to_time(data["deadline"])
+                if not truth.has_extra_time:
+                    self._blame()
+
+    def _blame(self) -> None:
+        """At the end of the turn time, decide whether what follows is the operator's doing."""
+        truth = self.truth
+        was_moved = truth.outages and (truth.losses or truth.connects)
+        if self._is_cut_off or self._was_silent_at_end or was_moved:
+            self._excuse(0)
+
+    def _excuse(self, time: int) -> None:
+        earlier = self.truth.excused_from
+        self.truth.excused_from = time if earlier is None else min(earlier, time)
+
+    def _end_oldest(self, cause: str) -> Session | None:
+        session = next((item for item in self.sessions if item.cause is None), None)
+        if session:
+            session.ended, session.cause = self.now, cause
+        return session
+
+    # -- Events
+
+    def _send(
+        self, name: str, data: dict[str, Any], subject: str | None = None, source: str = "/engine"
+    ) -> None:
+        subject = f"{self.id}/4" if subject is None else subject
+        self.driver.send(TimedEvent(name, self.now / 1000, data, source=source, subject=subject))
+
+    def _send_session(self, name: str, session: Session, time: int) -> None:
+        data = {"player_id": self.script.player, "session_id": session.id}
+        source, subject = session.gateway, f"{self.id}/4"
+        self.driver.send(TimedEvent(name, time / 1000, data, self.now / 1000, "", source, subject))
+
+    def _send_heartbeat(self, session: Session, ttl: float) -> None:
+        self._send("gateway.heartbeat", {"ttl_seconds": ttl}, "", session.gateway)
+
+
+def to_time(timestamp: str) -> int:
+    """Convert an RFC 3339 timestamp to milliseconds after `START`."""
+    return (from_rfc3339(timestamp) - START) // MILLISECOND
