@@ -16,6 +16,7 @@ from actors.audit.answer import explain_outcome
 from actors.audit.facts import extract_facts
 from actors.audit.formatting import format_decision
 from actors.audit.queries import TurnFilter, coverage, describe_refusals, find_decisions, find_turns
+from actors.audit.reply import write_reply
 from actors.audit.report import build_report
 from actors.cli import archive
 from actors.shard import audit_messages
@@ -349,6 +350,7 @@ def test_turn_is_printed_as_text_or_json() -> None:
     assert "g1-884" in call("--turn", "h77-12", "--verbose").stdout
     assert json.loads(call("--table", "t1", "--json").stdout) == {
         "answer": explain_outcome(record["data"]),
+        "reply": write_reply(record["data"]),
         "timeline": record,
     }
 
