@@ -141,6 +141,7 @@ async def check_without_a_broker(tab: Tab, settings: dict[str, str]) -> None:
     async with Service("", settings, command="console") as console:
         tab.address = f"http://127.0.0.1:{(await console.wait_for('console_listening'))['port']}"
         page = await tab.open("/")
+        await tab.sign_in(TOKEN)  # Each console process has its own sessions.
         await page.wait_for_url("**/turn")
         await expect(page.locator("header a:visible")).to_have_count(3)
         await page.get_by_role("link", name="Report").click()
