@@ -17,6 +17,7 @@ from actors.audit.answer import explain_outcome
 from actors.audit.facts import Event
 from actors.audit.queries import TurnFilter
 from actors.audit.records import MALFORMED
+from actors.audit.reply import write_reply
 from actors.cli.archive import (
     ArchiveOption,
     HandOption,
@@ -179,7 +180,8 @@ def _print_explanations(found: Sequence[Event], *, verbose: bool, as_json: bool)
             readable.append(record)
     if as_json:
         for record in readable:
-            typer.echo(json.dumps({"answer": explain_outcome(record["data"]), "timeline": record}))
+            answer, reply = explain_outcome(record["data"]), write_reply(record["data"])
+            typer.echo(json.dumps({"answer": answer, "reply": reply, "timeline": record}))
     else:
         print_turns(readable, Console(highlight=False), verbose=verbose)
     if errors:

@@ -6,12 +6,14 @@ A `sole` session replaces the player's other sessions.
 from __future__ import annotations
 
 import re
+from dataclasses import replace
 from unittest.mock import patch
 
 import pytest
 
 from actors.audit.answer import UNCOVERED_REASONS, explain_outcome, explain_sentences
 from actors.audit.facts import extract_facts
+from actors.audit.reply import write_reply
 from statecharts.base.digests import digest64
 from tests.support.histories import (
     DECISION_APPLIED,
@@ -47,7 +49,7 @@ def answer(*events: TimedEvent) -> str:
 
 
 def test_fold_with_late_reconnect() -> None:
-    headline, disconnect, reconnect, gateway_time, confirmation = explain_sentences(
+    headline, disconnect, reconnect, gateway_time, _, confirmation = explain_sentences(
         play(*FOLDED).records[-1]["data"]
     )
     assert headline.startswith("Folded at 20:15:48.250")
@@ -71,14 +73,14 @@ def test_gateway_expiry_and_recovery_are_explained(times: list[int], shown: str)
 
 def test_unconfirmed_check() -> None:
     text = answer(STARTED, TimedEvent("player.disconnected", 5, SESSION))
-    assert text.startswith("Checked at 20:15:20.000")
+    assert text.startswith("Decided to check at 20:15:20.000")
     assert "No later reconnect" in text
     assert "No engine has confirmed" in text
 
 
 def test_rightmost_discard() -> None:
     text = answer(TimedEvent("turn.started", 0, DISCARD))
-    assert text.startswith("Discarded 7c at 20:15:13.000")
+    assert text.startswith("Decided to discard 7c at 20:15:13.000")
     assert "rightmost" in text
 
 
@@ -184,7 +186,7 @@ def test_disconnect_reported_after_deadline() -> None:
 
 def test_disconnect_during_the_wait() -> None:
     text = answer(*FOLDED[:2], TimedEvent("player.disconnected", 21, SESSION))
-    assert "after the turn had ended" in text
+    assert "connected when the turn ended" in text
     assert "20:15:20.250, and the service waited 3 s" in text
 
 
@@ -196,8 +198,8 @@ def test_timeout_after_reconnect() -> None:
 @pytest.mark.parametrize(
     ("keys", "at", "expected"),
     [
-        ({}, 21, "Folded at 20:15:48.250"),
-        ({"grace": [], "all_in_protection": {"uses": 1}}, 21, "Treated as all-in"),
+        ({}, 21, "Decided to fold at 20:15:48.250"),
+        ({"grace": [], "all_in_protection": {"uses": 1}}, 21, "treat the player as all-in"),
         ({"min_seconds_after_return": 10}, 19, "until 20:15:29.000"),
     ],
 )
@@ -214,7 +216,7 @@ def test_expired_heartbeat() -> None:
     data = play(*FOLDED[:2], beat).records[-1]["data"]
     text = explain_outcome(data)
     assert "no heartbeats after 20:15:05.000" in text
-    assert "disconnected" not in text + entries_of(data["entries"], "decision")[0]["player_message"]
+    assert "disconnected" not in f"{text} {write_reply(data)}"
     assert extract_facts({"data": data})["disconnects"] == 0
 
 
@@ -244,13 +246,44 @@ def test_totals_hold_when_entries_were_omitted() -> None:
     assert "disconnected at 20:15:33.950" in text
     assert "101 times" in text
     assert "confirmed the decision" in text
-    assert (facts["disconnects"], facts["returned"], facts["grace_ms"]) == (101, 0, 25_000)
+    assert (facts["disconnects"], facts["returned"], facts["extra_ms"]) == (101, 0, 28_000)
 
 
 def test_omitted_reconnect_is_not_replaced_by_an_earlier_one() -> None:
     text = answer(*FOLDED[:3], *flap(100)[:-1], CLOSED)
     assert "reconnected at" not in text
     assert "connected at the deadline" in text
+
+
+def test_first_late_reconnect_is_never_omitted() -> None:
+    later = [replace(event, seconds=event.seconds + 25) for event in flap(50)]
+    text = answer(*FOLDED[:3], *flap(100), *later, CLOSED)
+    assert "reconnect was reported at 20:15:49.000" in text
+
+
+def test_failure_detected_after_the_reconnect_is_the_operators() -> None:
+    beat = TimedEvent("gateway.heartbeat", 19, {"ttl_seconds": 6}, source=FOLDED[0].source)
+    reconnect = TimedEvent("player.connected", 22, NEW_SESSION, source="/gateways/eu-2")
+    events = [*FOLDED[:2], reconnect, TimedEvent("turn.acted", 40, RAISE)]
+    assert "19.75 s of extra time" in answer(*events)
+    text = answer(*events[:2], beat, *events[2:])
+    assert "operator was at fault" in text
+    assert "extra time" not in text
+
+
+def test_late_extension_is_not_extra_time() -> None:
+    reconnect = TimedEvent("player.connected", 21, NEW_SESSION)
+    extension = TimedEvent("turn.extended", 22, {"turn_id": "h77-12", "seconds": 10})
+    text = answer(*FOLDED[:3], reconnect, extension, TimedEvent("turn.acted", 35.25, RAISE))
+    assert "counts 5 s of extra time" in text
+
+
+@pytest.mark.parametrize(
+    ("name", "is_fold"), [("FOLD", True), ("muck", True), ("Check", False), ("all-in", False)]
+)
+def test_engine_names_the_action(name: str, is_fold: bool) -> None:
+    closing = TimedEvent("turn.acted", 49, {**DECISION_APPLIED, "action": name})
+    assert answer(*FOLDED[:3], closing).startswith("Folded") == is_fold
 
 
 def test_action_ahead_of_the_timeout_in_a_backlog() -> None:
@@ -303,15 +336,17 @@ STORM = (
 
 def test_storm_extends_grace_period() -> None:
     text = explain(play_with_policy(HOLD, *STORM))
-    assert text.startswith("Folded at 20:15:48.500")
+    assert text.startswith("Decided to fold at 20:15:48.500")
     assert "grace period was extended by 500 ms, from 20:15:48.000 to 20:15:48.500" in text
+    assert "counts 28 s of extra time" in text
 
 
 def test_storm_without_grace_period() -> None:
     text = explain(play_with_policy({**HOLD, "grace": []}, *STORM))
-    assert text.startswith("Folded at 20:15:48.500")
+    assert text.startswith("Decided to fold at 20:15:48.500")
     assert "28.5 s, from 20:15:20.000 to 20:15:48.500" in text
     assert "grace" not in text
+    assert "report counts" not in text
 
 
 def test_action_during_storm_hold() -> None:
