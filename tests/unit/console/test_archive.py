@@ -73,7 +73,7 @@ async def test_player_data_needs_the_token(secured: Client) -> None:
         assert (await secured.get(f"/api/{path}")).status == 401
 
 
-def test_event_and_its_state_change_count_as_one_transition() -> None:
+def test_only_transitions_are_counted() -> None:
     entries = [
         {"kind": "event", "transition_id": "a", "verdict": "applied"},
         {"kind": "transition", "transition_id": "a"},
@@ -87,5 +87,5 @@ def test_event_and_its_state_change_count_as_one_transition() -> None:
         {"kind": "transition", "transition_id": "f"},
     ]
     assert [*transitions_taken({"entries": entries})] == [
-        ("a", None), ("c", None), ("d", 3), ("e", None), ("f", None),
+        ("a", None), ("d", 3), ("e", None), ("f", None),
     ]  # fmt: skip

@@ -67,7 +67,7 @@ def test_wrong_expectation_fails(tmp_path: Path, expectation: str) -> None:
         "decisions: [[28, check]]",
         "decisions: [[28.0, check, {rule: turn-timeout, seat: 1, table: t1, turn_id: h1-1}]]",
         "states: [[0, acting], [20, time_bank, 25], [25, buffer], [28, auto_action, null]]",
-        "states: [[0, acting, 20], [20, time_bank], [25, buffer], [28, auto_action, {seat: 1, table: t1}]]",
+        "states: [[0, acting, 20], [20], [25], [28, auto_action, {seat: 1, table: t1}]]",
         "uncovered: []\n    refused: []\n    time_bank_used: [[28, 5]]",
     ],
 )
