@@ -7,8 +7,9 @@ from msgspec import structs
 
 from actors.broker.clock import SystemClock
 from actors.broker.transport import Delivery
-from actors.worker.ticks import AFTER_DEADLINE, TICK_INTERVAL, Ticker, is_tick
+from actors.worker.ticks import AFTER_DEADLINE, Ticker, is_tick
 from statecharts.base.time import MILLISECOND, SECOND
+from statecharts.model.context import TICK_INTERVAL
 from statecharts.model.step import Outage
 from tests.support.clock import SkewedClock, VirtualClock
 
