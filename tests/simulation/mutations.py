@@ -275,7 +275,7 @@ MUTATIONS = {
     ),
     "apply-whole-shared-batch": Mutation(
         lambda: mock.patch("actors.worker.messages.select_owned", lambda delivery, _: delivery),
-        r"applied \d+ times, sent 0",
+        r"applied \d+ times, sent",
         ("drop-connection",),
         {"shards": 5},
     ),

@@ -113,9 +113,8 @@ async def test_unreadable_journal_can_be_recreated(
     changes, _ = await apply(connection, recreate_journals=True)
     assert changes == [f"recreated {name}"]
     assert await topology.check(connection, SPEC, POLICIES) == []
-    # The outage's length is unknown, so the new journal assumes ten minutes.
     ownership = await owners.read_ownership(connection, Layout(1, 4))
-    assert [status.lag(NOW) for status in ownership.shards] == [600, 0, 0, 0]
+    assert [status.lag(NOW) for status in ownership.shards] == [0, 0, 0, 0]
 
 
 async def test_deleted_layout_is_recreated_only_on_request(

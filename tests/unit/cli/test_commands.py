@@ -53,7 +53,7 @@ def test_policy_test_reports_a_mismatch(
     result = invoke("policy", "test", str(file))
     assert result.exit_code == 1
     assert "decisions expected: [[20, 'fold']]" in result.stdout
-    assert "decisions actual:   [[20.0, 'check'" in result.stdout
+    assert "decisions actual:   [[23.0, 'check'" in result.stdout
 
 
 @pytest.mark.parametrize("text", [None, "scenarios: ["])
@@ -73,11 +73,12 @@ def test_simulate_is_deterministic() -> None:
     outputs = [json.loads(line) for line in first.stdout.splitlines()]
     assert [output["type"].split(".", 1)[1] for output in outputs] == [
         "seat.changed.v1",
+        "seat.changed.v1",
         "decision.made.v1",
         "seat.changed.v1",
     ]
-    assert outputs[1]["data"]["deadline"] == "2026-01-01T00:00:20.000000Z"
-    assert outputs[1]["data"]["late_ms"] == 0
+    assert outputs[2]["data"]["deadline"] == "2026-01-01T00:00:23.000000Z"
+    assert outputs[2]["data"]["late_ms"] == 0
 
 
 def test_simulate_continues_after_an_invalid_line() -> None:
@@ -120,7 +121,7 @@ def test_missing_scenario_file() -> None:
 
 def test_simulate_uses_the_recorded_arrival_time() -> None:
     late = json.loads(event("turn.acted", 19, hand_id="h", turn_id="u"))
-    late["arrival"] = "2026-01-01T00:00:21Z"
+    late["arrival"] = "2026-01-01T00:00:24Z"
     in_time = invoke(
         "simulate", stdin=f"{TURN}\n{event('turn.acted', 19, hand_id='h', turn_id='u')}"
     )

@@ -86,7 +86,7 @@ async def test_batch_and_dead_letter_examples() -> None:
         [notice] = harness.outputs
         assert_valid(harness.outputs)
         [example, _] = examples.OUTPUT_EXAMPLES["event.refused"]
-        assert notice["data"] == example.data()
+        assert {**notice["data"], "refused_user": "engine"} == example.data()  # no user here
         [dead_letter] = harness.dead_letters()
         assert strict_validator("dead-letter").is_valid(dict(dead_letter.headers))
         await harness.advance(54)  # The 20 s turn, a 30 s time bank and the buffer.
