@@ -65,6 +65,17 @@
 - name: a refused turn ignores the decision of its namesake
   steps: [[0, state, "", {decision: true}], [0.1, receive, event.refused, {}]]
   ends: [48, fallback, fold]
+- name: a turn that is refused for a misspelt policy gets the default policy's time
+  turn: {policy: dubble}
+  steps: [[0.1, receive, event.refused, {}]]
+  ends: [48, fallback, fold]
+- name: a refused turn keeps the time of its own policy
+  turn: {policy: double}
+  steps: [[0.1, receive, event.refused, {}]]
+  ends: [70, fallback, fold]
+- name: a policy that another worker may know
+  turn: {policy: new}
+  ends: [321.5, fallback, fold]
 - name: repeated pauses
   steps:
     - [10, publish, table.paused, {}]

@@ -147,7 +147,10 @@ export class OpenTurns {
     if (this.#options.shadow || !turn || turn.event.hand_id !== data.hand_id) return;
     if (type === 'decision.made') this.end(turn, decided(data));
     if (type === 'turn.uncovered') turn.reason = 'uncovered';
-    if (type === 'event.refused' && data.refused_id === turn.start?.id) turn.reason = 'refused';
+    if (type === 'event.refused' && data.refused_id === turn.start?.id) {
+      turn.reason = 'refused';
+      turn.allowanceMs = this.#allowanceMs(turn.event, { isRefused: true });
+    }
     if (type === 'seat.changed') turn.announce(data);
     if (type === 'seat.changed' && data.to === 'idle' && data.trigger === 'deadline') {
       // The time is up, and the policy leaves a connected player to the engine.
@@ -217,9 +220,11 @@ export class OpenTurns {
     }
   }
 
-  #allowanceMs({ policy, turn_seconds }) {
-    const name = policy || this.#policies?.default_policy;
-    const known = this.#policies?.allowances.find((allowance) => allowance.policy === name);
+  #allowanceMs({ policy, turn_seconds }, { isRefused } = {}) {
+    const { allowances = [], default_policy } = this.#policies ?? {};
+    const find = (name) => allowances.find((allowance) => allowance.policy === name);
+    // Until the turn is refused, its worker may have a policy that the probed one lacks.
+    const known = find(policy || default_policy) ?? (isRefused && find(default_policy));
     if (!known) return this.#options.allowanceSeconds * 1000;
     return (known.seconds + known.turn_time_factor * turn_seconds) * 1000;
   }

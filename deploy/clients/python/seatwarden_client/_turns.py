@@ -227,6 +227,7 @@ class OpenTurns:
                 turn.announce(event)
             case outputs.EventRefused() if event.refused_id == turn.start_id:
                 turn.reason = "refused"
+                turn.allowance = self._allowance(turn.event, is_refused=True)
         turn.changed.set()
 
     async def _time_out(self, turn: OpenTurn) -> None:
@@ -284,11 +285,15 @@ class OpenTurns:
         log.log(level, "turn %s falls back to %s: %s", event.turn_id, action, turn.reason)
         self.end(turn, Outcome("fallback", action, card, reason=turn.reason))
 
-    def _allowance(self, event: events.TurnStarted) -> float:
+    def _allowance(self, event: events.TurnStarted, *, is_refused: bool = False) -> float:
         if state := self._policies:
-            for known in state.allowances:
-                if known.policy == (event.policy or state.default_policy):
-                    return known.seconds + known.turn_time_factor * event.turn_seconds
+            by_name = {known.policy: known for known in state.allowances}
+            name = event.policy or state.default_policy
+            # Until the turn is refused, its worker may have a policy that the probed one lacks.
+            if is_refused and name not in by_name:
+                name = state.default_policy
+            if known := by_name.get(name):
+                return known.seconds + known.turn_time_factor * event.turn_seconds
         return self._default_allowance
 
     def _all_turns(self) -> list[OpenTurn]:
