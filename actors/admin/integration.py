@@ -335,6 +335,7 @@ def _find_ignored_decisions(traffic: Traffic) -> Iterator[Finding]:
         remedy = (
             f"Consume {topology.backend_queue(Producer.ENGINE, engine)} in one process, apply each"
             " decision and publish `turn.acted` with `by: decision`.\n"
+            "If a client fell back instead, its log shows why it could not reach the service.\n"
             "If the engine's own timers are meant to be in charge, set `shadow` in `turn.started`."
         )
         yield Finding("decisions", Level.WARNING, message, remedy)
