@@ -15,7 +15,7 @@ from actors.broker.topology import EVENTS
 from seatwarden_client import AccessDeniedError, BettingTurn, Engine, Gateway
 from seatwarden_client.events import GatewayReset
 from tests.support.cli import invoke
-from tests.support.clients import open_engine
+from tests.support.clients import open_engine, until
 from tests.support.publishers import BUNDLED
 from tests.support.service import Service
 from tests.system.deployment.broker import VHOST, DeployedBroker
@@ -175,6 +175,24 @@ async def test_client_raises_if_denied_on_start(
     gateway = Gateway(deployed.url("gateway").replace(old, new), source, user_id=user_id)
     with pytest.raises(AccessDeniedError, match=cause):
         await gateway.__aenter__()
+
+
+async def test_client_starts_with_a_warning_if_it_may_not_count_consumers(
+    deployed: DeployedBroker, monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
+) -> None:
+    """RabbitMQ 4.2.6 and 4.3.0 check a passive declaration as they do any other."""
+    declare = aio_pika.Channel.declare_queue
+
+    async def declare_actively(channel: aio_pika.Channel, name: str, **_: object) -> object:
+        return await declare(channel, name)
+
+    monkeypatch.setattr(aio_pika.Channel, "declare_queue", declare_actively)
+    async with Gateway(deployed.url("gateway"), "/gateway/1") as gateway:
+        await until(lambda: "cannot check whether another process" in caplog.text)
+        assert gateway.source == "/gateway/1"
+    for user, source in (("engine", "/gateway/1"), ("gateway", "/gateway/9")):
+        with pytest.raises(AccessDeniedError, match="gateway permissions"):
+            await Gateway(deployed.url(user), source).__aenter__()
 
 
 async def test_forbidden_routing_key_interrupts_the_client(deployed: DeployedBroker) -> None:

@@ -1,7 +1,7 @@
 import { randomUUID } from 'node:crypto';
 import { setMaxListeners } from 'node:events';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { Connection, PREFETCH, SHARING_FIX, permanentError } from './connection.js';
+import { Connection, PREFETCH, SHARING_FIX, UNCHECKED, permanentError } from './connection.js';
 import { ClientError, deferred, withTimeout } from './errors.js';
 import { checkTableId, decode, encode, encodeBatch, setSource } from './messages.js';
 import { groupKey } from './routing.js';
@@ -212,13 +212,16 @@ export class Client {
     }
   }
 
-  /** Report a process that took the source while this one was disconnected. */
+  /** Report another process that uses the source, or that the broker would not reveal one. */
   async #monitorSource() {
+    let wasRefused = false;
     for (let timesShared = 0; !this.#stop.signal.aborted; await this.#sleep(RECOUNT_MS)) {
       if (!this.#connection.isOpen) continue;
       const count = await this.#connection
         .countConsumers(this.source)
         .catch((error) => this.#warn('Counting the consumers failed', error));
+      if (count === null && !wasRefused) this._log('warn', UNCHECKED);
+      wasRefused = count === null;
       timesShared = count > 1 ? timesShared + 1 : 0;
       if (timesShared !== 2) continue;
       const problem = 'Unless a broker node is unreachable, two processes share this source';

@@ -15,6 +15,10 @@ const CHECK_MS = 5000;
 const SOURCE_CHECK = 'source-check';
 export const PREFETCH = 1000;
 export const SHARING_FIX = 'give each process its own source, or pass a list of sources to choose from';
+export const UNCHECKED =
+  'Cannot check whether another process uses this source, because the broker refuses to count its ' +
+  'consumers, as RabbitMQ 4.2.6 and 4.3.0 do. Upgrade the broker. Until then give each process its ' +
+  'own single source: from a list, every process takes the first';
 
 /** Return a ClientError if reconnecting cannot fix an AMQP error, or else undefined. */
 export function permanentError(error, { role, isStarting }) {
@@ -79,11 +83,17 @@ export class Connection {
     this.isOpen = !this.#abort.signal.aborted;
   }
 
+  /** Resolve with null if the broker refuses. Only subscribing shows whether the user may read. */
   async countConsumers(source) {
     const channel = await this.#openChannel();
-    const { consumerCount } = await channel.checkQueue(queueName(this.#options.role, source));
-    await channel.close();
-    return consumerCount;
+    try {
+      const { consumerCount } = await channel.checkQueue(queueName(this.#options.role, source));
+      await channel.close();
+      return consumerCount;
+    } catch (error) {
+      if (error.code === ACCESS_REFUSED) return null;
+      throw error;
+    }
   }
 
   /** Publish once, and resolve when the message is routed and confirmed. */
@@ -192,11 +202,11 @@ export class Connection {
   }
 
   async #subscribeIfFree(source, onDelivery) {
-    while ((await this.countConsumers(source)) === 0) {
+    while (!(await this.countConsumers(source))) {
       const early = [];
       let receive = (...delivery) => early.push(delivery);
       await this.#subscribe(source, (...delivery) => receive(...delivery));
-      if ((await this.countConsumers(source)) <= 1) {
+      if (((await this.countConsumers(source)) ?? 0) <= 1) {
         receive = onDelivery;
         for (const delivery of early) onDelivery(...delivery);
         return true;

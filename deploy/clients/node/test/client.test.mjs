@@ -154,6 +154,16 @@ test('a consumer that receives nothing, as on a lost node, does not keep its sou
   await assert.rejects(startEngine({ url, source, sourceWaitMs: 0 }), { code: 'source-in-use' });
 });
 
+test('a client starts with a warning if the broker refuses to count consumers', async (t) => {
+  // RabbitMQ 4.2.6 and 4.3.0 check a passive declaration as they do any other.
+  t.mock.method(Object.getPrototypeOf(operator), 'checkQueue', operator.assertQueue);
+  const engine = await startEngine();
+  await until(() => logged.some((line) => line.includes('Cannot check whether another process')));
+  assert.equal((await engine.startTurn(turn()).outcome).by, 'decision');
+  await assert.rejects(startEngine({ url: GATEWAY_URL }), { code: 'permission' });
+  await assert.rejects(startEngine({ source: '/engines/new' }), { message: /topology add-engine/ });
+});
+
 test('a client that starts without a broker keeps trying', async () => {
   const proxy = await startProxy(ENGINE_URL);
   proxy.isDown = true;

@@ -34,6 +34,11 @@ RECOUNT_SECONDS = 10
 SHARED_COUNTS = 2
 CHECK_SECONDS = 5
 _SHARING_FIX = "give each process its own source, or pass a list of sources to choose from"
+_UNCHECKED = (
+    "cannot check whether another process uses this source, because the broker refuses to count"
+    " its consumers, as RabbitMQ 4.2.6 and 4.3.0 do. Upgrade the broker. Until then give each"
+    " process its own single source: from a list, every process takes the first"
+)
 
 
 def token(value: str) -> str:
@@ -100,16 +105,18 @@ class Subscription:
             await asyncio.sleep(RETRY_SECONDS)
 
     async def monitor(self, link: Link, source: str) -> None:
-        """Report a process that took the source while this one was disconnected."""
+        """Report another process that uses the source, or that the broker would not reveal one."""
         times_shared = 0
         while not link.failed:
-            await asyncio.sleep(RECOUNT_SECONDS)
             try:
-                is_shared = await self._count_consumers(link, source) > 1
-            except (*CONNECTION_EXCEPTIONS, AccessDeniedError) as error:
+                count = await self._count_consumers(link, source)
+            except CONNECTION_EXCEPTIONS as error:
                 log.info("%s: cannot count the consumers of its queue: %r", source, error)
-                continue
-            times_shared = times_shared + 1 if is_shared else 0
+                count = 0
+            if count is None:
+                log.warning("%s: %s", source, _UNCHECKED)
+                return
+            times_shared = times_shared + 1 if count > 1 else 0
             if times_shared == SHARED_COUNTS:
                 log.error(
                     "%s: its queue has another consumer. Unless a broker node is"
@@ -117,6 +124,7 @@ class Subscription:
                     source,
                     _SHARING_FIX,
                 )
+            await asyncio.sleep(RECOUNT_SECONDS)
 
     async def _take_if_abandoned(self, link: Link, source: str) -> bool:
         """Subscribe if an output reaches a consumer that every working one would outrank."""
@@ -162,7 +170,7 @@ class Subscription:
         if source in self._undeclared:
             async with link.connection.channel() as channel:
                 await self._declare_queue(channel, source)
-        while self.source or await self._count_consumers(link, source) == 0:
+        while self.source or not await self._count_consumers(link, source):
             if await self._subscribe(link, source):
                 return True
             # Two processes subscribed at once, and both may have withdrawn.
@@ -186,7 +194,7 @@ class Subscription:
         queue = await channel.get_queue(queue_name(self._role, source), ensure=False)
         # A lost node keeps its consumers until it times out, so the newest one must outrank them.
         await queue.consume(deliver, arguments={"x-priority": time_ns() // 1_000_000})
-        if not self.source and await self._count_consumers(link, source) > 1:
+        if not self.source and (await self._count_consumers(link, source) or 0) > 1:
             await channel.close()  # This returns the early messages to their owner.
             return False
         channel.close_callbacks.add(lambda _, error: link.fail(error))
@@ -196,15 +204,13 @@ class Subscription:
             receive(message)
         return True
 
-    async def _count_consumers(self, link: Link, source: str) -> int:
+    async def _count_consumers(self, link: Link, source: str) -> int | None:
+        """Return `None` if the broker refuses. Only subscribing shows whether the user may read."""
         try:
             async with link.connection.channel() as channel:
                 queue = await channel.declare_queue(queue_name(self._role, source), passive=True)
-        except ChannelAccessRefused as error:
-            raise AccessDeniedError(
-                f"cannot check that {source} is free: {error}; connect as a broker user with"
-                f" {self._role} permissions, and avoid RabbitMQ 4.2.6 and 4.3.0, which refuse this"
-            ) from error
+        except ChannelAccessRefused:
+            return None
         return queue.declaration_result.consumer_count or 0
 
     async def _declare_queue(self, channel: AbstractChannel, source: str) -> None:
