@@ -15,6 +15,7 @@ from msgspec import structs
 
 from actors.broker.memory import MemoryConsumer
 from actors.broker.memory.queues import Reader
+from actors.broker.slots import SLOTS
 from actors.broker.transport import Delivery, Message
 from actors.worker.journal import Journal
 from actors.worker.journal.records import RECORD
@@ -274,8 +275,12 @@ MUTATIONS = {
         _partial_batch_commit, LOST_EVENT, ("crash-at-step", "drop-connection")
     ),
     "apply-whole-shared-batch": Mutation(
-        lambda: mock.patch("actors.worker.messages.select_owned", lambda delivery, _: delivery),
-        r"applied \d+ times, sent",
+        lambda: mock.patch(
+            "actors.worker.processor.DeliveryProcessor._slots",
+            property(lambda _: range(SLOTS), lambda _self, _slots: None),
+            create=True,
+        ),
+        r"applied \d+ times, sent 0",
         ("drop-connection",),
         {"shards": 5},
     ),
