@@ -289,13 +289,14 @@ async def test_worker_count_and_clock(
     [no_workers] = await check("workers", broker)
     assert no_workers.level is Level.ERROR
     assert "no workers" in no_workers.message
-    async with Service(broker.url, {"SEATWARDEN_SHARDS": "2"}) as service:
+    environment = {"SEATWARDEN_SHARDS": "2", "SEATWARDEN_PUBLISHERS": "engine:turns"}
+    async with Service(broker.url, environment) as service:
         await service.wait_for("ready")
         settings = OPTIONS
         [one_worker] = await check("workers", broker, settings)
         assert one_worker.level is Level.WARNING
         assert "second worker" in one_worker.remedy
-        async with Service(broker.url, {"SEATWARDEN_SHARDS": "2"}) as second:
+        async with Service(broker.url, environment) as second:
             await second.wait_for("ready")
             findings = await run_all_checks(broker, settings)
             assert levels(findings, *findings) == {Level.OK}
