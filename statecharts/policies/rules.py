@@ -1,7 +1,7 @@
 """The actions and rules that decisions carry, and their explanations for players.
 
 Clause labels such as `I.i` refer to adda52's published policy; see `adda52.md`. The explanations
-must hold under every policy, and whoever caused a disconnect.
+must hold under every policy, whatever the cause of a disconnect.
 """
 
 from collections.abc import Mapping
