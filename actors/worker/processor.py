@@ -22,6 +22,7 @@ from actors.shard import operations
 from actors.shard.late_reports import LateReport
 from actors.shard.shadow import Comparison
 from actors.shard.shard import (
+    FAILURE_REASON,
     AuditRecord,
     EventResult,
     GatewayExpired,
@@ -415,9 +416,7 @@ class DeliveryProcessor:
             self._log.warning("publisher_clock_ahead", source=event.source, seconds=seconds)
 
     def _reject_as_failed(self, delivery: Delivery, now: int) -> list[Message]:
-        rejection = EventRejectedError(
-            RejectionCode.FAILED, "the event could not be processed because of an internal error"
-        )
+        rejection = EventRejectedError(RejectionCode.FAILED, FAILURE_REASON)
         return self._reject(delivery, rejection, now)
 
     def _reject(

@@ -321,7 +321,7 @@ def expect_report(tables: list[Table]) -> dict[str, Any]:
 
 
 def check_archive(url: str | Path, scripts: list[Script]) -> tuple[list[str], dict[str, Any]]:
-    """Play and archive turns, check all that is said about them, and return the text and report."""
+    """Play and archive turns, check every statement about them, and return the text and report."""
     tables, texts = [Table(script, f"t{index}") for index, script in enumerate(scripts)], []
     with archived(url, *(table.driver for table in tables)) as db:
         for table in tables:

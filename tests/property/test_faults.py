@@ -390,7 +390,7 @@ def test_fast_clock_starts_a_grace_period_up_to_the_report_wait_early() -> None:
 
 
 def test_wrong_clock_charges_for_the_protection_that_it_grants() -> None:
-    """A disconnect just after the turn cannot be told from one just before it."""
+    """A disconnect just after the turn is indistinguishable from one just before it."""
     play = Play(online(21_000))
     assert action(run(PARTYPOKER, play)) == "fold"
     assert uses_protection(PARTYPOKER, run(PARTYPOKER, play, Step(3000, -10_000)))

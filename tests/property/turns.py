@@ -107,7 +107,7 @@ class Truth:
     recoveries: list[tuple[str, int]] = field(default_factory=list)
     outages: list[tuple[int, int]] = field(default_factory=list)
     deadlines: list[int] = field(default_factory=list)
-    """The deadlines that the engine was told."""
+    """The deadlines that were announced to the engine."""
     has_extra_time: bool = False
     excused_from: int | None = None
     """When the operator became responsible for the time after the turn."""
