@@ -22,7 +22,7 @@ COPY --from=wheel /wheels /wheels
 RUN /opt/seatwarden/bin/pip install --no-cache-dir --no-deps --no-index /wheels/*.whl \
     && /opt/seatwarden/bin/pip check \
     && /opt/seatwarden/bin/pip uninstall --yes pip setuptools \
-    && /opt/seatwarden/bin/python -c "from actors.cli.app import program; program()"
+    && /opt/seatwarden/bin/python -c "from actors.cli.app import build_app; build_app()"
 
 FROM ${PYTHON}
 LABEL org.opencontainers.image.title="seatwarden" \
