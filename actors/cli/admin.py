@@ -42,7 +42,7 @@ from statecharts.base.time import to_rfc3339
 from statecharts.messages.payloads import MAX_STRING_LENGTH, Producer
 
 Sources = Annotated[
-    list[str], typer.Argument(help="The `source` of each one's events.", metavar="SOURCE...")
+    list[str], typer.Argument(help="The `source` of each one's events.", metavar="SOURCE")
 ]
 
 topology_app = typer.Typer(
@@ -210,7 +210,7 @@ def shards(amqp_url: AmqpOption = None, *, as_json: JsonOption = False) -> None:
 
 
 def reshard(
-    shards: Annotated[int, typer.Argument(min=1, max=256, help="New number of shards.")],
+    shards: Annotated[int, typer.Argument(metavar="N", min=1, max=256, help="The shard count.")],
     amqp_url: AmqpOption = None,
 ) -> None:
     """Change the number of shards.

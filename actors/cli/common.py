@@ -3,13 +3,14 @@
 import getpass
 import math
 import os
+import re
 from contextlib import suppress
 from pathlib import Path
 from typing import Annotated, Any, NoReturn
 
 import typer
 from pydantic import ValidationError
-from typer.core import TyperGroup
+from typer.core import TyperArgument, TyperGroup
 
 from actors.shard.operations import MAX_TEXT_LENGTH, Attribution
 from statecharts.base.time import from_rfc3339
@@ -54,6 +55,8 @@ _MESSAGES = {
 }
 """Replacements for pydantic's messages, by error type."""
 _PYDANTIC_PREFIX = "Value error, "
+_VALUE_NAMES = {"bool": "", "str": "TEXT", "int": "N", "float": "NUMBER"}
+"""What `--help` shows in place of a Python type."""
 
 
 def exit_with_error(message: str, status: int = EXIT_USAGE) -> NoReturn:
@@ -96,7 +99,12 @@ def parse_time(option: str, value: str | None) -> int | None:
 
 
 class CommandGroup(TyperGroup):
-    """The top-level command group, which simplifies pydantic's messages about invalid arguments."""
+    """The top-level command group, which keeps Python's terms out of help and error messages."""
+
+    def parse_args(self, ctx: Any, args: list[str]) -> list[str]:  # noqa: ANN401 - as below
+        """Parse the command line, which may ask for the help of any command."""
+        _name_values(self, ctx)
+        return super().parse_args(ctx, args)
 
     def invoke(self, ctx: Any) -> Any:  # noqa: ANN401 - typer's context type is private
         """Run the requested command, rewording any `BadParameter` error that it raises."""
@@ -106,6 +114,16 @@ class CommandGroup(TyperGroup):
             if isinstance(error.__cause__, ValidationError):
                 error.message = _simplify_message(error.message, error.__cause__)
             raise
+
+
+def _name_values(command: Any, ctx: Any) -> None:  # noqa: ANN401 - typer's types are private
+    """Replace the types in the help of a command and its subcommands, such as `<list[str]>`."""
+    for param in command.get_params(ctx):
+        type_ = re.sub(r"^<(list\[)?|( range|\])?>$", "", param.display_type(ctx))
+        name = "" if isinstance(param, TyperArgument) else _VALUE_NAMES.get(type_, type_)
+        param.display_type = lambda _, name=name: name
+    for subcommand in getattr(command, "commands", {}).values():
+        _name_values(subcommand, ctx)
 
 
 def _simplify_message(message: str, error: ValidationError) -> str:

@@ -132,7 +132,7 @@ class ConsoleSettings(BaseSettings):
 def console(
     address: Annotated[
         str | None,
-        typer.Option("--listen", help=f"The host:port to listen on. Default: {DEFAULT_ADDRESS}."),
+        typer.Option("--listen", metavar="HOST:PORT", help=f"Default: {DEFAULT_ADDRESS}."),
     ] = None,
     amqp_url: AmqpOption = None,
     archive_url: ArchiveOption = None,

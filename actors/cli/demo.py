@@ -46,11 +46,13 @@ def demo(
     ] = None,
     amqp: Annotated[
         str | None,
-        typer.Option(help="Play in real time against running workers at this AMQP URL."),
+        typer.Option(metavar="URL", help="Play in real time against the workers on this broker."),
     ] = None,
     hands: Annotated[
         list[Path] | None,
-        typer.Option(help="Poker Hand History (PHH) file to play. May be repeated."),
+        typer.Option(
+            metavar="FILE", help="Poker Hand History (PHH) file to play. May be repeated."
+        ),
     ] = None,
     every_turn: Annotated[
         bool,
@@ -60,7 +62,7 @@ def demo(
     ] = False,
     record: Annotated[
         typer.FileBinaryWrite | None,
-        typer.Option(lazy=False, help="Save the events to this file, for `seatwarden simulate`."),
+        typer.Option(metavar="FILE", lazy=False, help="Save the events for `seatwarden simulate`."),
     ] = None,
     console: Annotated[
         bool,

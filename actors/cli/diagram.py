@@ -43,9 +43,7 @@ def diagram(
     *,
     policy: Annotated[
         str | None,
-        typer.Option(
-            metavar="NAME|FILE", help="The policy to draw.", show_default=policies.DEFAULT
-        ),
+        typer.Option(metavar="NAME|FILE", help=f"The policy to draw. Default: {policies.DEFAULT}."),
     ] = None,
     everything: Annotated[
         bool,
@@ -65,12 +63,12 @@ def diagram(
         Format | None,
         typer.Option(
             "--format",
-            help="The output format. svg and png need Graphviz.",
-            show_default="the suffix of --output, or mermaid",
+            help="Default: the suffix of --output, or mermaid. svg and png need Graphviz.",
         ),
     ] = None,
     output: Annotated[
-        Path | None, typer.Option("--output", "-o", help="Write to this file instead of stdout.")
+        Path | None,
+        typer.Option("--output", "-o", metavar="FILE", help="Default: standard output."),
     ] = None,
     check: Annotated[
         bool, typer.Option("--check", help="Check that the bundled diagram and table are current.")

@@ -15,7 +15,7 @@ from statecharts.messages.payloads import EVENT_TYPES, full_type
 def schema(
     type_: Annotated[
         str | None,
-        typer.Argument(metavar="[TYPE]", help="A message type, such as turn.started."),
+        typer.Argument(metavar="TYPE", help="A message type, such as turn.started."),
     ] = None,
     *,
     asyncapi: Annotated[

@@ -62,7 +62,7 @@ def simulate(
 
 def run_scenarios(
     files: Annotated[
-        list[Path], typer.Argument(metavar="FILE...", help="Scenario files.", readable=False)
+        list[Path], typer.Argument(metavar="FILE", help="Scenario files.", readable=False)
     ],
     folder: PolicyDirectoryOption = None,
 ) -> None:

@@ -7,10 +7,13 @@ import re
 import signal
 import subprocess
 import sys
+from collections.abc import Iterator
 from pathlib import Path
 from typing import IO
 
 import pytest
+from typer.core import TyperGroup
+from typer.main import get_command
 from typer.testing import CliRunner
 
 from actors.cli.app import HELP_SECTIONS
@@ -134,3 +137,17 @@ def test_help_groups_commands_by_audience() -> None:
     listed = re.findall(r"^╭─ (.+?) ─|^│ ([a-z][a-z-]*)", output, re.MULTILINE)
     expected = [entry for heading, names in HELP_SECTIONS.items() for entry in (heading, *names)]
     assert [heading or name for heading, name in listed] == ["Options", *expected]
+
+
+def command_lines(command: object, *path: str) -> Iterator[tuple[str, ...]]:
+    yield path
+    if isinstance(command, TyperGroup):
+        for name, child in command.commands.items():
+            yield from command_lines(child, *path, name)
+
+
+@pytest.mark.parametrize("path", [*command_lines(get_command(app))], ids=" ".join)
+def test_help_names_no_python_types(path: tuple[str, ...]) -> None:
+    output = invoke(*path, "--help", COLUMNS="200").stdout
+    assert "--help" in output
+    assert re.findall(r"<[A-Za-z][^>=]*>|\[default: \(", output) == []
