@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import asyncio
-import logging
 import socket
 from collections.abc import AsyncIterator, Sequence
 from contextlib import asynccontextmanager
@@ -59,7 +57,6 @@ async def serve_console(
     app = create_app(api.routes(), Authenticator(access, log))
     host, port = listener.getsockname()[:2]
     log.info("console_listening", host=host, port=port)
-    logging.getLogger("hypercorn").addFilter(_is_not_cancellation)
     async with serve_app(
         listener, app, log, "console", (monitor.run(),), response_seconds=STREAM_SECONDS
     ):
@@ -86,11 +83,6 @@ def create_app(api_routes: Sequence[Route], authenticator: Authenticator) -> ASG
     )
     # Wrapped from outside, so that responses to unhandled exceptions get the headers too.
     return SecurityMiddleware(app, authenticator)
-
-
-def _is_not_cancellation(record: logging.LogRecord) -> bool:
-    """Drop the traceback of a request that is cancelled at shutdown."""
-    return not (record.exc_info and isinstance(record.exc_info[1], asyncio.CancelledError))
 
 
 def _file_route(path: str, file: Path, headers: dict[str, str] | None = None) -> Route:

@@ -11,6 +11,7 @@ import socket
 from collections import Counter
 from collections.abc import AsyncIterator, Callable, Coroutine
 from contextlib import AbstractAsyncContextManager, asynccontextmanager
+from contextvars import ContextVar
 from importlib.metadata import version
 from typing import Any, cast
 
@@ -27,7 +28,7 @@ from starlette.applications import Starlette
 from starlette.requests import Request
 from starlette.responses import JSONResponse, PlainTextResponse, Response
 from starlette.routing import Route
-from starlette.types import ASGIApp
+from starlette.types import ASGIApp, Receive, Scope, Send
 from structlog.typing import FilteringBoundLogger
 
 from actors.broker.transport import TransportError
@@ -46,6 +47,21 @@ BACKLOG_RETRY_SECONDS = 1.0
 BACKLOG_EXPIRY_SECONDS = 60.0
 LOOP_LAG_POLL_SECONDS = 0.25
 _NO_CACHE = {"cache-control": "no-store"}
+_first_request: ContextVar[asyncio.TimerHandle] = ContextVar("first_request")
+"""The timer that closes the current HTTP/2 connection unless a request arrives."""
+
+
+class _Config(Config):
+    """Limits the wait for the first request of an HTTP/2 connection, which Hypercorn does not.
+
+    It has no hook for new connections, but reads this setting in each one that turns to HTTP/2.
+    """
+
+    @property
+    def h2_max_concurrent_streams(self) -> int:  # type: ignore[override]
+        if connection := asyncio.current_task():
+            _first_request.set(connection.get_loop().call_later(REQUEST_SECONDS, connection.cancel))
+        return Config.h2_max_concurrent_streams
 
 
 @asynccontextmanager
@@ -69,7 +85,7 @@ async def serve_app(
         response_seconds: How much longer than `REQUEST_SECONDS` a client may be silent, as it is
             while it receives a long response.
     """
-    config = Config()
+    config = _Config()
     config.bind = [f"fd://{os.dup(listener.fileno())}"]
     config.errorlog = logging.getLogger("hypercorn")
     config.errorlog.setLevel(logging.ERROR)  # Any client could fill the log with warnings.
@@ -77,14 +93,21 @@ async def serve_app(
     config.keep_alive_timeout = REQUEST_SECONDS
     config.read_timeout = math.ceil(REQUEST_SECONDS + response_seconds)
     config.graceful_timeout = SHUTDOWN_SECONDS
+    for library in ("asyncio", "hypercorn"):
+        logging.getLogger(library).addFilter(_is_not_cancellation)
     stop = asyncio.Event()
+
+    async def handle(scope: Scope, receive: Receive, send: Send) -> None:
+        if timer := _first_request.get(None):
+            timer.cancel()
+        await app(scope, receive, send)
 
     def log_failure(task: asyncio.Task[None]) -> None:
         if not task.cancelled() and (error := task.exception()) is not None:
             log.error("http_task_failed", server=name, exc_info=error)
 
     server_task = asyncio.create_task(
-        serve(cast("Framework", app), config, shutdown_trigger=stop.wait)
+        serve(cast("Framework", handle), config, shutdown_trigger=stop.wait)
     )
     tasks = [asyncio.create_task(coroutine) for coroutine in background]
     for task in (server_task, *tasks):
@@ -99,6 +122,11 @@ async def serve_app(
         server_task.cancel()
         await asyncio.wait([server_task, *tasks])
         listener.close()
+
+
+def _is_not_cancellation(record: logging.LogRecord) -> bool:
+    """Drop the traceback of a connection or request that was cancelled, as at shutdown."""
+    return not (record.exc_info and isinstance(record.exc_info[1], asyncio.CancelledError))
 
 
 def serve_probes(

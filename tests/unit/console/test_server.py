@@ -1,10 +1,12 @@
 """The console on a real socket."""
 
 import asyncio
-from contextlib import closing
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager, closing
 
 import pytest
 import structlog
+from h2.connection import H2Connection
 
 from actors import policy as policies
 from actors.broker.clock import SystemClock
@@ -15,27 +17,55 @@ from actors.worker.telemetry.endpoint import listen
 from tests.support.console.client import TOKEN
 
 SIGN_IN = "POST /sign-in HTTP/1.1\r\nhost: {host}\r\norigin: http://{host}\r\n"
+HTTP2_PREFACE = "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"
 
 
-@pytest.mark.parametrize(
-    ("request_start", "expected"),
-    [
-        pytest.param(SIGN_IN, b"", id="headers"),
-        pytest.param(
-            f"{SIGN_IN}content-length: 99\r\n\r\ntoken=", b"incomplete-request", id="body"
-        ),
-    ],
-)
-async def test_incomplete_request_times_out(
-    request_start: str, expected: bytes, monkeypatch: pytest.MonkeyPatch
-) -> None:
+@asynccontextmanager
+async def connect(
+    monkeypatch: pytest.MonkeyPatch,
+) -> AsyncIterator[tuple[asyncio.StreamReader, asyncio.StreamWriter, str]]:
+    """Start a console with a short request timeout. Yield a connection and the host's name."""
     monkeypatch.setattr("actors.worker.health.REQUEST_SECONDS", 2)
-    monkeypatch.setattr("actors.console.errors.BODY_SECONDS", 0.2)
     listener, log = listen(LOCALHOST, 0), structlog.wrap_logger(structlog.ReturnLogger())
     port, access = listener.getsockname()[1], Access(LOCALHOST, TOKEN)
     loaded = policies.load_bundled()
     async with serve_console(listener, access, None, None, loaded, SystemClock(), log):
         reader, writer = await asyncio.open_connection(LOCALHOST, port)
         with closing(writer):
-            writer.write(request_start.format(host=f"{LOCALHOST}:{port}").encode())
-            assert expected in await asyncio.wait_for(reader.read(), 30)
+            yield reader, writer, f"{LOCALHOST}:{port}"
+
+
+@pytest.mark.parametrize(
+    ("request_start", "expected"),
+    [
+        pytest.param(SIGN_IN, b"", id="headers"),
+        pytest.param(HTTP2_PREFACE, b"", id="http-2"),
+        pytest.param(
+            f"{SIGN_IN}content-length: 99\r\n\r\ntoken=", b"incomplete-request", id="body"
+        ),
+    ],
+)
+async def test_incomplete_request_times_out(
+    request_start: str,
+    expected: bytes,
+    monkeypatch: pytest.MonkeyPatch,
+    caplog: pytest.LogCaptureFixture,
+) -> None:
+    monkeypatch.setattr("actors.console.errors.BODY_SECONDS", 0.2)
+    async with connect(monkeypatch) as (reader, writer, host):
+        writer.write(request_start.format(host=host).encode())
+        assert expected in await asyncio.wait_for(reader.read(), 30)
+    assert caplog.records == []
+
+
+async def test_http2_stream_outlasts_the_request_timeout(monkeypatch: pytest.MonkeyPatch) -> None:
+    async with connect(monkeypatch) as (reader, writer, host), asyncio.timeout(60):
+        client = H2Connection()
+        client.initiate_connection()
+        target = {":method": "GET", ":scheme": "http", ":authority": host, ":path": "/api/live"}
+        client.send_headers(
+            1, [*target.items(), ("authorization", f"Bearer {TOKEN}")], end_stream=True
+        )
+        writer.write(client.data_to_send())
+        for _second in range(4):
+            await reader.readuntil(b"event: overview")

@@ -143,6 +143,9 @@ async def test_bad_requests_are_rejected_without_logging(caplog: pytest.LogCaptu
             b"GET /live HTTP/1.1\r\nhost: a\r\ncontent-length: 9999\r\n\r\n", b"x", id="body"
         ),
         pytest.param(b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n", b"", id="http-2"),
+        pytest.param(
+            b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n", b"\0\0\0\4" + bytes(5), id="http-2-settings"
+        ),
     ],
 )
 async def test_incomplete_request_times_out(
