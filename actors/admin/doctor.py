@@ -276,18 +276,17 @@ async def check_topology(connection: Connection, context: CheckContext) -> list[
     active = await layout.find(connection)
     if active is None:
         return [await _diagnose_missing_layout(connection)]
-    options = context.options
     findings = [
         Finding("topology", Level.ERROR, line, _topology_remedy(line))
-        for line in await topology.differences(connection, active, options.audit)
+        for line in await topology.differences(connection, active, context.options.audit)
     ]
-    if active.shards != options.shards:
+    if context.shards not in (None, active.shards):
         message = (
             f"the broker has {pluralize(active.shards, 'shard')}"
-            f" but SEATWARDEN_SHARDS is {options.shards}"
+            f" but SEATWARDEN_SHARDS is {context.shards}"
         )
         remedy = (
-            f"Set SEATWARDEN_SHARDS={active.shards} or run `seatwarden reshard {options.shards}`."
+            f"Set SEATWARDEN_SHARDS={active.shards} or run `seatwarden reshard {context.shards}`."
         )
         findings.append(Finding("topology", Level.WARNING, message, remedy))
     return findings or [Finding("topology", Level.OK, topology.describe_layout(active))]

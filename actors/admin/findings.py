@@ -43,6 +43,8 @@ class CheckContext(NamedTuple):
     clock: Clock
     timeout: float = TIMEOUT_SECONDS
     """The seconds allowed for all checks together."""
+    shards: int | None = None
+    """SEATWARDEN_SHARDS, if it is set. Its default says nothing about an existing broker."""
 
     def lookback_start(self) -> int:
         """Return the start of the period to check, in microseconds since the Unix epoch."""

@@ -43,6 +43,8 @@ MIN_OCCURRENCES = 3
 """Fewer occurrences may be no more than delayed or reordered events."""
 MAX_DELAY = 2 * SECOND
 """Two things that happen within this time of each other may have crossed in transit."""
+MIN_STORM_TABLES = 4
+"""With fewer tables, no threshold could tell a storm from a single disconnect."""
 _REFUSAL = full_type(EventRefused.name)
 _BACKDATED = (Trigger.PLAYER_DISCONNECTED, Trigger.GATEWAY_EXPIRED, Trigger.TABLE_PAUSED)
 """Events whose time may be backdated, and so says nothing about a clock."""
@@ -375,7 +377,7 @@ def _find_skewed_clocks(traffic: Traffic) -> Iterator[Finding]:
 def _find_unreachable_storms(traffic: Traffic, default: Policy) -> Iterator[Finding]:
     largest = max(traffic.tables, default=0)
     for policy in traffic.policies.values() or [default]:
-        if 0 < largest < (threshold := policy.storm.at_least_players):
+        if MIN_STORM_TABLES <= largest < (threshold := policy.storm.at_least_players):
             message = (
                 f"under {policy.name}, a disconnect storm needs {threshold} players with an open"
                 f" turn in one shard,\nbut the busiest shard has {pluralize(largest, 'table')},"

@@ -32,7 +32,7 @@ from actors.cli.connection import (
     run_on_broker,
     run_or_exit,
 )
-from actors.cli.settings import SettingsError, describe_unknown_variables, load_settings
+from actors.cli.settings import Settings, SettingsError, describe_unknown_variables, load_settings
 from actors.policy import PolicyError
 from actors.worker import layout
 from actors.worker.permissions import PERMISSIONS
@@ -40,6 +40,7 @@ from actors.worker.telemetry.logs import create_logger
 from statecharts.base.formatting import escape_unprintable
 from statecharts.base.time import to_rfc3339
 from statecharts.messages.payloads import MAX_STRING_LENGTH, Producer
+from statecharts.policies.policy import Policies
 
 Sources = Annotated[
     list[str], typer.Argument(help="The `source` of each one's events.", metavar="SOURCE")
@@ -266,6 +267,11 @@ def doctor(
         raise typer.Exit(status or EXIT_FAILURE)
 
 
+def _check_context(settings: Settings, loaded: Policies, timeout: float) -> CheckContext:
+    shards = settings.shards if "shards" in settings.model_fields_set else None
+    return CheckContext(settings.options, loaded, SystemClock(), timeout, shards)
+
+
 def _format_finding(finding: Finding) -> str:
     """Format a finding and its remedy. Lines are not wrapped, so commands can be copied."""
     prefix = f"{finding.level:<8} {finding.check:<14} "
@@ -299,7 +305,7 @@ def _run_checks(amqp_url: str | None, timeout: float, report: Callable[[Finding]
         report(Finding("policies", Level.ERROR, str(error), remedy))
         # The broker checks can still run, because journals embed the policies they use.
         loaded_policies, status = policies.load_bundled(), EXIT_USAGE
-    context = CheckContext(settings.options, loaded_policies, SystemClock(), timeout)
+    context = _check_context(settings, loaded_policies, timeout)
 
     async def check_broker() -> None:
         async for finding in run_checks(create_node_transports(settings), context):

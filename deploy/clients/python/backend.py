@@ -2,7 +2,7 @@
 
 The game is heads-up: each seat in turn may call or fold, and there is no showdown. A player
 connects over TCP and sends the line `TABLE SEAT`, then `call` or `fold`, and `pong` after each
-`ping`. A real server would authenticate the player.
+`ping`. An empty seat always calls. A real server would authenticate the player.
 """
 
 import os
@@ -29,16 +29,21 @@ class Table:
         self.id = table_id
         self.engine = engine
         self.players: set[Player] = set()
+        self.taken: set[int] = set()
+        self.has_player = threading.Event()
         self.turn: sync.Turn | None = None
 
     def run(self) -> None:
         """Play hands until the server stops."""
         with suppress(ClientClosedError):
             self.engine.recover(self.id)  # Cancels any turn that an earlier process left open.
+            self.has_player.wait()
             for button in count():
                 hand_id, bets = uuid4().hex, [BIG_BLIND // 2, BIG_BLIND]
                 for position in (0, 1):
-                    if self.play_turn(hand_id, (button + position) % 2, bets, position) == "fold":
+                    seat = (button + position) % 2
+                    action = seat in self.taken and self.play_turn(hand_id, seat, bets, position)
+                    if action == "fold":
                         break
                     bets[position] = BIG_BLIND
                 self.engine.publish(HandEnded(table_id=self.id, hand_id=hand_id))
@@ -86,6 +91,8 @@ class Player:
         """Pass on the player's pongs and actions until the socket closes."""
         with gateway.watch(f"{table.id}-{seat}", ping=lambda: self.send("ping")) as session:
             session.join(table.id, seat)
+            table.taken.add(seat)  # Only now, so that the first turn has a session.
+            table.has_player.set()
             for line in self.lines:
                 turn = table.turn
                 if line == "pong":

@@ -56,7 +56,12 @@ class FakeVersionTransport(RabbitTransport):
 
 
 async def run_all_checks(
-    broker: Broker | str, settings: Options = OPTIONS, *, ahead: float = 0, version: str = ""
+    broker: Broker | str,
+    settings: Options = OPTIONS,
+    *,
+    ahead: float = 0,
+    version: str = "",
+    shards: int | None = None,
 ) -> dict[str, list[Finding]]:
     """Run the checks and return the findings by check name."""
     transport = RabbitTransport(broker if isinstance(broker, str) else broker.url)
@@ -64,9 +69,8 @@ async def run_all_checks(
         transport = FakeVersionTransport(broker.url)
         transport.version = version
     by_check: dict[str, list[Finding]] = {}
-    async for finding in run_checks(
-        {"node": transport}, CheckContext(settings, policies.load_bundled(), SkewedClock(ahead), 60)
-    ):
+    context = CheckContext(settings, policies.load_bundled(), SkewedClock(ahead), 60, shards)
+    async for finding in run_checks({"node": transport}, context):
         by_check.setdefault(finding.check, []).append(finding)
     return by_check
 
@@ -201,7 +205,9 @@ async def test_altered_topology(broker: Broker) -> None:
 
 async def test_shard_count_mismatch_is_a_warning(broker: Broker) -> None:
     await create_topology(broker)
-    [warning] = await check("topology", broker, Options(shards=8))
+    [finding] = await check("topology", broker, Options(shards=8))
+    assert finding.level is Level.OK, "the default count is not a mismatch"
+    [warning] = await check("topology", broker, shards=8)
     assert warning.level is Level.WARNING
     assert "SEATWARDEN_SHARDS=2" in warning.remedy
 

@@ -1,6 +1,7 @@
 """The guide's threaded backend, with threads, with gevent and with forked workers."""
 
 import asyncio
+import json
 import os
 import re
 import signal
@@ -13,6 +14,7 @@ from urllib.parse import urlsplit
 import pytest
 
 from seatwarden_client.testing import Seatwarden
+from tests.support.cli import invoke
 from tests.support.clients import CLIENTS
 from tests.support.rabbitmq.proxy import Proxy
 
@@ -84,7 +86,7 @@ async def seated(port: int, table_id: str) -> AsyncIterator[Bot]:
 async def test_tables_keep_playing(server: str, seatwarden: Seatwarden) -> None:
     async def act(port: int, table_id: str) -> None:
         async with seated(port, table_id) as bot:
-            bot.writer.write(b"call\ncall\n")
+            bot.writer.write(b"call\n")
             assert (await bot.next("end")).endswith("call player")
             assert (await bot.next("end")).endswith("check decision")
 
@@ -117,3 +119,19 @@ async def test_tables_keep_playing(server: str, seatwarden: Seatwarden) -> None:
             )
             await proxy.refuse()
             await fall_back(min(ports.values()), "outage")
+
+
+async def test_doctor_finds_no_mistake_in_the_guide(seatwarden: Seatwarden) -> None:
+    async with (
+        asyncio.timeout(180),
+        running("threads", seatwarden.amqp_url) as ports,
+        seated(min(ports.values()), "t1") as bot,
+    ):
+        for _ in range(2):
+            await bot.next("end", pong=False)
+        arguments = "doctor", "--json", "--timeout=120", "--amqp", seatwarden.amqp_url
+        result = await asyncio.to_thread(invoke, *arguments)
+    findings = json.loads(result.stdout)["findings"]
+    # These are true of a single worker with shortened durations.
+    expected = {"workers", "publishers", "policy usage"}
+    assert {finding["check"] for finding in findings if finding["level"] != "ok"} == expected
