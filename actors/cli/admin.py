@@ -16,7 +16,7 @@ from actors.admin import owners, topology
 from actors.admin.doctor import run_checks
 from actors.admin.findings import TIMEOUT_SECONDS, CheckContext, Finding, Level
 from actors.admin.formatting import pluralize
-from actors.admin.resharding import Resharder, ReshardError
+from actors.admin.resharding import Resharder
 from actors.admin.topology import TopologySpec
 from actors.broker.clock import SystemClock
 from actors.broker.topology import Layout
@@ -28,9 +28,7 @@ from actors.cli.connection import (
     create_node_transports,
     create_transport,
     require_policies,
-    require_settings,
     run_on_broker,
-    run_or_exit,
 )
 from actors.cli.settings import Settings, SettingsError, describe_unknown_variables, load_settings
 from actors.policy import PolicyError
@@ -54,7 +52,7 @@ topology_app = typer.Typer(
 @topology_app.command()
 def show(amqp_url: AmqpOption = None) -> None:
     """List the exchanges, queues and streams that the service needs."""
-    settings = require_settings(amqp_url)
+    settings = load_settings(amqp_url)
     active = run_on_broker(settings, layout.find)
     if active is None:
         if orphan := run_on_broker(settings, topology.find_orphaned_queue):
@@ -79,7 +77,7 @@ def apply(
     yes: YesOption = False,
 ) -> None:
     """Create whatever is missing. Safe to run repeatedly."""
-    settings = require_settings(amqp_url)
+    settings = load_settings(amqp_url)
     spec = TopologySpec(settings.shards, settings.audit)
     loaded_policies = require_policies(settings)
     now = SystemClock().now()
@@ -121,7 +119,7 @@ def check(amqp_url: AmqpOption = None) -> None:
 
     Exit status: 0 no problems, 1 problems found, 2 invalid settings.
     """
-    settings = require_settings(amqp_url)
+    settings = load_settings(amqp_url)
     spec = TopologySpec(settings.shards, settings.audit)
     loaded_policies = require_policies(settings)
     differences = run_on_broker(
@@ -148,17 +146,16 @@ def add_gateway(sources: Sources, amqp_url: AmqpOption = None) -> None:
 
 def _add_backends(role: Producer, sources: list[str], amqp_url: str | None) -> None:
     if not all(0 < len(source) <= MAX_STRING_LENGTH and source.isprintable() for source in sources):
-        exit_with_error(f"a source needs 1 to {MAX_STRING_LENGTH} printable characters", EXIT_USAGE)
+        exit_with_error(f"a source needs 1 to {MAX_STRING_LENGTH} printable characters")
 
-    settings = require_settings(amqp_url)
+    settings = load_settings(amqp_url)
     if publishers := settings.options.publishers:
         needed = PERMISSIONS[role]
         for source in sources:
             if needed not in publishers.permissions_of(publishers.owner_of(source)):
                 exit_with_error(
                     f"no user with the permission {needed} owns the source {source};"
-                    " name it /USER/NAME, or check the prefixes in SEATWARDEN_PUBLISHERS",
-                    EXIT_USAGE,
+                    " name it /USER/NAME, or check the prefixes in SEATWARDEN_PUBLISHERS"
                 )
 
     async def add(connection: Connection) -> None:
@@ -177,7 +174,7 @@ def shards(amqp_url: AmqpOption = None, *, as_json: JsonOption = False) -> None:
 
     Lag is the time since the shard last made progress, normally under 2 seconds.
     """
-    settings = require_settings(amqp_url)
+    settings = load_settings(amqp_url)
     ownership = run_on_broker(settings, _read_ownership)
     now = SystemClock().now()
     rows = [
@@ -218,12 +215,12 @@ def reshard(
 
     Stop all workers, engines and gateways first. Open turns and queued events are preserved.
     """
-    settings = require_settings(amqp_url)
+    settings = load_settings(amqp_url)
     loaded_policies = require_policies(settings)
     log = create_logger(settings.log_format, settings.log_level)
     transport = create_transport(settings)
     resharder = Resharder(transport, loaded_policies, SystemClock(), settings.options, log)
-    new = run_or_exit(resharder.run(shards), expected_errors=(ReshardError,))
+    new = asyncio.run(resharder.run(shards))
     typer.echo(
         f"resharded to {topology.describe_layout(new)};"
         f" set SEATWARDEN_SHARDS={new.shards} and start the workers"

@@ -9,7 +9,7 @@ import re
 import signal
 import sys
 from collections.abc import Iterator
-from contextlib import AsyncExitStack, contextmanager, suppress
+from contextlib import AbstractContextManager, AsyncExitStack, contextmanager, suppress
 from dataclasses import asdict
 from pathlib import Path
 from typing import Annotated
@@ -48,12 +48,10 @@ from actors.cli.connection import (
     AmqpOption,
     JsonOption,
     create_transport,
-    require_settings,
-    run_or_exit,
 )
 from actors.cli.run import ReadyFile, require_service_settings
-from actors.cli.settings import Settings
-from actors.worker.telemetry.endpoint import ListenError, listen, parse_address
+from actors.cli.settings import Settings, load_settings
+from actors.worker.telemetry.endpoint import listen, parse_address
 from actors.worker.telemetry.logs import create_logger
 from statecharts.base.digests import digest128
 from statecharts.base.formatting import escape_unprintable
@@ -93,21 +91,16 @@ UntilOption = Annotated[
 archive_app = typer.Typer(help="Keep audit records in a database.", no_args_is_help=True)
 
 
-@contextmanager
-def require_archive(url: str | None, *, writable: bool = False) -> Iterator[Archive]:
-    """Open the configured archive. Exit with status 2 on any `ArchiveError` in the context."""
-    url = require_settings(archive_url=url).archive_url or DEFAULT_ARCHIVE
-    try:
-        with open_archive(url, writable=writable) as archive:
-            yield archive
-    except ArchiveError as error:
-        exit_with_error(str(error))
+def require_archive(url: str | None, *, writable: bool = False) -> AbstractContextManager[Archive]:
+    """Open the archive at `url`, or else the configured one."""
+    url = load_settings(archive_url=url).archive_url or DEFAULT_ARCHIVE
+    return open_archive(url, writable=writable)
 
 
 @contextmanager
 def read_archive(url: str | None, amqp_url: str | None) -> Iterator[sa.Connection]:
     """Provide a read-only transaction on the archive or, without one, on an updated local one."""
-    settings = require_settings(amqp_url, archive_url=url)
+    settings = load_settings(amqp_url, archive_url=url)
     if not url and not amqp_url:
         url = settings.archive_url
         if not url and Path(DEFAULT_ARCHIVE).exists():
@@ -235,12 +228,11 @@ def run(
     Creates or upgrades the tables, and retries while the broker or the database is unavailable.
     """
     settings = require_service_settings(amqp_url, archive_url=url)
-    try:
-        with Archive(settings.archive_url or DEFAULT_ARCHIVE, writable=True) as archive:
-            service = _serve(archive, settings, once=once, new_broker=new_broker)
-            run_or_exit(service, expected_errors=(ArchiveError, ListenError))
-    except ArchiveError as error:
-        exit_with_error(str(error))
+    with Archive(settings.archive_url or DEFAULT_ARCHIVE, writable=True) as archive:
+        try:
+            asyncio.run(_serve(archive, settings, once=once, new_broker=new_broker))
+        except ArchiveError as error:
+            exit_with_error(str(error), EXIT_FAILURE)
 
 
 async def _serve(archive: Archive, settings: Settings, *, once: bool, new_broker: bool) -> None:

@@ -1,17 +1,17 @@
-"""Settings, policies and broker access for commands, with errors turned into exit statuses."""
+"""Settings, policies and broker access for commands."""
 
 import asyncio
-from collections.abc import Awaitable, Callable, Coroutine, Mapping
-from typing import Annotated, Any, TypeVar
+from collections.abc import Awaitable, Callable, Mapping
+from typing import Annotated, TypeVar
 
 import typer
 
 from actors import policy as policies
-from actors.admin.connection import BROKER_ERRORS, with_connection
+from actors.admin.connection import with_connection
 from actors.broker.failover import NodeCheck, check_confirms, with_failover
 from actors.broker.transport import Connection, Transport
-from actors.cli.common import EXIT_FAILURE, exit_with_error
-from actors.cli.settings import Settings, SettingsError, load_settings
+from actors.cli.common import exit_with_error
+from actors.cli.settings import Settings
 from actors.policy import PolicyError
 from statecharts.policies.policy import Policies
 
@@ -24,14 +24,6 @@ AmqpOption = Annotated[
     ),
 ]
 JsonOption = Annotated[bool, typer.Option("--json", help="Print JSON.")]
-
-
-def require_settings(amqp_url: str | None = None, **flags: object) -> Settings:
-    """Return the settings with command-line overrides, or exit if they are invalid."""
-    try:
-        return load_settings(amqp_url=amqp_url, **flags)
-    except SettingsError as error:
-        exit_with_error(str(error))
 
 
 def require_policies(settings: Settings) -> Policies:
@@ -56,24 +48,6 @@ def create_transport(
     return with_failover(create_node_transports(settings, name), check)
 
 
-def run_on_broker(
-    settings: Settings,
-    operation: Callable[[Connection], Awaitable[T]],
-    *,
-    expected_errors: tuple[type[Exception], ...] = (),
-) -> T:
-    """Run an operation on a new connection, handling errors as `run_or_exit` does."""
-    return run_or_exit(
-        with_connection(create_transport(settings), operation), expected_errors=expected_errors
-    )
-
-
-def run_or_exit(
-    operation: Coroutine[Any, Any, T], *, expected_errors: tuple[type[Exception], ...] = ()
-) -> T:
-    """Run a coroutine. Print a broker error or any of `expected_errors` and exit with status 1."""
-    expected: tuple[type[Exception], ...] = (*BROKER_ERRORS, *expected_errors)
-    try:
-        return asyncio.run(operation)
-    except expected as error:
-        exit_with_error(str(error), EXIT_FAILURE)
+def run_on_broker(settings: Settings, operation: Callable[[Connection], Awaitable[T]]) -> T:
+    """Run an operation on a new connection, and return its result."""
+    return asyncio.run(with_connection(create_transport(settings), operation))

@@ -20,15 +20,15 @@ from pydantic_settings import BaseSettings, SettingsConfigDict
 from structlog.typing import FilteringBoundLogger
 
 from actors.audit.archiver import Archiver
-from actors.audit.database import Archive, ArchiveError
+from actors.audit.database import Archive
 from actors.broker.clock import Clock, SystemClock
 from actors.broker.failover import check_subscribes
 from actors.broker.transport import Transport
 from actors.cli.archive import ArchiveOption
-from actors.cli.common import EXIT_FAILURE, exit_with_error
+from actors.cli.common import exit_with_error
 from actors.cli.connection import AmqpOption, create_transport, require_policies
-from actors.cli.settings import PREFIX, Settings, SettingsError, describe_errors, load_settings
-from actors.worker.telemetry.endpoint import ListenError, listen, parse_address
+from actors.cli.settings import PREFIX, Settings, describe_errors, load_settings
+from actors.worker.telemetry.endpoint import listen, parse_address
 from actors.worker.telemetry.logs import StructlogHandler, create_logger
 
 DEFAULT_HOST = "127.0.0.1"
@@ -145,18 +145,11 @@ def console(
     require_console_packages()
     try:
         options = ConsoleSettings(console=address) if address else ConsoleSettings()
-        settings = load_settings(amqp_url=amqp_url, archive_url=archive_url)
     except ValidationError as error:
         exit_with_error(describe_errors(error))
-    except SettingsError as error:
-        exit_with_error(str(error))
-    try:
-        with Archive(settings.archive_url) if settings.archive_url else nullcontext() as archive:
-            asyncio.run(_serve(settings, options, archive))
-    except ArchiveError as error:
-        exit_with_error(str(error))
-    except ListenError as error:
-        exit_with_error(str(error), EXIT_FAILURE)
+    settings = load_settings(amqp_url, archive_url=archive_url)
+    with Archive(settings.archive_url) if settings.archive_url else nullcontext() as archive:
+        asyncio.run(_serve(settings, options, archive))
 
 
 def require_console_packages() -> None:

@@ -13,8 +13,6 @@ import typer
 from actors.admin.dead_letters import (
     DeadLetter,
     Filter,
-    QueueUnavailableError,
-    RedriveError,
     RedrivePlan,
     drop,
     fetch_dead_letters,
@@ -40,7 +38,8 @@ from actors.cli.common import (
     parse_time,
     require_attribution,
 )
-from actors.cli.connection import AmqpOption, JsonOption, require_settings, run_on_broker
+from actors.cli.connection import AmqpOption, JsonOption, run_on_broker
+from actors.cli.settings import load_settings
 
 MAX_LISTED = 10
 
@@ -177,9 +176,7 @@ def redrive_(
                 return plan, 0
             return plan, await redrive(connection, fetched.consumer, plan.to_send, by)
 
-    plan, count = run_on_broker(
-        require_settings(amqp_url), republish, expected_errors=(QueueUnavailableError, RedriveError)
-    )
+    plan, count = run_on_broker(load_settings(amqp_url), republish)
     if as_json:
         skipped = [{**to_summary(letter), "reason": cause} for letter, cause in plan.skipped]
         rejections = [
@@ -236,11 +233,7 @@ def drop_(
             await drop(connection, fetched.consumer, selected, by)
             return len(selected)
 
-    dropped = run_on_broker(
-        require_settings(amqp_url),
-        acknowledge,
-        expected_errors=(QueueUnavailableError, RedriveError),
-    )
+    dropped = run_on_broker(load_settings(amqp_url), acknowledge)
     typer.echo(json.dumps({"dropped": dropped}) if as_json else f"{dropped} dropped")
 
 
@@ -268,9 +261,7 @@ def _fetch(
         ) as fetched:
             return list(fetched.letters), fetched.unread
 
-    letters, unread = run_on_broker(
-        require_settings(amqp_url), fetch, expected_errors=(QueueUnavailableError,)
-    )
+    letters, unread = run_on_broker(load_settings(amqp_url), fetch)
     _warn_unread(unread)
     return letters, unread
 

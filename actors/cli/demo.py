@@ -16,7 +16,7 @@ import typer
 from rich.console import Console
 
 from actors.broker.clock import Clock
-from actors.broker.transport import ConnectionLostError, Transport, TransportError
+from actors.broker.transport import ConnectionLostError, Transport
 from actors.cli.common import EXIT_FAILURE, exit_with_error
 from actors.cli.console import (
     DEFAULT_HOST,
@@ -96,8 +96,6 @@ def demo(
         exit_with_error(str(error))
     except ConnectionLostError as error:
         exit_with_error(f"lost the connection to the broker: {error}", EXIT_FAILURE)
-    except TransportError as error:
-        exit_with_error(str(error), EXIT_FAILURE)
 
 
 def _listen() -> socket.socket:

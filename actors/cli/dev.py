@@ -17,19 +17,20 @@ import typer
 from pydantic import BaseModel, Field, ValidationError
 from structlog.typing import FilteringBoundLogger
 
-from actors.admin.connection import BROKER_ERRORS, with_connection
+from actors.admin.connection import with_connection
 from actors.admin.owners import read_ownership
-from actors.audit.database import Archive, ArchiveError
+from actors.audit.database import Archive
 from actors.broker import tls
 from actors.broker.address import redact_url
 from actors.broker.clock import SystemClock
-from actors.broker.node import LOCALHOST, Node, NodeError, find_installation
+from actors.broker.node import LOCALHOST, Node, find_installation
 from actors.broker.topology import WORKERS
 from actors.broker.transport import Connection, Transport
 from actors.cli.common import EXIT_FAILURE, PolicyDirectoryOption, PolicyOption, exit_with_error
-from actors.cli.connection import JsonOption, create_transport, require_policies, require_settings
+from actors.cli.connection import JsonOption, create_transport, require_policies
 from actors.cli.console import DEFAULT_PORT, REQUIRED_PACKAGES, temporary_archive
-from actors.cli.settings import Settings
+from actors.cli.errors import FAILURES, INVALID_INPUT
+from actors.cli.settings import Settings, load_settings
 from actors.policy.scaling import scale_policies
 from actors.worker import layout
 from actors.worker.supervisor import REBALANCE_SECONDS
@@ -44,7 +45,6 @@ MAX_TIME_SCALE = 1000
 SCALED_WORKER = "seatwarden-dev-scaled"
 """The name under which a worker with shortened durations appears in the journals."""
 _SIGNALS = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
-_ERRORS = (*BROKER_ERRORS, ArchiveError, NodeError)
 _SHARED_VHOST = (
     "other workers use this virtual host or have used it, and --time-scale would shorten their"
     " players' grace periods; use an empty virtual host, or omit --amqp"
@@ -94,7 +94,7 @@ def dev(
         exit_with_error("--stdin needs a pipe as standard input")
     # The environment may describe a real broker, whose credentials do not suit a private one.
     unset = () if amqp_url else ("amqp_password_file", "publishers", *tls.SETTINGS.values())
-    settings = require_settings(
+    settings = load_settings(
         amqp_url or f"amqp://{LOCALHOST}",
         policy=policy,
         policies=policy_directory,
@@ -107,13 +107,10 @@ def dev(
     for number in _SIGNALS:
         signal.signal(number, lambda *_: sys.exit())
     log.info("starting", broker=redact_url(amqp_url) if amqp_url else "private")
-    try:
-        with nullcontext() if amqp_url else Node.running(find_installation(), port=port) as node:
-            url = node.url if node else settings.amqp_url
-            request = Request(amqp_url=url, time_scale=time_scale)
-            asyncio.run(DevServer(settings, node, log, as_json).run(request, stdin=stdin))
-    except _ERRORS as error:
-        exit_with_error(str(error), EXIT_FAILURE)
+    with nullcontext() if amqp_url else Node.running(find_installation(), port=port) as node:
+        url = node.url if node else settings.amqp_url
+        request = Request(amqp_url=url, time_scale=time_scale)
+        asyncio.run(DevServer(settings, node, log, as_json).run(request, stdin=stdin))
 
 
 @dataclass
@@ -142,7 +139,7 @@ class DevServer:
                     stop.set()  # The next worker does not wait for this one's clean-up.
                     request = _parse_request(line, first) if line else None
         except ExceptionGroup as errors:
-            raise unwrap_group(errors, (*_ERRORS, typer.Exit)) from None
+            raise unwrap_group(errors, (*FAILURES, *INVALID_INPUT, typer.Exit)) from None
 
     async def _serve_vhost(self, request: Request, stop: asyncio.Event) -> None:
         if request.amqp_url:

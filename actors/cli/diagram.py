@@ -8,10 +8,8 @@ import typer
 
 from actors import policy as policies
 from actors.cli.common import EXIT_FAILURE, PolicyDirectoryOption, exit_with_error
-from actors.policy import PolicyError
 from actors.policy.diagrams import (
     BUNDLED_SVG,
-    GraphvizError,
     is_rendering_of,
     render_png,
     render_svg,
@@ -80,18 +78,13 @@ def diagram(
     """Draw the statechart of a policy."""
     if (check or write) and any((policy, everything, diff, format_, output)):
         exit_with_error("--check and --write apply to the bundled files and take no other options")
-    try:
-        if check or write:
-            _check_bundled_files(regenerate=write)
-            return
-        selected = policies.find(policy or policies.DEFAULT, folder).default
-        other = policies.find(diff, folder).default if diff else None
-        drawn = None if everything and not (policy or diff) else selected
-        content = _render(format_ or _infer_format(output), drawn, other, recovery=everything)
-    except PolicyError as error:
-        exit_with_error(str(error))
-    except GraphvizError as error:
-        exit_with_error(str(error), EXIT_FAILURE)
+    if check or write:
+        _check_bundled_files(regenerate=write)
+        return
+    selected = policies.find(policy or policies.DEFAULT, folder).default
+    other = policies.find(diff, folder).default if diff else None
+    drawn = None if everything and not (policy or diff) else selected
+    content = _render(format_ or _infer_format(output), drawn, other, recovery=everything)
     if output is None:
         typer.echo(content, nl=False)
     else:

@@ -12,7 +12,7 @@ import yaml
 from actors import policy as policies
 from actors.cli.common import EXIT_USAGE, PolicyDirectoryOption, exit_with_error
 from actors.cli.simulate import run_scenarios
-from actors.policy import PolicyError, reference
+from actors.policy import reference
 from actors.policy.descriptions import describe_policy
 from actors.policy.diff import diff_policies
 from actors.policy.registry import SUFFIXES, read_file, read_folder
@@ -29,10 +29,7 @@ Name = Annotated[str, typer.Argument(metavar="NAME|FILE", help="A policy name or
 
 def list_(folder: PolicyDirectoryOption = None) -> None:
     """List policies with their game formats and source."""
-    try:
-        custom = policies.load_custom(folder)
-    except PolicyError as error:
-        exit_with_error(str(error))
+    custom = policies.load_custom(folder)
     bundled = policies.load_bundled().by_name
     width = max(map(len, {**bundled, **custom}))
     for name in sorted({**bundled, **custom}):
@@ -45,7 +42,7 @@ def list_(folder: PolicyDirectoryOption = None) -> None:
 
 def show(policy: Name, folder: PolicyDirectoryOption = None) -> None:
     """Print a policy as YAML, including default values."""
-    loaded = _load(policy, folder)
+    loaded = policies.find(policy, folder).default
     keys = loaded.model_dump(mode="json")
     keys["grace"] = [tier.model_dump(mode="json", exclude_none=True) for tier in loaded.grace]
     typer.echo(f"# digest {loaded.digest}")
@@ -58,7 +55,7 @@ def show(policy: Name, folder: PolicyDirectoryOption = None) -> None:
 
 def explain(policy: Name, folder: PolicyDirectoryOption = None) -> None:
     """Describe a policy in sentences, separating the room's rules from assumptions."""
-    loaded = _load(policy, folder)
+    loaded = policies.find(policy, folder).default
     typer.echo(f"Policy: {loaded.name}")
     if loaded.source:
         typer.echo(f"Source: {loaded.source}")
@@ -95,7 +92,7 @@ def check(
 
 def diff(a: Name, b: Name, folder: PolicyDirectoryOption = None) -> None:
     """Show how two policies differ and which rules are affected."""
-    left, right = _load(a, folder), _load(b, folder)
+    left, right = policies.find(a, folder).default, policies.find(b, folder).default
     differences = [*diff_policies(left, right)]
     if not differences:
         typer.echo(f"{a} and {b} have the same rules.")
@@ -138,13 +135,6 @@ def _wrap(heading: str, text: str) -> str:
     return textwrap.fill(
         text, _WIDTH, initial_indent=head, subsequent_indent=" " * _INDENT, break_on_hyphens=False
     )
-
-
-def _load(name_or_path: str, folder: Path | None) -> Policy:
-    try:
-        return policies.find(name_or_path, folder).default
-    except PolicyError as error:
-        exit_with_error(str(error))
 
 
 policy = typer.Typer(help="Inspect, test and compare policies.", no_args_is_help=True)

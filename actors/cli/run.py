@@ -22,17 +22,15 @@ from actors.broker.address import redact_url
 from actors.broker.clock import SystemClock
 from actors.broker.failover import with_failover
 from actors.broker.rabbitmq import node_transports
-from actors.broker.transport import TransportError
 from actors.cli import sighup
-from actors.cli.common import EXIT_FAILURE, PolicyDirectoryOption, PolicyOption, exit_with_error
-from actors.cli.connection import AmqpOption, require_policies, require_settings
-from actors.cli.settings import Settings, describe_unknown_variables
+from actors.cli.common import PolicyDirectoryOption, PolicyOption, exit_with_error
+from actors.cli.connection import AmqpOption, require_policies
+from actors.cli.settings import Settings, describe_unknown_variables, load_settings
 from actors.policy import PolicyError
-from actors.worker.layout import LayoutError
-from actors.worker.telemetry import TracingError, can_trace
-from actors.worker.telemetry.endpoint import ListenError, can_serve_http, listen, parse_address
+from actors.worker.telemetry import can_trace
+from actors.worker.telemetry.endpoint import can_serve_http, listen, parse_address
 from actors.worker.telemetry.logs import StructlogHandler, create_logger
-from actors.worker.worker import Worker, WorkerAbortedError
+from actors.worker.worker import Worker
 from statecharts.policies.policy import Policies
 
 _POLICIES_KEPT = "the previous policies remain active"
@@ -75,12 +73,7 @@ def run(
     log = create_logger(settings.log_format, settings.log_level)
     active = require_policies(settings)
     tune_garbage_collector()
-    try:
-        uvloop.run(serve(settings, active, log))
-    except TracingError as error:
-        exit_with_error(str(error))
-    except (WorkerAbortedError, ListenError, LayoutError, TransportError) as error:
-        exit_with_error(str(error), EXIT_FAILURE)
+    uvloop.run(serve(settings, active, log))
 
 
 def config() -> None:
@@ -96,7 +89,7 @@ def config() -> None:
 
 def require_service_settings(amqp_url: str | None = None, **flags: object) -> Settings:
     """Return the settings, or exit if they need an optional dependency that is missing."""
-    settings = require_settings(amqp_url, **flags)
+    settings = load_settings(amqp_url, **flags)
     if settings.health and not can_serve_http():
         exit_with_error("SEATWARDEN_HEALTH needs an extra: pip install 'path/to/seatwarden[http]'")
     if settings.traces and not can_trace():

@@ -248,15 +248,17 @@ def describe_unknown_variables(environment: Iterable[str]) -> list[str]:
     return warnings
 
 
-def load_settings(**flags: Any) -> Settings:  # noqa: ANN401 - validated by Settings
+def load_settings(amqp_url: str | None = None, **flags: Any) -> Settings:  # noqa: ANN401 - validated by Settings
     """Load the settings from the environment.
 
     Args:
-        **flags: Overrides by field name. Values of None are ignored.
+        amqp_url: The value of --amqp.
+        **flags: Other overrides by field name. Values of None are ignored.
 
     Raises:
         SettingsError: If any setting is invalid.
     """
+    flags["amqp_url"] = amqp_url
     try:
         return Settings(**{name: value for name, value in flags.items() if value is not None})
     except ValidationError as error:

@@ -2,14 +2,13 @@
 
 import sys
 from pathlib import Path
-from typing import Annotated, BinaryIO
+from typing import Annotated
 
 import typer
 
 from actors import policy as policies
 from actors.cli.common import EXIT_FAILURE, PolicyDirectoryOption, PolicyOption, exit_with_error
-from actors.policy import PolicyError, scenarios
-from actors.policy.scenarios import ScenarioError
+from actors.policy import scenarios
 from actors.policy.simulate import InputCounts, run
 from actors.shard.shard import Shard
 from statecharts.base.time import SECOND, from_seconds
@@ -35,15 +34,10 @@ def simulate(
     if sys.stdout is None:
         exit_with_error("standard output is closed")
     stdout = typer.get_binary_stream("stdout")
-    try:
-        available = policies.find(policies.DEFAULT if policy is None else policy, folder)
-    except PolicyError as error:
-        exit_with_error(f"policy: {error}")
-    if not max_clock_lag >= 0:  # NaN passes range checks.
-        exit_with_error("--max-clock-lag: must be a number from 0 to 600")
+    available = policies.find(policies.DEFAULT if policy is None else policy, folder)
     lag = from_seconds(max_clock_lag)
     try:
-        lines = _open_input(file)
+        lines = sys.stdin.buffer if file == "-" else Path(file).open("rb")  # noqa: SIM115 - closed below
     except OSError as error:
         exit_with_error(f"{file or 'input file'}: {error.strerror}")
     counts = InputCounts()
@@ -70,12 +64,7 @@ def run_scenarios(
 
     The exit status is 1 if a scenario fails and 2 if a file is invalid.
     """
-    loaded = []
-    for file in files:
-        try:
-            loaded.append((file, *scenarios.load(file, folder)))
-        except (ScenarioError, PolicyError) as error:
-            exit_with_error(str(error))
+    loaded = [(file, *scenarios.load(file, folder)) for file in files]
     passed = failed = 0
     for file, available, cases in loaded:
         for case in cases:
@@ -92,7 +81,3 @@ def run_scenarios(
     typer.echo(f"{passed} passed, {failed} failed")
     if failed:
         raise typer.Exit(EXIT_FAILURE)
-
-
-def _open_input(file: str) -> BinaryIO:
-    return sys.stdin.buffer if file == "-" else Path(file).open("rb")

@@ -1,0 +1,24 @@
+"""The errors whose messages are written for the user, by exit status. Any other is a bug."""
+
+from actors.admin.connection import BROKER_ERRORS
+from actors.admin.dead_letters import QueueUnavailableError, RedriveError
+from actors.admin.resharding import ReshardError
+from actors.audit.database import ArchiveError
+from actors.broker.node import NodeError
+from actors.cli.settings import SettingsError
+from actors.policy import PolicyError
+from actors.policy.diagrams import GraphvizError
+from actors.policy.scenarios import ScenarioError
+from actors.worker.telemetry import TracingError
+from actors.worker.telemetry.endpoint import ListenError
+
+INVALID_INPUT = (ArchiveError, PolicyError, ScenarioError, SettingsError, TracingError)
+FAILURES = (
+    *BROKER_ERRORS,
+    GraphvizError,
+    ListenError,
+    NodeError,
+    QueueUnavailableError,
+    RedriveError,
+    ReshardError,
+)
