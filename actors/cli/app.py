@@ -31,7 +31,7 @@ HELP_SECTIONS = {
         "shards": "actors.cli.admin:shards",
         "reshard": "actors.cli.admin:reshard",
         "topology": "actors.cli.admin:topology_app",
-        "dead-letters": "actors.cli.dead_letters:dead_letters",
+        "dead-letters": "actors.cli.dead_letters:app",
         "archive": "actors.cli.archive:archive_app",
     },
     "For support staff": {

@@ -1,7 +1,5 @@
 """The `archive` commands."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import os
@@ -41,6 +39,7 @@ from actors.cli.common import (
     YesOption,
     confirm_or_exit,
     exit_with_error,
+    option_group,
     parse_time,
     require_attribution,
 )
@@ -76,10 +75,6 @@ ArchiveOption = Annotated[
         help="SQLite file or PostgreSQL URL. Overrides SEATWARDEN_ARCHIVE_URL.",
     ),
 ]
-TurnOption = Annotated[str | None, _id_option("turn")]
-HandOption = Annotated[str | None, _id_option("hand")]
-TableOption = Annotated[str | None, _id_option("table")]
-PlayerOption = Annotated[str | None, _id_option("player")]
 SinceOption = Annotated[
     str | None,
     typer.Option(metavar="TIME", help="Start of the time range, such as 2026-01-31T20:15:00Z."),
@@ -143,12 +138,26 @@ def _update_local_archive(settings: Settings) -> str:
     return str(path)
 
 
-def parse_range(since: str | None, until: str | None) -> tuple[int | None, int | None]:
+def _parse_range(since: str | None, until: str | None) -> tuple[int | None, int | None]:
     """Convert --since and --until to microseconds since 1970, or exit if they are invalid."""
     start, end = parse_time("--since", since), parse_time("--until", until)
     if start is not None and end is not None and end <= start:
         exit_with_error("--until: must be later than --since")
     return start, end
+
+
+@option_group
+def with_turn_filter(
+    *,
+    turn: Annotated[str | None, _id_option("turn")] = None,
+    hand: Annotated[str | None, _id_option("hand")] = None,
+    table: Annotated[str | None, _id_option("table")] = None,
+    player: Annotated[str | None, _id_option("player")] = None,
+    since: SinceOption = None,
+    until: UntilOption = None,
+) -> TurnFilter:
+    """Give a command the options that select turns."""
+    return TurnFilter(turn, table, hand, player, *_parse_range(since, until))
 
 
 @archive_app.command()
@@ -164,7 +173,7 @@ def report(
     amqp_url: AmqpOption = None,
 ) -> None:
     """Report disconnects, automatic actions, extra time, protection and shadow mode."""
-    start, end = parse_range(since, until)
+    start, end = _parse_range(since, until)
     with read_archive(archive, amqp_url) as db:
         result = build_report(db, start, end, top)
     if as_json:
@@ -297,22 +306,18 @@ def verify(
 
 
 @archive_app.command("export")
+@with_turn_filter
 def export_records(
+    turns: TurnFilter,
     *,
     format_: Annotated[Format, typer.Option("--format", help="Output format.")] = Format.JSONL,
     kind: Annotated[
         list[Kind] | None, typer.Option(help="Select this kind of record. May be repeated.")
     ] = None,
-    turn: TurnOption = None,
-    hand: HandOption = None,
-    table: TableOption = None,
-    player: PlayerOption = None,
-    since: SinceOption = None,
-    until: UntilOption = None,
     url: ArchiveOption = None,
 ) -> None:
     """Write records to standard output as JSON Lines or CSV."""
-    conditions = TurnFilter(turn, table, hand, player, *parse_range(since, until)).conditions()
+    conditions = turns.conditions()
     if kind:
         conditions.append(records.c.kind.in_(kind))
     with require_archive(url) as archive, archive.read() as db:

@@ -2,7 +2,10 @@
 
 import getpass
 import os
+from collections.abc import Callable
 from contextlib import suppress
+from functools import wraps
+from inspect import Signature, signature
 from pathlib import Path
 from typing import Annotated, NoReturn
 
@@ -17,6 +20,7 @@ EXIT_FAILURE = 1
 EXIT_USAGE = 2
 """An argument, setting or input file is invalid."""
 
+Command = Callable[..., None]
 YesOption = Annotated[bool, typer.Option("--yes", help="Do not ask for confirmation.")]
 ReasonOption = Annotated[
     str | None,
@@ -39,6 +43,27 @@ PolicyDirectoryOption = Annotated[
         help="Directory of policy files to load in addition to the bundled ones.",
     ),
 ]
+
+
+def option_group(build: Callable[..., object]) -> Callable[[Command], Command]:
+    """Return a decorator that adds the parameters of `build` to a command's options.
+
+    The command's first parameter receives the result of `build`. All others are keyword-only.
+    """
+    shared = signature(build).parameters
+
+    def add_options(command: Command) -> Command:
+        @wraps(command)
+        def run(**options: object) -> None:
+            command(build(**{name: options.pop(name) for name in shared}), **options)
+
+        _, *own = signature(command).parameters.values()
+        parameters = [*shared.values(), *own]
+        run.__signature__ = Signature(parameters)  # type: ignore[attr-defined]
+        run.__annotations__ = {parameter.name: parameter.annotation for parameter in parameters}
+        return run
+
+    return add_options
 
 
 def exit_with_error(message: str, status: int = EXIT_USAGE) -> NoReturn:

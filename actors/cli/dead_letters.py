@@ -4,27 +4,14 @@ Exit status: 0 success, 1 no match (except for `list`) or a broker error, 2 inva
 """
 
 import json
-from collections.abc import Sequence
+from collections.abc import Awaitable, Callable, Sequence
 from functools import partial
-from typing import Annotated
+from typing import Annotated, NamedTuple, TypeVar
 
 import typer
 
-from actors.admin.dead_letters import (
-    DeadLetter,
-    Filter,
-    RedrivePlan,
-    drop,
-    fetch_dead_letters,
-    format_group,
-    format_letter,
-    format_line,
-    plan_redrive,
-    redrive,
-    summarize_by_code,
-    to_details,
-    to_summary,
-)
+from actors.admin import dead_letters
+from actors.admin.dead_letters import DeadLetter, FetchResult, Filter, RedrivePlan
 from actors.admin.formatting import pluralize
 from actors.broker.clock import SystemClock
 from actors.broker.transport import Connection
@@ -35,109 +22,118 @@ from actors.cli.common import (
     YesOption,
     confirm_or_exit,
     exit_with_error,
+    option_group,
     parse_time,
     require_attribution,
 )
 from actors.cli.connection import AmqpOption, JsonOption, run_on_broker
-from actors.cli.settings import load_settings
+from actors.cli.settings import Settings, load_settings
 
+T = TypeVar("T")
 MAX_LISTED = 10
 
-dead_letters = typer.Typer(help="Inspect, redrive or drop rejected messages.", no_args_is_help=True)
+app = typer.Typer(help="Inspect, redrive or drop rejected messages.", no_args_is_help=True)
 
-_filter_option = partial(typer.Option, rich_help_panel="Filters")
-CodeOption = Annotated[
-    list[str] | None, _filter_option("--code", help="Rejection code. Repeatable.")
-]
-IdOption = Annotated[
-    list[str] | None, _filter_option("--id", help="Dead-letter id or event id. Repeatable.")
-]
-SourceOption = Annotated[str | None, _filter_option(help="Event source, such as /engines/ring-3.")]
-TableOption = Annotated[str | None, _filter_option(help="Table id.")]
-TypeOption = Annotated[
-    str | None, _filter_option("--type", help="Event type, such as turn.started.")
-]
-SinceOption = Annotated[
-    str | None, _filter_option(help="Rejected at or after this time, such as 2026-01-31T20:15:00Z.")
-]
-UntilOption = Annotated[str | None, _filter_option(help="Rejected before this time.")]
-NoDeliveryLimitOption = Annotated[
-    bool,
-    typer.Option(
-        "--assume-no-delivery-limit",
-        help="Assume that a RabbitMQ policy has disabled the queue's delivery limit.",
-    ),
-]
+_filter = partial(typer.Option, rich_help_panel="Filters")
 
 
-@dead_letters.command("list")
-def list_(
-    code: CodeOption = None,
-    id_: IdOption = None,
-    source: SourceOption = None,
-    table: TableOption = None,
-    type_: TypeOption = None,
-    since: SinceOption = None,
-    until: UntilOption = None,
-    amqp_url: AmqpOption = None,
+class Query(NamedTuple):
+    """Which dead letters a command works on, and how to reach them."""
+
+    settings: Settings
+    selection: Filter
+    assume_no_delivery_limit: bool
+
+    def run(self, operation: Callable[[Connection, FetchResult], Awaitable[T]]) -> T:
+        """Hold the selected dead letters for the duration of an operation."""
+
+        async def hold(connection: Connection) -> T:
+            async with dead_letters.fetch_dead_letters(
+                connection, self.selection, assume_no_delivery_limit=self.assume_no_delivery_limit
+            ) as fetched:
+                return await operation(connection, fetched)
+
+        return run_on_broker(self.settings, hold)
+
+    def read(self) -> FetchResult:
+        """Return the selected dead letters, which stay in the queue."""
+
+        async def read(_: Connection, fetched: FetchResult) -> FetchResult:
+            _warn_unread(fetched.unread)
+            return fetched
+
+        return self.run(read)
+
+
+@option_group
+def _with_query(
     *,
-    assume_no_delivery_limit: NoDeliveryLimitOption = False,
-    as_json: JsonOption = False,
-) -> None:
+    code: Annotated[list[str] | None, _filter(help="Rejection code. Repeatable.")] = None,
+    id_: Annotated[
+        list[str] | None, _filter("--id", help="Dead-letter id or event id. Repeatable.")
+    ] = None,
+    source: Annotated[str | None, _filter(help="Event source, such as /engines/ring-3.")] = None,
+    table: Annotated[str | None, _filter(help="Table id.")] = None,
+    type_: Annotated[str | None, _filter("--type", help="Such as turn.started.")] = None,
+    since: Annotated[
+        str | None, _filter(help="Rejected at or after this time, such as 2026-01-31T20:15:00Z.")
+    ] = None,
+    until: Annotated[str | None, _filter(help="Rejected before this time.")] = None,
+    amqp_url: AmqpOption = None,
+    assume_no_delivery_limit: Annotated[
+        bool,
+        typer.Option(
+            "--assume-no-delivery-limit", help="A RabbitMQ policy has disabled that limit."
+        ),
+    ] = False,
+) -> Query:
+    times = parse_time("--since", since), parse_time("--until", until)
+    selection = Filter(tuple(id_ or ()), tuple(code or ()), source, table, type_, *times)
+    return Query(load_settings(amqp_url), selection, assume_no_delivery_limit)
+
+
+@app.command("list")
+@_with_query
+def list_(query: Query, *, as_json: JsonOption = False) -> None:
     """Count dead letters by rejection code and suggest fixes."""
-    selection = _build_filter(code, id_, source, table, type_, since, until)
-    letters, unread = _fetch(amqp_url, selection, assume_no_delivery_limit=assume_no_delivery_limit)
-    by_code = summarize_by_code(letters)
+    letters, _, _, unread = query.read()
+    by_code = dead_letters.summarize_by_code(letters)
     if as_json:
         report = {"count": len(letters), "unread": unread, "codes": by_code}
         typer.echo(json.dumps(report))
         return
     if not letters:
-        typer.echo("no dead letters" if selection.is_empty else "no matching dead letters")
+        typer.echo("no dead letters" if query.selection.is_empty else "no matching dead letters")
         return
     typer.echo(pluralize(len(letters), "dead letter"))
     for group in by_code:
-        typer.echo("\n".join(("", *format_group(group))))
+        typer.echo("\n".join(("", *dead_letters.format_group(group))))
 
 
-@dead_letters.command()
+@app.command()
+@_with_query
 def show(
-    code: CodeOption = None,
-    id_: IdOption = None,
-    source: SourceOption = None,
-    table: TableOption = None,
-    type_: TypeOption = None,
-    since: SinceOption = None,
-    until: UntilOption = None,
-    amqp_url: AmqpOption = None,
-    limit: Annotated[int, typer.Option(min=1, help="Maximum number to show, oldest first.")] = 20,
+    query: Query,
     *,
-    assume_no_delivery_limit: NoDeliveryLimitOption = False,
+    limit: Annotated[int, typer.Option(min=1, help="Maximum number to show, oldest first.")] = 20,
     as_json: JsonOption = False,
 ) -> None:
     """Print dead letters in full, leaving them in the queue."""
-    selection = _build_filter(code, id_, source, table, type_, since, until)
-    letters, _ = _fetch(amqp_url, selection, assume_no_delivery_limit=assume_no_delivery_limit)
+    letters = query.read().letters
     _exit_if_empty(letters)
     for number, letter in enumerate(letters[:limit]):
         if as_json:
-            typer.echo(json.dumps(to_details(letter)))
+            typer.echo(json.dumps(dead_letters.to_details(letter)))
             continue
-        typer.echo("\n".join((*([""] if number else []), *format_letter(letter))))
+        typer.echo("\n".join((*([""] if number else []), *dead_letters.format_letter(letter))))
     if len(letters) > limit:
         typer.echo(f"{len(letters) - limit} more not shown; increase --limit to see them", err=True)
 
 
-@dead_letters.command("redrive")
-def redrive_(
-    code: CodeOption = None,
-    id_: IdOption = None,
-    source: SourceOption = None,
-    table: TableOption = None,
-    type_: TypeOption = None,
-    since: SinceOption = None,
-    until: UntilOption = None,
-    amqp_url: AmqpOption = None,
+@app.command()
+@_with_query
+def redrive(
+    query: Query,
     *,
     reason: ReasonOption = None,
     user: UserOption = None,
@@ -148,37 +144,32 @@ def redrive_(
     dry_run: Annotated[
         bool, typer.Option("--dry-run", help="Show what would happen without publishing.")
     ] = False,
-    assume_no_delivery_limit: NoDeliveryLimitOption = False,
     as_json: JsonOption = False,
 ) -> None:
     """Republish dead letters, oldest first.
 
     Messages that are unlikely to succeed are skipped unless selected by --code or --id.
     """
-    selection = _build_filter(code, id_, source, table, type_, since, until)
     by = None if dry_run else require_attribution(user, reason)
 
-    async def republish(connection: Connection) -> tuple[RedrivePlan, int]:
-        async with fetch_dead_letters(
-            connection, selection, assume_no_delivery_limit=assume_no_delivery_limit
-        ) as fetched:
-            _exit_if_empty(fetched.letters)
-            _warn_unread(fetched.unread)
-            plan = plan_redrive(
-                fetched.letters, selection, SystemClock().now(), include_redriven=include_redriven
-            )
-            if not as_json:
-                _print_by_reason(plan.skipped, "{count} skipped: {reason}")
-                _print_by_reason(
-                    plan.expected_rejections, "{count} will be rejected again ({reason}):"
-                )
-            if by is None:
-                return plan, 0
-            return plan, await redrive(connection, fetched.consumer, plan.to_send, by)
+    async def republish(connection: Connection, fetched: FetchResult) -> tuple[RedrivePlan, int]:
+        _exit_if_empty(fetched.letters)
+        _warn_unread(fetched.unread)
+        plan = dead_letters.plan_redrive(
+            fetched.letters, query.selection, SystemClock().now(), include_redriven=include_redriven
+        )
+        if not as_json:
+            _print_by_reason(plan.skipped, "{count} skipped: {reason}")
+            _print_by_reason(plan.expected_rejections, "{count} will be rejected again ({reason}):")
+        if by is None:
+            return plan, 0
+        return plan, await dead_letters.redrive(connection, fetched.consumer, plan.to_send, by)
 
-    plan, count = run_on_broker(load_settings(amqp_url), republish)
+    plan, count = query.run(republish)
     if as_json:
-        skipped = [{**to_summary(letter), "reason": cause} for letter, cause in plan.skipped]
+        skipped = [
+            {**dead_letters.to_summary(letter), "reason": cause} for letter, cause in plan.skipped
+        ]
         rejections = [
             {"dead_letter_id": letter.id, "code": expected}
             for letter, expected in plan.expected_rejections
@@ -194,76 +185,36 @@ def redrive_(
         typer.echo(f"{len(plan.to_send)} would be redriven" if dry_run else f"{count} redriven")
 
 
-@dead_letters.command("drop")
-def drop_(
-    code: CodeOption = None,
-    id_: IdOption = None,
-    source: SourceOption = None,
-    table: TableOption = None,
-    type_: TypeOption = None,
-    since: SinceOption = None,
-    until: UntilOption = None,
-    amqp_url: AmqpOption = None,
+@app.command()
+@_with_query
+def drop(
+    query: Query,
     *,
     all_: Annotated[bool, typer.Option("--all", help="Drop all dead letters.")] = False,
     reason: ReasonOption = None,
     user: UserOption = None,
     yes: YesOption = False,
-    assume_no_delivery_limit: NoDeliveryLimitOption = False,
     as_json: JsonOption = False,
 ) -> None:
     """Delete dead letters permanently."""
-    selection = _build_filter(code, id_, source, table, type_, since, until)
-    if selection.is_empty and not all_:
+    if query.selection.is_empty and not all_:
         exit_with_error("specify a filter, such as --code or --id, or --all")
     by = require_attribution(user, reason)
     # Release the queue during the prompt, then drop only the messages that were confirmed.
-    letters, _ = _fetch(amqp_url, selection, assume_no_delivery_limit=assume_no_delivery_limit)
+    letters = query.read().letters
     _exit_if_empty(letters)
     if not yes:
         _print_letters(letters, f"{pluralize(len(letters), 'dead letter')} to drop:")
         confirm_or_exit("Delete permanently?")
     confirmed_ids = {letter.id for letter in letters}
 
-    async def acknowledge(connection: Connection) -> int:
-        async with fetch_dead_letters(
-            connection, selection, assume_no_delivery_limit=assume_no_delivery_limit
-        ) as fetched:
-            selected = [letter for letter in fetched.letters if letter.id in confirmed_ids]
-            await drop(connection, fetched.consumer, selected, by)
-            return len(selected)
+    async def acknowledge(connection: Connection, fetched: FetchResult) -> int:
+        selected = [letter for letter in fetched.letters if letter.id in confirmed_ids]
+        await dead_letters.drop(connection, fetched.consumer, selected, by)
+        return len(selected)
 
-    dropped = run_on_broker(load_settings(amqp_url), acknowledge)
+    dropped = query.run(acknowledge)
     typer.echo(json.dumps({"dropped": dropped}) if as_json else f"{dropped} dropped")
-
-
-def _build_filter(
-    code: list[str] | None,
-    id_: list[str] | None,
-    source: str | None,
-    table: str | None,
-    type_: str | None,
-    since: str | None,
-    until: str | None,
-) -> Filter:
-    times = [parse_time("--since", since), parse_time("--until", until)]
-    return Filter(tuple(id_ or ()), tuple(code or ()), source, table, type_, *times)
-
-
-def _fetch(
-    amqp_url: str | None, selection: Filter, *, assume_no_delivery_limit: bool
-) -> tuple[list[DeadLetter], int]:
-    """Return the selected dead letters and the number of messages left unread."""
-
-    async def fetch(connection: Connection) -> tuple[list[DeadLetter], int]:
-        async with fetch_dead_letters(
-            connection, selection, assume_no_delivery_limit=assume_no_delivery_limit
-        ) as fetched:
-            return list(fetched.letters), fetched.unread
-
-    letters, unread = run_on_broker(load_settings(amqp_url), fetch)
-    _warn_unread(unread)
-    return letters, unread
 
 
 def _exit_if_empty(letters: Sequence[DeadLetter]) -> None:
@@ -286,9 +237,9 @@ def _print_by_reason(letters: list[tuple[DeadLetter, str]], heading: str) -> Non
         _print_letters(group, heading.format(count=len(group), reason=reason))
 
 
-def _print_letters(letters: list[DeadLetter], heading: str) -> None:
+def _print_letters(letters: Sequence[DeadLetter], heading: str) -> None:
     typer.echo(heading, err=True)
     for letter in letters[:MAX_LISTED]:
-        typer.echo(f"  {format_line(letter)}", err=True)
+        typer.echo(f"  {dead_letters.format_line(letter)}", err=True)
     if len(letters) > MAX_LISTED:
         typer.echo(f"  and {len(letters) - MAX_LISTED} more", err=True)

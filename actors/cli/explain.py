@@ -1,7 +1,5 @@
 """The `explain` command."""
 
-from __future__ import annotations
-
 import json
 import textwrap
 from collections.abc import Sequence
@@ -18,17 +16,7 @@ from actors.audit.facts import Event
 from actors.audit.queries import TurnFilter
 from actors.audit.records import MALFORMED
 from actors.audit.reply import write_reply
-from actors.cli.archive import (
-    ArchiveOption,
-    HandOption,
-    PlayerOption,
-    SinceOption,
-    TableOption,
-    TurnOption,
-    UntilOption,
-    parse_range,
-    read_archive,
-)
+from actors.cli.archive import ArchiveOption, read_archive, with_turn_filter
 from actors.cli.common import EXIT_FAILURE, exit_with_error
 from actors.cli.connection import AmqpOption
 from statecharts.base.formatting import escape_unprintable
@@ -39,14 +27,10 @@ TURN_LIMIT, LIST_LIMIT = 100, 10_000
 _MIN_WRAP_WIDTH = 15
 
 
+@with_turn_filter
 def explain(
+    turns: TurnFilter,
     *,
-    turn: TurnOption = None,
-    hand: HandOption = None,
-    table: TableOption = None,
-    player: PlayerOption = None,
-    since: SinceOption = None,
-    until: UntilOption = None,
     limit: Annotated[
         int | None,
         typer.Option(
@@ -86,7 +70,6 @@ def explain(
 
     Exit status: 0 if found, 1 if nothing was found, 2 for invalid input or any other error.
     """
-    turns = TurnFilter(turn, table, hand, player, *parse_range(since, until))
     if turns == TurnFilter():
         exit_with_error(
             "select turns with --turn ID, --hand ID, --table ID or --player ID, or list decisions"
@@ -94,7 +77,7 @@ def explain(
         )
     if unapplied + moved + policy_text > 1:
         exit_with_error("give only one of --unapplied, --moved and --policy-text")
-    given = {"turn": turn, "table": table, "hand": hand, "player": player}
+    given = {"turn": turns.turn, "table": turns.table, "hand": turns.hand, "player": turns.player}
     ids = ", ".join(f"{name} {value}" for name, value in given.items() if value is not None)
     with read_archive(archive, amqp_url) as db:
         try:
