@@ -5,21 +5,18 @@ import shutil
 from pathlib import Path
 
 import pytest
-import typer
-from typer.testing import CliRunner, Result
+from typer.testing import Result
 
 from actors.cli import diagram
 from actors.policy import diagrams, load_bundled
 from statecharts.base.states import State
 from statecharts.chart import TRANSITIONS
+from tests.support.cli import invoke
 from tests.support.tools import run_tool
-
-APP = typer.Typer()
-APP.command()(diagram.diagram)
 
 
 def run(*arguments: str | Path) -> Result:
-    return CliRunner().invoke(APP, list(map(str, arguments)), catch_exceptions=False)
+    return invoke("diagram", *map(str, arguments))
 
 
 @pytest.fixture
