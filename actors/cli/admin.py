@@ -58,7 +58,7 @@ def show(amqp_url: AmqpOption = None) -> None:
         if orphan := run_on_broker(settings, topology.find_orphaned_queue):
             exit_with_error(layout.ORPHANED_QUEUE.format(queue=orphan), EXIT_FAILURE)
         typer.echo("not created yet; `seatwarden topology apply` or the first worker will create:")
-    for line in topology.describe(active or Layout(1, settings.shards), settings.audit):
+    for line in topology.describe(active or Layout(1, settings.shards), settings.options.audit):
         typer.echo(line)
 
 
@@ -78,7 +78,7 @@ def apply(
 ) -> None:
     """Create whatever is missing. Safe to run repeatedly."""
     settings = load_settings(amqp_url)
-    spec = TopologySpec(settings.shards, settings.audit)
+    spec = TopologySpec(settings.shards, settings.options.audit)
     loaded_policies = require_policies(settings)
     now = SystemClock().now()
     loss = None
@@ -120,7 +120,7 @@ def check(amqp_url: AmqpOption = None) -> None:
     Exit status: 0 no problems, 1 problems found, 2 invalid settings.
     """
     settings = load_settings(amqp_url)
-    spec = TopologySpec(settings.shards, settings.audit)
+    spec = TopologySpec(settings.shards, settings.options.audit)
     loaded_policies = require_policies(settings)
     differences = run_on_broker(
         settings, lambda connection: topology.check(connection, spec, loaded_policies)

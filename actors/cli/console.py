@@ -1,7 +1,5 @@
 """The `seatwarden console` command and its settings."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import re
@@ -12,10 +10,14 @@ from importlib.util import find_spec
 from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import Annotated, Self
-from urllib.parse import urlsplit
 
 import typer
-from pydantic import SecretStr, ValidationError, field_validator, model_validator
+from pydantic import (
+    AfterValidator,
+    Field,
+    ValidationError,
+    model_validator,
+)
 from pydantic_settings import BaseSettings, SettingsConfigDict
 from structlog.typing import FilteringBoundLogger
 
@@ -23,11 +25,13 @@ from actors.audit.archiver import Archiver
 from actors.audit.database import Archive
 from actors.broker.clock import Clock, SystemClock
 from actors.broker.failover import check_subscribes
+from actors.broker.tls import read_secret
 from actors.broker.transport import Transport
 from actors.cli.archive import ArchiveOption
 from actors.cli.common import exit_with_error
 from actors.cli.connection import AmqpOption, create_transport, require_policies
-from actors.cli.settings import PREFIX, Settings, describe_errors, load_settings
+from actors.cli.settings import PREFIX, Settings, checked_by, describe_errors, load_settings
+from actors.console.access import Access, Proxy, is_loopback
 from actors.worker.telemetry.endpoint import listen, parse_address
 from actors.worker.telemetry.logs import StructlogHandler, create_logger
 
@@ -39,6 +43,41 @@ MIN_TOKEN_LENGTH = 16
 TOKEN_VARIABLES = f"{PREFIX}CONSOLE_TOKEN or {PREFIX}CONSOLE_TOKEN_FILE"
 
 
+def _parse_token(text: str) -> str:
+    """Strip and validate a token. Error messages never quote it."""
+    token = text.strip()
+    if len(token) < MIN_TOKEN_LENGTH:
+        raise ValueError(
+            f"must have at least {MIN_TOKEN_LENGTH} characters;"
+            " generate one with `openssl rand -hex 32`"
+        )
+    if not token.isascii() or not token.isprintable() or " " in token:
+        raise ValueError("must have only printable ASCII characters, without spaces")
+    return token
+
+
+def _read_token(file: Path) -> str:
+    return _parse_token(read_secret(file, "token"))
+
+
+def _split(text: str) -> tuple[str, ...]:
+    return tuple(part.strip() for part in text.split(",") if part.strip())
+
+
+def _check_origins(text: str) -> None:
+    for origin in _split(text):
+        if not re.fullmatch(r"https?://([\w.-]+|\[[\da-f:.]+\])(:\d{1,5})?", origin.lower()):
+            raise ValueError(
+                f"{origin!r} is not an origin: use the form https://console.example.org, without"
+                " a path, and separate several with commas"
+            )
+
+
+def _check_header(name: str) -> None:
+    if not re.fullmatch(r"[\w-]*", name, re.ASCII) or name.lower() == "authorization":
+        raise ValueError("must be the name of a header, such as X-Forwarded-User")
+
+
 class ConsoleSettings(BaseSettings):
     """Where the console listens and who may use it."""
 
@@ -46,55 +85,24 @@ class ConsoleSettings(BaseSettings):
         env_prefix=PREFIX, env_ignore_empty=True, extra="ignore", frozen=True
     )
 
-    console: str = DEFAULT_ADDRESS
+    console: Annotated[str, checked_by(parse_address)] = DEFAULT_ADDRESS
     """The host:port to listen on."""
-    console_token: SecretStr | None = None
+    console_token: Annotated[str, AfterValidator(_parse_token)] | None = Field(None, repr=False)
     """The access token. Required unless the console listens on loopback."""
-    console_token_file: Path | None = None
+    console_token_file: Annotated[Path, checked_by(_read_token)] | None = None
     """A file that contains the access token."""
-    console_origin: str = ""
+    console_origin: Annotated[str, checked_by(_check_origins)] = ""
     """Additional comma-separated origins, such as that of a reverse proxy."""
-    console_user_header: str = ""
+    console_user_header: Annotated[str, checked_by(_check_header)] = ""
     """The header in which an authenticating proxy names the user."""
     console_viewers: str = ""
     """The comma-separated users who may view the console, or `*` for all."""
     console_redrivers: str = ""
     """The comma-separated users who may also redrive, or `*` for all."""
 
-    @field_validator("console")
-    @classmethod
-    def _validate_address(cls, address: str) -> str:
-        parse_address(address)
-        return address
-
-    @field_validator("console_token")
-    @classmethod
-    def _validate_token(cls, token: SecretStr | None) -> SecretStr | None:
-        return None if token is None else SecretStr(_parse_token(token.get_secret_value()))
-
-    @field_validator("console_token_file")
-    @classmethod
-    def _validate_token_file(cls, file: Path | None) -> Path | None:
-        if file is not None:
-            _read_token(file)
-        return file
-
-    @field_validator("console_origin")
-    @classmethod
-    def _validate_origins(cls, text: str) -> str:
-        _parse_origins(text)
-        return text
-
-    @field_validator("console_user_header")
-    @classmethod
-    def _validate_header(cls, name: str) -> str:
-        if not re.fullmatch(r"[\w-]*", name, re.ASCII) or name.lower() == "authorization":
-            raise ValueError("must be the name of a header, such as X-Forwarded-User")
-        return name
-
     @model_validator(mode="after")
     def _validate_proxy(self) -> Self:
-        has_users = _parse_users(self.console_viewers) or _parse_users(self.console_redrivers)
+        has_users = _split(self.console_viewers) or _split(self.console_redrivers)
         if self.console_user_header and self.token is None:
             raise ValueError(
                 f"console_user_header: set {TOKEN_VARIABLES} too. The proxy must send that token,"
@@ -109,8 +117,6 @@ class ConsoleSettings(BaseSettings):
 
     @model_validator(mode="after")
     def _validate_authentication(self) -> Self:
-        from actors.console.access import is_loopback  # noqa: PLC0415 - needs the http extra
-
         if self.console_token is not None and self.console_token_file is not None:
             raise ValueError(f"console_token: set either {TOKEN_VARIABLES}, not both")
         host, _ = parse_address(self.console)
@@ -124,9 +130,16 @@ class ConsoleSettings(BaseSettings):
     @property
     def token(self) -> str | None:
         """The access token, from whichever setting provides it."""
-        if self.console_token_file is not None:
-            return _read_token(self.console_token_file)
-        return None if self.console_token is None else self.console_token.get_secret_value()
+        file = self.console_token_file
+        return _read_token(file) if file else self.console_token
+
+    @property
+    def access(self) -> Access:
+        """The access rules that these settings describe."""
+        header, users = self.console_user_header, (self.console_viewers, self.console_redrivers)
+        proxy = Proxy(header, *(frozenset(_split(names)) for names in users)) if header else None
+        host, _ = parse_address(self.console)
+        return Access(host, self.token, _split(self.console_origin.lower()), proxy)
 
 
 def console(
@@ -176,7 +189,6 @@ async def temporary_archive(
 
 
 async def _serve(settings: Settings, options: ConsoleSettings, archive: Archive | None) -> None:
-    from actors.console.access import Access, Proxy  # noqa: PLC0415 - needs the http extra
     from actors.console.app import serve_console  # noqa: PLC0415 - needs the http extra
 
     log = create_logger(settings.log_format, settings.log_level)
@@ -185,63 +197,9 @@ async def _serve(settings: Settings, options: ConsoleSettings, archive: Archive 
     stopping = asyncio.Event()
     for number in (signal.SIGTERM, signal.SIGINT):
         asyncio.get_running_loop().add_signal_handler(number, stopping.set)
-    host, port = parse_address(options.console)
-    users = map(_parse_users, (options.console_viewers, options.console_redrivers))
-    proxy = Proxy(options.console_user_header, *users) if options.console_user_header else None
-    access = Access(host, options.token, _parse_origins(options.console_origin), proxy)
     has_broker = archive is None or "amqp_url" in settings.model_fields_set
     transport = create_transport(settings, "console", check_subscribes) if has_broker else None
     policies = require_policies(settings)
-    listener = listen(host, port, f"{PREFIX}CONSOLE")
+    listener, access = listen(*parse_address(options.console), f"{PREFIX}CONSOLE"), options.access
     async with serve_console(listener, access, transport, archive, policies, SystemClock(), log):
         await stopping.wait()
-
-
-def _parse_token(text: str) -> str:
-    """Strip and validate a token. Error messages never quote it."""
-    token = text.strip()
-    if len(token) < MIN_TOKEN_LENGTH:
-        raise ValueError(
-            f"must have at least {MIN_TOKEN_LENGTH} characters;"
-            " generate one with `openssl rand -hex 32`"
-        )
-    if not token.isascii() or not token.isprintable() or " " in token:
-        raise ValueError("must have only printable ASCII characters, without spaces")
-    return token
-
-
-def _read_token(file: Path) -> str:
-    try:
-        return _parse_token(file.read_text("utf-8"))
-    except UnicodeDecodeError:
-        raise ValueError(f"{file} is not a text file") from None
-    except OSError as error:
-        raise ValueError(f"{file} cannot be read: {error.strerror}") from None
-
-
-def _parse_users(text: str) -> frozenset[str]:
-    return frozenset(name.strip() for name in text.split(",")) - {""}
-
-
-def _parse_origins(text: str) -> tuple[str, ...]:
-    origins = tuple(part.strip().lower() for part in text.split(",") if part.strip())
-    for origin in origins:
-        if not _is_origin(origin):
-            raise ValueError(
-                f"{origin!r} is not an origin: use the form https://console.example.org, without"
-                " a path, and separate several with commas"
-            )
-    return origins
-
-
-def _is_origin(text: str) -> bool:
-    try:
-        parts = urlsplit(text)
-        _ = parts.port  # Raises ValueError if the port is invalid.
-    except ValueError:
-        return False
-    return (
-        text in (f"http://{parts.netloc}", f"https://{parts.netloc}")
-        and bool(parts.hostname)
-        and not set(text) & set("@ ")
-    )

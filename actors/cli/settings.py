@@ -2,14 +2,21 @@
 
 import os
 import re
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from dataclasses import fields
 from difflib import get_close_matches
 from pathlib import Path
-from typing import Any, Literal, Self
+from typing import Annotated, Any, Literal, Self, TypeVar
 from urllib.parse import unquote, urlsplit
 
-from pydantic import Field, ValidationError, ValidationInfo, field_validator, model_validator
+from pydantic import (
+    AfterValidator,
+    Field,
+    ValidationError,
+    ValidationInfo,
+    field_validator,
+    model_validator,
+)
 from pydantic_settings import BaseSettings, SettingsConfigDict
 
 from actors.broker.address import (
@@ -30,6 +37,7 @@ from actors.worker.permissions import parse_publishers
 from actors.worker.telemetry.endpoint import parse_address
 from statecharts.messages.errors import format_errors
 
+T = TypeVar("T")
 PREFIX = "SEATWARDEN_"
 CONSOLE_PREFIX = f"{PREFIX}CONSOLE"
 """Variables with this prefix are read only by `seatwarden console`."""
@@ -39,6 +47,28 @@ class SettingsError(Exception):
     """The settings are invalid. The message has one line per problem."""
 
 
+def checked_by(check: Callable[[T], object]) -> AfterValidator:
+    """Return a validator that keeps a value unless `check` raises a `ValueError` for it."""
+
+    def validate(value: T) -> T:
+        check(value)
+        return value
+
+    return AfterValidator(validate)
+
+
+def _check_readable_directory(directory: Path) -> None:
+    if not (directory.is_dir() and os.access(directory, os.R_OK | os.X_OK)):
+        raise ValueError(f"{directory} is not a readable directory")
+
+
+def _check_creatable_file(file: Path) -> None:
+    if not (os.access(file.parent, os.W_OK) and file.parent.is_dir()):
+        raise ValueError(f"{file.parent} is not a writable directory")
+    if file.is_dir():
+        raise ValueError(f"{file} is a directory; specify a file")
+
+
 class Settings(BaseSettings):
     """Settings for workers and operator commands. See deploy/settings.md.
 
@@ -46,9 +76,11 @@ class Settings(BaseSettings):
     settings declared before it.
     """
 
-    model_config = SettingsConfigDict(env_prefix=PREFIX, extra="ignore", frozen=True)
+    model_config = SettingsConfigDict(
+        env_prefix=PREFIX, extra="ignore", frozen=True, allow_inf_nan=False
+    )
 
-    amqp_password_file: Path | None = None
+    amqp_password_file: Annotated[Path, checked_by(read_secret)] | None = None
     """File containing the broker password, for a URL without one. Read once at start-up."""
     amqp_ca_file: Path | None = None
     """Trusted CA certificates (PEM). Defaults to the system's trust store."""
@@ -64,23 +96,21 @@ class Settings(BaseSettings):
     """What each broker user may publish, for example `engine:turns,gateway-*:sessions`."""
     policy: str = DEFAULT
     """Name or file of the policy for turns that do not specify one."""
-    policies: Path | None = None
+    policies: Annotated[Path, checked_by(_check_readable_directory)] | None = None
     """Directory of policy files to load in addition to the bundled ones."""
     prefetch: int = Field(1000, ge=2, le=65_535)
     """Maximum unacknowledged messages per shard. The owner always holds one, so at least 2."""
     commit_batch_size: int = Field(256, ge=1, le=4096)
     """Maximum messages per journal commit."""
-    commit_interval_seconds: float = Field(
-        COMMIT_INTERVAL_SECONDS, ge=0, le=0.5, allow_inf_nan=False
-    )
+    commit_interval_seconds: float = Field(COMMIT_INTERVAL_SECONDS, ge=0, le=0.5)
     """Time between batches under load. Deadlines and queries do not wait for it."""
-    max_clock_lag: float = Field(2.0, ge=0, le=600, allow_inf_nan=False)
+    max_clock_lag: float = Field(2.0, ge=0, le=600)
     """A turn is treated as having started at most this long before its event arrived."""
-    outage_threshold_seconds: float = Field(3.0, ge=0.5, le=60, allow_inf_nan=False)
+    outage_threshold_seconds: float = Field(3.0, ge=0.5, le=60)
     """The gap in processing that counts as an outage, and the recovery time added after one."""
     heartbeat_seconds: int = Field(2, ge=1, le=60)
     """A worker's AMQP heartbeat timeout. RabbitMQ disconnects it after two to three times this."""
-    lease_seconds: float = Field(5.0, ge=1, le=60, allow_inf_nan=False)
+    lease_seconds: float = Field(5.0, ge=1, le=60)
     """A shard without a commit for this long is released, unless it is waiting for a confirm."""
     shards: int = Field(8, ge=1, le=SLOTS)
     """Number of shards to create on a new broker. `seatwarden reshard` changes it later."""
@@ -96,11 +126,11 @@ class Settings(BaseSettings):
     """Also record the history of turns that a connected player played in time."""
     all_changes: bool = False
     """Also publish `seat.changed` for changes between `idle` and `acting` or `discarding`."""
-    reconnect_timeout_seconds: float = Field(300.0, ge=0, le=86_400, allow_inf_nan=False)
+    reconnect_timeout_seconds: float = Field(300.0, ge=0, le=86_400)
     """Exit after the broker has been unreachable or unusable for this long."""
-    ready_file: Path | None = None
+    ready_file: Annotated[Path, checked_by(_check_creatable_file)] | None = None
     """A file that exists while the worker is ready."""
-    health: str | None = None
+    health: Annotated[str, checked_by(parse_address)] | None = None
     """The host:port that serves /live, /ready and /metrics. Requires the `http` extra."""
     traces: Literal["otlp"] | None = None
     """Export traces as configured by `OTEL_EXPORTER_OTLP_*`. Requires the `traces` extra."""
@@ -108,26 +138,11 @@ class Settings(BaseSettings):
     """`auto` selects `console` on a terminal and `json` otherwise."""
     log_level: Literal["debug", "info", "warning", "error"] = "info"
 
-    @field_validator(
-        "amqp_password_file",
-        *SETTINGS.values(),
-        "archive_url_file",
-        "publishers",
-        "policies",
-        "ready_file",
-        "traces",
-        mode="before",
-    )
+    @field_validator("*", mode="before")
     @classmethod
-    def _empty_as_none(cls, value: object) -> object:
-        return None if value == "" else value
-
-    @field_validator("amqp_password_file")
-    @classmethod
-    def _check_password_file(cls, file: Path | None) -> Path | None:
-        if file is not None:
-            read_secret(file)
-        return file
+    def _empty_as_none(cls, value: object, info: ValidationInfo) -> object:
+        is_optional = cls.model_fields[info.field_name or ""].default is None
+        return None if value == "" and is_optional else value
 
     @field_validator("amqp_url")
     @classmethod
@@ -169,32 +184,6 @@ class Settings(BaseSettings):
             return text
         return str(parse_publishers(text, url_user(split_urls(info.data["amqp_url"])[0])))
 
-    @field_validator("policies")
-    @classmethod
-    def _check_policy_directory(cls, directory: Path | None) -> Path | None:
-        if directory is not None and not (
-            directory.is_dir() and os.access(directory, os.R_OK | os.X_OK)
-        ):
-            raise ValueError(f"{directory} is not a readable directory")
-        return directory
-
-    @field_validator("ready_file")
-    @classmethod
-    def _check_ready_file(cls, file: Path | None) -> Path | None:
-        if file is not None and not (os.access(file.parent, os.W_OK) and file.parent.is_dir()):
-            raise ValueError(f"{file.parent} is not a writable directory")
-        if file is not None and file.is_dir():
-            raise ValueError(f"{file} is a directory; specify a file")
-        return file
-
-    @field_validator("health")
-    @classmethod
-    def _check_health_address(cls, text: str | None) -> str | None:
-        if not text:
-            return None
-        parse_address(text)
-        return text
-
     @model_validator(mode="after")
     def _check_tls_files(self) -> Self:
         for url in self.amqp_urls:
@@ -208,17 +197,12 @@ class Settings(BaseSettings):
         return split_urls(self.amqp_url)
 
     @property
-    def audit(self) -> Retention:
-        """The retention limits of the audit stream."""
-        return Retention(self.audit_days, self.audit_gib)
-
-    @property
     def options(self) -> Options:
         """The settings that a `Worker` uses."""
         values = self.model_dump(include={option.name for option in fields(Options)})
         if self.publishers is not None:
             values["publishers"] = parse_publishers(self.publishers, url_user(self.amqp_urls[0]))
-        return Options(**values, audit=self.audit)
+        return Options(**values, audit=Retention(self.audit_days, self.audit_gib))
 
     def without_secrets(self) -> dict[str, Any]:
         """Return the settings by name, with passwords redacted."""
