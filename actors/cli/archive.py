@@ -4,10 +4,9 @@ import asyncio
 import json
 import os
 import re
-import signal
 import sys
 from collections.abc import Iterator
-from contextlib import AbstractContextManager, AsyncExitStack, contextmanager, suppress
+from contextlib import AbstractContextManager, AsyncExitStack, contextmanager
 from dataclasses import asdict
 from pathlib import Path
 from typing import Annotated
@@ -42,6 +41,7 @@ from actors.cli.common import (
     option_group,
     parse_time,
     require_attribution,
+    stop_on_signal,
 )
 from actors.cli.connection import (
     AmqpOption,
@@ -50,6 +50,7 @@ from actors.cli.connection import (
 )
 from actors.cli.run import ReadyFile, require_service_settings
 from actors.cli.settings import Settings, load_settings
+from actors.worker.tasks import run_unless_stopped
 from actors.worker.telemetry.endpoint import listen, parse_address
 from actors.worker.telemetry.logs import create_logger
 from statecharts.base.digests import digest128
@@ -266,11 +267,7 @@ async def _serve(archive: Archive, settings: Settings, *, once: bool, new_broker
                 log,
             )
             await stack.enter_async_context(probes)
-        task = asyncio.create_task(archiver.run(transport))
-        for number in (signal.SIGTERM, signal.SIGINT):
-            asyncio.get_running_loop().add_signal_handler(number, task.cancel)
-        with suppress(asyncio.CancelledError):
-            await task
+        await run_unless_stopped(archiver.run(transport), stop_on_signal())
 
 
 @archive_app.command()

@@ -1,7 +1,9 @@
 """Exit statuses, options and prompts shared by the commands."""
 
+import asyncio
 import getpass
 import os
+import signal
 from collections.abc import Callable
 from contextlib import suppress
 from functools import wraps
@@ -103,3 +105,11 @@ def parse_time(option: str, value: str | None) -> int | None:
         return None if value is None else from_rfc3339(value)
     except ValueError as error:
         exit_with_error(f"{option}: {error}")
+
+
+def stop_on_signal() -> asyncio.Event:
+    """Return an event that SIGTERM and Ctrl-C set from now on."""
+    stop = asyncio.Event()
+    for number in (signal.SIGTERM, signal.SIGINT):
+        asyncio.get_running_loop().add_signal_handler(number, stop.set)
+    return stop

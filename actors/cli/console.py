@@ -3,10 +3,9 @@
 import asyncio
 import logging
 import re
-import signal
+import socket
 from collections.abc import AsyncIterator
-from contextlib import asynccontextmanager, nullcontext
-from importlib.util import find_spec
+from contextlib import AsyncExitStack, asynccontextmanager, nullcontext
 from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import Annotated, Self
@@ -28,17 +27,17 @@ from actors.broker.failover import check_subscribes
 from actors.broker.tls import read_secret
 from actors.broker.transport import Transport
 from actors.cli.archive import ArchiveOption
-from actors.cli.common import exit_with_error
+from actors.cli.common import exit_with_error, stop_on_signal
 from actors.cli.connection import AmqpOption, create_transport, require_policies
 from actors.cli.settings import PREFIX, Settings, checked_by, describe_errors, load_settings
 from actors.console.access import Access, Proxy, is_loopback
-from actors.worker.telemetry.endpoint import listen, parse_address
+from actors.worker.telemetry.endpoint import ListenError, can_serve_http, listen, parse_address
 from actors.worker.telemetry.logs import StructlogHandler, create_logger
+from statecharts.policies.policy import Policies
 
 DEFAULT_HOST = "127.0.0.1"
 DEFAULT_PORT = 8642
 DEFAULT_ADDRESS = f"{DEFAULT_HOST}:{DEFAULT_PORT}"
-REQUIRED_PACKAGES = ("starlette", "hypercorn")
 MIN_TOKEN_LENGTH = 16
 TOKEN_VARIABLES = f"{PREFIX}CONSOLE_TOKEN or {PREFIX}CONSOLE_TOKEN_FILE"
 
@@ -167,25 +166,44 @@ def console(
 
 def require_console_packages() -> None:
     """Exit with installation instructions if the console's dependencies are missing."""
-    if not all(find_spec(name) for name in REQUIRED_PACKAGES):
+    if not can_serve_http():
         exit_with_error("the console needs the http extra: pip install 'path/to/seatwarden[http]'")
 
 
+def listen_locally() -> tuple[socket.socket, str]:
+    """Return a loopback socket on the console's usual port, or else on a free one, and its URL."""
+    try:
+        listener = listen(DEFAULT_HOST, DEFAULT_PORT)
+    except ListenError:
+        listener = listen(DEFAULT_HOST, 0)
+    return listener, f"http://{DEFAULT_HOST}:{listener.getsockname()[1]}"
+
+
 @asynccontextmanager
-async def temporary_archive(
-    transport: Transport, clock: Clock, log: FilteringBoundLogger, parent: Path | None = None
+async def temporary_console(
+    listener: socket.socket | None,
+    transport: Transport,
+    policies: Policies,
+    clock: Clock,
+    log: FilteringBoundLogger,
+    parent: Path | None = None,
 ) -> AsyncIterator[Archive]:
-    """Run an archiver on a new SQLite file under `parent`, and delete the file on exit."""
-    with (
-        TemporaryDirectory(prefix="seatwarden-", dir=parent) as directory,
-        Archive(Path(directory, "archive.db"), writable=True) as archive,
-    ):
-        ready = asyncio.Event()
-        async with asyncio.TaskGroup() as tasks:
-            archiver = tasks.create_task(Archiver(archive, log, clock, ready=ready).run(transport))
-            await ready.wait()
-            yield archive
-            archiver.cancel()
+    """Fill a temporary archive under `parent` and, given a listener, serve a console for it."""
+    async with AsyncExitStack() as stack:
+        directory = stack.enter_context(TemporaryDirectory(prefix="seatwarden-", dir=parent))
+        archive = stack.enter_context(Archive(Path(directory, "archive.db"), writable=True))
+        tasks, ready = await stack.enter_async_context(asyncio.TaskGroup()), asyncio.Event()
+        archiver = tasks.create_task(Archiver(archive, log, clock, ready=ready).run(transport))
+        stack.callback(archiver.cancel)
+        await ready.wait()
+        if listener is not None:
+            from actors.console.app import serve_console  # noqa: PLC0415 - needs the http extra
+
+            access = Access(DEFAULT_HOST, token=None)
+            await stack.enter_async_context(
+                serve_console(listener, access, transport, archive, policies, clock, log)
+            )
+        yield archive
 
 
 async def _serve(settings: Settings, options: ConsoleSettings, archive: Archive | None) -> None:
@@ -194,9 +212,7 @@ async def _serve(settings: Settings, options: ConsoleSettings, archive: Archive 
     log = create_logger(settings.log_format, settings.log_level)
     for library in ("asyncio", "hypercorn"):
         logging.getLogger(library).addHandler(StructlogHandler(log))
-    stopping = asyncio.Event()
-    for number in (signal.SIGTERM, signal.SIGINT):
-        asyncio.get_running_loop().add_signal_handler(number, stopping.set)
+    stopping = stop_on_signal()
     has_broker = archive is None or "amqp_url" in settings.model_fields_set
     transport = create_transport(settings, "console", check_subscribes) if has_broker else None
     policies = require_policies(settings)

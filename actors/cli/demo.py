@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import asyncio
-import signal
 import socket
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
@@ -17,13 +15,8 @@ from rich.console import Console
 
 from actors.broker.clock import Clock
 from actors.broker.transport import ConnectionLostError, Transport
-from actors.cli.common import EXIT_FAILURE, exit_with_error
-from actors.cli.console import (
-    DEFAULT_HOST,
-    DEFAULT_PORT,
-    require_console_packages,
-    temporary_archive,
-)
+from actors.cli.common import EXIT_FAILURE, exit_with_error, stop_on_signal
+from actors.cli.console import listen_locally, require_console_packages, temporary_console
 from actors.worker.telemetry.logs import create_logger
 from statecharts.policies.policy import Policies
 
@@ -85,9 +78,11 @@ def demo(
     from actors.demo.hand_history import HandHistoryError  # noqa: PLC0415 - needs PokerKit
     from actors.demo.runner import DemoOptions, run  # noqa: PLC0415 - needs PokerKit
 
-    listener = _listen() if console else None
-    url = _url(listener) if listener else None
-    observer = partial(_web_console, listener) if listener else None
+    url = observer = None
+    if console:
+        require_console_packages()
+        listener, url = listen_locally()
+        observer = partial(_web_console, listener, url)
     options = DemoOptions(seed, speed, tables, amqp, hands or (), every_turn, record, url)
     try:
         if not run(options, Console(highlight=False), observer):
@@ -98,37 +93,16 @@ def demo(
         exit_with_error(f"lost the connection to the broker: {error}", EXIT_FAILURE)
 
 
-def _listen() -> socket.socket:
-    """Open the console's socket on its usual port, or on any free one if that is taken."""
-    require_console_packages()
-    try:
-        return socket.create_server((DEFAULT_HOST, DEFAULT_PORT))
-    except OSError:
-        return socket.create_server((DEFAULT_HOST, 0))
-
-
-def _url(listener: socket.socket) -> str:
-    return f"http://{DEFAULT_HOST}:{listener.getsockname()[1]}/"
-
-
 @asynccontextmanager
 async def _web_console(
-    listener: socket.socket, transport: Transport, policies: Policies, clock: Clock
+    listener: socket.socket, url: str, transport: Transport, policies: Policies, clock: Clock
 ) -> AsyncIterator[None]:
     """Serve the console on loopback during the demo, and afterwards until interrupted."""
-    from actors.console.access import Access  # noqa: PLC0415 - needs the http extra
-    from actors.console.app import serve_console  # noqa: PLC0415 - needs the http extra
-
-    url = _url(listener)
-    access, log = Access(DEFAULT_HOST, token=None), create_logger("auto", "error")
-    async with (
-        temporary_archive(transport, clock, log) as archive,
-        serve_console(listener, access, transport, archive, policies, clock, log),
+    async with temporary_console(
+        listener, transport, policies, clock, create_logger("auto", "error")
     ):
         typer.echo(f"Web console: {url}")
         yield
-        stopping = asyncio.Event()
-        for number in (signal.SIGINT, signal.SIGTERM):
-            asyncio.get_running_loop().add_signal_handler(number, stopping.set)
+        stopping = stop_on_signal()
         typer.echo(f"Demo finished. The console is still running at {url} (Ctrl-C to quit).")
         await stopping.wait()

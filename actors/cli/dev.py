@@ -7,10 +7,8 @@ import json
 import os
 import signal
 import sys
-from collections.abc import AsyncIterator
-from contextlib import asynccontextmanager, nullcontext
+from contextlib import nullcontext
 from dataclasses import dataclass
-from importlib.util import find_spec
 from typing import Annotated
 
 import typer
@@ -25,21 +23,20 @@ from actors.broker.address import redact_url
 from actors.broker.clock import SystemClock
 from actors.broker.node import LOCALHOST, Node, find_installation
 from actors.broker.topology import WORKERS
-from actors.broker.transport import Connection, Transport
+from actors.broker.transport import Connection
 from actors.cli.common import EXIT_FAILURE, PolicyDirectoryOption, PolicyOption, exit_with_error
 from actors.cli.connection import JsonOption, create_transport, require_policies
-from actors.cli.console import DEFAULT_PORT, REQUIRED_PACKAGES, temporary_archive
+from actors.cli.console import listen_locally, temporary_console
 from actors.cli.errors import FAILURES, INVALID_INPUT
 from actors.cli.settings import Settings, load_settings
 from actors.policy.scaling import scale_policies
 from actors.worker import layout
 from actors.worker.supervisor import REBALANCE_SECONDS
 from actors.worker.tasks import run_unless_stopped, unwrap_group
-from actors.worker.telemetry.endpoint import ListenError, listen
+from actors.worker.telemetry.endpoint import can_serve_http
 from actors.worker.telemetry.logs import create_logger
 from actors.worker.worker import Worker
 from statecharts.messages.errors import format_errors
-from statecharts.policies.policy import Policies
 
 MAX_TIME_SCALE = 1000
 SCALED_WORKER = "seatwarden-dev-scaled"
@@ -163,10 +160,10 @@ class DevServer:
             await worker.ready.wait()  # The worker declares the audit stream.
             # The broker's directory is removed even if this process is killed.
             parent = self.node.directory if self.node else None
-            async with (
-                temporary_archive(transport, SystemClock(), self.log, parent) as archive,
-                self._console(transport, archive, policies) as console,
-            ):
+            listener, console = listen_locally() if can_serve_http() else (None, None)
+            async with temporary_console(
+                listener, transport, policies, SystemClock(), self.log, parent
+            ) as archive:
                 self._announce(url, console, archive, policies.default.name, request.time_scale)
                 while True:
                     await asyncio.sleep(REBALANCE_SECONDS)
@@ -183,27 +180,6 @@ class DevServer:
                 await run_unless_stopped(announce_and_monitor(connection), stop)
 
         await with_connection(transport, serve)
-
-    @asynccontextmanager
-    async def _console(
-        self, transport: Transport, archive: Archive, policies: Policies
-    ) -> AsyncIterator[str | None]:
-        """Serve the console, if it is installed, and yield its URL."""
-        if not all(map(find_spec, REQUIRED_PACKAGES)):
-            yield None
-            return
-        from actors.console.access import Access  # noqa: PLC0415 - needs the http extra
-        from actors.console.app import serve_console  # noqa: PLC0415 - needs the http extra
-
-        try:
-            listener = listen(LOCALHOST, DEFAULT_PORT)
-        except ListenError:
-            listener = listen(LOCALHOST, 0)
-        access = Access(LOCALHOST, None)
-        async with serve_console(
-            listener, access, transport, archive, policies, SystemClock(), self.log
-        ):
-            yield f"http://{LOCALHOST}:{listener.getsockname()[1]}"
 
     def _announce(
         self, url: str, console_url: str | None, archive: Archive, policy: str, time_scale: float

@@ -4,7 +4,6 @@ import asyncio
 import gc
 import logging
 import os
-import signal
 import socket
 from collections.abc import Callable, Mapping
 from contextlib import AsyncExitStack
@@ -23,7 +22,7 @@ from actors.broker.clock import SystemClock
 from actors.broker.failover import with_failover
 from actors.broker.rabbitmq import node_transports
 from actors.cli import sighup
-from actors.cli.common import PolicyDirectoryOption, PolicyOption, exit_with_error
+from actors.cli.common import PolicyDirectoryOption, PolicyOption, exit_with_error, stop_on_signal
 from actors.cli.connection import AmqpOption, require_policies
 from actors.cli.settings import Settings, describe_unknown_variables, load_settings
 from actors.policy import PolicyError
@@ -109,10 +108,7 @@ async def serve(settings: Settings, active: Policies, log: FilteringBoundLogger)
         ListenError: If the health endpoint cannot listen.
         TracingError: If tracing is misconfigured.
     """
-    stopping = asyncio.Event()
-    loop = asyncio.get_running_loop()
-    for number in (signal.SIGTERM, signal.SIGINT):
-        loop.add_signal_handler(number, stopping.set)
+    stopping = stop_on_signal()
     for library in ("asyncio", "hypercorn"):
         logging.getLogger(library).addHandler(StructlogHandler(log))
     listener = None if settings.health is None else listen(*parse_address(settings.health))

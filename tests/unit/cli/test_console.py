@@ -89,7 +89,7 @@ def test_unusable_address() -> None:
 
 @pytest.mark.parametrize("command", ["console", "demo --console"])
 def test_missing_extra(command: str, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("actors.cli.console.REQUIRED_PACKAGES", ("not_installed",))
+    monkeypatch.setattr("actors.worker.telemetry.endpoint.HTTP_MODULES", ("not_installed",))
     result = invoke(*command.split())
     assert result.exit_code == 2
     assert "seatwarden[http]" in result.stderr
