@@ -9,12 +9,11 @@ from uuid import uuid4
 
 from actors.admin import owners, topology
 from actors.admin.connection import BROKER_ERRORS, BrokerBlockedError, with_connection
-from actors.admin.findings import MAX_AUDIT_MESSAGES, RECENTLY, CheckContext, Finding, Level
+from actors.admin.findings import CheckContext, Finding, Level
 from actors.admin.formatting import pluralize
 from actors.admin.integration import check_integration
 from actors.admin.owners import Ownership, ShardStatus
 from actors.broker.failover import check_confirms
-from actors.broker.streams import StreamMissingError
 from actors.broker.topology import AUDIT, DEAD_LETTERS, EVENTS, LAYOUT, PROBE_TYPE, Layout
 from actors.broker.transport import (
     AuthenticationError,
@@ -30,10 +29,8 @@ from actors.broker.transport import (
     TransportError,
     VhostAccessError,
 )
-from actors.shard import timeline
 from actors.worker import layout
 from actors.worker.permissions import EXAMPLE
-from statecharts.base.states import Trigger
 
 MIN_VERSION = (3, 10)
 NODE_SHARE, SHARD_SHARE = 0.3, 0.6
@@ -405,49 +402,6 @@ def _topology_remedy(line: str) -> str:
     )
 
 
-async def check_policies(connection: Connection, context: CheckContext) -> list[Finding]:
-    """Check that recently recorded turns used the configured policies."""
-    since = context.lookback_start()
-    used, defaults = set[tuple[str, str]](), set[tuple[str, str]]()
-    try:
-        async for record in topology.read_audit(
-            connection, since, {timeline.TYPE}, {"policy", "entries"}, MAX_AUDIT_MESSAGES
-        ):
-            policy = record["data"]["policy"]
-            used.add(key := (policy["name"], policy["digest"]))
-            match record["data"]["entries"]:
-                case [{"type": Trigger.TURN_STARTED, "payload": start}, *_] if (
-                    "policy" not in start
-                ):
-                    defaults.add(key)
-    except StreamMissingError:
-        return []  # reported by check_topology
-    check = "policy usage"
-    if not used:
-        return [Finding(check, Level.OK, f"not checked: no turns recorded {RECENTLY}")]
-    policies, default = context.policies, context.policies.default
-    unknown = sorted(
-        f"{name} ({digest})" for name, digest in used if digest not in policies.by_digest
-    )
-    remedy = (
-        "Run doctor with the workers' SEATWARDEN_POLICY and SEATWARDEN_POLICIES.\n"
-        "If the workers are out of date, reload their policies (SIGHUP) or restart them."
-    )
-    if unknown:
-        message = f"workers used policies that are not configured here: {', '.join(unknown)}"
-        return [Finding(check, Level.WARNING, message, remedy)]
-    other_defaults = sorted(
-        f"{name} ({digest})" for name, digest in defaults if digest != default.digest
-    )
-    if other_defaults:
-        message = (
-            f"workers used {', '.join(other_defaults)} as the default policy {RECENTLY},"
-            f" but the default here is {default.name} ({default.digest})"
-        )
-        return [Finding(check, Level.WARNING, message, remedy)]
-    return [Finding(check, Level.OK, "recently recorded turns used the configured policies")]
-
-
 CHECKS: Mapping[str, Check] = {
     "version": check_version,
     "permissions": check_permissions,
@@ -457,6 +411,5 @@ CHECKS: Mapping[str, Check] = {
     "journals": check_journals,
     "workers": check_workers,
     "dead letters": check_dead_letters,
-    "policy usage": check_policies,
     "integration": check_integration,
 }

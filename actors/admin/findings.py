@@ -5,13 +5,8 @@ from typing import NamedTuple
 
 from actors.broker.clock import Clock
 from actors.worker.options import Options
-from statecharts.base.time import SECOND
 from statecharts.policies.policy import Policies
 
-LOOKBACK_MINUTES = 10
-"""How much of the audit stream the checks read."""
-RECENTLY = f"in the last {LOOKBACK_MINUTES} minutes"
-MAX_AUDIT_MESSAGES = 20_000
 TIMEOUT_SECONDS = 8.0
 """With start-up and the closing of stuck connections, `doctor` then takes under 15 s."""
 
@@ -45,7 +40,3 @@ class CheckContext(NamedTuple):
     """The seconds allowed for all checks together."""
     shards: int | None = None
     """SEATWARDEN_SHARDS, if it is set. Its default says nothing about an existing broker."""
-
-    def lookback_start(self) -> int:
-        """Return the start of the period to check, in microseconds since the Unix epoch."""
-        return self.clock.now() - LOOKBACK_MINUTES * 60 * SECOND

@@ -1,6 +1,14 @@
 """Text helpers for operator messages."""
 
+from actors.broker.topology import Layout
+
 
 def pluralize(count: int, noun: str) -> str:
     """Return a count followed by a regular noun, such as `1 worker` or `2 workers`."""
     return f"{count} {noun}{'' if count == 1 else 's'}"
+
+
+def format_slots(layout: Layout, shard: int) -> str:
+    """Return a shard's range of slots, such as `0-31`."""
+    slots = layout.slots(shard)
+    return f"{slots[0]}-{slots[-1]}"

@@ -13,7 +13,7 @@ from functools import partial
 
 from actors.admin import topology
 from actors.admin.dead_letters import get_remedy
-from actors.admin.findings import MAX_AUDIT_MESSAGES, RECENTLY, CheckContext, Finding, Level
+from actors.admin.findings import CheckContext, Finding, Level
 from actors.admin.formatting import pluralize
 from actors.audit.facts import Event, find_decision, find_ending, has_no_session
 from actors.broker.streams import StreamMissingError
@@ -31,8 +31,12 @@ from statecharts.messages.outputs import EventRefused
 from statecharts.messages.payloads import EVENT_TYPES, Producer, full_type
 from statecharts.model.presence import Presence, SessionResets, SessionStatus
 from statecharts.model.seat import Seat
-from statecharts.policies.policy import Policy
+from statecharts.policies.policy import Policies, Policy
 
+LOOKBACK_MINUTES = 10
+"""How much of the audit stream the checks read."""
+RECENTLY = f"in the last {LOOKBACK_MINUTES} minutes"
+MAX_AUDIT_MESSAGES = 20_000
 MAX_EXAMPLES = 5
 MAX_FINDINGS = 10
 """The most findings that one check reports."""
@@ -68,6 +72,8 @@ class Traffic:
         stuck: By engine, the seats whose decided turn is still open after `ENGINE_TIMEOUT`.
         tables: The number of active tables in each shard.
         policies: The policies of the open turns, by digest.
+        recorded_policies: The names of the recorded turns' policies, by digest.
+        defaults: The digests of those that applied because a turn named no policy.
         unreadable: The number of journals and audit records that could not be read.
     """
 
@@ -86,6 +92,8 @@ class Traffic:
     stuck: defaultdict[str, list[str]] = field(default_factory=lambda: defaultdict(list))
     tables: list[int] = field(default_factory=list)
     policies: dict[str, Policy] = field(default_factory=dict)
+    recorded_policies: dict[str, str] = field(default_factory=dict)
+    defaults: set[str] = field(default_factory=set)
     unreadable: int = 0
 
     def add_record(self, record: Event) -> None:
@@ -100,7 +108,7 @@ class Traffic:
         elif record["type"] == late_reports.TYPE:
             if data["missed"] != "nothing":
                 self.late_reports[data["gateway"]].append(record["subject"])
-        elif find_ending(data["entries"]):  # A decided turn is written again when it closes.
+        else:
             self._add_turn(record["subject"], data)
 
     def add_shard(self, state: Record) -> None:
@@ -139,20 +147,24 @@ class Traffic:
                 self.outlived_resets[session.source].append(_subject(seat))
 
     def _add_turn(self, seat: str, data: Event) -> None:
-        entries = data["entries"]
+        entries, policy = data["entries"], data["policy"]
         events = [entry for entry in entries if entry["kind"] == "event"]
+        start = next((event for event in events if event["type"] == Trigger.TURN_STARTED), None)
+        self.recorded_policies[policy["digest"]] = policy["name"]
+        if start and "policy" not in start["payload"]:
+            self.defaults.add(policy["digest"])
+        decision, ending = find_decision(entries), find_ending(entries)
+        if ending is None:
+            return  # A decided turn is written again when it closes.
         for event in events:
             if event["type"]:  # An undecodable message has no type or time.
                 delay = from_rfc3339(event["arrival"]) - from_rfc3339(event["time"])
                 self._add_event(event["type"], event["source"], delay)
         if has_no_session(data):
             self.sessionless.add(seat)
-        decision, ending = find_decision(entries), find_ending(entries)
-        assert ending is not None  # noqa: S101 - checked by the caller
         presence = [entry["presence"] for entry in entries if "presence" in entry][-1]
         if ending.by == "player" and presence == Presence.DISCONNECTED:
             self.acted_while_disconnected.append(seat)
-        start = next((event for event in events if event["type"] == Trigger.TURN_STARTED), None)
         if decision and start and ending.by != "decision" and not start["payload"].get("shadow"):
             waited = from_rfc3339(ending.at) - from_rfc3339(decision["processed_at"])
             if waited > MAX_DELAY:
@@ -185,6 +197,7 @@ async def check_integration(connection: Connection, context: CheckContext) -> li
         return []
     stuck = [await _diagnose_stuck(connection, *item) for item in sorted(traffic.stuck.items())]
     findings = [
+        *_find_other_policies(traffic, context.policies),
         *_find_refusals(traffic),
         *_find_missing_sessions(traffic),
         *await _find_shared_sources(connection, traffic),
@@ -208,11 +221,11 @@ async def _observe(connection: Connection, context: CheckContext) -> Traffic | N
     active = await layout.find(connection)
     if active is None:
         return None
-    traffic = Traffic(context.lookback_start())
+    traffic = Traffic(context.clock.now() - LOOKBACK_MINUTES * 60 * SECOND)
     types = {_REFUSAL, late_reports.TYPE, timeline.TYPE}
     with suppress(StreamMissingError):  # The topology check reports it.
         async for record in topology.read_audit(
-            connection, traffic.since, types, limit=MAX_AUDIT_MESSAGES
+            connection, traffic.since, types, MAX_AUDIT_MESSAGES
         ):
             try:
                 traffic.add_record(record)
@@ -242,6 +255,27 @@ def _format_seats(seats: Iterable[str]) -> str:
     unique = sorted(set(seats))
     more = f" and {len(unique) - MAX_EXAMPLES} more" if unique[MAX_EXAMPLES:] else ""
     return ", ".join(unique[:MAX_EXAMPLES]) + more
+
+
+def _find_other_policies(traffic: Traffic, configured: Policies) -> Iterator[Finding]:
+    def describe(digests: Iterable[str]) -> str:
+        return ", ".join(sorted(f"{traffic.recorded_policies[each]} ({each})" for each in digests))
+
+    default = configured.default
+    if unknown := traffic.recorded_policies.keys() - configured.by_digest.keys():
+        message = f"workers used policies that are not configured here: {describe(unknown)}"
+    elif others := traffic.defaults - {default.digest}:
+        message = (
+            f"workers used {describe(others)} as the default policy {RECENTLY},"
+            f" but the default here is {default.name} ({default.digest})"
+        )
+    else:
+        return
+    remedy = (
+        "Run doctor with the workers' SEATWARDEN_POLICY and SEATWARDEN_POLICIES.\n"
+        "If the workers are out of date, reload their policies (SIGHUP) or restart them."
+    )
+    yield Finding("policy usage", Level.WARNING, message, remedy)
 
 
 def _find_refusals(traffic: Traffic) -> Iterator[Finding]:

@@ -2,6 +2,7 @@
 
 from typing import NamedTuple
 
+from actors.admin.formatting import format_slots
 from actors.broker.streams import StreamMissingError, find_end_offset
 from actors.broker.topology import WORKERS, Layout
 from actors.broker.transport import Connection
@@ -56,9 +57,9 @@ async def read_ownership(connection: Connection, layout: Layout) -> Ownership:
 
 
 async def _read_status(connection: Connection, layout: Layout, shard: int) -> ShardStatus:
-    journal, slots = layout.journal(shard), layout.slots(shard)
+    journal = layout.journal(shard)
     stats = await connection.queue_stats(layout.queue(shard))
-    status = ShardStatus(shard, f"{slots.start}-{slots.stop - 1}", stats.messages if stats else 0)
+    status = ShardStatus(shard, format_slots(layout, shard), stats.messages if stats else 0)
     try:
         end = await find_end_offset(connection, journal)
         last = await reader.find_last_record(connection, journal, end)

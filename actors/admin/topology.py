@@ -1,4 +1,4 @@
-"""Describe, create and verify the broker topology, and recreate lost journals."""
+"""Describe, create and inspect the broker topology, and recreate lost journals."""
 
 import asyncio
 import re
@@ -6,7 +6,7 @@ from collections.abc import AsyncIterator, Collection, Iterator
 from hashlib import sha256
 from typing import Any, NamedTuple
 
-from actors.admin.formatting import pluralize
+from actors.admin.formatting import format_slots, pluralize
 from actors.broker.slots import SLOTS
 from actors.broker.streams import StreamMissingError, find_end_offset, read_range
 from actors.broker.topology import (
@@ -32,6 +32,7 @@ from actors.shard.snapshots import ShardSnapshot
 from actors.worker import layout
 from actors.worker.journal import JournalError, Record, initialize_journal, reader
 from actors.worker.layout import LayoutError, declare_missing
+from actors.worker.options import Options
 from statecharts.base.formatting import escape_unprintable, format_time_of_day
 from statecharts.base.states import State
 from statecharts.base.time import SECOND, to_datetime
@@ -50,21 +51,10 @@ _CLOSED_STATES = {State.IDLE, State.AUTO_ACTION}
 class DataLoss(NamedTuple):
     """The consequences of recreating lost journals."""
 
-    errors: list[str]
-    """One error per unusable journal, or one for a missing layout."""
-    slots: list[str]
-    """The affected slot ranges, such as `0-31`."""
-    turns: list[Event]
-    """The latest `seat.changed` event of each open turn found in the audit stream."""
-    audit_error: str | None = None
-    """Why the audit stream could not be read."""
-
-
-class TopologySpec(NamedTuple):
-    """The configured shard count and audit retention."""
-
-    shards: int
-    audit: Retention
+    slots: str
+    """The affected slot ranges, such as `0-31, 64-95`."""
+    lines: list[str]
+    """What to show before the operator confirms: the errors and the open turns."""
 
 
 def describe_layout(active: Layout) -> str:
@@ -87,13 +77,12 @@ def describe(active: Layout, audit: Retention) -> Iterator[str]:
         kind = "stream" if queue.kind == "stream" else "quorum queue"
         yield f"{kind} {queue.name}" + (f" ({', '.join(limits)})" if limits else "")
     for shard in range(active.shards):
-        slots = active.slots(shard)
-        yield f"slots {slots.start}-{slots.stop - 1} route to {active.queue(shard)}"
+        yield f"slots {format_slots(active, shard)} route to {active.queue(shard)}"
 
 
 async def apply(
     connection: Connection,
-    spec: TopologySpec,
+    options: Options,
     policies: Policies,
     now: int,
     *,
@@ -112,8 +101,8 @@ async def apply(
     """
     active = await layout.find(connection)
     if active is None:
-        return await _create(connection, spec, now, recreate_journals=recreate_journals)
-    created = await declare_missing(connection, shared_topology(spec.audit))
+        return await _create(connection, options, now, recreate_journals=recreate_journals)
+    created = await declare_missing(connection, shared_topology(options.audit))
     changes = [
         f"created {name}" for name in created + await declare_missing(connection, active.queues())
     ]
@@ -150,22 +139,6 @@ def backend_topology(role: Producer, source: str) -> Topology:
     return Topology((Exchange(DECISIONS),), (Queue(queue),), bindings)
 
 
-async def check(connection: Connection, spec: TopologySpec, policies: Policies) -> list[str]:
-    """Return one line per topology difference or journal error, without changing anything."""
-    active = await layout.find(connection)
-    if active is None:
-        orphan = await find_orphaned_queue(connection)
-        return [layout.ORPHANED_QUEUE.format(queue=orphan) if orphan else layout.NO_LAYOUT]
-    problems = []
-    if active.shards != spec.shards:
-        problems.append(
-            f"the broker has {pluralize(active.shards, 'shard')} but SEATWARDEN_SHARDS is"
-            f" {spec.shards}; change the setting or run `seatwarden reshard {spec.shards}`"
-        )
-    problems += await differences(connection, active, spec.audit)
-    return [*problems, *(await journal_errors(connection, active, policies)).values()]
-
-
 async def find_orphaned_queue(connection: Connection) -> str | None:
     """Return a leftover queue if the layout stream was deleted, and otherwise None."""
     queues = await layout.find_existing_queues(connection)
@@ -194,9 +167,9 @@ async def journal_errors(
 
 
 async def _create(
-    connection: Connection, spec: TopologySpec, now: int, *, recreate_journals: bool
+    connection: Connection, options: Options, now: int, *, recreate_journals: bool
 ) -> tuple[list[str], list[str]]:
-    new = Layout(1, spec.shards)
+    new = Layout(1, options.shards)
     try:
         new = await layout.prepare(connection, new)
     except LayoutError as error:
@@ -206,7 +179,7 @@ async def _create(
             old = Layout(int(queue.split(".")[2]), 1)
             await _unbind(connection, old)
             new = new._replace(generation=old.generation + 1)
-    await layout.create(connection, new, spec.audit, now)
+    await layout.create(connection, new, options.audit, now)
     return [f"created {describe_layout(new)}"], []
 
 
@@ -282,46 +255,35 @@ async def preview_loss(connection: Connection, policies: Policies, now: int) -> 
         errors = await journal_errors(connection, active, policies)
     if not errors:
         return None
-    slots = [active.slots(shard) for shard in errors]
-    ranges = [f"{numbers.start}-{numbers.stop - 1}" for numbers in slots]
+    slots = ", ".join(format_slots(active, shard) for shard in errors)
+    lines = [*errors.values(), f"recreating abandons all open turns at tables in slots {slots}"]
     try:
-        open_turns = await _find_open_turns(connection, now)
+        turns = await _find_open_turns(connection, now)
+        lines += _describe_turns([t for t in turns if active.shard_of(t["table_id"]) in errors])
     except StreamMissingError as error:
-        return DataLoss([*errors.values()], ranges, [], str(error))
-    turns = [turn for turn in open_turns if active.shard_of(turn["data"]["table_id"]) in errors]
-    return DataLoss([*errors.values()], ranges, turns)
+        lines.append(f"  cannot list these turns: {error}")
+    return DataLoss(slots, [*map(escape_unprintable, lines)])
 
 
-def describe_loss(loss: DataLoss) -> Iterator[str]:
-    """Yield the lines to show before the operator confirms the loss."""
-    yield from (escape_unprintable(error) for error in loss.errors)
-    yield f"recreating abandons all open turns at tables in slots {', '.join(loss.slots)}"
-    if loss.audit_error is not None:
-        yield f"  cannot list these turns: {escape_unprintable(loss.audit_error)}"
-        return
-    for change in loss.turns[:MAX_TURNS_SHOWN]:
-        data = change["data"]
-        until = f" until {format_time_of_day(data['until'])} UTC" if data["until"] else ""
-        yield escape_unprintable(
-            f"  {data['table_id']}/{data['seat']}  turn {data['turn_id']} of hand"
-            f" {data['hand_id']}, player {data['player_id']}: {data['to'].replace('_', ' ')}{until}"
+def _describe_turns(turns: list[Event]) -> Iterator[str]:
+    for turn in turns[:MAX_TURNS_SHOWN]:
+        until = f" until {format_time_of_day(turn['until'])} UTC" if turn["until"] else ""
+        yield (
+            f"  {turn['table_id']}/{turn['seat']}  turn {turn['turn_id']} of hand"
+            f" {turn['hand_id']}, player {turn['player_id']}: {turn['to'].replace('_', ' ')}{until}"
         )
-    if len(loss.turns) > MAX_TURNS_SHOWN:
-        yield f"  and {len(loss.turns) - MAX_TURNS_SHOWN} more"
+    if len(turns) > MAX_TURNS_SHOWN:
+        yield f"  and {len(turns) - MAX_TURNS_SHOWN} more"
     yield (
-        f"  found {pluralize(len(loss.turns), 'open turn')} in the last hour of the audit stream;"
+        f"  found {pluralize(len(turns), 'open turn')} in the last hour of the audit stream;"
         " turns still in `acting` or `discarding` may not be listed"
     )
 
 
 async def read_audit(
-    connection: Connection,
-    since: int,
-    types: Collection[str],
-    fields: Collection[str] = (),
-    limit: int | None = None,
+    connection: Connection, since: int, types: Collection[str], limit: int | None = None
 ) -> AsyncIterator[Event]:
-    """Yield the audit records of these types that have all `fields`, from up to `limit` messages.
+    """Yield the audit records of these types, from up to `limit` messages.
 
     Raises:
         StreamMissingError: If the audit stream does not exist.
@@ -335,17 +297,16 @@ async def read_audit(
                 records = []  # A marker, or a damaged message, which the archiver reports.
             for record in records:
                 match record:
-                    case {"type": str(type_), "data": dict(data)} if type_ in types:
-                        if all(name in data for name in fields):
-                            yield record
+                    case {"type": str(type_), "data": dict()} if type_ in types:
+                        yield record
             if delivery.tag == limit:
                 return
 
 
 async def _find_open_turns(connection: Connection, now: int) -> list[Event]:
-    """Return the latest state change of every seat with an open turn."""
+    """Return the payload of the latest state change of every seat with an open turn."""
     seats: dict[tuple[str, int], Event] = {}
-    types = {full_type(SeatChanged.name)}
-    async for change in read_audit(connection, now - LOOKBACK, types, _CHANGE_FIELDS):
-        seats[change["data"]["table_id"], change["data"]["seat"]] = change
-    return [seats[key] for key in sorted(seats) if seats[key]["data"]["to"] not in _CLOSED_STATES]
+    async for change in read_audit(connection, now - LOOKBACK, {full_type(SeatChanged.name)}):
+        if (data := change["data"]).keys() >= _CHANGE_FIELDS:
+            seats[data["table_id"], data["seat"]] = data
+    return [seats[key] for key in sorted(seats) if seats[key]["to"] not in _CLOSED_STATES]

@@ -13,11 +13,10 @@ from rich.table import Table
 
 from actors import policy as policies
 from actors.admin import owners, topology
-from actors.admin.doctor import run_checks
+from actors.admin.doctor import check_journals, check_topology, run_checks
 from actors.admin.findings import TIMEOUT_SECONDS, CheckContext, Finding, Level
 from actors.admin.formatting import pluralize
 from actors.admin.resharding import Resharder
-from actors.admin.topology import TopologySpec
 from actors.broker.clock import SystemClock
 from actors.broker.topology import Layout
 from actors.broker.transport import Connection
@@ -58,8 +57,8 @@ def show(amqp_url: AmqpOption = None) -> None:
         if orphan := run_on_broker(settings, topology.find_orphaned_queue):
             exit_with_error(layout.ORPHANED_QUEUE.format(queue=orphan), EXIT_FAILURE)
         typer.echo("not created yet; `seatwarden topology apply` or the first worker will create:")
-    for line in topology.describe(active or Layout(1, settings.shards), settings.options.audit):
-        typer.echo(line)
+    lines = topology.describe(active or Layout(1, settings.shards), settings.options.audit)
+    typer.echo("\n".join(lines))
 
 
 @topology_app.command()
@@ -78,32 +77,22 @@ def apply(
 ) -> None:
     """Create whatever is missing. Safe to run repeatedly."""
     settings = load_settings(amqp_url)
-    spec = TopologySpec(settings.shards, settings.options.audit)
-    loaded_policies = require_policies(settings)
-    now = SystemClock().now()
-    loss = None
-    if recreate_journals:
-        loss = run_on_broker(
-            settings, lambda connection: topology.preview_loss(connection, loaded_policies, now)
-        )
-    if loss is not None:
-        for line in topology.describe_loss(loss):
-            typer.echo(line, err=True)
+    loaded, now = require_policies(settings), SystemClock().now()
+    loss = recreate_journals and run_on_broker(settings, topology.preview_loss, loaded, now)
+    if loss:
+        typer.echo("\n".join(loss.lines), err=True)
         if not yes:
             confirm_or_exit("Abandon these turns and recreate the journals?")
     changes, problems = run_on_broker(
-        settings,
-        lambda connection: topology.apply(
-            connection, spec, loaded_policies, now, recreate_journals=recreate_journals
-        ),
+        settings, topology.apply, settings.options, loaded, now, recreate_journals=recreate_journals
     )
     for line in changes or (["nothing to create"] if not problems else []):
         typer.echo(line)
     for line in problems:
         typer.echo(f"seatwarden: {line}", err=True)
-    if loss is not None and not problems:
+    if loss and not problems:
         typer.echo(
-            f"next steps for tables in slots {', '.join(loss.slots)}:\n"
+            f"next steps for tables in slots {loss.slots}:\n"
             "  1. Gateways: republish player.connected for every live session.\n"
             "  2. Engines: republish turn.started, with `connected` set, for every open turn"
             " that has no decision yet.",
@@ -120,14 +109,11 @@ def check(amqp_url: AmqpOption = None) -> None:
     Exit status: 0 no problems, 1 problems found, 2 invalid settings.
     """
     settings = load_settings(amqp_url)
-    spec = TopologySpec(settings.shards, settings.options.audit)
-    loaded_policies = require_policies(settings)
-    differences = run_on_broker(
-        settings, lambda connection: topology.check(connection, spec, loaded_policies)
-    )
-    for line in differences:
-        typer.echo(line)
-    if differences:
+    context = _check_context(settings, require_policies(settings))
+    findings = run_on_broker(settings, check_topology, context)
+    findings += run_on_broker(settings, check_journals, context)
+    if problems := [finding for finding in findings if finding.level is not Level.OK]:
+        typer.echo("\n".join(map(_format_finding, problems)))
         raise typer.Exit(EXIT_FAILURE)
     typer.echo("topology ok")
 
@@ -175,7 +161,9 @@ def shards(amqp_url: AmqpOption = None, *, as_json: JsonOption = False) -> None:
     Lag is the time since the shard last made progress, normally under 2 seconds.
     """
     settings = load_settings(amqp_url)
-    ownership = run_on_broker(settings, _read_ownership)
+    ownership = run_on_broker(
+        settings, owners.read_ownership, run_on_broker(settings, layout.require)
+    )
     now = SystemClock().now()
     rows = [
         {
@@ -227,10 +215,6 @@ def reshard(
     )
 
 
-async def _read_ownership(connection: Connection) -> owners.Ownership:
-    return await owners.read_ownership(connection, await layout.require(connection))
-
-
 def doctor(
     amqp_url: AmqpOption = None,
     timeout: Annotated[
@@ -264,9 +248,9 @@ def doctor(
         raise typer.Exit(status or EXIT_FAILURE)
 
 
-def _check_context(settings: Settings, loaded: Policies, timeout: float) -> CheckContext:
+def _check_context(settings: Settings, loaded: Policies) -> CheckContext:
     shards = settings.shards if "shards" in settings.model_fields_set else None
-    return CheckContext(settings.options, loaded, SystemClock(), timeout, shards)
+    return CheckContext(settings.options, loaded, SystemClock(), shards=shards)
 
 
 def _format_finding(finding: Finding) -> str:
@@ -302,7 +286,7 @@ def _run_checks(amqp_url: str | None, timeout: float, report: Callable[[Finding]
         report(Finding("policies", Level.ERROR, str(error), remedy))
         # The broker checks can still run, because journals embed the policies they use.
         loaded_policies, status = policies.load_bundled(), EXIT_USAGE
-    context = _check_context(settings, loaded_policies, timeout)
+    context = _check_context(settings, loaded_policies)._replace(timeout=timeout)
 
     async def check_broker() -> None:
         async for finding in run_checks(create_node_transports(settings), context):

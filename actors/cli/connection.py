@@ -2,7 +2,7 @@
 
 import asyncio
 from collections.abc import Awaitable, Callable, Mapping
-from typing import Annotated, TypeVar
+from typing import Annotated, Concatenate, ParamSpec, TypeVar
 
 import typer
 
@@ -15,6 +15,7 @@ from actors.cli.settings import Settings
 from actors.policy import PolicyError
 from statecharts.policies.policy import Policies
 
+P = ParamSpec("P")
 T = TypeVar("T")
 
 AmqpOption = Annotated[
@@ -48,6 +49,12 @@ def create_transport(
     return with_failover(create_node_transports(settings, name), check)
 
 
-def run_on_broker(settings: Settings, operation: Callable[[Connection], Awaitable[T]]) -> T:
-    """Run an operation on a new connection, and return its result."""
-    return asyncio.run(with_connection(create_transport(settings), operation))
+def run_on_broker(
+    settings: Settings,
+    operation: Callable[Concatenate[Connection, P], Awaitable[T]],
+    *args: P.args,
+    **kwargs: P.kwargs,
+) -> T:
+    """Call an operation with a new connection and these arguments, and return its result."""
+    transport = create_transport(settings)
+    return asyncio.run(with_connection(transport, lambda each: operation(each, *args, **kwargs)))

@@ -11,6 +11,7 @@ from fractions import Fraction
 from heapq import nsmallest
 from typing import Any
 
+from actors.admin.formatting import format_slots
 from actors.console.archive import HOUR, MINUTE, Statistics, TurnKey
 from actors.console.projections.journal import JournalFollower, ShardState
 from actors.console.projections.monitor import Monitor
@@ -173,10 +174,9 @@ def _in_big_blinds(pot: int, big_blind: int) -> str | None:
 def _describe_shard(journal: JournalFollower, now: int) -> Json:
     owner = journal.state.owner if journal.state else None
     lag = journal.owner_lag(now)
-    slots = journal.layout.slots(journal.shard)
     return {
         "shard": journal.shard,
-        "slots": f"{slots.start}-{slots.stop - 1}",
+        "slots": format_slots(journal.layout, journal.shard),
         "owner": owner.worker if owner else None,
         "since": to_rfc3339(owner.since) if owner else None,
         "backlog": journal.backlog,

@@ -8,14 +8,15 @@ import pytest
 
 from actors import policy as policies
 from actors.admin.doctor import (
-    check_policies,
     run_checks,
 )
-from actors.admin.findings import CheckContext, Level
+from actors.admin.findings import CheckContext, Finding, Level
+from actors.admin.integration import check_integration
 from actors.broker.memory import MemoryBroker, MemoryConnection, MemoryTransport
-from actors.broker.topology import LAYOUT, Layout
-from actors.broker.transport import Message, PublishResult
+from actors.broker.topology import AUDIT, LAYOUT, Layout
+from actors.broker.transport import Connection, Message, PublishResult
 from actors.shard.shard import Shard
+from actors.worker import layout
 from actors.worker.options import Options
 from statecharts.base.time import SECOND
 from statecharts.policies.policy import Policies
@@ -38,6 +39,12 @@ def context(seconds: float = 120, policy_set: Policies | None = None) -> CheckCo
         policy_set or policies.load_bundled(),
         VirtualClock(START + round(seconds * SECOND)),
     )
+
+
+async def check_policies(connection: Connection, context: CheckContext) -> list[Finding]:
+    await layout.find_or_create(connection, 1, context.options.audit, START)
+    findings = await check_integration(connection, context)
+    return [finding for finding in findings if finding.check == "policy usage"]
 
 
 def with_custom_default(name: str = "night") -> Policies:
@@ -74,8 +81,7 @@ async def test_unknown_policy_is_a_warning() -> None:
     assert finding.level is Level.WARNING
     assert f"not configured here: night ({policy_set.default.digest})" in finding.message
     assert "SEATWARDEN_POLICY" in finding.remedy
-    [matching] = await check_policies(connection, context(policy_set=policy_set))
-    assert matching.level is Level.OK
+    assert await check_policies(connection, context(policy_set=policy_set)) == []
 
 
 async def test_different_default_policy_is_a_warning() -> None:
@@ -84,8 +90,7 @@ async def test_different_default_policy_is_a_warning() -> None:
     assert finding.level is Level.WARNING
     assert "used adda52 (" in finding.message
     assert "default here is night (" in finding.message
-    [matching] = await check_policies(connection, context())
-    assert matching.level is Level.OK
+    assert await check_policies(connection, context()) == []
 
 
 async def test_mixed_default_policies_are_a_warning() -> None:
@@ -107,13 +112,14 @@ async def test_explicit_policy_is_not_counted_as_a_default() -> None:
     driver = ShardDriver(Shard(policy_set, histories="all"), Shard(policy_set))
     named = {**FREE_CHECK, "turn_id": "other", "policy": "adda52"}
     connection = await audit_with(driver.send(TimedEvent("turn.started", 0, named)).finish())
-    [matching] = await check_policies(connection, context(policy_set=policy_set))
-    assert matching.level is Level.OK
+    assert await check_policies(connection, context(policy_set=policy_set)) == []
 
 
 async def test_empty_or_missing_audit_stream() -> None:
-    [finding] = await check_policies(await audit_with(), context())
+    broker = MemoryBroker()
+    connection = await MemoryTransport(broker).connect()
+    assert await check_policies(connection, context()) == []
+    broker.delete(AUDIT)
+    [finding] = await check_integration(await MemoryTransport(broker).connect(), context())
     assert finding.level is Level.OK
     assert "not checked" in finding.message
-    connection = await MemoryTransport(MemoryBroker()).connect()
-    assert not await check_policies(connection, context())

@@ -10,7 +10,9 @@ import pytest
 
 from actors import policy as policies
 from actors.admin import owners, topology
-from actors.admin.topology import MAX_TURNS_SHOWN, DataLoss, TopologySpec, preview_loss
+from actors.admin.doctor import check_journals, check_topology
+from actors.admin.findings import CheckContext, Level
+from actors.admin.topology import preview_loss
 from actors.broker.memory import MemoryBroker, MemoryConnection, MemoryTransport
 from actors.broker.slots import routing_key
 from actors.broker.topology import (
@@ -26,11 +28,13 @@ from actors.shard.audit_messages import KIND
 from actors.worker import layout
 from actors.worker.journal import Journal
 from actors.worker.journal.records import RECORD
+from actors.worker.options import Options
 from statecharts.base.time import SECOND
 from tests.support.audit import publish
+from tests.support.clock import VirtualClock
 from tests.support.histories import FOLDED, START, TURN, ShardDriver, TimedEvent
 
-SPEC = TopologySpec(4, DEFAULT_RETENTION)
+SPEC = Options(shards=4)
 POLICIES = policies.load_bundled()
 NOW = START + 30 * SECOND
 TABLE_SHARD = Layout(1, 4).shard_of("t1")
@@ -39,28 +43,33 @@ TURN_LINE = "  t1/4  turn h77-12 of hand h77, player p9: disconnection grace unt
 
 
 async def apply(
-    connection: MemoryConnection, spec: TopologySpec = SPEC, *, recreate_journals: bool = False
+    connection: MemoryConnection, spec: Options = SPEC, *, recreate_journals: bool = False
 ) -> tuple[list[str], list[str]]:
     return await topology.apply(
         connection, spec, POLICIES, NOW, recreate_journals=recreate_journals
     )
 
 
+async def check(connection: MemoryConnection, shards: int | None = None) -> list[str]:
+    context = CheckContext(SPEC, POLICIES, VirtualClock(NOW), shards=shards)
+    findings = await check_topology(connection, context) + await check_journals(connection, context)
+    return [finding.message for finding in findings if finding.level is not Level.OK]
+
+
 async def test_apply_is_idempotent(
     connection: MemoryConnection,
 ) -> None:
-    assert await topology.check(connection, SPEC, POLICIES) == [layout.NO_LAYOUT]
+    assert await check(connection) == ["not created yet"]
     assert await apply(connection) == (["created 4 shards (generation 1)"], [])
-    assert await topology.check(connection, SPEC, POLICIES) == []
+    assert await check(connection) == []
     assert await apply(connection) == ([], [])
 
 
 async def test_shard_count_mismatch_is_only_reported(connection: MemoryConnection) -> None:
     await apply(connection)
-    assert await apply(connection, TopologySpec(8, DEFAULT_RETENTION)) == ([], [])
-    [problem] = await topology.check(connection, TopologySpec(8, DEFAULT_RETENTION), POLICIES)
+    assert await apply(connection, Options(shards=8)) == ([], [])
+    [problem] = await check(connection, shards=8)
     assert "4 shards but SEATWARDEN_SHARDS is 8" in problem
-    assert "reshard" in problem
 
 
 async def test_apply_recreates_a_missing_queue(
@@ -68,7 +77,7 @@ async def test_apply_recreates_a_missing_queue(
 ) -> None:
     await apply(connection)
     broker.delete("seatwarden.shard.1.2")
-    differences = await topology.check(connection, SPEC, POLICIES)
+    differences = await check(connection)
     assert any("seatwarden.shard.1.2" in line and "missing" in line for line in differences)
     assert "missing binding for routing key 128-159.# (and 65 more)" in differences
     changes, problems = await apply(connection)
@@ -77,7 +86,7 @@ async def test_apply_recreates_a_missing_queue(
         "bound the shard queues to seatwarden.events",
     ]
     assert problems == []
-    assert await topology.check(connection, SPEC, POLICIES) == []
+    assert await check(connection) == []
 
 
 async def test_missing_journal_is_recreated_only_on_request(
@@ -95,7 +104,7 @@ async def test_missing_journal_is_recreated_only_on_request(
         ["recreated seatwarden.journal.1.3"],
         [],
     )
-    assert await topology.check(connection, SPEC, POLICIES) == []
+    assert await check(connection) == []
 
 
 async def test_unreadable_journal_can_be_recreated(
@@ -107,12 +116,12 @@ async def test_unreadable_journal_can_be_recreated(
     await journal.open(POLICIES)
     headers = {"epoch": journal.epoch or 0, "number": 1, "part": 0, "more": 0}
     await connection.publish(Message("", name, b"[99]", kind=RECORD, headers=headers))
-    [problem] = await topology.check(connection, SPEC, POLICIES)
+    [problem] = await check(connection)
     assert name in problem
     assert "version 99" in problem
     changes, _ = await apply(connection, recreate_journals=True)
     assert changes == [f"recreated {name}"]
-    assert await topology.check(connection, SPEC, POLICIES) == []
+    assert await check(connection) == []
     ownership = await owners.read_ownership(connection, Layout(1, 4))
     assert [status.lag(NOW) for status in ownership.shards] == [0, 0, 0, 0]
 
@@ -126,7 +135,8 @@ async def test_deleted_layout_is_recreated_only_on_request(
     changes, [problem] = await apply(connection)
     assert changes == []
     assert LAYOUT in problem
-    assert await topology.check(connection, SPEC, POLICIES) == [problem]
+    [finding] = await check(connection)
+    assert LAYOUT in finding
     with pytest.raises(layout.LayoutError, match="--recreate-journals"):
         await layout.find_or_create(connection, 4, DEFAULT_RETENTION, NOW)
     assert await apply(connection, recreate_journals=True) == (
@@ -178,7 +188,7 @@ async def test_check_reports_different_queue_arguments(connection: MemoryConnect
         Topology((Exchange(EVENTS),), (Queue("seatwarden.workers", max_length=5),))
     )
     await apply(connection)
-    differences = await topology.check(connection, SPEC, POLICIES)
+    differences = await check(connection)
     assert [line for line in differences if "seatwarden.workers" in line]
 
 
@@ -223,7 +233,7 @@ async def preview_lines(
     loss = await preview_loss(connection, POLICIES, NOW)
     assert loss is not None
     await connection.close()
-    return list(topology.describe_loss(loss))
+    return loss.lines
 
 
 @pytest.mark.usefixtures("four_shards")
@@ -300,17 +310,18 @@ async def test_deleted_layout_affects_all_slots(
     connection = await MemoryTransport(broker).connect()
     loss = await preview_loss(connection, POLICIES, NOW)
     assert loss is not None
-    assert loss.slots == ["0-255"]
-    assert TURN_LINE in topology.describe_loss(loss)
+    assert loss.slots == "0-255"
+    assert TURN_LINE in loss.lines
     assert (
         await preview_loss(await MemoryTransport(MemoryBroker()).connect(), POLICIES, NOW) is None
     )
 
 
-def test_loss_preview_truncates_long_lists() -> None:
-    change = json.loads(IN_GRACE_PERIOD.outputs[-1].encode())
-    lines = list(
-        topology.describe_loss(DataLoss(["lost"], ["0-63"], [change] * (MAX_TURNS_SHOWN + 3)))
-    )
-    assert lines.count(TURN_LINE) == MAX_TURNS_SHOWN
-    assert "  and 3 more" in lines
+@pytest.mark.usefixtures("four_shards")
+async def test_loss_preview_truncates_long_lists(
+    broker: MemoryBroker, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(topology, "MAX_TURNS_SHOWN", 0)
+    lines = await preview_lines(broker, IN_GRACE_PERIOD)
+    assert TURN_LINE not in lines
+    assert "  and 1 more" in lines

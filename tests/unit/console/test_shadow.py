@@ -10,7 +10,7 @@ from typing import Any, NamedTuple
 
 import pytest
 
-from actors.admin.findings import CheckContext
+from actors.admin.findings import CheckContext, Level
 from actors.admin.integration import check_integration
 from actors.broker.memory import MemoryTransport
 from statecharts.base.time import SECOND
@@ -121,7 +121,7 @@ async def test_engine_with_a_longer_timer_raises_no_alarm(
     async def problems() -> set[str]:
         context = CheckContext(harness.options, harness.policies, harness.clock)
         findings = await check_integration(await MemoryTransport(harness.broker).connect(), context)
-        return {finding.check for finding in findings} - {"storms"}
+        return {finding.check for finding in findings if finding.level is not Level.OK}
 
     await harness.publish("player.connected", {"player_id": "p1", "session_id": "s1"})
     await harness.start_turn("u0", shadow=True)
