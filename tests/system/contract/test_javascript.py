@@ -70,7 +70,7 @@ def test_asyncapi_parser_accepts_the_document(project: Path) -> None:
 
 
 def test_cloudevents_sdk_writes_inputs_and_reads_outputs(project: Path) -> None:
-    trace = {"traceparent": examples.TRACE, "tracestate": "vendor=1"}
+    trace = {"traceparent": examples.BATCH[-1]["traceparent"], "tracestate": "vendor=1"}
     events = [{**event, **trace} for event in examples.EVENTS]
     outputs = [
         output.cloudevent() for group in examples.OUTPUT_EXAMPLES.values() for output in group
