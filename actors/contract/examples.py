@@ -1,17 +1,14 @@
 """The example messages in `examples.yaml`."""
 
 from datetime import datetime
-from pathlib import Path
 from typing import Any
 
-import yaml
-
-from actors.contract.messages import OUTPUTS
+from actors.contract.messages import OUTPUTS, load_template
 from statecharts.base.time import from_rfc3339
 from statecharts.messages.outputs import Output
 from statecharts.messages.payloads import EVENT_TYPES, Producer, Scope, full_type
 
-_EXAMPLES = yaml.safe_load(Path(__file__).with_suffix(".yaml").read_bytes())
+_EXAMPLES = load_template("examples.yaml")
 
 
 def _event(

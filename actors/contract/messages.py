@@ -1,7 +1,12 @@
-"""The names of all messages in the contract. Inputs are declared in `EVENT_TYPES`."""
+"""The names of all messages in the contract, and access to the data files that describe them."""
 
+import json
 from collections.abc import Mapping
+from pathlib import Path
+from string import Template
 from typing import Any
+
+import yaml
 
 from statecharts.messages.outputs import (
     ConnectionStorm,
@@ -39,3 +44,11 @@ NAMES = (*EVENT_TYPES, BATCH, *OUTPUTS, DEAD_LETTER)
 def describe_model(model: type) -> str:
     """Return a class's docstring as a single line."""
     return " ".join((model.__doc__ or "").split())
+
+
+def load_template(file: str, **variables: object) -> Schema:
+    """Load a YAML file of this package. Variables other than strings are inserted as JSON."""
+    texts = {k: v if isinstance(v, str) else json.dumps(v) for k, v in variables.items()}
+    template = Template(Path(__file__).with_name(file).read_text("utf-8"))
+    document: Schema = yaml.safe_load(template.safe_substitute(texts))
+    return document

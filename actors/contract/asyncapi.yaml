@@ -1,0 +1,92 @@
+# The fixed part of the AsyncAPI document. asyncapi.py fills in the variables, and adds the messages
+# and a channel and an operation for each output. `send` and `receive` are the service's viewpoint.
+
+asyncapi: 3.0.0
+info:
+  title: seatwarden
+  version: "1"
+  description: >-
+    Applies a poker room's disconnection policy to players who disconnect during their turn. Every
+    message is a CloudEvent 1.0 in structured JSON mode; inputs may also use binary mode. Later
+    versions may add fields and message types, so ignore unknown ones. The service also enforces
+    these rules, which the schemas cannot express: $EXTRA_CONSTRAINTS.
+  license: {name: MIT}
+defaultContentType: application/cloudevents+json
+servers:
+  broker:
+    host: localhost:5672
+    protocol: amqp
+    protocolVersion: 0-9-1
+    description: RabbitMQ 3.10 to 4.x.
+
+channels:
+  events:
+    address: "{slot}.{suffix}"
+    title: Seat and table events
+    description: >-
+      Publish to the exchange $EVENTS as persistent and mandatory, with publisher confirms. Resend
+      the same bytes until they are confirmed and not returned.
+    parameters:
+      slot:
+        description: >-
+          `crc32(utf8(table_id)) % $SLOTS` in decimal: 4 for `table-7`, 55 for `t1`. A batch for
+          several slots uses their slot group instead: $GROUPS.
+        examples: ["55", 32-63]
+      suffix: {description: "Any text, such as the table id.", examples: [t1]}
+    messages: $TABLE_EVENTS
+    bindings: &events
+      amqp:
+        is: routingKey
+        exchange: {name: $EVENTS, type: topic, durable: true, autoDelete: false, vhost: /}
+        bindingVersion: 0.3.0
+  eventsForAll:
+    address: $BROADCAST_KEY
+    title: Events for all tables
+    description: Publish to the exchange $EVENTS, with this routing key.
+    messages: $GLOBAL_EVENTS
+    bindings: *events
+  deadLetters:
+    address: $DEAD_LETTERS
+    title: Dead letters
+    description: Rejected messages. Inspect them with `seatwarden dead-letters`.
+    messages: {deadLetter: {$ref: "#/components/messages/deadLetter"}}
+    bindings:
+      amqp:
+        is: queue
+        queue: {name: $DEAD_LETTERS, durable: true, exclusive: false, autoDelete: false, vhost: /}
+        bindingVersion: 0.3.0
+
+operations:
+  receiveEvents:
+    action: receive
+    channel: {$ref: "#/channels/events"}
+    summary: Receive seat and table events from engines and gateways.
+    bindings: &receive {amqp: {ack: true, bindingVersion: 0.3.0}}
+  receiveEventsForAll:
+    action: receive
+    channel: {$ref: "#/channels/eventsForAll"}
+    summary: Receive events that apply to all tables, such as a gateway reset.
+    bindings: *receive
+  sendDeadLetter:
+    action: send
+    channel: {$ref: "#/channels/deadLetters"}
+    summary: Store a rejected message, with the reason in its headers.
+    bindings: {amqp: {deliveryMode: 2, mandatory: true, bindingVersion: 0.3.0}}
+
+# What the channels of the outputs share. This key is not part of the document.
+output_channel:
+  parameters:
+    table:
+      description: >-
+        The table id. The characters `%.*#` become `%25`, `%2E`, `%2A` and `%23`. If the result is
+        over $MAX_TOKEN_BYTES bytes, use `%%` and the first 32 hex digits of the original's SHA-256.
+      examples: [t1]
+    seat: {description: "The seat number, starting at 1.", examples: ["4"]}
+    recipient:
+      description: The `source` of the turn's engine, or of a rejected event, encoded like `table`.
+      examples: [/engine/1]
+  bindings:
+    amqp:
+      is: routingKey
+      exchange: {name: $DECISIONS, type: topic, durable: true, autoDelete: false, vhost: /}
+      bindingVersion: 0.3.0
