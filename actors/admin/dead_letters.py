@@ -12,10 +12,12 @@ from collections import Counter
 from collections.abc import AsyncIterator, Iterable, Iterator, Mapping, Sequence
 from contextlib import asynccontextmanager
 from dataclasses import dataclass, field, replace
+from pathlib import Path
 from typing import Any, NamedTuple
 from uuid import uuid4
 
 import pydantic_core
+import yaml
 
 from actors.admin.formatting import pluralize
 from actors.broker.slots import BROADCAST_KEY, group_of, routing_key
@@ -60,40 +62,9 @@ _BROADCASTS = [full_type(name) for name, kind in EVENT_TYPES.items() if kind.sco
 _ANY_SLOT = "0.unreadable"
 """Routing key for a message without a readable table. Any shard can reject it."""
 _OPERATIONS_KEY = "0.operation"
-_REMEDIES: Mapping[RejectionCode, str] = {
-    RejectionCode.MALFORMED: (
-        "Make the publisher send CloudEvents 1.0 JSON (one event or an array), then drop these."
-    ),
-    RejectionCode.UNKNOWN_TYPE: (
-        "Correct the event type and drop these, or upgrade seatwarden and redrive them."
-    ),
-    RejectionCode.INVALID: "Correct the field named in each message's detail, then drop these.",
-    RejectionCode.TOO_LARGE: (
-        "Keep events within 64 KiB, 16 nesting levels and 256 characters per string, and batches"
-        " within 256 KiB and 256 events. Then drop these."
-    ),
-    RejectionCode.UNKNOWN_CARD: (
-        "The chosen card matched no open discard turn. Redrive only while that turn is open."
-    ),
-    RejectionCode.STALE: (
-        "These turn.started events arrived too late. Check the engine's clock and any publishing"
-        " delay, then drop them."
-    ),
-    RejectionCode.TURN_ID_REUSED: "Keep turn ids unique across engine restarts, then drop these.",
-    RejectionCode.HAND_ID_REUSED: "Keep hand ids unique across engine restarts, then drop these.",
-    RejectionCode.OUT_OF_ORDER: "Check the engine's clock and publishing order, then drop these.",
-    RejectionCode.NO_DECISION_TO_MAKE: (
-        "Stop the engine from starting turns for players with no chips, then drop these."
-    ),
-    RejectionCode.FORBIDDEN_PUBLISHER: (
-        "Check the broker user in each message's detail. If it should be allowed, correct its"
-        " source or SEATWARDEN_PUBLISHERS, or claim the table, and redrive. Otherwise drop these."
-    ),
-    RejectionCode.FAILED: (
-        "Report this internal error with the worker log. Redrive these once it is fixed."
-    ),
-}
-_DEFAULT_REMEDY = "Unknown rejection code. Inspect these with `seatwarden dead-letters show`."
+_REJECTIONS: Mapping[str, Mapping[str, str]] = yaml.safe_load(
+    Path(__file__).with_name("rejections.yaml").read_bytes()
+)
 
 
 class QueueUnavailableError(Exception):
@@ -493,7 +464,12 @@ async def _publish(connection: Connection, message: Message, done: int) -> None:
 
 def get_remedy(code: str) -> str:
     """Return the recommended action for a rejection code."""
-    return _REMEDIES[RejectionCode(code)] if code in set(RejectionCode) else _DEFAULT_REMEDY
+    return _REJECTIONS.get(code, _REJECTIONS["unknown"])["remedy"]
+
+
+def get_cause(code: str) -> str:
+    """Return what a rejection code means."""
+    return _REJECTIONS.get(code, _REJECTIONS["unknown"])["cause"]
 
 
 def summarize_by_code(letters: Iterable[DeadLetter]) -> list[dict[str, Any]]:

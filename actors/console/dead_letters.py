@@ -19,6 +19,7 @@ from actors.admin.dead_letters import (
     QueueUnavailableError,
     RedriveError,
     fetch_dead_letters,
+    get_cause,
     plan_redrive,
     predict_rejection,
     redrive,
@@ -38,20 +39,6 @@ MAX_EXAMPLES = 20
 MAX_BODY_BYTES = 4_096
 CACHE_SECONDS = 2.0
 USE_COMMAND = "Use `seatwarden dead-letters` instead."
-DESCRIPTIONS = {
-    "malformed": "The message is not a valid CloudEvent.",
-    "unknown-type": "The event type is unknown.",
-    "invalid": "A field is missing or has an invalid value.",
-    "too-large": "The message exceeds the size limit.",
-    "unknown-card": "The chosen card is not part of an open discard.",
-    "stale": "The start of the turn arrived too late to be applied.",
-    "turn-id-reused": "A new turn had the id of an earlier turn.",
-    "hand-id-reused": "A new turn had the hand id of a hand that had ended.",
-    "out-of-order": "A turn was dated before the seat's latest turn or the player's departure.",
-    "no-decision-to-make": "A turn was opened for a player who has no chips to act with.",
-    "forbidden-publisher": "The publisher lacks the permission, or does not own the target.",
-    "failed": "The event could not be processed because of an internal error.",
-}
 WITHHELD = "This message may contain cards. Use `seatwarden dead-letters show` to read it."
 _MAY_HAVE_CARDS = re.compile("card|chosen|base64", re.IGNORECASE)
 Id = Annotated[str, Field(min_length=1, max_length=256)]
@@ -206,7 +193,7 @@ def _describe_group(group: Mapping[str, Any], letters: Iterable[DeadLetter], now
         "code": code,
         "count": group["count"],
         "redriven": group["redriven"],
-        "description": DESCRIPTIONS.get(code, "Unknown error code."),
+        "description": get_cause(code),
         "advice": group["remedy"],
         "retryable": code in RETRYABLE_CODES,
         "expected_rejections": sum(

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+from collections.abc import Callable
 from typing import Any
 
 import pytest
@@ -332,3 +333,8 @@ def test_rerouting_keeps_the_redrive_headers() -> None:
         headers = {REDRIVEN: 3, FIRST_REJECTED: header}
         delivery = Delivery(1, EVENTS, "4.t1", b"", headers=headers)
         assert reroute(delivery, "t1").headers.get(FIRST_REJECTED) == kept
+
+
+@pytest.mark.parametrize("lookup", [dead_letters.get_cause, dead_letters.get_remedy])
+def test_every_code_has_its_own_text(lookup: Callable[[str], str]) -> None:
+    assert len({*map(lookup, [*RejectionCode, "future-code"])}) == len(RejectionCode) + 1

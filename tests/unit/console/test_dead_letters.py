@@ -10,7 +10,7 @@ from typing import Any
 
 import pytest
 
-from actors.admin.dead_letters import Filter, fetch_dead_letters
+from actors.admin.dead_letters import Filter, fetch_dead_letters, get_cause
 from actors.broker.memory import MemoryTransport
 from actors.broker.topology import DEAD_LETTERS, EVENTS
 from actors.broker.transport import Binding, Message, Queue, Topology
@@ -67,7 +67,7 @@ async def test_messages_are_grouped_by_code() -> None:
             ("failed", 2), ("malformed", 1), ("stale", 1),
         ]  # fmt: skip
         failed, malformed, _ = data["groups"]
-        assert failed["description"] == dead_letters.DESCRIPTIONS["failed"]
+        assert failed["description"] == get_cause("failed")
         assert failed["examples"][0] == {
             "id": failed["examples"][0]["id"], "received": "2026-03-01T20:15:00.000000Z",
             "source": "/engines/ring-3", "type": "seatwarden.seat.vacated.v1", "event_id": "e1",
