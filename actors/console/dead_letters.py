@@ -5,13 +5,15 @@ from __future__ import annotations
 import asyncio
 import re
 from collections import Counter
-from collections.abc import AsyncIterator, Iterable, Mapping
-from contextlib import asynccontextmanager
+from collections.abc import Awaitable, Callable, Iterable, Mapping
+from dataclasses import dataclass, field
+from functools import partial
 from typing import Annotated, Any, Self
 
 from pydantic import BaseModel, ConfigDict, Field, ValidationError, model_validator
 from structlog.typing import FilteringBoundLogger
 
+from actors.admin.connection import with_connection
 from actors.admin.dead_letters import (
     RETRYABLE_CODES,
     DeadLetter,
@@ -60,18 +62,15 @@ class _Selection(BaseModel):
         return self
 
 
+@dataclass
 class DeadLetters:
     """Serializes access to the dead-letter queue, because concurrent readers would reorder it."""
 
-    def __init__(
-        self, transport: Transport | None, clock: Clock, log: FilteringBoundLogger
-    ) -> None:
-        """Prepare access to the queue. Each operation opens its own connection."""
-        self._transport = transport
-        self._clock = clock
-        self._log = log
-        self._lock = asyncio.Lock()
-        self._cache: tuple[float, Json] | None = None
+    _transport: Transport | None
+    _clock: Clock
+    _log: FilteringBoundLogger
+    _lock: asyncio.Lock = field(default_factory=asyncio.Lock)
+    _cache: tuple[float, Json] | None = None
 
     async def summary(self) -> Json:
         """Return the dead letters grouped by error code, leaving them in the queue.
@@ -82,7 +81,7 @@ class DeadLetters:
         async with self._lock:
             now = asyncio.get_running_loop().time()
             if self._cache is None or now - self._cache[0] > CACHE_SECONDS:
-                self._cache = now, await self._summarize()
+                self._cache = now, await self._run(self._summarize)
             return self._cache[1]
 
     async def redrive(self, body: bytes, user: str, address: str) -> Json:
@@ -108,63 +107,49 @@ class DeadLetters:
             # Cancellation between publishing and acknowledging would duplicate a message.
             return await asyncio.shield(self._redrive_and_log(selection, user, address))
 
-    async def _summarize(self) -> Json:
-        async with self._connect() as connection:
-            if (count := await _queue_length(connection)) > MAX_DEAD_LETTERS:
-                reason = f"{_too_many(count)}. {USE_COMMAND}"
-                return {"total": count, "unread": count, "groups": [], "warning": reason}
-            async with fetch_dead_letters(connection, Filter()) as held:
-                letters, unread = list(held.letters), held.unread
-        now = self._clock.now()
-        return {
-            "total": len(letters) + unread,
-            "unread": unread,
-            "groups": [
-                _describe_group(group, letters, now) for group in summarize_by_code(letters)
-            ],
-        }
+    async def _summarize(self, connection: Connection) -> Json:
+        if (count := await _queue_length(connection)) > MAX_DEAD_LETTERS:
+            reason = f"{_too_many(count)}. {USE_COMMAND}"
+            return {"total": count, "unread": count, "groups": [], "warning": reason}
+        async with fetch_dead_letters(connection, Filter()) as held:
+            letters, now = held.letters, self._clock.now()
+        groups = [_describe_group(group, letters, now) for group in summarize_by_code(letters)]
+        return {"total": len(letters) + held.unread, "unread": held.unread, "groups": groups}
 
     async def _redrive_and_log(self, selection: _Selection, user: str, address: str) -> Json:
         ids = tuple(selection.ids or ())
         criteria = Filter(ids, (selection.code,) if selection.code else ())
         log = self._log.bind(user=user, address=address, code=selection.code, ids=len(ids))
+        by = Attribution(user=user, reason=selection.reason)
         try:
-            result = await self._redrive(criteria, Attribution(user=user, reason=selection.reason))
+            result = await self._run(partial(self._redrive, criteria, by))
         except ApiError as error:
             log.warning("console_redrive_failed", reason=str(error))
             raise
         log.info("console_redrive", redriven=result["redriven"], remaining=result["remaining"])
         return result
 
-    async def _redrive(self, criteria: Filter, by: Attribution) -> Json:
-        async with self._connect() as connection:
-            if (count := await _queue_length(connection)) > MAX_DEAD_LETTERS:
-                raise ApiError(409, "queue-too-long", _too_many(count), USE_COMMAND)
-            async with fetch_dead_letters(connection, criteria) as held:
-                plan = plan_redrive(
-                    held.letters, criteria, self._clock.now(), include_redriven=False
-                )
-                redriven = await redrive(connection, held.consumer, plan.to_send, by)
-                notes = [
-                    *_count_reasons("skipped", plan.skipped),
-                    *_count_reasons("will be rejected again", plan.expected_rejections),
-                ]
-                return {
-                    "redriven": redriven,
-                    "remaining": held.scanned + held.unread - redriven,
-                    "notes": notes if held.letters else ["No matching dead letters."],
-                }
+    async def _redrive(self, criteria: Filter, by: Attribution, connection: Connection) -> Json:
+        if (count := await _queue_length(connection)) > MAX_DEAD_LETTERS:
+            raise ApiError(409, "queue-too-long", _too_many(count), USE_COMMAND)
+        async with fetch_dead_letters(connection, criteria) as held:
+            plan = plan_redrive(held.letters, criteria, self._clock.now(), include_redriven=False)
+            redriven = await redrive(connection, held.consumer, plan.to_send, by)
+        notes = [
+            *_count_reasons("skipped", plan.skipped),
+            *_count_reasons("will be rejected again", plan.expected_rejections),
+        ]
+        return {
+            "redriven": redriven,
+            "remaining": held.scanned + held.unread - redriven,
+            "notes": notes if held.letters else ["No matching dead letters."],
+        }
 
-    @asynccontextmanager
-    async def _connect(self) -> AsyncIterator[Connection]:
+    async def _run(self, operation: Callable[[Connection], Awaitable[Json]]) -> Json:
         if self._transport is None:
             raise ApiError(503, "no-broker", "no broker is configured", "Set SEATWARDEN_AMQP_URL.")
         try:
-            connection = await self._transport.connect()
-            try:
-                yield connection
-            finally:
-                await connection.close()
+            return await with_connection(self._transport, operation)
         except (QueueUnavailableError, RedriveError) as error:
             raise ApiError(409, "queue-busy", str(error), "Try again in a moment.") from error
         except TransportError as error:

@@ -2,21 +2,21 @@
 
 Records are fenced by the same rule as in a worker: whatever a former owner writes after its
 successor's marker is ignored.
-
-A marker is the journal message with which a new owner starts an epoch and fences earlier owners.
 """
 
 from __future__ import annotations
 
 import asyncio
+import math
 from collections.abc import Mapping
+from dataclasses import dataclass
 from typing import Any
 
 from actors.broker.clock import Clock
 from actors.broker.streams import StreamMissingError
 from actors.broker.topology import Layout
 from actors.broker.transport import Connection, ConnectionLostError, StreamPosition, TransportError
-from actors.console.projections.reader import StreamReader, read_stream, require_stream
+from actors.console.projections.reader import StreamReader, read_stream
 from actors.shard import snapshots
 from actors.shard.snapshots import SeatKey, ShardSnapshot
 from actors.worker.journal import records
@@ -36,7 +36,6 @@ from statecharts.model.seat import Seat, SnapshotError
 from statecharts.model.table import Table
 from statecharts.policies.policy import Policies
 
-PREFETCH = 100
 LOOKBACK_SECONDS = (15, 600, 86_400, None)
 """Where to look for a first record; None is the start. An owner writes at least once a second."""
 IDLE_SECONDS = 1.0
@@ -109,26 +108,25 @@ class ShardState:
             seats.pop((table_id, number), None)
 
 
+@dataclass
 class JournalFollower:
-    """Follows one shard's journal.
+    """Follows one shard's journal, once `run` is called."""
 
-    Attributes:
-        state: The shard's state, or None while it is loading or unreadable.
-        error: Why the journal cannot be read, if it cannot.
-        backlog: The number of messages in the shard's queue, if known.
-    """
+    layout: Layout
+    shard: int
+    _policies: Policies
+    _clock: Clock
+    state: ShardState | None = None
+    """None while the journal is loading or unreadable."""
+    error: str | None = None
+    """Why the journal cannot be read, if it cannot."""
+    backlog: int | None = None
+    """The number of messages in the shard's queue, if known."""
+    _reader: StreamReader | None = None
 
-    def __init__(self, layout: Layout, shard: int, policies: Policies, clock: Clock) -> None:
-        """Create a follower. It reads nothing until `run` is called."""
-        self.layout = layout
-        self.shard = shard
-        self.state: ShardState | None = None
-        self.error: str | None = None
-        self.backlog: int | None = None
-        self._stream = layout.journal(shard)
-        self._policies = policies
-        self._clock = clock
-        self._reader: StreamReader | None = None
+    @property
+    def _stream(self) -> str:
+        return self.layout.journal(self.shard)
 
     @property
     def is_loaded(self) -> bool:
@@ -174,12 +172,11 @@ class JournalFollower:
 
     async def _follow(self, connection: Connection) -> None:
         """Find a recent committed record, and tail the journal from there."""
-        await require_stream(connection, self._stream)
         for seconds in LOOKBACK_SECONDS:
             since: StreamPosition = (
                 to_datetime(self._clock.now() - seconds * SECOND) if seconds else "first"
             )
-            async with read_stream(connection, self._stream, since, prefetch=PREFETCH) as reader:
+            async with read_stream(connection, self._stream, since) as reader:
                 fence = FencingFilter()
                 while (delivery := await reader.next(IDLE_SECONDS)) is not None:
                     if committed := fence.feed(delivery):
@@ -205,6 +202,6 @@ class JournalFollower:
             is_current = self._clock.now() - (state.last_heartbeat or 0) < CURRENT_SECONDS * SECOND
             if is_current or is_idle or loop.time() > deadline:
                 self.state, self.error, self._reader = state, None, reader
-            delivery = await reader.next(None if self.state is state else IDLE_SECONDS)
+            delivery = await reader.next(math.inf if self.state is state else IDLE_SECONDS)
             is_idle = delivery is None
             committed = [] if delivery is None else fence.feed(delivery)

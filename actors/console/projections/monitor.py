@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import json
+import math
 from collections.abc import Iterator
 from contextlib import suppress
 from functools import partial
@@ -66,7 +67,7 @@ class Monitor:
         self._error = None if transport else "no broker is configured"
         self._disconnected_at: int | None = None
         self._requested = asyncio.Event()
-        self._active_until = float("-inf")
+        self._active_until = -math.inf
 
     @property
     def shard_states(self) -> list[ShardState]:
@@ -194,7 +195,7 @@ class Monitor:
         """Follow the journals of the active layout, and switch over after resharding."""
         if await connection.queue_stats(LAYOUT) is None:
             raise LayoutError("the broker has no shard layout, because no worker has run yet")
-        async with read_stream(connection, LAYOUT, "first", prefetch=100) as reader:
+        async with read_stream(connection, LAYOUT, "first") as reader:
             layout = await _next_layout(reader, None)
             self._error = self._disconnected_at = None
             while True:
@@ -243,7 +244,7 @@ async def _next_layout(reader: StreamReader, current: Layout | None) -> Layout:
     latest = current
     while True:
         is_unchanged = current is not None and latest == current
-        delivery = await reader.next(None if is_unchanged else LAYOUT_IDLE_SECONDS)
+        delivery = await reader.next(math.inf if is_unchanged else LAYOUT_IDLE_SECONDS)
         if delivery is None:
             if latest is None:
                 raise LayoutError("the shard layout is still being prepared")

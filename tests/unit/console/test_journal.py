@@ -87,7 +87,7 @@ async def test_removed_seats_and_tables_are_dropped(harness: WorkerHarness) -> N
 async def test_process_stall_is_not_mistaken_for_the_end_of_a_stream() -> None:
     connection = await MemoryTransport(MemoryBroker()).connect()
     await connection.declare(shared_topology())
-    async with read_stream(connection, AUDIT, "first", prefetch=10) as reader:
+    async with read_stream(connection, AUDIT, "first") as reader:
         asyncio.get_running_loop().call_soon(time.sleep, 0.2)
         publishing = asyncio.create_task(connection.publish(Message("", AUDIT, b"one")))
         delivery = await reader.next(0.1)
