@@ -1,7 +1,5 @@
 """The `seatwarden demo` command."""
 
-from __future__ import annotations
-
 import socket
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager

@@ -1,7 +1,5 @@
 """The `dev` command: a broker, a worker, an archive and the console for local development."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import os

@@ -7,8 +7,6 @@ which is what makes the user's name in its header trustworthy.
 Sessions are kept in memory, so that signing out ends them. So does a restart.
 """
 
-from __future__ import annotations
-
 import hashlib
 import hmac
 import secrets

@@ -1,7 +1,5 @@
 """The JSON and server-sent event endpoints under `/api/`."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import re

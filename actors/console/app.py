@@ -1,7 +1,5 @@
 """The console's ASGI application and its server."""
 
-from __future__ import annotations
-
 import socket
 from collections.abc import AsyncIterator, Sequence
 from contextlib import asynccontextmanager

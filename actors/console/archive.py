@@ -1,7 +1,5 @@
 """Queries on the archive, including the last hour's statistics. Times are in microseconds."""
 
-from __future__ import annotations
-
 import asyncio
 from collections import Counter, defaultdict
 from collections.abc import Callable, Iterator, Sequence

@@ -1,7 +1,5 @@
 """The Dead letters page: list dead letters by error code and redrive them."""
 
-from __future__ import annotations
-
 import asyncio
 import re
 from collections import Counter
@@ -124,7 +122,7 @@ class DeadLetters:
         try:
             result = await self._run(partial(self._redrive, criteria, by))
         except ApiError as error:
-            log.warning("console_redrive_failed", reason=str(error))
+            log.warning("console_redrive_failed", reason=error.detail)
             raise
         log.info("console_redrive", redriven=result["redriven"], remaining=result["remaining"])
         return result

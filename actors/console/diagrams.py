@@ -1,7 +1,5 @@
 """Statechart diagrams for the Statechart, Turns and Simulator pages."""
 
-from __future__ import annotations
-
 import asyncio
 from collections import Counter
 from functools import lru_cache

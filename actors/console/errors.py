@@ -1,9 +1,8 @@
 """Error responses of the HTTP API."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Mapping
+from dataclasses import dataclass
 from typing import Any
 
 from starlette.requests import ClientDisconnect, Request
@@ -12,38 +11,33 @@ from starlette.responses import JSONResponse, Response
 BODY_SECONDS = 30.0
 
 
+@dataclass(eq=False)
 class ApiError(Exception):
-    """A request failed in a way that is reported to the client."""
+    """A request failed in a way that is reported to the client.
 
-    def __init__(
-        self,
-        status: int,
-        code: str,
-        detail: str,
-        advice: str,
-        *,
-        extra: Mapping[str, Any] | None = None,
-        headers: Mapping[str, str] | None = None,
-    ) -> None:
-        """Describe the failure.
+    Attributes:
+        status: The HTTP status.
+        code: A stable identifier for programs.
+        detail: What went wrong.
+        advice: What the client can do about it.
+        extra: Additional top-level fields of the response body.
+        headers: Additional response headers.
+    """
 
-        Args:
-            status: The HTTP status.
-            code: A stable identifier for programs.
-            detail: What went wrong.
-            advice: What the client can do about it.
-            extra: Additional top-level fields of the response body.
-            headers: Additional response headers.
-        """
-        super().__init__(detail)
-        self.summary = f"{detail[:1].upper()}{detail[1:]}. {advice}"
-        self._status = status
-        self._body = {"error": {"code": code, "detail": detail, "advice": advice}, **(extra or {})}
-        self._headers = headers
+    status: int
+    code: str
+    detail: str
+    advice: str
+    extra: Mapping[str, Any] | None = None
+    headers: Mapping[str, str] | None = None
+
+    def __str__(self) -> str:
+        return f"{self.detail[:1].upper()}{self.detail[1:]}. {self.advice}"
 
     def response(self) -> Response:
         """Return the JSON response for this error."""
-        return JSONResponse(self._body, self._status, self._headers)
+        error = {"code": self.code, "detail": self.detail, "advice": self.advice}
+        return JSONResponse({"error": error, **(self.extra or {})}, self.status, self.headers)
 
 
 async def read_body(request: Request, max_bytes: int) -> bytes:
@@ -60,10 +54,7 @@ async def read_body(request: Request, max_bytes: int) -> bytes:
                 if len(body) > max_bytes:
                     detail = f"the body exceeds {max_bytes} bytes"
                     raise ApiError(413, "too-large", detail, "Send less at a time.")
-    except (
-        ClientDisconnect,
-        TimeoutError,
-    ):  # Otherwise the server would log it as an internal error.
+    except (ClientDisconnect, TimeoutError):  # The server would log these as internal errors.
         raise ApiError(
             400, "incomplete-request", "the request is incomplete", "Send it again."
         ) from None

@@ -1,7 +1,5 @@
 """The Simulator page: run a form or a scenario file on a temporary shard, without a broker."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable
 from typing import Annotated, Any, Literal

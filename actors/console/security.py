@@ -1,7 +1,5 @@
 """HTTP enforcement of the access rules: security headers, CSRF checks, sign-in and sign-out."""
 
-from __future__ import annotations
-
 import math
 from http import HTTPStatus
 from urllib.parse import parse_qs, urlencode

@@ -1,7 +1,5 @@
 """Turn lookup: open turns come from the journals, and closed turns from the archive."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import replace
 from itertools import islice
@@ -52,7 +50,7 @@ async def find_turns(
         if not rows:
             raise
         page, coverage = queries.Page([], None), "Only open turns are shown."
-        warnings.append(error.summary)
+        warnings.append(str(error))
     return {
         "turns": [*rows, *map(summarize_record, page.turns)],
         "warnings": warnings,

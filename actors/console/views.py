@@ -1,7 +1,5 @@
 """JSON views of the service's current state, for the Overview and Statechart pages."""
 
-from __future__ import annotations
-
 import math
 from bisect import bisect_right
 from collections import Counter, defaultdict

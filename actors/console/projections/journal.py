@@ -4,8 +4,6 @@ Records are fenced by the same rule as in a worker: whatever a former owner writ
 successor's marker is ignored.
 """
 
-from __future__ import annotations
-
 import asyncio
 import math
 from collections.abc import Mapping

@@ -1,7 +1,5 @@
 """Keeps all projections up to date for as long as the console has viewers."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import math
@@ -219,7 +217,7 @@ class Monitor:
                 now = self.clock.now()
                 self.statistics = await query(self.archive, partial(read_statistics, now=now))
             except ApiError as error:
-                self.statistics = Statistics(error.summary)
+                self.statistics = Statistics(str(error))
             await asyncio.sleep(POLL_SECONDS)
 
     async def _poll_queues(self, connection: Connection) -> None:

@@ -4,8 +4,6 @@
 write to streams, so it assumes that it has reached the end when nothing arrives for a while.
 """
 
-from __future__ import annotations
-
 import asyncio
 import math
 from collections.abc import AsyncIterator
