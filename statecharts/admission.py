@@ -413,7 +413,7 @@ def _has_reconnected(account: accounts.Account, sessions: Sessions) -> bool:
 
 
 def _update_sessions(step: Step) -> Sessions:
-    event, sessions, source = step.event, step.seat.sessions, digest64(step.event.gateway)
+    event, sessions, source = step.event, step.seat.sessions, step.event.gateway
     match event.name:
         case Trigger.GATEWAY_RESET:
             # The shard dates the loss of the sessions by the gateway's last heartbeat.
@@ -521,7 +521,7 @@ def choice_at_start(step: Step, start: payloads.DiscardTurn) -> Choice | None:
     candidates = [item for item in _valid_choices(step) if item.date > step.seat.choices_from]
     if start.chosen is not None:
         candidates.append(_as_choice(step, start, start.chosen))
-    selected, latest = None, dict[int, int]()
+    selected, latest = None, dict[str, int]()
     for choice in candidates:
         if choice.date >= latest.get(choice.source, choice.date):
             selected, latest[choice.source] = choice, choice.date

@@ -24,7 +24,6 @@ from actors.shard.history import EventEntry
 from actors.shard.shard import ENGINE_TIMEOUT, find_unapplied
 from actors.worker import layout
 from actors.worker.journal import JournalError, Record
-from statecharts.base.digests import digest64
 from statecharts.base.states import Trigger
 from statecharts.base.time import SECOND, from_rfc3339
 from statecharts.messages.outputs import EventRefused
@@ -78,7 +77,7 @@ class Traffic:
     )
     sessionless: set[str] = field(default_factory=set)
     acted_while_disconnected: list[str] = field(default_factory=list)
-    outlived_resets: defaultdict[int, list[str]] = field(default_factory=lambda: defaultdict(list))
+    outlived_resets: defaultdict[str, list[str]] = field(default_factory=lambda: defaultdict(list))
     late_reports: defaultdict[str, list[str]] = field(default_factory=lambda: defaultdict(list))
     ignored: defaultdict[str, list[str]] = field(default_factory=lambda: defaultdict(list))
     stuck: defaultdict[str, list[str]] = field(default_factory=lambda: defaultdict(list))
@@ -287,10 +286,9 @@ async def _find_shared_sources(connection: Connection, traffic: Traffic) -> list
                 "(consumers on a broker node that is down are counted too)"
             )
             findings.append(Finding("sources", Level.ERROR, message, _own_source(role)))
-    names = {digest64(source): source for _, source in traffic.sources}
-    for digest, seats in traffic.outlived_resets.items():
+    for source, seats in traffic.outlived_resets.items():
         message = (
-            f"several processes seem to share the source {names.get(digest, 'of a gateway')};\n"
+            f"several processes seem to share the source {source};\n"
             f"its sessions at {_format_seats(seats)} were still active after its `gateway.reset`"
         )
         findings.append(Finding("sources", Level.WARNING, message, _own_source(Producer.GATEWAY)))

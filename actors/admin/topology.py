@@ -35,7 +35,7 @@ from actors.worker.layout import LayoutError, declare_missing
 from statecharts.base.formatting import escape_unprintable, format_time_of_day
 from statecharts.base.states import State
 from statecharts.base.time import SECOND, to_datetime
-from statecharts.messages.outputs import SeatChanged, routing_token
+from statecharts.messages.outputs import SeatChanged, countdown_key, routing_token
 from statecharts.messages.payloads import Producer, full_type
 from statecharts.policies.policy import Policies
 
@@ -143,8 +143,7 @@ def backend_topology(role: Producer, source: str) -> Topology:
     queue, token = backend_queue(role, source), routing_token(source)
     keys = {
         Producer.ENGINE: [f"*.*.*.*.{token}"],
-        # A player may reconnect through any gateway, so each receives every countdown.
-        Producer.GATEWAY: ["seat.changed.#", f"event.refused.*.*.{token}"],
+        Producer.GATEWAY: [countdown_key(source), f"event.refused.*.*.{token}"],
     }
     bindings = tuple(Binding(queue, DECISIONS, key) for key in keys[role])
     return Topology((Exchange(DECISIONS),), (Queue(queue),), bindings)

@@ -16,6 +16,8 @@ GROUPS = {
 """The slot groups, by their name in a routing key."""
 BROADCAST_KEY = "all"
 """The routing key that reaches every shard."""
+HEARTBEAT_KEY = "heartbeat"
+"""The routing key of gateway heartbeats, which reaches each worker once for all its shards."""
 
 
 def slot_of(table_id: str) -> int:

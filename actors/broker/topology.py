@@ -2,7 +2,7 @@
 
 from typing import NamedTuple
 
-from actors.broker.slots import BROADCAST_KEY, GROUPS, SLOTS, slot_of
+from actors.broker.slots import BROADCAST_KEY, GROUPS, HEARTBEAT_KEY, SLOTS, slot_of
 from actors.broker.transport import Binding, Delivery, Exchange, Queue, Topology
 
 EVENTS = "seatwarden.events"
@@ -16,7 +16,7 @@ LAYOUT = "seatwarden.layout"
 WORKERS = "seatwarden.workers"
 """A queue that only receives probes. Every worker consumes from it, so that they can be counted."""
 HEARTBEATS = "seatwarden.heartbeats"
-"""The stream in which workers report their live shards to each other."""
+"""The stream of the gateways' heartbeats, and of the workers' reports of their live shards."""
 PROBE_TYPE = "seatwarden.probe"
 """AMQP type of the empty messages that test routing, permissions and shard ownership."""
 
@@ -133,5 +133,8 @@ def shared_topology(audit: Retention = DEFAULT_RETENTION) -> Topology:
                 segment_bytes=8 * SEGMENT_BYTES,
             ),
         ),
-        bindings=(Binding(DEAD_LETTERS, DEAD_LETTER_EXCHANGE),),
+        bindings=(
+            Binding(DEAD_LETTERS, DEAD_LETTER_EXCHANGE),
+            Binding(HEARTBEATS, EVENTS, HEARTBEAT_KEY),
+        ),
     )

@@ -138,6 +138,8 @@ class Message:
     correlation_id: str | None = None
     mandatory: bool = field(default=True, compare=False)
     """Whether the broker returns the message if it is unroutable, instead of confirming it."""
+    bcc: tuple[str, ...] = ()
+    """Further routing keys, which consumers do not see. A queue gets at most one copy."""
 
 
 class PublishResult(Enum):

@@ -1,6 +1,6 @@
 """Generate the AsyncAPI 3.0 document. `send` and `receive` are from the service's viewpoint."""
 
-from actors.broker.slots import BROADCAST_KEY, GROUPS, SLOTS
+from actors.broker.slots import BROADCAST_KEY, GROUPS, HEARTBEAT_KEY, SLOTS
 from actors.broker.topology import DEAD_LETTERS, DECISIONS, EVENTS
 from actors.contract import examples, schemas
 from actors.contract.messages import BATCH, DEAD_LETTER, OUTPUTS, Schema, describe_model
@@ -109,6 +109,13 @@ def _channels() -> Schema:
             "messages": _message_references(*global_events, BATCH),
             "bindings": _exchange(EVENTS),
         },
+        "heartbeats": {
+            "address": HEARTBEAT_KEY,
+            "title": "Gateway heartbeats",
+            "description": "Use this routing key for all but the first heartbeat after a reset.",
+            "messages": _message_references("gateway.heartbeat"),
+            "bindings": _exchange(EVENTS),
+        },
         **{_camel_case(name): _output_channel(output) for name, output in OUTPUTS.items()},
         "deadLetters": {
             "address": DEAD_LETTERS,
@@ -161,6 +168,7 @@ def _operations() -> Schema:
             "eventsForAll",
             "Receive events that apply to all tables, such as a gateway reset.",
         ),
+        "receiveHeartbeats": operation("receive", "heartbeats", "Receive gateway heartbeats."),
         **{
             _camel_case(f"send.{name}"): operation("send", _camel_case(name), describe_model(model))
             for name, model in OUTPUTS.items()

@@ -27,7 +27,6 @@ from actors.shard.table_records import TableRecord
 from actors.shard.timeline import Timeline
 from statecharts import machine, ownership
 from statecharts.admission import Admission
-from statecharts.base.digests import digest64
 from statecharts.base.states import OPEN_STATES, State, Trigger
 from statecharts.base.time import MILLISECOND, SECOND, date_event
 from statecharts.machine import Outcome
@@ -126,7 +125,7 @@ class Shard:
         self.deadlines = DeadlineQueue()
         self.storms = StormDetector()
         self.gateways = GatewayMonitor()
-        self._resets: dict[int, tuple[SessionReset, ...]] = {}
+        self._resets: dict[str, tuple[SessionReset, ...]] = {}
         self.outages: tuple[Interval, ...] = ()
         self.watermark = 0
         """The latest arrival time processed."""
@@ -146,6 +145,15 @@ class Shard:
         """Return the result of `find_unapplied` for this shard's seats."""
         actors = self._actors() if self.state_counts[State.AUTO_ACTION] else ()
         return find_unapplied((actor.seat for actor in actors), now)
+
+    def gateways_at(self, table_id: str) -> tuple[str, ...]:
+        """Return the gateways that hold an open session at a table, or a seat's latest session."""
+        sources: set[str] = set()
+        for actor in self._store.tables[table_id].seats.values():
+            sessions = actor.seat.sessions
+            latest = max(sessions, key=lambda session: session.latest, default=None)
+            sources.update(item.source for item in sessions if item.is_open or item is latest)
+        return tuple(sorted(sources))
 
     # -- Inputs
 
@@ -344,7 +352,7 @@ class Shard:
         return updated is not table
 
     def _record_reset(self, event: Event, arrival: int) -> bool:
-        known = self._resets.get(digest64(event.gateway), ())
+        known = self._resets.get(event.gateway, ())
         if any(reset.timestamp == event.timestamp for reset in known):
             return False
         date = self._date(event, arrival)
@@ -445,7 +453,7 @@ class Shard:
     def _set_seat(self, actor: SeatActor, seat: Seat) -> None:
         if seat is not actor.seat:
             key = _key(actor)
-            self._store.record_step(key, actor.seat.state, seat.state)
+            self._store.record_step(key, actor.seat, seat)
             self.deadlines.move(key, seat.deadline)
             actor.seat, actor.player = seat, self.storms.update(key, actor.player, seat)
 

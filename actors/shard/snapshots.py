@@ -72,9 +72,9 @@ class ShardSnapshot:
     last_tick: int = 0
     latest_date: int = 0
 
-    def resets_by_gateway(self) -> dict[int, tuple[SessionReset, ...]]:
-        """Return `resets`, grouped by the digest of their gateway."""
-        grouped: dict[int, tuple[SessionReset, ...]] = {}
+    def resets_by_gateway(self) -> dict[str, tuple[SessionReset, ...]]:
+        """Return `resets`, grouped by gateway."""
+        grouped: dict[str, tuple[SessionReset, ...]] = {}
         for reset in self.resets:
             grouped[reset.source] = (*grouped.get(reset.source, ()), reset)
         return grouped

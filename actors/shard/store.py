@@ -2,17 +2,17 @@
 
 import heapq
 import math
+from collections import defaultdict
 from collections.abc import Iterable, Iterator
 
 from msgspec import Struct
 
 from actors.shard.seat_actor import SeatActor
 from actors.shard.snapshots import SeatKey, ShardSnapshot, SnapshotEntry
-from statecharts.base.digests import digest64
 from statecharts.base.states import State
 from statecharts.base.time import SECOND
 from statecharts.messages.events import Event
-from statecharts.model.presence import SessionStatus
+from statecharts.model.presence import Sessions, SessionStatus
 from statecharts.model.seat import Seat
 from statecharts.model.table import Table
 
@@ -49,6 +49,8 @@ class SeatStore:
         self.seq_floor = 0
         """The initial sequence number of new seats. Keeps numbers increasing after an eviction."""
         self.last_sweep = 0
+        self._by_gateway = defaultdict[str, set[SeatKey]](set)
+        """The seats that have a session of each gateway."""
         # Ordered sets, so that the same steps produce the same journal record.
         self._changed_seats: dict[SeatKey, None] = {}
         self._changed_tables: dict[str, None] = {}
@@ -69,13 +71,8 @@ class SeatStore:
     def affected_actors(self, event: Event) -> list[SeatActor]:
         """Return the existing actors that an event affects, ordered by table and seat."""
         if not event.table_id:
-            gateway = digest64(event.gateway)
-            return [
-                actor
-                for _, entry in sorted(self.tables.items())
-                for _, actor in sorted(entry.seats.items())
-                if any(session.source == gateway for session in actor.seat.sessions)
-            ]
+            keys = sorted(self._by_gateway.get(event.gateway, ()))
+            return [self.tables[table_id].seats[number] for table_id, number in keys]
         entry = self.tables.get(event.table_id)
         if entry is None:
             return []
@@ -115,12 +112,22 @@ class SeatStore:
         """Mark a seat as changed."""
         self._changed_seats[key] = None
 
-    def record_step(self, key: SeatKey, before: State, after: State) -> None:
-        """Mark a seat as changed, and update the state counts."""
+    def record_step(self, key: SeatKey, before: Seat, after: Seat) -> None:
+        """Mark a seat as changed, and update the state counts and the index of sessions."""
         self._changed_seats[key] = None
-        if before is not after:
-            self.state_counts[before] -= 1
-            self.state_counts[after] += 1
+        if before.state is not after.state:
+            self.state_counts[before.state] -= 1
+            self.state_counts[after.state] += 1
+        if before.sessions is not after.sessions:
+            self._index_sessions(key, before.sessions, after.sessions)
+
+    def _index_sessions(self, key: SeatKey, before: Sessions, after: Sessions) -> None:
+        for source in {session.source for session in before}:
+            self._by_gateway[source].remove(key)
+            if not self._by_gateway[source]:
+                del self._by_gateway[source]
+        for session in after:
+            self._by_gateway[session.source].add(key)
 
     def update_table(self, table_id: str, state: Table) -> None:
         """Replace a table's state."""
@@ -153,6 +160,7 @@ class SeatStore:
             self.seq_floor = max(self.seq_floor, seat.seq)
             del self.tables[seat.table_id].seats[seat.number]
             self.state_counts[seat.state] -= 1
+            self._index_sessions((seat.table_id, seat.number), seat.sessions, ())
             self._changed_seats[seat.table_id, seat.number] = None
         for table_id, entry in list(self.tables.items()):
             is_empty = entry.state.paused_at is None and not entry.state.accounts
@@ -185,10 +193,12 @@ class SeatStore:
             if entry is not None
         }
         self.state_counts = dict.fromkeys(State, 0)
+        self._by_gateway.clear()
         self.seq_floor, self.last_sweep = snapshot.seq_floor, snapshot.last_sweep
         for (table_id, number), seat in snapshot.seats.items():
             if seat is not None:
                 self.state_counts[seat.value.state] += 1
+                self._index_sessions((table_id, number), (), seat.value.sessions)
                 actor = SeatActor(seat.value, seat.last_arrival)
                 if keep_histories:
                     actor.history, actor.timeouts = seat.history, seat.timeouts

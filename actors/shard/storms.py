@@ -1,8 +1,7 @@
 """Detect disconnect storms, in which many players lose their connection within a short time.
 
 Players are counted per policy, both per gateway and in total. The counts are derived from the
-seats, so they can be rebuilt after a restart. Gateways are identified by a digest of their
-`source`, and times are microseconds since the Unix epoch.
+seats, so they can be rebuilt after a restart. Times are microseconds since the Unix epoch.
 """
 
 from collections import Counter, defaultdict
@@ -14,7 +13,6 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from actors.shard.snapshots import SeatKey
-from statecharts.base.digests import digest64
 from statecharts.base.states import Trigger
 from statecharts.base.time import from_seconds
 from statecharts.messages.events import Event
@@ -38,7 +36,7 @@ class Player(Struct, frozen=True, gc=False):
     """
 
     policy: str
-    gateway: int
+    gateway: str
     disconnected_at: int | None
 
 
@@ -47,14 +45,14 @@ class _PolicyCounts:
     """Open turns and recent disconnects under one policy, by gateway. `ANY_GATEWAY` has totals."""
 
     policy: Policy
-    open_turns: defaultdict[int, int] = field(default_factory=lambda: defaultdict(int))
-    disconnected: Counter[int] = field(default_factory=Counter)
+    open_turns: defaultdict[str, int] = field(default_factory=lambda: defaultdict(int))
+    disconnected: Counter[str] = field(default_factory=Counter)
     counted: dict[SeatKey, Player] = field(default_factory=dict)
     """The players included in `disconnected`."""
     expiry_heap: list[tuple[int, SeatKey]] = field(default_factory=list)
     """Disconnect times, earliest first. Stale entries are skipped when popped."""
 
-    def is_storm(self, gateway: int) -> bool:
+    def is_storm(self, gateway: str) -> bool:
         """Return whether a gateway's disconnects meet both of the policy's thresholds."""
         rule, disconnected = self.policy.storm, self.disconnected[gateway]
         return (
@@ -102,11 +100,10 @@ class StormDetector:
 
     def detect(self, event: Event, at: int) -> Iterator[ConnectionStorm]:
         """Record and yield the storms that an event starts. `at` is its arrival time."""
-        source = event.gateway
         for digest, counts in self._counts.items():
             policy = counts.policy
             self._expire(counts, at - from_seconds(policy.storm.within_seconds))
-            for gateway in (ANY_GATEWAY, digest64(source)):
+            for gateway in (ANY_GATEWAY, event.gateway):
                 if not counts.is_storm(gateway):
                     continue
                 if any(storm.is_active(digest, gateway, at) for storm in self.recent):
@@ -118,7 +115,7 @@ class StormDetector:
                     table_id=None,
                     seat=None,
                     policy=PolicyRef(name=policy.name, digest=digest),
-                    gateway=source if gateway else None,
+                    gateway=gateway or None,
                     lost=counts.disconnected[gateway],
                     open_turns=counts.open_turns[gateway],
                     within_seconds=policy.storm.within_seconds,

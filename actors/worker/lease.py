@@ -24,6 +24,7 @@ from actors.broker.transport import (
 )
 from actors.shard import audit_messages
 from actors.shard.spans import Commit, Exporter, SpanCollector
+from actors.worker.heartbeats import GatewayHeartbeat, HeartbeatQueue
 from actors.worker.journal import Journal, LeaseLossReason, LeaseLostError, Owner, Record
 from actors.worker.journal.reader import garbage_collector
 from actors.worker.journal.records import policies_in_use
@@ -213,6 +214,11 @@ class Lease:
         """The number of unconfirmed outbox messages. Zero until the shard is restored."""
         return len(self._outbox) if self._is_restored else 0
 
+    def receive(self, heartbeat: GatewayHeartbeat) -> None:
+        """Queue a gateway's heartbeat. Until the restore, no heartbeat's TTL is running."""
+        if self._is_restored:
+            self._heartbeats.put(heartbeat, self._mailbox.last_tag)
+
     def _restore(self, restored: Record) -> None:
         context = self._context
         options, clock = context.options, context.clock
@@ -242,6 +248,7 @@ class Lease:
             None if is_new else restored.last_heartbeat,
             restored.changes.watermark,
         )
+        self._heartbeats = HeartbeatQueue(self._ticker)
         self._owner = Owner(context.name, clock.now(), context.options.publishers is not None)
         self._is_restored = True
 
@@ -255,7 +262,7 @@ class Lease:
                 mailbox.urgent.clear()
                 await self._process_next_batch()
                 next_batch = now + interval
-                if self._ticker.has_returned:
+                if self._ticker.returned:
                     on_live()
             elif mailbox:
                 await clock.wait(mailbox.urgent, next_batch)
@@ -301,6 +308,8 @@ class Lease:
                 self._mailbox.put_back(batch[index:])
                 del batch[index:]
                 break
+            for heartbeat in self._heartbeats.pop_before(delivery):
+                messages.extend(processor.process_heartbeat(heartbeat, now))
             attempts = processor.attempt_count(delivery)
             if attempts <= MAX_ATTEMPTS:
                 messages.extend(processor.process(delivery, now, self._ticker))

@@ -5,7 +5,7 @@ from collections import deque
 from collections.abc import Iterable
 
 from actors.broker.transport import Delivery
-from actors.worker.messages import truncate_oversized
+from actors.worker.messages import sanitize
 from actors.worker.options import Options
 from actors.worker.ticks import is_tick
 
@@ -23,8 +23,10 @@ class Mailbox:
         self.wakeup = asyncio.Event()
         """Set on every delivery and cleared by the consumer."""
         self.urgent = asyncio.Event()
-        """Set by a tick, a query or a full batch, none of which waits for the commit interval."""
+        """Set by a tick or a full batch, neither of which waits for the commit interval."""
         self._full_batch = min(options.commit_batch_size, options.prefetch - options.max_retained)
+        self.last_tag = 0
+        """The tag of the latest delivery."""
         self._publishers = options.publishers
         self._received: deque[Delivery] = deque()
 
@@ -33,12 +35,10 @@ class Mailbox:
 
     def put(self, delivery: Delivery) -> None:
         """Append a delivery."""
-        if self._publishers is not None:
-            delivery = self._publishers.drop_untrusted_headers(delivery)
-        delivery = truncate_oversized(delivery)
-        self._received.append(delivery)
+        self._received.append(sanitize(delivery, self._publishers))
+        self.last_tag = delivery.tag
         self.wakeup.set()
-        if is_tick(delivery) or delivery.reply_to or len(self._received) >= self._full_batch:
+        if is_tick(delivery) or len(self._received) >= self._full_batch:
             self.urgent.set()
 
     @property

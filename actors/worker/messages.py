@@ -1,6 +1,7 @@
 """Builders for outgoing messages: outputs, dead letters and republished events."""
 
 import re
+from collections.abc import Iterable
 from contextlib import suppress
 
 import pydantic_core
@@ -9,10 +10,11 @@ from msgspec.structs import replace
 from actors.broker.slots import BROADCAST_KEY, GROUPS, SLOTS, routing_key, slot_of
 from actors.broker.topology import DEAD_LETTER_EXCHANGE, DECISIONS, EVENTS
 from actors.broker.transport import ORIGINAL_PUBLISHER_HEADER, Delivery, Headers, Message
+from actors.worker.permissions import Publishers
 from statecharts.base.time import to_rfc3339
 from statecharts.messages import batches, events
 from statecharts.messages.errors import EventRejectedError
-from statecharts.messages.outputs import Output, SeatChanged
+from statecharts.messages.outputs import Output, SeatChanged, countdown_key
 
 REROUTED = "seatwarden-rerouted"
 """Header that marks a rerouted event, which is rejected if it reaches the wrong shard again."""
@@ -35,18 +37,25 @@ _BOUND_PREFIXES = {*GROUPS, *map(str, range(SLOTS))}
 _SOURCE = re.compile(rb'"source"\s*:\s*("(?:[^"\\]|\\.){1,2048}+")')
 
 
-def output_message(output: Output) -> Message:
-    """Return the message that publishes an output."""
+def output_message(output: Output, gateways: Iterable[str] = ()) -> Message:
+    """Return the message that publishes an output, with a copy for each of these gateways."""
     # Subscribing to state changes is optional, and a return doubles the cost of a publish.
     mandatory = not isinstance(output, SeatChanged)
+    bcc = tuple(map(countdown_key, gateways))
     return Message(
-        DECISIONS, output.routing_key, output.encode(), id=output.id(), mandatory=mandatory
+        DECISIONS, output.routing_key, output.encode(), id=output.id(), mandatory=mandatory, bcc=bcc
     )
 
 
 def size_limit(body: bytes) -> int:
     """Return the maximum size of an event or batch that starts like `body`."""
     return batches.MAX_BYTES if batches.is_batch(body[: batches.MAX_BYTES]) else events.MAX_BYTES
+
+
+def sanitize(delivery: Delivery, publishers: Publishers | None) -> Delivery:
+    """Remove a new delivery's untrusted headers, and truncate it if it is oversized."""
+    trusted = publishers.drop_untrusted_headers(delivery) if publishers else delivery
+    return truncate_oversized(trusted)
 
 
 def truncate_oversized(delivery: Delivery) -> Delivery:

@@ -35,6 +35,7 @@ from actors.shard.spans import SpanCollector
 from actors.shard.table_records import TAKEOVER, TableRecord
 from actors.shard.timeline import Timeline
 from actors.worker import messages, replies, ticks
+from actors.worker.heartbeats import GatewayHeartbeat
 from actors.worker.journal import Record
 from actors.worker.options import Options
 from actors.worker.rejections import BatchRejections
@@ -51,6 +52,7 @@ from statecharts.messages.outputs import (
     DecisionMade,
     EventRefused,
     Output,
+    SeatChanged,
     TurnUncovered,
 )
 from statecharts.messages.payloads import Producer
@@ -182,6 +184,13 @@ class DeliveryProcessor:
         if (owned := messages.select_owned(delivery, self._slots)) is None:
             return []
         return self._process_body(owned, now)
+
+    def process_heartbeat(self, heartbeat: GatewayHeartbeat, now: int) -> list[Message]:
+        """Apply a heartbeat. The first shard rejects or reroutes anything else with its key."""
+        delivery, event = heartbeat
+        if event is not None:
+            return self._apply(event, lambda: delivery, now)
+        return self._process_body(delivery, now) if 0 in self._slots else []
 
     def _process_body(self, delivery: Delivery, now: int) -> list[Message]:
         if isinstance(size := delivery.headers.get(messages.TRUNCATED), int):
@@ -522,7 +531,10 @@ class DeliveryProcessor:
                 self._count(self._metrics.storms)
             elif isinstance(output, TurnUncovered):
                 self._count(self._metrics.uncovered, output.reason)
-        return [*map(messages.output_message, outputs)]
+        return [messages.output_message(output, self._audience(output)) for output in outputs]
+
+    def _audience(self, output: Output) -> tuple[str, ...]:
+        return self.shard.gateways_at(output.table_id) if isinstance(output, SeatChanged) else ()
 
 
 def _trace_result(spans: SpanCollector, event: Event, result: EventResult, at: int) -> None:

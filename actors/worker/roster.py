@@ -3,6 +3,8 @@
 Every worker appends a heartbeat to one stream and reads everyone's. The broker's consumer counts
 would not do, because they include the workers of a lost node long after those have gone or moved.
 The roster guides rebalancing and readiness, and shortens restores. Ownership never depends on it.
+
+The stream also carries the gateways' heartbeats, and a worker's own show whether it is up to date.
 """
 
 import asyncio
@@ -17,9 +19,10 @@ from actors.broker.transport import Connection, Delivery, Message, close_consume
 HEARTBEAT_SECONDS = 1.0
 EXPIRY_HEARTBEATS = 3
 """A worker leaves the roster after this many intervals without a heartbeat."""
-MAX_UNREAD = 10
-"""Subscribe again after this many unread heartbeats: RabbitMQ can drop a reader silently."""
-PREFETCH = 1000
+MAX_UNREAD = 3
+"""Subscribe again when this many own heartbeats are unread: readers can be dropped silently."""
+PREFETCH = 5000
+"""Enough for all gateways' heartbeats between two acknowledgements."""
 
 
 class Heartbeat(msgspec.Struct, frozen=True):
@@ -28,6 +31,7 @@ class Heartbeat(msgspec.Struct, frozen=True):
     worker: str
     live: dict[int, int]
     """The `restore_offset` of each live shard's journal."""
+    number: int = 0
 
 
 class Roster:
@@ -35,16 +39,21 @@ class Roster:
 
     Args:
         worker: An id that is unique to this worker.
-        on_change: Called after each heartbeat that is read.
+        on_change: Called after each worker's heartbeat that is read.
+        on_gateway: Called with each message from a gateway.
     """
 
-    def __init__(self, worker: str, on_change: Callable[[], None]) -> None:
+    def __init__(
+        self, worker: str, on_change: Callable[[], None], on_gateway: Callable[[Delivery], None]
+    ) -> None:
         self._worker = worker
         self._on_change = on_change
+        self._on_gateway = on_gateway
         self._latest: dict[str, tuple[float, list[int]]] = {}
         self.restore_offsets: dict[int, int] = {}
         """The last offset reported for each shard, which outlives its owner."""
-        self._unread = 0
+        self._sent = self._read_back = 0
+        """The numbers of this worker's last heartbeat, and of the last that it has read."""
         self._last_tag = 0
 
     @property
@@ -65,12 +74,12 @@ class Roster:
             ConnectionLostError: If the connection closes.
         """
         while True:
-            self._unread = self._last_tag = 0
+            self._read_back, self._last_tag = self._sent, 0
             reader = await connection.read(HEARTBEATS, self._read, since="next", prefetch=PREFETCH)
-            while self._unread < MAX_UNREAD:
-                body = msgspec.json.encode(Heartbeat(self._worker, live_shards()))
+            while self._sent - self._read_back < MAX_UNREAD:
+                self._sent += 1
+                body = msgspec.json.encode(Heartbeat(self._worker, live_shards(), self._sent))
                 await connection.publish(Message("", HEARTBEATS, body, "application/json"))
-                self._unread += 1
                 await asyncio.sleep(HEARTBEAT_SECONDS)
                 tag, self._last_tag = self._last_tag, 0
                 if tag:
@@ -78,11 +87,17 @@ class Roster:
             await close_consumer(reader)
 
     def _read(self, delivery: Delivery) -> None:
-        self._unread, self._last_tag = 0, delivery.tag
+        self._last_tag = delivery.tag
+        if delivery.exchange:  # Only the service may use the default exchange.
+            if self._sent - self._read_back <= 1:  # A delayed heartbeat could hide a crash.
+                self._on_gateway(delivery)
+            return
         with suppress(ValueError, RecursionError):  # Not a heartbeat.
             heartbeat = msgspec.json.decode(delivery.body, type=Heartbeat)
             self.restore_offsets |= heartbeat.live
-            if heartbeat.worker != self._worker:
+            if heartbeat.worker == self._worker:
+                self._read_back = heartbeat.number
+            else:
                 now = asyncio.get_running_loop().time()
                 self._latest[heartbeat.worker] = now, [*heartbeat.live]
         self._on_change()

@@ -116,7 +116,8 @@ class ShardSupervisor:
         self._lost_last_lease = False
         self._journal_unreadable = False
         self._mailbox = Mailbox(context.options)
-        self._lease: Lease | None = None
+        self.lease: Lease | None = None
+        """The lease, while this worker owns the shard."""
         self._epoch: Journal | None = None
 
     @property
@@ -143,17 +144,17 @@ class ShardSupervisor:
     @property
     def seats(self) -> Mapping[State, int]:
         """The number of seats in each state."""
-        return self._lease.seats if self._lease else {}
+        return self.lease.seats if self.lease else {}
 
     @property
     def unapplied(self) -> Mapping[str, int]:
         """The number of overdue decisions by engine."""
-        return self._lease.unapplied if self._lease else {}
+        return self.lease.unapplied if self.lease else {}
 
     @property
     def unconfirmed(self) -> int:
         """The number of unconfirmed outbox messages."""
-        return self._lease.unconfirmed if self._lease else 0
+        return self.lease.unconfirmed if self.lease else 0
 
     async def backlog(self) -> int:
         """Return the number of messages waiting in the queue and the mailbox.
@@ -227,9 +228,9 @@ class ShardSupervisor:
             self._roster.restore_offsets.get(self.shard),
         )
         leases_lost = context.metrics.leases_lost
-        self._lease = Lease(context, self._queue, self._slots, journal, consumer, mailbox)
+        self.lease = Lease(context, self._queue, self._slots, journal, consumer, mailbox)
         try:
-            await self._lease.hold(
+            await self.lease.hold(
                 self._release,
                 self._on_live,
                 self._set_stalled,
@@ -258,7 +259,7 @@ class ShardSupervisor:
             leases_lost.labels(LeaseLossReason.INTERNAL_ERROR).inc()
             return self._fail("internal error; see the worker's log")
         finally:
-            self._lease = self._epoch = None
+            self.lease = self._epoch = None
             await journal.close()
         self._log.info("shard_released")
         return 0

@@ -59,8 +59,8 @@ class Ticker:
         self._count = 0
         self._in_flight: OrderedDict[bytes, int] = OrderedDict()
         """The send times of the ticks that have not returned, by body."""
-        self.has_returned = False
-        """Whether any tick has completed the round trip."""
+        self.confirmed = self.returned = 0
+        """The numbers of the last tick that was confirmed, and of the last that was processed."""
         now = clock.now()
         self._steps_followed = len(clock.steps)
         self._last_sent = now - TICK_INTERVAL
@@ -110,7 +110,7 @@ class Ticker:
         """Record that the broker has confirmed the latest tick."""
         now = self.now()
         self._check_gap(now)
-        self._last_confirm = now
+        self.confirmed, self._last_confirm = self._count, now
         self._running_until = max(self._running_until, self._last_sent)
 
     def receive(self, delivery: Delivery) -> int | None:
@@ -118,7 +118,7 @@ class Ticker:
         if (sent := self._in_flight.get(delivery.body)) is not None:
             while self._in_flight.popitem(last=False)[0] != delivery.body:
                 continue
-            self.has_returned = True
+            self.returned = int(delivery.body.rpartition(b"-")[2])
         return sent
 
     def report_data_loss(self) -> None:

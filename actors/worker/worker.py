@@ -12,7 +12,7 @@ from structlog.typing import FilteringBoundLogger
 
 from actors.broker.clock import Clock
 from actors.broker.streams import StreamMissingError
-from actors.broker.topology import WORKERS, Layout, shared_topology
+from actors.broker.topology import WORKERS, Layout, is_probe, shared_topology
 from actors.broker.transport import (
     Connection,
     ConnectionLostError,
@@ -24,8 +24,10 @@ from actors.broker.transport import (
 )
 from actors.shard.spans import Exporter
 from actors.worker import layout
+from actors.worker.heartbeats import decode_heartbeat
 from actors.worker.layout import LayoutError
 from actors.worker.lease import ActivePolicies, WorkerContext
+from actors.worker.messages import sanitize
 from actors.worker.options import Options
 from actors.worker.replies import ReplyPublisher
 from actors.worker.roster import Roster
@@ -101,7 +103,7 @@ class Worker:
         self._options = options
         self._log = log
         self._name = name
-        self._roster = Roster(uuid4().hex, self._update_readiness)
+        self._roster = Roster(uuid4().hex, self._update_readiness, self._forward_heartbeat)
         self._layout: Layout | None = None
         """The layout, unless the broker has been unreachable since it was read."""
         self._exporter = exporter
@@ -275,6 +277,14 @@ class Worker:
             if found:
                 self._log.error("topology_restored", problems=found)
             self._update_readiness()
+
+    def _forward_heartbeat(self, delivery: Delivery) -> None:
+        leases = [supervisor.lease for supervisor in self.supervisors if supervisor.lease]
+        if leases and not is_probe(delivery):
+            publishers, now = self._options.publishers, self._clock.now()
+            heartbeat = decode_heartbeat(sanitize(delivery, publishers), publishers, now)
+            for lease in leases:
+                lease.receive(heartbeat)
 
     def set_policies(self, policies: Policies) -> None:
         """Apply these policies to new turns. Open turns keep their policy."""

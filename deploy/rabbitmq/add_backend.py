@@ -25,7 +25,7 @@ from passwords import DEFINITIONS, hash_password, read_password, write_atomicall
 SOURCE = re.compile(r"/(?P<user>(?P<role>engine|gateway)-[A-Za-z0-9_-]+)/[A-Za-z0-9_/-]+")
 MAX_SOURCE_LENGTH = 96
 """A longer source would be hashed in queue names and routing keys."""
-BINDINGS = {"engine": ["*.*.*.*.{}"], "gateway": ["seat.changed.#", "event.refused.*.*.{}"]}
+BINDINGS = {"engine": ["*.*.*.*.{}"], "gateway": ["countdown.{}", "event.refused.*.*.{}"]}
 DELIVERY_LIMIT_VERSION = 4
 """From this major version, a queue needs a delivery limit of -1 to have none."""
 

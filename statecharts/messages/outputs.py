@@ -45,6 +45,11 @@ def routing_token(value: str | int | None) -> str:
     return token
 
 
+def countdown_key(gateway: str) -> str:
+    """Return the extra routing key of `seat.changed` for a gateway with a session at the table."""
+    return f"countdown.{routing_token(gateway)}"
+
+
 class PolicyRef(BaseModel):
     """Identifies one version of a policy."""
 

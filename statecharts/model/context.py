@@ -13,7 +13,7 @@ from statecharts.model.stored import Stored
 from statecharts.model.table import Table
 from statecharts.policies.policy import Policy
 
-ANY_GATEWAY = 0
+ANY_GATEWAY = ""
 MAX_CLOCK_LAG = 2 * SECOND
 """By default, a turn starts at most this long before the shard's time."""
 TICK_INTERVAL = SECOND
@@ -25,22 +25,22 @@ class Storm(Stored, frozen=True):
 
     policy: str
     """The policy's digest."""
-    gateway: int
-    """The affected gateway's digest, or `ANY_GATEWAY`."""
+    gateway: str
+    """The affected gateway's source, or `ANY_GATEWAY`."""
     held_until: int
     """Decisions for the disconnected players are postponed until this time."""
     ends_at: int
     """No new storm starts for this policy and gateway until this time has passed."""
 
     @classmethod
-    def begin(cls, policy: Policy, gateway: int, started_at: int) -> Storm:
+    def begin(cls, policy: Policy, gateway: str, started_at: int) -> Storm:
         """Create a storm with the durations that the policy specifies."""
         rule = policy.storm
         held_until = started_at + from_seconds(rule.hold_seconds)
         ends_at = max(held_until, started_at + from_seconds(rule.within_seconds))
         return cls(policy.digest, gateway, held_until, ends_at)
 
-    def is_active(self, policy: str, gateway: int, at: int) -> bool:
+    def is_active(self, policy: str, gateway: str, at: int) -> bool:
         """Return whether this storm is active for a policy and gateway."""
         return (self.policy, self.gateway) == (policy, gateway) and at <= self.ends_at
 

@@ -6,8 +6,8 @@ A session is one connection between a player and a gateway. Within a session:
 - A connect opens it only if it is dated after every event seen for it.
 - An event with the type and date of an earlier one is a duplicate and changes nothing.
 
-An event's *date* is its timestamp, capped at its arrival time. Ids are digests, and times are
-microseconds since the Unix epoch.
+An event's *date* is its timestamp, capped at its arrival time. Session and player ids are digests,
+and times are microseconds since the Unix epoch.
 """
 
 import math
@@ -18,7 +18,6 @@ from typing import Self
 
 from msgspec.structs import replace
 
-from statecharts.base.digests import digest64
 from statecharts.messages.events import Event
 from statecharts.model.stored import Stored
 
@@ -69,7 +68,7 @@ class SessionEnd(Stored, frozen=True):
 class SessionReset(Stored, frozen=True):
     """A `gateway.reset` event, which ends the sessions that `source` opened before `date`."""
 
-    source: int
+    source: str
     timestamp: int
     """The timestamp as published, which identifies a duplicate."""
     date: int
@@ -79,7 +78,7 @@ class SessionReset(Stored, frozen=True):
     def of(cls, event: Event, arrival: int, date: int, lost_at: int) -> Self:
         """Convert an event, given when the gateway lost its sessions."""
         end = SessionEnd(lost_at, arrival, GATEWAY_RESET)
-        return cls(digest64(event.gateway), event.timestamp, date, end)
+        return cls(event.gateway, event.timestamp, date, end)
 
 
 class Session(Stored, frozen=True):
@@ -87,7 +86,7 @@ class Session(Stored, frozen=True):
 
     id: int
     player: int
-    source: int
+    source: str
     latest: int = _NEVER
     """The latest date among the session's connects and disconnects."""
     status: SessionStatus = SessionStatus.LIVE
@@ -123,7 +122,7 @@ class Session(Stored, frozen=True):
 
 
 Sessions = tuple[Session, ...]
-SessionResets = Mapping[int, tuple[SessionReset, ...]]
+SessionResets = Mapping[str, tuple[SessionReset, ...]]
 """Recent resets by gateway."""
 
 
@@ -170,7 +169,7 @@ def last_ended_session(sessions: Iterable[Session], player: int) -> Session | No
     return min(ended, key=lambda session: session.since, default=None)
 
 
-def connect(session: Session, source: int, date: int) -> Session:
+def connect(session: Session, source: str, date: int) -> Session:
     """Apply `player.connected` to a session."""
     if date <= (session.latest if session.status is SessionStatus.GONE else session.opened):
         return session
@@ -224,14 +223,14 @@ def supersede(session: Session, sole: Session, arrival: int) -> Session:
     return session if ended == session else replace(ended, status=SessionStatus.KILLED)
 
 
-def suspend(session: Session, source: int, end: SessionEnd) -> Session:
+def suspend(session: Session, source: str, end: SessionEnd) -> Session:
     """Suspend a session if it is live on a gateway whose heartbeat has expired."""
     if session.source != source or session.status is not SessionStatus.LIVE:
         return session
     return replace(_end(session, end), status=SessionStatus.SUSPENDED)
 
 
-def resume(session: Session, source: int) -> Session:
+def resume(session: Session, source: str) -> Session:
     """Make a session live again if it is suspended on a gateway whose heartbeats have resumed."""
     if session.source != source or session.status is not SessionStatus.SUSPENDED:
         return session

@@ -37,7 +37,7 @@ class Extension(Stored, frozen=True):
     """Extra time that the engine has granted for a turn."""
 
     turn: int
-    source: int
+    source: str
     timestamp: int
     duration: int
 
@@ -46,7 +46,7 @@ class AwayStatus(Stored, frozen=True):
     """A report that a player marked themselves away, or came back."""
 
     player: int
-    source: int
+    source: str
     date: int
     away: bool
 
@@ -67,7 +67,7 @@ class Seat(Struct, array_like=True, gc=False):
     """Recent turn id digests. To keep snapshots small, their low bits hold the fingerprint."""
     closed_early_at: int = 0
     """The latest timestamp of an event that closed a turn before its start arrived."""
-    latest_starts: tuple[tuple[int, int], ...] = ()
+    latest_starts: tuple[tuple[str, int], ...] = ()
     """Pairs of a source and the date of its latest `turn.started`."""
     choices: tuple[Choice, ...] = ()
     """Recent card choices in arrival order, whether applied or not."""

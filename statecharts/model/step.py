@@ -6,7 +6,6 @@ from typing import ClassVar
 from msgspec import Struct, field
 from msgspec.structs import replace
 
-from statecharts.base.digests import digest64
 from statecharts.base.states import State, Trigger
 from statecharts.messages.events import Event
 from statecharts.messages.outputs import TurnOutput
@@ -101,9 +100,9 @@ class Step(Struct):
         return self.cause
 
     @property
-    def source(self) -> int:
-        """The digest of the event's source."""
-        return digest64(self.event.source)
+    def source(self) -> str:
+        """The event's source."""
+        return self.event.source
 
     @property
     def is_future_dated(self) -> bool:

@@ -1,7 +1,7 @@
 """The immutable state that the seats of a poker table share.
 
 An event's *date* is its timestamp, capped at its arrival time. Dates are compared only within one
-source, except for claims. Ids are digests, and times are microseconds since the Unix epoch.
+source, except for claims. Hand and player ids are digests, and times are Unix microseconds.
 """
 
 from zlib import crc32
@@ -28,7 +28,7 @@ MAX_FUTURE_EVENTS = 32
 class PauseEvent(Stored, frozen=True):
     """A source's latest `table.paused` or `table.resumed` event."""
 
-    source: int
+    source: str
     date: int
     resumed: bool
 
@@ -36,7 +36,7 @@ class PauseEvent(Stored, frozen=True):
 class HandWatermarks(Stored, frozen=True):
     """Dates that detect a source's duplicate `hand.ended` after the hand id is evicted."""
 
-    source: int
+    source: str
     latest: int
     """The latest date received."""
     halfway: int | None = None
@@ -49,7 +49,7 @@ class PlayerEvent(Stored, frozen=True):
     """The latest event of some type about one player from one source. Player 0 means everyone."""
 
     player: int
-    source: int
+    source: str
     date: int
 
 
@@ -140,7 +140,7 @@ def apply_table_event(table: Table, event: Event, arrival: int, latest_date: int
     Returns:
         The new state, or `table` itself if the event is a duplicate, outdated or of another type.
     """
-    source, updated = digest64(event.source), table
+    source, updated = event.source, table
     date = date_event(event.timestamp, arrival, latest_date)
     match event.name:
         case Trigger.HAND_ENDED:
@@ -169,7 +169,7 @@ def _checksum(event: Event) -> int:
     return crc32(f"{event.source} {event.name} {event.seat} {event.data!r}".encode())
 
 
-def _end_hand(table: Table, event: Event, source: int, date: int) -> Table:
+def _end_hand(table: Table, event: Event, source: str, date: int) -> Table:
     payload = event.payload(HandEnded)
     hand, players = digest64(payload.hand_id), payload.players
     watermarks = {item.source: item for item in table.hand_watermarks}
@@ -201,7 +201,7 @@ def _add_ended_hand(table: Table, hand: int) -> Table:
 
 def _pause_or_resume(table: Table, event: Event, arrival: int, date: int) -> Table:
     """Apply a pause or resume. The latest from a source counts, and a resume wins a tie."""
-    source, resumed = digest64(event.source), event.name is Trigger.TABLE_RESUMED
+    source, resumed = event.source, event.name is Trigger.TABLE_RESUMED
     is_future, start = event.timestamp > date, min(date, arrival)
     known = {item.source: item for item in table.pause_events}
     last = known.pop(source, PauseEvent(source, -1, resumed=True))

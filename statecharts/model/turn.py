@@ -38,7 +38,7 @@ class Choice(Stored, frozen=True):
     hand: int
     turn: int | None
     card: str | None
-    source: int
+    source: str
     date: int
     players: tuple[int, ...] | None = None
     """The players for whom the publisher could choose, or None for all."""
@@ -71,7 +71,7 @@ class Turn(Struct, array_like=True, gc=False):
     policy: Policy
     engine: str
     """The source that receives the messages about this turn."""
-    source: int
+    source: str
     date: int
     """The timestamp of `turn.started`, capped at its arrival time."""
     skew: int

@@ -160,7 +160,7 @@ class World:
                 pending.append(f"shard {shard}: open deadlines")
             if outbox.sent_through != outbox._last:
                 pending.append(f"shard {shard}: unsent messages")
-            if not lease._ticker.has_returned:
+            if not lease._ticker.returned:
                 pending.append(f"shard {shard}: no tick has returned")
         return pending
 

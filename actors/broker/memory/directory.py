@@ -66,9 +66,10 @@ class Router:
                 del self._bound[name, pattern]
                 self._node(pattern).queues.pop(queue, None)
 
-    def route(self, key: str) -> list[str]:
-        """Return the distinct queues that match a routing key."""
-        return list(dict.fromkeys(_matches(self._root, _words(key), 0)))
+    def route(self, *keys: str) -> list[str]:
+        """Return the distinct queues that match any of the routing keys."""
+        matches = (name for key in keys for name in _matches(self._root, _words(key), 0))
+        return list(dict.fromkeys(matches))
 
     def _node(self, pattern: str) -> _Node:
         node = self._root
@@ -122,7 +123,7 @@ class Directory:
             router = self._routers.get(message.exchange)
             if router is None:
                 return None
-            names = router.route(message.routing_key)
+            names = router.route(message.routing_key, *message.bcc)
         return [self._stores[name] for name in names if name in self._stores]
 
     def declare(self, connection: object, topology: Topology) -> None:

@@ -199,7 +199,7 @@ def _to_properties(message: Message, user: str) -> Basic.Properties:
         content_type=message.content_type,
         delivery_mode=_PERSISTENT,
         expiration=None if message.expires is None else str(round(message.expires * 1_000)),
-        headers=dict(message.headers),
+        headers={**message.headers, "BCC": [*message.bcc]} if message.bcc else {**message.headers},
         message_id=message.id if id_fits else None,
         message_type=message.kind,
         user_id=user if ORIGINAL_PUBLISHER_HEADER in message.headers else message.user,

@@ -25,7 +25,7 @@ from actors.shard.snapshots import SeatKey, ShardSnapshot
 from statecharts.model.seat import SnapshotError, dump_model
 from statecharts.policies.policy import Policies, Policy
 
-VERSION = 9
+VERSION = 10
 """The format of a record. Other versions are rejected, so adding a field must not change it."""
 
 MAX_PART_BYTES = MAX_MESSAGE_BYTES
@@ -274,9 +274,10 @@ def load_owner(values: list[Any] | None) -> Owner | None:
 
 def load_outbox_entry(entry: list[Any]) -> OutboxEntry:
     """Decode one entry of a record's `outbox`."""
-    number, exchange, key, body, content_type, kind, headers, id_, *_ = entry
+    number, exchange, key, body, content_type, kind, headers, id_, bcc, *_ = entry
     data = body.encode() if isinstance(body, str) else b64decode(body[0])
-    return OutboxEntry(number, Message(exchange, key, data, content_type, kind, headers, id_))
+    message = Message(exchange, key, data, content_type, kind, headers, id_, bcc=tuple(bcc))
+    return OutboxEntry(number, message)
 
 
 def load_policies(dumped: Mapping[str, Any], loaded: Policies) -> dict[str, Policy]:
@@ -297,5 +298,5 @@ def _dump_outbox_entry(entry: OutboxEntry) -> list[Any]:
         body = [b64encode(message.body).decode()]
     return [
         number, message.exchange, message.routing_key, body,
-        message.content_type, message.kind, dict(message.headers), message.id,
+        message.content_type, message.kind, dict(message.headers), message.id, message.bcc,
     ]  # fmt: skip

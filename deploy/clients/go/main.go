@@ -86,7 +86,7 @@ func startGateway(ctx context.Context, c client) (stop func()) {
 		check(p.publish(ctx, event{"gateway.reset", "", time.Now(), data}))
 	}
 	reset()
-	check(p.heartbeat(ctx))
+	check(p.heartbeat(ctx, "all")) // This waits in every shard's queue, even if no worker is running.
 	done := make(chan bool)
 	go func() {
 		ticker := time.NewTicker(time.Second)
@@ -94,7 +94,7 @@ func startGateway(ctx context.Context, c client) (stop func()) {
 		for {
 			select {
 			case <-ticker.C:
-				check(p.heartbeat(ctx))
+				check(p.heartbeat(ctx, "heartbeat"))
 			case <-done:
 				return
 			}

@@ -46,9 +46,9 @@ func (p *publisher) publish(ctx context.Context, e event) error {
 
 // heartbeat makes a single attempt, because a delayed heartbeat could hide a crash. It returns
 // only errors that the next heartbeat would also have.
-func (p *publisher) heartbeat(ctx context.Context) error {
+func (p *publisher) heartbeat(ctx context.Context, key string) error {
 	data := map[string]any{"ttl_seconds": 2.5}
-	key, message, err := p.encode(event{"gateway.heartbeat", "", time.Now(), data})
+	_, message, err := p.encode(event{"gateway.heartbeat", "", time.Now(), data})
 	if err != nil {
 		return err
 	}

@@ -65,6 +65,21 @@ async def test_overlapping_bindings_deliver_one_copy(harness: Harness) -> None:
     assert await inbox.stays_empty()
 
 
+async def test_bcc_keys_are_routed_but_not_delivered(harness: Harness) -> None:
+    connection = await harness.connect()
+    await connection.declare(SHARD)
+    for body, bcc in ((b"none", ("5.t1",)), (b"one", ("5.t1", "all")), (b"two", ("4.t1", "all"))):
+        await connection.publish(Message("events", "other", body, bcc=bcc))
+    inbox = Inbox(harness)
+    await connection.consume("shard", inbox, prefetch=0)
+    deliveries = await inbox.receive(2)
+    assert [(each.body, each.routing_key) for each in deliveries] == [
+        (b"one", "other"),
+        (b"two", "other"),
+    ]
+    assert await inbox.stays_empty()
+
+
 async def test_fanout_ignores_the_routing_key(harness: Harness) -> None:
     connection = await harness.connect()
     await connection.declare(

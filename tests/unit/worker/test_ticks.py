@@ -38,7 +38,7 @@ def test_periodic_tick_does_not_wait_for_previous() -> None:
         send(ticker)
         assert ticker.due(NOW + 1) == NOW + count * TICK_INTERVAL
         clock.advance(TICK_INTERVAL)
-    assert not ticker.has_returned
+    assert not ticker.returned
 
 
 def test_only_own_ticks_in_flight_count() -> None:

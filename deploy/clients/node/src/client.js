@@ -65,7 +65,7 @@ export class Client {
     });
   }
 
-  get isAnswering() {
+  get _isAnswering() {
     return performance.now() - this.#answeredAt < SILENCE_MS;
   }
 
@@ -154,11 +154,17 @@ export class Client {
     if (type === 'event.refused') this._log('error', `${type} ${JSON.stringify(data)}`);
   }
 
-  /** For subclasses: publish an event that is useless if delayed, without buffering or retries. */
-  async _publishOnce(type, fields, correlationId) {
-    if (!this.#connection.isOpen) return;
-    const sending = this.#connection.send(encode(this.#options, type, fields), correlationId);
-    await sending.catch((error) => this.#warn(`Publishing ${type} failed`, error));
+  /** For subclasses: publish without buffering or retries, and return whether it was confirmed. */
+  async _publishOnce(type, fields, { correlationId, routingKey } = {}) {
+    if (!this.#connection.isOpen) return false;
+    const event = { ...encode(this.#options, type, fields), ...(routingKey && { routingKey }) };
+    try {
+      await this.#connection.send(event, correlationId);
+      return true;
+    } catch (error) {
+      this.#warn(`Publishing ${type} failed`, error);
+      return false;
+    }
   }
 
   /** For subclasses: wait for the events that are buffered now, but not for later ones. */
@@ -180,7 +186,9 @@ export class Client {
   async #begin(source) {
     this.source = this.#options.source = source;
     for (const event of [...this.#outgoing.values()].flat()) setSource(event, source);
-    this.#sendProbes();
+    // A gateway's heartbeats test its connection, so it only has to learn whether it is authorized.
+    if (this.#options.role === 'engine') this.#sendProbes();
+    else this.#probe();
     this.#monitorSource();
     await this._onConnect();
     await Promise.race([this.#answered.promise, this.#sleep(PROBE_MS)]);
@@ -201,12 +209,16 @@ export class Client {
     }
   }
 
+  #probe() {
+    return this._publishOnce('table.query', { table_id: 'probe' }, { correlationId: 'probe' });
+  }
+
   /** Query the service regularly. A missing confirm also reveals a partitioned node. */
   async #sendProbes() {
     for (let wasAnswering = true; !this.#stop.signal.aborted; ) {
-      await this._publishOnce('table.query', { table_id: 'probe' }, 'probe');
+      await this.#probe();
       await this.#sleep(PROBE_MS);
-      if (this.isAnswering === wasAnswering || this.#stop.signal.aborted) continue;
+      if (this._isAnswering === wasAnswering || this.#stop.signal.aborted) continue;
       wasAnswering = !wasAnswering;
       this._log('warn', `The service is ${wasAnswering ? 'answering again' : 'not answering'}`);
     }

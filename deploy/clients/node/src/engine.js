@@ -26,6 +26,10 @@ export class Engine extends Client {
     this.#turns = new OpenTurns(this, { shadow, allowanceSeconds });
   }
 
+  get isAnswering() {
+    return this._isAnswering;
+  }
+
   startTurn(event) {
     checkTurn(event);
     if (this.#turns.find(event)) {

@@ -72,6 +72,7 @@ export class Gateway extends Client {
   #isRunning = false;
   #isStopped = false;
   #isHeartbeatPending = false;
+  #heartbeatKey = 'all'; // The first waits in every shard's queue, even if no worker is running.
   #intervalMs;
   #ttlMs;
   #heartbeats;
@@ -168,7 +169,10 @@ export class Gateway extends Client {
     this.#isHeartbeatPending = true;
     await this._flush(); // A heartbeat keeps sessions open, so it must not overtake a disconnect.
     const fields = { ttl_seconds: this.#ttlMs / 1000 };
-    if (!this.#isStopped) await this._publishOnce('gateway.heartbeat', fields);
+    const options = { routingKey: this.#heartbeatKey };
+    if (!this.#isStopped && (await this._publishOnce('gateway.heartbeat', fields, options))) {
+      this.#heartbeatKey = 'heartbeat';
+    }
     this.#isHeartbeatPending = false;
   }
 }

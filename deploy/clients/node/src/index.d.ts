@@ -45,8 +45,6 @@ export interface GatewayOptions extends Options {
 declare class Client<Events> {
   /** The source that this process has acquired, once it has reached the broker. */
   readonly source: string | undefined;
-  /** Whether the service has answered a query in the last 5 seconds. One is sent every 2. */
-  readonly isAnswering: boolean;
   /**
    * Connect and subscribe. If the broker or the service is down, this resolves anyway and the client
    * keeps trying. Handlers may be called before it resolves.
@@ -72,6 +70,8 @@ declare class Client<Events> {
 /** Starts turns and ends each of them exactly once, even while the service is down. */
 export class Engine extends Client<EngineEvents> {
   constructor(options: EngineOptions);
+  /** Whether the service has answered a query in the last 5 seconds. One is sent every 2. */
+  readonly isAnswering: boolean;
   /** Report a turn and start its timeout. This never waits for the broker. */
   startTurn(event: TurnStarted): Turn;
   /**

@@ -204,7 +204,9 @@ class Publisher:
         for event in [buffer[-1] for buffer in self._buffers.values()]:
             await event.settled.wait()
 
-    async def send_once(self, event: InputEvent, correlation_id: str | None = None) -> bool:
+    async def send_once(
+        self, event: InputEvent, correlation_id: str | None = None, *, key: str | None = None
+    ) -> bool:
         """Send an event without buffering or retrying it, and return whether it was confirmed."""
         if (link := self._link) is None:
             return False
@@ -216,7 +218,7 @@ class Publisher:
         )
         table_id = event.table_id if isinstance(event, TableEvent) else None
         try:
-            return await self._send(link, message, routing_key(table_id, self._role))
+            return await self._send(link, message, key or routing_key(table_id, self._role))
         except (Exception, asyncio.CancelledError) as error:  # noqa: BLE001 - the connector's job
             raise_if_cancelled()
             link.fail(error)

@@ -227,6 +227,6 @@ class Subscription:
         if self._role == "engine":
             await queue.bind(exchange, f"*.*.*.*.{token(source)}")
         else:
-            await queue.bind(exchange, "seat.changed.#")
+            await queue.bind(exchange, f"countdown.{token(source)}")
             await queue.bind(exchange, f"event.refused.*.*.{token(source)}")
         self._undeclared.discard(source)

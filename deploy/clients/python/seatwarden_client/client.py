@@ -18,9 +18,7 @@ from seatwarden_client.errors import ClientClosedError, ClientError, Unavailable
 from seatwarden_client.outputs import EventRefused, OutputEvent, TableState
 
 PROBE = events.TableQuery(table_id="probe")
-PROBE_SECONDS = 2
 FIRST_REPLY_SECONDS = 2
-SILENCE_SECONDS = 5
 
 
 class Options(TypedDict, total=False):
@@ -118,11 +116,6 @@ class Client:
         return self._subscription.source
 
     @property
-    def is_answering(self) -> bool:
-        """Whether the service has answered a query in the last 5 seconds. One is sent every 2."""
-        return monotonic() - self._answered_at < SILENCE_SECONDS
-
-    @property
     def pending(self) -> int:
         """The number of unconfirmed events."""
         return self._publisher.pending
@@ -178,9 +171,9 @@ class Client:
             raise ClientError(f"the query was refused: {reply}")
         return reply
 
-    async def _run_role(self, source: str, ready: asyncio.Event) -> None:  # noqa: ARG002
+    async def _run_role(self, source: str, ready: asyncio.Event) -> None:
         """Do the role's background work from the first connection on, and set `ready`."""
-        ready.set()
+        raise NotImplementedError
 
     def _stop_role(self) -> None:
         """End the role's turns or sessions. Events that this queues are still sent."""
@@ -262,23 +255,16 @@ class Client:
         ready = asyncio.Event()
         async with asyncio.TaskGroup() as tasks:
             tasks.create_task(self._run_role(self._name, ready))
-            tasks.create_task(self._send_probes())
+            tasks.create_task(self._probe())
             await ready.wait()
             with suppress(TimeoutError):
                 async with asyncio.timeout(FIRST_REPLY_SECONDS):
                     await self._answered.wait()
             self._connector.settled.set()
 
-    async def _send_probes(self) -> None:
-        """Query the service regularly. A missing confirm also reveals a partitioned node."""
-        was_answering = True
-        while True:
-            await self._publisher.send_once(PROBE, "probe")
-            await asyncio.sleep(PROBE_SECONDS)
-            if self.is_answering != was_answering:
-                was_answering = not was_answering
-                state = "answering again" if was_answering else "not answering"
-                log.warning("%s: the service is %s", self._name, state)
+    async def _probe(self) -> None:
+        """Query the service. A missing confirm also reveals a partitioned node."""
+        await self._publisher.send_once(PROBE, "probe")
 
     async def _drain(self) -> None:
         try:

@@ -16,6 +16,8 @@ from seatwarden_client.errors import ClientClosedError, UnavailableError
 from seatwarden_client.outputs import OutputEvent, SeatState, TableState
 
 DEFAULT_ALLOWANCE_SECONDS = 300
+PROBE_SECONDS = 2
+SILENCE_SECONDS = 5
 
 
 class Turn:
@@ -106,6 +108,11 @@ class Engine(Client):
             self._publisher, self.query, allowance_seconds=allowance_seconds, shadow=shadow
         )
 
+    @property
+    def is_answering(self) -> bool:
+        """Whether the service has answered a query in the last 5 seconds. One is sent every 2."""
+        return monotonic() - self._answered_at < SILENCE_SECONDS
+
     def start_turn(self, event: events.TurnStarted) -> Turn:
         """Report a turn and start its timeout. This never waits for the broker.
 
@@ -190,6 +197,17 @@ class Engine(Client):
         if seat.decision:
             self._turns.observe_output(seat.decision)
         return Turn(self, self._turns, state)
+
+    async def _run_role(self, source: str, ready: asyncio.Event) -> None:
+        ready.set()
+        was_answering = True
+        while True:
+            await asyncio.sleep(PROBE_SECONDS)
+            if self.is_answering != was_answering:
+                was_answering = not was_answering
+                state = "answering again" if was_answering else "not answering"
+                log.warning("%s: the service is %s", source, state)
+            await self._probe()
 
     def _observe(self, event: OutputEvent) -> None:
         super()._observe(event)

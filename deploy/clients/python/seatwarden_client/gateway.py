@@ -14,6 +14,7 @@ from seatwarden_client._connection import Backoff, log, raise_if_cancelled
 from seatwarden_client._publisher import Publisher
 from seatwarden_client.client import Client, Options
 
+HEARTBEAT_KEY = "heartbeat"
 # In intervals. See "Timing limits" in the protocol reference.
 HEARTBEAT_TTL = 2.5
 PONG_TIMEOUTS = (1.4, 0.1)
@@ -141,7 +142,7 @@ class Session:
 
 
 class Gateway(Client):
-    """Reports players' sessions, and receives countdowns.
+    """Reports players' sessions, and receives the countdowns of their tables.
 
     It sends heartbeats while it is open. Opening and closing it end all sessions of its source.
 
@@ -200,12 +201,14 @@ class Gateway(Client):
         # The reset also ends the sessions that were opened while the broker was unreachable.
         for session in self._sessions:
             session._report_again()  # noqa: SLF001 - same module
-        backoff = Backoff(max_seconds=self._interval)
+        # The first heartbeat waits in every shard's queue, even if no worker is running.
+        key, backoff = "all", Backoff(max_seconds=self._interval)
         while True:
             # A heartbeat keeps every session open, so it must not overtake a stuck disconnect.
             await self._publisher.flush()
             sent_at = monotonic()
-            if await self._publisher.send_once(self._heartbeat):
+            if await self._publisher.send_once(self._heartbeat, key=key):
+                key = HEARTBEAT_KEY
                 ready.set()  # The service cannot detect a crash until it has received a heartbeat.
                 await asyncio.sleep(sent_at + self._interval - monotonic())
             else:

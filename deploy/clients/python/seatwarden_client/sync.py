@@ -179,11 +179,6 @@ class _BlockingClient(Generic[_Client]):
         """The source that this process has acquired, or `None` until it has reached the broker."""
         return self._client.source
 
-    @property
-    def is_answering(self) -> bool:
-        """Whether the service has answered a query in the last 5 seconds."""
-        return self._client.is_answering
-
     def publish(self, event: events.InputEvent, *, time: datetime | None = None) -> None:
         """Queue an event, without waiting for the broker."""
         self._loop.run(self._client.publish, event, time=time)
@@ -293,6 +288,11 @@ class Engine(_BlockingClient[engine.Engine]):
         self._client = engine.Engine(
             url, source, shadow=shadow, allowance_seconds=allowance_seconds, **options
         )
+
+    @property
+    def is_answering(self) -> bool:
+        """Whether the service has answered a query in the last 5 seconds."""
+        return self._client.is_answering
 
     def start_turn(self, event: events.TurnStarted) -> Turn:
         """Report a turn and start its timeout, without waiting for the broker."""

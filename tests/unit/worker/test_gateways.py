@@ -1,0 +1,180 @@
+"""Heartbeats and countdowns, whose cost must not grow with gateways times shards or tables."""
+
+import asyncio
+import json
+from collections.abc import Callable
+from typing import Any
+
+import pytest
+
+from actors.admin.topology import backend_queue, backend_topology
+from actors.broker.memory import MemoryTransport
+from actors.broker.memory.client import MemoryConnection, MemoryConsumer
+from actors.broker.slots import BROADCAST_KEY, HEARTBEAT_KEY
+from actors.broker.topology import EVENTS, HEARTBEATS
+from actors.broker.transport import Delivery, Message
+from actors.worker.options import Options
+from actors.worker.permissions import parse_publishers
+from statecharts.messages.payloads import Producer
+from tests.support.workers import WorkerHarness, encode_event, running_worker, settle
+
+GATEWAY = {"source": "/gateway/1"}
+TTL = {"ttl_seconds": 2.5}
+SESSION = {"player_id": "p1", "session_id": "s1"}
+CONNECTED_TIMEOUT = [("u1", "fold", "turn-timeout", 23)]
+GRACE_EXPIRED = [("u1", "fold", "grace-expired", 38)]
+
+
+async def start_gateway_and_turn(harness: WorkerHarness) -> None:
+    await harness.publish("gateway.heartbeat", TTL, key=BROADCAST_KEY, attributes=GATEWAY)
+    await harness.publish("player.connected", SESSION, attributes=GATEWAY)
+    await harness.start_turn()
+
+
+async def send_heartbeats(harness: WorkerHarness, count: int, ahead: float | None = None) -> None:
+    for _ in range(count):
+        await harness.advance(1)
+        await harness.publish(
+            "gateway.heartbeat", TTL, key=HEARTBEAT_KEY, attributes=GATEWAY, seconds=ahead
+        )
+
+
+@pytest.mark.parametrize("ahead", [None, 3600], ids=["right clock", "fast clock"])
+@pytest.mark.parametrize(("seconds", "expected"), [(19, GRACE_EXPIRED), (25, CONNECTED_TIMEOUT)])
+async def test_one_heartbeat_serves_every_shard(
+    seconds: int, expected: object, ahead: float | None
+) -> None:
+    async with running_worker(shards=4) as harness:
+        await start_gateway_and_turn(harness)
+        await send_heartbeats(harness, seconds, ahead)
+        assert harness.worker.counts["gateway_expiries"] == 0
+        assert harness.worker.counts["redeliveries"] == 0
+        await harness.advance(20)
+        assert harness.worker.counts["gateway_expiries"] == 4
+        assert harness.decisions() == expected
+
+
+@pytest.mark.parametrize(("silence", "deadline"), [(0, 23), (10, 38)])
+async def test_backlog_neither_hides_nor_invents_a_silent_gateway(
+    silence: int, deadline: int, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    acknowledge, caught_up = MemoryConsumer.acknowledge, asyncio.Event()
+
+    async def acknowledge_slowly(consumer: MemoryConsumer, tag: int, **options: bool) -> None:
+        await caught_up.wait()
+        await acknowledge(consumer, tag, **options)
+
+    async with running_worker() as harness:
+        await start_gateway_and_turn(harness)
+        await send_heartbeats(harness, 12)
+        monkeypatch.setattr(MemoryConsumer, "acknowledge", acknowledge_slowly)
+        await send_heartbeats(harness, 4)
+        await harness.advance(silence)
+        await send_heartbeats(harness, 12 - silence)
+        assert harness.outputs == []
+        caught_up.set()
+        await send_heartbeats(harness, 12)
+        assert harness.decisions() == [("u1", "fold", "turn-timeout", deadline)]
+
+
+async def test_heartbeat_does_not_overtake_a_disconnect() -> None:
+    async with running_worker(Options(commit_interval_seconds=0.5)) as harness:
+        await start_gateway_and_turn(harness)
+        await harness.advance(25.1)
+        await harness.publish("player.disconnected", SESSION, attributes=GATEWAY)
+        await harness.publish("gateway.heartbeat", TTL, key=HEARTBEAT_KEY, attributes=GATEWAY)
+        await send_heartbeats(harness, 15)
+        states = [change["to"] for change in harness.payloads("seat.changed")]
+        assert states == ["buffer", "disconnection_grace", "auto_action"]
+
+
+async def test_gateway_that_lives_and_dies_without_a_worker_expires() -> None:
+    async with running_worker() as harness:
+        await harness.kill()
+        await start_gateway_and_turn(harness)
+        await send_heartbeats(harness, 3)
+        harness.start()
+        await harness.advance(60)
+        assert [rule for _, _, rule, _ in harness.decisions()] == ["grace-expired"]
+
+
+async def test_delayed_heartbeats_do_not_hide_a_crash(monkeypatch: pytest.MonkeyPatch) -> None:
+    read, delayed, subscriptions = MemoryConnection.read, list[Callable[[], None]](), []
+
+    async def read_late(
+        connection: MemoryConnection, stream: str, deliver: Callable[[Delivery], None], **how: Any
+    ) -> MemoryConsumer:
+        def delay(delivery: Delivery) -> None:
+            delayed.append(lambda: deliver(delivery))
+
+        subscriptions.append(stream)
+        return await read(connection, stream, delay if stream == HEARTBEATS else deliver, **how)
+
+    monkeypatch.setattr(MemoryConnection, "read", read_late)
+    monkeypatch.setattr("actors.worker.roster.HEARTBEAT_SECONDS", 0.01)
+    monkeypatch.setattr("actors.worker.roster.MAX_UNREAD", 10**6)
+    async with running_worker() as harness:
+        await start_gateway_and_turn(harness)
+        while len(delayed) < 2:
+            await asyncio.sleep(0.01)
+        await send_heartbeats(harness, 1)
+        await harness.advance(18)
+        for deliver in delayed:
+            deliver()
+        await harness.advance(20)
+        assert harness.worker.counts["gateway_expiries"] == 1
+        assert "gateway.heartbeat" not in {
+            item["trigger"] for item in harness.payloads("seat.changed")
+        }
+
+
+async def test_other_messages_are_rejected_or_rerouted_once() -> None:
+    async with running_worker(shards=4) as harness:
+        await harness.publish("gateway.heartbeat", {"ttl_seconds": -1}, key=HEARTBEAT_KEY)
+        await harness.publish_raw(b'{"worker": "forged", "live": {"0": 1}}', HEARTBEAT_KEY)
+        await harness.publish("player.connected", SESSION, key=HEARTBEAT_KEY)
+        await harness.advance(2)
+        assert [letter.routing_key for letter in harness.dead_letters()] == ["invalid", "malformed"]
+        assert harness.worker.counts["rerouted"] == 1
+
+
+async def test_gateway_cannot_send_the_heartbeats_of_another() -> None:
+    publishers = parse_publishers("engine:turns,gateway*:sessions", "guest")
+    async with running_worker(Options(publishers=publishers)) as harness:
+        connection = await MemoryTransport(harness.broker, user="gateway-b").connect()
+        body = encode_event("gateway.heartbeat", "h", TTL, **GATEWAY)
+        headers = {"seatwarden-publisher": "gateway"}
+        await connection.publish(
+            Message(EVENTS, HEARTBEAT_KEY, body, headers=headers, user="gateway-b")
+        )
+        await settle()
+        await harness.advance(5)
+        assert [letter.routing_key for letter in harness.dead_letters()] == ["forbidden-publisher"]
+        assert harness.worker.counts["gateway_expiries"] == 0
+
+
+async def test_countdowns_reach_only_the_gateways_of_their_table() -> None:
+    async with running_worker() as harness:
+        for name, event, subject, player in [
+            ("previous", "player.connected", "t1/1", "p1"),
+            ("previous", "player.disconnected", "t1/1", "p1"),
+            ("latest", "player.connected", "t1/1", "p1"),
+            ("latest", "player.disconnected", "t1/1", "p1"),
+            ("opponent", "player.connected", "t1/2", "p2"),
+            ("second.tab", "player.connected", "t1/2", "p2"),
+            ("elsewhere", "player.connected", "t2/1", "p3"),
+        ]:
+            await harness.declare(backend_topology(Producer.GATEWAY, name))
+            session = {"player_id": player, "session_id": name}
+            await harness.publish(event, session, subject=subject, attributes={"source": name})
+            await harness.advance(0.1)
+        await harness.start_turn()
+        await harness.advance(40)
+
+        def states(name: str) -> set[str]:
+            messages = harness.broker.messages(backend_queue(Producer.GATEWAY, name))
+            return {json.loads(message.body)["data"]["to"] for message in messages}
+
+        assert states("previous") == states("elsewhere") == set()
+        assert states("latest") == states("opponent") == states("second.tab")
+        assert states("latest") == {"buffer", "disconnection_grace", "auto_action"}
