@@ -1,199 +1,199 @@
-"""Runs a worker as an ordinary process, observed only through the broker and its metrics."""
+"""Workers as ordinary processes, observed only through their metrics and the broker."""
 
-import json
+import asyncio
 import os
+import shlex
+import signal
 import subprocess
+import sys
 import tempfile
 import time
 from collections import defaultdict
-from collections.abc import Iterable, Iterator, Sequence
-from concurrent.futures import ProcessPoolExecutor
-from contextlib import contextmanager
-from datetime import datetime
-from multiprocessing import get_context
+from collections.abc import AsyncIterator, Callable, Iterator
+from contextlib import ExitStack, asynccontextmanager, contextmanager
+from dataclasses import dataclass, field
 from pathlib import Path
-from typing import Any, NamedTuple
 from urllib.request import ProxyHandler, build_opener
 
-import pika
 from prometheus_client.parser import text_string_to_metric_families
 
 from actors.broker.node import free_ports
-from actors.broker.topology import DECISIONS, Layout
-from actors.policy import load_bundled, simulate
-from actors.shard.shard import Shard
 from tests.bench.report import BenchmarkError
 from tests.support.rabbitmq.nodes import Node
-from tests.support.workload import TimedEvent
 
-LAYOUT = Layout(generation=1, shards=8)
-QUORUM = {"x-queue-type": "quorum"}
-PERSISTENT = pika.BasicProperties(content_type="application/json", delivery_mode=2)
-DECISION_QUEUE = "bench.decisions"
-STALL_SECONDS = 60
-POLL_SECONDS = 0.2
+EXECUTABLE = str(Path(sys.executable).with_name("seatwarden"))
+DEFAULT_SHARDS = 8
+STALL_SECONDS = 120
+POLL_SECONDS = 0.1
 
-Decisions = dict[str, dict[str, Any]]
-"""The payloads of decisions by turn id."""
+Counters = defaultdict[str, float]
+"""Metrics by name, summed over their labels. A counter is absent until its first increment."""
 
 
-class Sample(NamedTuple):
-    """A worker's metrics at one moment of the monotonic clock."""
-
-    time: float
-    ready: bool
-    events: float
-    cpu_seconds: float
-    journal_bytes: float
-    outages: float
+async def wait_for(condition: Callable[[], bool], description: str) -> None:
+    """Poll in a thread until `condition` holds, or raise `BenchmarkError`."""
+    deadline = time.monotonic() + STALL_SECONDS
+    while not await asyncio.to_thread(condition):
+        if time.monotonic() > deadline:
+            raise BenchmarkError(f"timed out waiting for {description}")
+        await asyncio.sleep(POLL_SECONDS)
 
 
+def cpu_seconds(pid: int) -> float:
+    """Return the CPU time of all threads of a Linux process."""
+    user, system = Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()[11:13]
+    return (int(user) + int(system)) / os.sysconf("SC_CLK_TCK")
+
+
+@dataclass
 class Worker:
     """A running `seatwarden run`."""
 
-    def __init__(self, process: subprocess.Popen[bytes], address: str) -> None:
-        self.process = process
-        self._address = address
-        self._http = build_opener(ProxyHandler({}))
+    process: subprocess.Popen[bytes]
+    address: str
 
-    def sample(self) -> Sample:
-        """Read the metrics, waiting for the endpoint if the worker is still starting."""
-        totals = defaultdict[str, float](float)
+    def metrics(self) -> Counters:
+        """Read the metrics. `live_shards`, `play_events` and `queries` select among the labels."""
+        totals = Counters(float)
         for family in text_string_to_metric_families(self._scrape()):
-            for metric in family.samples:
-                totals[metric.name] += metric.value
-        # The event counter is absent until the first event. Any other absence is an error.
-        events, metrics = totals["seatwarden_events_total"], dict(totals)
-        return Sample(
-            time=time.monotonic(),
-            ready=bool(metrics["seatwarden_ready"]),
-            events=events,
-            cpu_seconds=metrics["process_cpu_seconds_total"],
-            journal_bytes=metrics["seatwarden_journal_bytes_total"],
-            outages=metrics["seatwarden_outages_total"],
-        )
-
-    def watch(self) -> Iterator[Sample]:
-        """Yield samples indefinitely, or raise `BenchmarkError` if the event count stalls."""
-        progress = sample = self.sample()
-        while sample.time - progress.time < STALL_SECONDS:
-            yield sample
-            time.sleep(POLL_SECONDS)
-            sample = self.sample()
-            if sample.events > progress.events:
-                progress = sample
-        raise BenchmarkError(f"the worker stalled after {sample.events:.0f} events")
+            for name, labels, value, *_ in family.samples:
+                totals[name.removeprefix("seatwarden_")] += value
+                if name == "seatwarden_shards" and labels["state"] == "live":
+                    totals["live_shards"] += value
+                elif name == "seatwarden_events_total":
+                    if labels["type"].startswith(("turn.", "player.")):
+                        totals["play_events"] += value
+                    elif labels["type"] == "table.query":
+                        totals["queries"] += value
+        return totals
 
     def _scrape(self) -> str:
         deadline = time.monotonic() + STALL_SECONDS
         while True:
             try:
-                with self._http.open(f"http://{self._address}/metrics", timeout=10) as response:
+                url = f"http://{self.address}/metrics"
+                with build_opener(ProxyHandler({})).open(url, timeout=STALL_SECONDS) as response:
                     return str(response.read(), "utf-8")
-            except OSError as error:
+            except OSError as error:  # The worker may still be starting.
                 if self.process.poll() is not None or time.monotonic() > deadline:
                     raise BenchmarkError(f"cannot read the worker's metrics: {error}") from error
                 time.sleep(0.01)
 
 
-@contextmanager
-def open_channel(url: str) -> Iterator[Any]:
-    """Open a blocking pika channel, without heartbeats because it may sit idle."""
-    with pika.BlockingConnection(pika.URLParameters(f"{url}?heartbeat=0")) as connection:
-        yield connection.channel()
+@dataclass
+class Service:
+    """A virtual host with the service's topology, and the processes that consume its shards."""
 
+    node: Node
+    url: str
+    shards: int
+    profiler: str | None
+    _cleanup: ExitStack
+    _log: int
+    workers: list[Worker] = field(default_factory=list)
+    _pids: list[int] = field(default_factory=list)
 
-@contextmanager
-def service_vhost(node: Node, executable: Path) -> Iterator[str]:
-    """Create a virtual host with the service's topology and a queue for decisions."""
-    with node.vhost() as url:
-        command = [str(executable), "topology", "apply", "--amqp", url]
-        result = subprocess.run(
-            command, env=_environment(), capture_output=True, text=True, check=False
+    def start_worker(self) -> Worker:
+        """Start a worker with default settings and a metrics endpoint."""
+        address = f"127.0.0.1:{free_ports(1)[0]}"
+        process = self._spawn(EXECUTABLE, "run", "--amqp", self.url, SEATWARDEN_HEALTH=address)
+        self.workers.append(Worker(process, address))
+        return self.workers[-1]
+
+    async def start_workers(self, count: int) -> None:
+        """Start workers, and wait until each has an equal share of the shards."""
+        for _ in range(count):
+            self.start_worker()
+        await wait_for(
+            lambda: all(w.metrics()["live_shards"] == self.shards / count for w in self.workers),
+            "the workers to share the shards",
         )
-        if result.returncode:
-            raise BenchmarkError(f"cannot create the topology: {result.stderr}")
-        with open_channel(url) as channel:
-            channel.queue_declare(DECISION_QUEUE, durable=True, arguments=QUORUM)
-            channel.queue_bind(DECISION_QUEUE, DECISIONS, "decision.made.#")
-        yield url
+
+    async def start_relay(self) -> None:
+        """Start the relay in place of a worker."""
+        with tempfile.TemporaryDirectory() as directory:
+            ready = Path(directory, "ready")
+            self._spawn(sys.executable, "-m", "tests.bench.relay", self.url, str(ready))
+            await wait_for(ready.exists, "the relay to start")
+
+    def metrics(self) -> Counters:
+        """Return the sums of the workers' metrics."""
+        totals = Counters(float)
+        for worker in self.workers:
+            for name, value in worker.metrics().items():
+                totals[name] += value
+        return totals
+
+    def usage(self) -> Counters:
+        """Return `metrics`, with the broker's message counts and the CPU time of each party."""
+        totals = self.metrics()
+        reply = self.node.eval(
+            "All = maps:values(rabbit_global_counters:overview()),"
+            " Sum = fun(Key) -> lists:sum([maps:get(Key, Each, 0) || Each <- All]) end,"
+            " {list_to_integer(os:getpid()),"
+            " Sum(messages_received_total), Sum(messages_delivered_total)}"
+        )
+        broker, totals["published"], totals["delivered"] = map(int, reply.strip("{}").split(","))
+        totals["worker_cpu"] = sum(map(cpu_seconds, self._pids))
+        totals["broker_cpu"] = cpu_seconds(int(broker))
+        totals["backend_cpu"] = time.process_time()
+        totals["seconds"] = time.monotonic()
+        return totals
+
+    @asynccontextmanager
+    async def measuring(
+        self, name: str, counts: Callable[[], dict[str, int]]
+    ) -> AsyncIterator[Counters]:
+        """Yield counters that, after the block, hold the increase of `usage` and `counts`."""
+        increase = Counters(float)
+        with self.profiling(name):
+            before = await asyncio.to_thread(self.usage)
+            before.update(counts())
+            yield increase
+            after = await asyncio.to_thread(self.usage)
+            after.update(counts())
+        increase.update({key: value - before[key] for key, value in after.items()})
+
+    @contextmanager
+    def profiling(self, name: str) -> Iterator[None]:
+        """Attach the profiler, if there is one, to the first worker."""
+        if not (self.profiler and self.workers):
+            yield
+            return
+        command = self.profiler.format(pid=self.workers[0].process.pid, name=name)
+        with subprocess.Popen(shlex.split(command)) as profiler:
+            try:
+                yield
+            finally:
+                profiler.send_signal(signal.SIGINT)
+
+    def _spawn(self, *command: str, **settings: str) -> subprocess.Popen[bytes]:
+        environment = _environment(self.shards) | settings
+        process = subprocess.Popen(command, env=environment, stdout=self._log, stderr=self._log)
+        self._cleanup.enter_context(process)
+        self._cleanup.callback(process.kill)
+        self._pids.append(process.pid)
+        return process
 
 
 @contextmanager
-def running_worker(url: str, executable: Path, **settings: str) -> Iterator[Worker]:
-    """Run a worker. A `BenchmarkError` in the block is extended with the end of its log."""
-    address = f"127.0.0.1:{free_ports(1)[0]}"
-    command = [str(executable), "run", "--amqp", url]
-    environment = {**_environment(), **settings, "SEATWARDEN_HEALTH": address}
-    with (
-        tempfile.TemporaryFile("w+") as log,
-        subprocess.Popen(command, env=environment, stdout=log, stderr=log) as process,
-    ):
+def open_service(node: Node, shards: int, profiler: str | None) -> Iterator[Service]:
+    """Create a service without workers. A `BenchmarkError` is extended with the end of its log."""
+    with node.vhost() as url, tempfile.TemporaryFile("a+") as log, ExitStack() as cleanup:
+        command = [EXECUTABLE, "topology", "apply", "--amqp", url]
+        applied = subprocess.run(
+            command, env=_environment(shards), capture_output=True, text=True, check=False
+        )
+        if applied.returncode:
+            raise BenchmarkError(f"cannot create the topology: {applied.stderr}")
         try:
-            yield Worker(process, address)
+            yield Service(node, url, shards, profiler, cleanup, log.fileno())
         except BenchmarkError as error:
             log.seek(0)
             raise BenchmarkError(f"{error}\nWorker log:\n{log.read()[-2000:]}") from error
-        finally:
-            process.kill()
 
 
-def _environment() -> dict[str, str]:
+def _environment(shards: int) -> dict[str, str]:
     excluded = ("SEATWARDEN_", "PYTHONPATH")
     inherited = {name: value for name, value in os.environ.items() if not name.startswith(excluded)}
-    return {**inherited, "SEATWARDEN_SHARDS": str(LAYOUT.shards)}
-
-
-def fresh_process() -> ProcessPoolExecutor:
-    """Return an executor with one new interpreter, which has its own heap and GIL."""
-    return ProcessPoolExecutor(1, mp_context=get_context("spawn"))
-
-
-def memory_bytes(pid: int, *, peak: bool = False) -> int:
-    """Return the current or peak resident memory of a Linux process."""
-    status = Path(f"/proc/{pid}/status").read_text()
-    return int(status.partition("VmHWM:" if peak else "VmRSS:")[2].split()[0]) * 1024
-
-
-class DecisionListener:
-    """Collects decisions, and the time from each deadline until the decision was received."""
-
-    def __init__(self, url: str) -> None:
-        self.decisions: Decisions = {}
-        self.latencies_ms: list[float] = []
-        self.stopping = False
-        self._url = url
-
-    def run(self) -> None:
-        """Consume until `stopping` is set and the queue has been idle for two seconds."""
-        with open_channel(self._url) as channel:
-            for _, _, body in channel.consume(DECISION_QUEUE, auto_ack=True, inactivity_timeout=2):
-                if body is not None:
-                    self._record(json.loads(body)["data"])
-                elif self.stopping:
-                    return
-
-    def _record(self, decision: dict[str, Any]) -> None:
-        first = self.decisions.setdefault(decision["turn_id"], decision)
-        if first is decision:
-            deadline = datetime.fromisoformat(decision["deadline"]).timestamp()
-            self.latencies_ms.append((time.time() - deadline) * 1000)
-        elif first != decision:
-            raise BenchmarkError(f"turn {decision['turn_id']} has two different decisions")
-
-
-def simulated_decisions(events: Iterable[TimedEvent]) -> Decisions:
-    """Return the decisions that the events lead to in virtual time."""
-    outputs = simulate.run_outputs((event.body for event in events), Shard(load_bundled()))
-    payloads = (json.loads(out.encode())["data"] for out in outputs if out.name == "decision.made")
-    return {payload["turn_id"]: payload for payload in payloads}
-
-
-def wrong_turns(actual: Decisions, expected: Decisions, fields: Sequence[str]) -> list[str]:
-    """Return the turns whose decision is missing, unexpected or different in one of `fields`."""
-    different = {
-        turn
-        for turn in actual.keys() & expected.keys()
-        if any(actual[turn][field] != expected[turn][field] for field in fields)
-    }
-    return sorted(different | (actual.keys() ^ expected.keys()))
+    return {**inherited, "SEATWARDEN_SHARDS": str(shards)}

@@ -4,7 +4,7 @@ import math
 from collections import defaultdict
 from collections.abc import Iterable
 from statistics import median
-from typing import NamedTuple
+from typing import Literal, NamedTuple
 
 from rich.table import Column, Table
 
@@ -18,37 +18,67 @@ class Result(NamedTuple):
 
     name: str
     value: float
-    unit: str
-    ratios: dict[str, float] | None = None
+    unit: str = ""
 
-    def relative_to(self, *baselines: "Result") -> "Result":
-        """Add ratios to baselines from the same round, skipping any that measured zero."""
-        ratios = {base.name: self.value / base.value for base in baselines if base.value}
-        return self._replace(ratios={**(self.ratios or {}), **ratios})
+
+class Figure(NamedTuple):
+    """A value that has a target, and the measurement and baseline from which it is derived."""
+
+    name: str
+    value: float
+    bound: Literal["at most", "at least", "under"]
+    target: float
+    measured: Result
+    baseline: Result
+
+    @property
+    def is_met(self) -> bool:
+        if self.value == self.target:
+            return self.bound != "under"
+        return (self.value > self.target) == (self.bound == "at least")
 
 
 def percentile(values: Iterable[float], fraction: float) -> float:
     """Return a percentile by the nearest-rank method."""
     ordered = sorted(values)
+    if not ordered:
+        raise BenchmarkError("no deadline fell within the measurement, so it has no latency")
     return ordered[math.ceil(fraction * len(ordered)) - 1]
 
 
-def summarize(title: str, results: Iterable[Result]) -> Table:
-    """Tabulate the median and range of each value over all rounds, and its median ratios."""
+def tabulate_results(title: str, results: Iterable[Result]) -> Table:
+    """Tabulate the median of each value, and its range if there were several rounds."""
     values = defaultdict[tuple[str, str], list[float]](list)
-    ratios = defaultdict[str, defaultdict[str, list[float]]](lambda: defaultdict(list))
     for result in results:
         values[result.name, result.unit].append(result.value)
-        for baseline, ratio in (result.ratios or {}).items():
-            ratios[result.name][baseline].append(ratio)
-
-    table = Table(title, Column("median", justify="right"), "unit", "range", "ratio", box=None)
+    table = Table(title, Column(justify="right"), "", "", box=None)
     for (name, unit), samples in values.items():
+        table.add_row(name, _number(median(samples)), unit, _range(samples))
+    return table
+
+
+def tabulate_figures(figures: Iterable[Figure]) -> Table:
+    """Tabulate the median round of each figure."""
+    rounds = defaultdict[str, list[Figure]](list)
+    for figure in figures:
+        rounds[figure.name].append(figure)
+    table = Table("figure", "value", "target", "", "measured", "baseline", box=None)
+    for name, each in rounds.items():
+        figure = sorted(each)[len(each) // 2]
         table.add_row(
             name,
-            f"{median(samples):,.1f}",
-            unit,
-            f"{min(samples):,.1f} to {max(samples):,.1f}",
-            "\n".join(f"{median(each):.2f} x {base}" for base, each in ratios[name].items()),
+            f"{_number(figure.value)} {_range([other.value for other in each])}",
+            f"{figure.bound} {figure.target}",
+            "met" if figure.is_met else "MISSED",
+            f"{_number(figure.measured.value)} {figure.measured.unit}",
+            f"{_number(figure.baseline.value)} {figure.baseline.unit} ({figure.baseline.name})",
         )
     return table
+
+
+def _number(value: float) -> str:
+    return f"{value:,.0f}" if abs(value) >= 100 or value == round(value) else f"{value:.2f}"
+
+
+def _range(samples: list[float]) -> str:
+    return f"({_number(min(samples))} to {_number(max(samples))})" if len(samples) > 1 else ""
