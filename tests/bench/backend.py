@@ -24,7 +24,7 @@ from seatwarden_client import (
     Session,
     Turn,
 )
-from tests.bench.harness import Service, wait_for
+from tests.bench.harness import STALL_SECONDS, Service, wait_for
 from tests.bench.report import BenchmarkError
 
 ENGINE = "bench"
@@ -38,6 +38,8 @@ DISCONNECTED_SHARE = 2 / 3
 EVENTS_PER_TURN = 2 + 2 * RECONNECT_SHARE + 2 * EXPIRING_SHARE * DISCONNECTED_SHARE
 SHORT_TURN_SECONDS = 1
 LONG_TURN_SECONDS = 600
+LANES = 8
+TURNS_AHEAD = 400
 
 
 class Arrival(NamedTuple):
@@ -131,15 +133,15 @@ class Backend:
             self.play()
 
     async def play_flat_out(self) -> None:
-        """Start turns until cancelled, staying at most 400 turns ahead of the worker."""
+        """Start turns until cancelled, staying at most `TURNS_AHEAD` ahead of the worker."""
 
         async def lane() -> None:
             while True:
-                tables = [self.play() for _ in range(50)]
-                await self.engine.query(tables[-1].id, timeout_seconds=LONG_TURN_SECONDS)
+                tables = [self.play() for _ in range(TURNS_AHEAD // LANES)]
+                await self.engine.query(tables[-1].id, timeout_seconds=STALL_SECONDS)
 
         async with asyncio.TaskGroup() as lanes:
-            for _ in range(8):
+            for _ in range(LANES):
                 lanes.create_task(lane())
 
     def play(self, *, may_expire: bool = True) -> Table:
@@ -217,7 +219,7 @@ class Backend:
         await script(table, turn)
         self._idle.append(table)
 
-    async def _act(self, _: Table, turn: Turn) -> None:
+    async def _act(self, table: Table, turn: Turn) -> None:  # noqa: ARG002 - as the other scripts
         await self._pause()
         if not turn.act("call"):
             raise BenchmarkError(f"turn {turn.event.turn_id} ended early: {await turn}")
@@ -271,8 +273,8 @@ async def open_backend(service: Service, gateways: int = 1) -> AsyncIterator[Bac
             async with tasks:
                 yield backend
                 await backend.verify(service)
-    except* BenchmarkError as errors:
-        raise errors.exceptions[0] from None
+    except ExceptionGroup as errors:
+        raise errors.exceptions[0] from errors
 
 
 def wrong_turns(decided: Iterable[tuple[str, str]], expected: Mapping[str, str]) -> list[str]:

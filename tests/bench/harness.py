@@ -23,7 +23,7 @@ from tests.support.rabbitmq.nodes import Node
 
 EXECUTABLE = str(Path(sys.executable).with_name("seatwarden"))
 DEFAULT_SHARDS = 8
-STALL_SECONDS = 120
+STALL_SECONDS = 300
 POLL_SECONDS = 0.1
 
 Counters = defaultdict[str, float]
@@ -53,13 +53,13 @@ class Worker:
     address: str
 
     def metrics(self) -> Counters:
-        """Read the metrics. `live_shards`, `play_events` and `queries` select among the labels."""
+        """Read the metrics. `<state>_shards`, `play_events` and `queries` select by label."""
         totals = Counters(float)
         for family in text_string_to_metric_families(self._scrape()):
             for name, labels, value, *_ in family.samples:
                 totals[name.removeprefix("seatwarden_")] += value
-                if name == "seatwarden_shards" and labels["state"] == "live":
-                    totals["live_shards"] += value
+                if name == "seatwarden_shards":
+                    totals[f"{labels['state']}_shards"] += value
                 elif name == "seatwarden_events_total":
                     if labels["type"].startswith(("turn.", "player.")):
                         totals["play_events"] += value

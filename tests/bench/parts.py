@@ -15,14 +15,31 @@ from typing import Any, NamedTuple, TypeVar
 import uvloop
 
 from tests.bench import archive, baselines
-from tests.bench.backend import EVENTS_PER_TURN, SEATS, Backend, Table, open_backend
-from tests.bench.harness import DEFAULT_SHARDS, Counters, Service, open_service, wait_for
+from tests.bench.backend import (
+    EVENTS_PER_TURN,
+    LONG_TURN_SECONDS,
+    SEATS,
+    TURNS_AHEAD,
+    Backend,
+    Table,
+    open_backend,
+)
+from tests.bench.harness import (
+    DEFAULT_SHARDS,
+    STALL_SECONDS,
+    Counters,
+    Service,
+    open_service,
+    wait_for,
+)
 from tests.bench.report import BenchmarkError, Figure, Result, percentile
 from tests.support.rabbitmq.nodes import Node, find
 
 LATENCY_SHARE = 1 / 3
 SHARE_PER_SHARD = 1 / 256
 GATEWAYS_SHARE = 1 / 10
+QUIET_SECONDS = 5
+"""The time between the start of a storm's last turn and its first deadline."""
 
 T = TypeVar("T")
 Results = Iterator[Result | Figure]
@@ -150,7 +167,7 @@ class Benchmark:
     def scale(self) -> Results:
         totals = []
         for shards, workers in product(self.size.shards, self.size.workers):
-            name = f"{workers} x worker, {shards} shards"
+            name = f"{workers} worker{'s' * (workers > 1)}, {shards} shards"
             rate = SHARE_PER_SHARD * shards * self.full_load.rate()
             label = f"scale-{workers}-{shards}"
             play = self._run(partial(self._play, name=label, rate=rate, workers=workers), shards)
@@ -223,9 +240,12 @@ class Benchmark:
             load = backend.spawn(backend.play_at(rate) if rate else backend.play_flat_out())
             await asyncio.sleep(self.size.warm_up_seconds)
             async with service.measuring(name, backend.counts) as usage:
-                start = time.time()
+                # However slow the machine, the period must have a rate and a latency.
+                start, turns = time.time(), backend.turns + (1 if rate else 2 * TURNS_AHEAD)
                 await asyncio.sleep(seconds or self.size.seconds)
-                await wait_for(lambda: backend.decided_since(start), "a decision")
+                await wait_for(
+                    lambda: backend.turns >= turns and backend.decided_since(start), "a decision"
+                )
                 end = time.time()
             load.cancel()
         due = (arrival for arrival in backend.arrivals if start <= arrival.deadline <= end)
@@ -237,7 +257,7 @@ class Benchmark:
         await service.start_workers(1)
         async with open_backend(service, gateways=0) as backend:
             start = time.time()
-            first_deadline = start + turns / rate + self.size.warm_up_seconds
+            first_deadline = start + turns / rate + QUIET_SECONDS
             for number in range(turns):
                 if (remaining := start + number / rate - time.time()) > 0:
                     await asyncio.sleep(remaining)
@@ -271,7 +291,9 @@ class Benchmark:
 
             with service.profiling("throughput"):
                 await wait_for(is_drained, "the worker to drain the backlog")
-        first = next((each for each in reversed(samples) if not each["play_events"]), samples[0])
+        # Events are counted only once they are committed, so start before the worker has a shard.
+        starting = (s for s in reversed(samples) if not s["acquiring_shards"] + s["live_shards"])
+        first = next(starting, samples[0])
         return Counters(float, {key: value - first[key] for key, value in samples[-1].items()})
 
     async def _fill_seats(self, service: Service) -> list[float]:
@@ -285,7 +307,7 @@ class Benchmark:
         async def pace(number: int, table: Table) -> None:
             if number % 50 == 0:  # A backlog would count as the seats' memory.
                 await backend.flush()
-                await backend.engine.query(table.id, timeout_seconds=60)
+                await backend.engine.query(table.id, timeout_seconds=STALL_SECONDS)
 
         await service.start_workers(1)
         async with open_backend(service) as backend:
@@ -296,7 +318,7 @@ class Benchmark:
             sizes.append(await resident_bytes())
             for number, table in enumerate(tables):
                 for _ in range(SEATS):
-                    backend.start_turn(table, 600)
+                    backend.start_turn(table, LONG_TURN_SECONDS)
                 await pace(number, table)
             return [*sizes, await resident_bytes()]
 

@@ -1,43 +1,55 @@
-"""The benchmark runs, detects wrong decisions and keeps its workload."""
+"""The benchmark runs, and does not report what it measured wrongly."""
 
 import json
 import subprocess
 import sys
-from hashlib import md5
 from pathlib import Path
+from typing import Any
 
 import pytest
 
-from tests.bench.__main__ import PARTS
-from tests.bench.harness import simulated_decisions, wrong_turns
-from tests.support.workload import DisconnectStorm, MixedWorkload
-
-START = 10**15
-
-
-def test_workload_is_unchanged() -> None:
-    bodies = b"".join(sorted(event.body for event in MixedWorkload(2500, 60).events(START)))
-    assert md5(bodies, usedforsecurity=False).hexdigest() == "80890ca6acda3a30c990ff7e8c39d11c"
-
-
-@pytest.mark.parametrize("workload", [MixedWorkload(20, 20, timeout_share=1), DisconnectStorm(20)])
-def test_every_timeout_gets_a_decision(workload: MixedWorkload | DisconnectStorm) -> None:
-    assert len(simulated_decisions(workload.events(START))) == 20
+from tests.bench.backend import open_backend, wrong_turns
+from tests.bench.harness import Service, open_service
+from tests.bench.parts import PARTS
+from tests.bench.report import BenchmarkError, Figure, Result
+from tests.support.rabbitmq.nodes import Node
 
 
 def test_wrong_decisions_are_detected() -> None:
-    check, fold = {"action": "check"}, {"action": "fold"}
-    actual = {"same": check, "changed": fold, "extra": fold}
-    expected = {"same": check, "changed": check, "missing": fold}
-    assert wrong_turns(actual, expected, ["action"]) == ["changed", "extra", "missing"]
+    expected = dict.fromkeys(["same", "changed", "missing", "twice"], "check")
+    decided = [(turn, "check") for turn in ("same", "extra", "twice", "twice")]
+    wrong = wrong_turns([*decided, ("changed", "fold")], expected)
+    assert wrong == ["changed", "extra", "missing", "twice"]
+
+
+@pytest.mark.parametrize(
+    ("bound", "met"), [("at most", [1, 2]), ("under", [1]), ("at least", [2, 3])]
+)
+def test_figure_is_compared_with_its_target(bound: Any, met: list[int]) -> None:
+    result = Result("", 1)
+    assert [n for n in (1, 2, 3) if Figure("", n, bound, 2, result, result).is_met] == met
+
+
+@pytest.mark.slow
+async def test_unexpected_decision_fails_the_measurement(shared_node: Node) -> None:
+    async def let_a_turn_expire(service: Service) -> None:
+        async with open_backend(service) as backend:
+            table = backend.open_table()
+            await backend.start_turn(table, 0.1)
+
+    with open_service(shared_node, shards=1, profiler=None) as service:
+        await service.start_workers(1)
+        with pytest.raises(BenchmarkError, match=r"decisions|decided"):
+            await let_a_turn_expire(service)
 
 
 @pytest.mark.slow
 @pytest.mark.usefixtures("installation", "postgres")
-def test_quick_run_reports_ratios_for_every_part(tmp_path: Path) -> None:
+def test_quick_run_reports_every_part_and_figure(tmp_path: Path) -> None:
     output = tmp_path / "bench.json"
     command = [sys.executable, "-m", "tests.bench", "--quick", "--json", str(output)]
     subprocess.run(command, cwd=Path(__file__).parents[2], check=True)
     report = json.loads(output.read_text())
-    assert list(report) == list(PARTS)
-    assert all(any(result["ratios"] for result in results) for results in report.values())
+    assert [part for part, results in report.items() if results] == list(PARTS)
+    figures = [part for part, results in report.items() for each in results if "target" in each]
+    assert figures == ["latency", "storm", "throughput", "scale", "gateways"]

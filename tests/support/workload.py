@@ -1,6 +1,5 @@
-"""Deterministic streams of input events, for the benchmark and for tests that need volume.
+"""Deterministic streams of input events, for tests that need volume.
 
-Changing what these classes generate makes benchmark results incomparable with earlier ones.
 Timestamps are microseconds since the epoch and durations are seconds.
 
 The buffer is a short wait for delayed events before the grace period.
@@ -110,7 +109,6 @@ class MixedWorkload:
         seconds: Period over which the turns start, evenly spaced.
         turn_seconds: Time to act.
         timeout_share: Share of the turns that end in a decision.
-        with_grace: Whether some of those turns get a grace period.
         table_interval: Time between two turns at one table.
 
     """
@@ -119,21 +117,7 @@ class MixedWorkload:
     seconds: float
     turn_seconds: float = 15.0
     timeout_share: float = 0.01
-    with_grace: bool = True
     table_interval: float = 12.0
-
-    @classmethod
-    def at_rate(cls, events_per_second: float, seconds: float) -> "MixedWorkload":
-        """Return a mix of short turns with enough decisions to measure their latency."""
-        events_per_turn = 2.17
-        return cls(
-            turns=max(1, round(events_per_second * seconds / events_per_turn)),
-            seconds=seconds,
-            turn_seconds=3.0,
-            timeout_share=0.1,
-            with_grace=False,
-            table_interval=6,
-        )
 
     @property
     def duration(self) -> float:
@@ -169,9 +153,12 @@ class MixedWorkload:
         yield turn.acted(reconnect + 0.2 * self.turn_seconds, "player")
 
     def _timeout(self, turn: Turn, rng: Random, index: int) -> Iterable[TimedEvent]:
-        cases = [(FREE_CHECK, False), (NOTHING_IN_POT, True), (FREE_CHECK, True)]
-        if self.with_grace:
-            cases.append((MONEY_IN_POT, True))
+        cases = [
+            (FREE_CHECK, False),
+            (NOTHING_IN_POT, True),
+            (FREE_CHECK, True),
+            (MONEY_IN_POT, True),
+        ]
         amounts, disconnects = cases[index % len(cases)]
         offset = rng.uniform(0.1, 0.9) * self.turn_seconds
         yield turn.started(self.turn_seconds, amounts)
