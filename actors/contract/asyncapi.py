@@ -1,6 +1,6 @@
 """Generate the AsyncAPI 3.0 document from `asyncapi.yaml` and the message models."""
 
-from actors.broker.slots import BROADCAST_KEY, GROUPS, SLOTS
+from actors.broker.slots import BROADCAST_KEY, GROUPS, HEARTBEAT_KEY, SLOTS
 from actors.broker.topology import DEAD_LETTERS, DECISIONS, EVENTS
 from actors.contract import examples, schemas
 from actors.contract.messages import (
@@ -29,6 +29,7 @@ def document() -> Schema:
         EXTRA_CONSTRAINTS="; ".join(schemas.EXTRA_CONSTRAINTS),
         GLOBAL_EVENTS=_message_references(*global_events, BATCH),
         GROUPS=", ".join(GROUPS),
+        HEARTBEAT_KEY=HEARTBEAT_KEY,
         MAX_TOKEN_BYTES=MAX_TOKEN_BYTES,
         SLOTS=SLOTS,
         TABLE_EVENTS=_message_references(*table_events, BATCH),

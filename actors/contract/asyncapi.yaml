@@ -45,6 +45,12 @@ channels:
     description: Publish to the exchange $EVENTS, with this routing key.
     messages: $GLOBAL_EVENTS
     bindings: *events
+  heartbeats:
+    address: $HEARTBEAT_KEY
+    title: Gateway heartbeats
+    description: Use this routing key for all but the first heartbeat after a reset.
+    messages: {gatewayHeartbeat: {$ref: "#/components/messages/gatewayHeartbeat"}}
+    bindings: *events
   deadLetters:
     address: $DEAD_LETTERS
     title: Dead letters
@@ -66,6 +72,11 @@ operations:
     action: receive
     channel: {$ref: "#/channels/eventsForAll"}
     summary: Receive events that apply to all tables, such as a gateway reset.
+    bindings: *receive
+  receiveHeartbeats:
+    action: receive
+    channel: {$ref: "#/channels/heartbeats"}
+    summary: Receive gateway heartbeats.
     bindings: *receive
   sendDeadLetter:
     action: send
