@@ -2,6 +2,7 @@
 
 import ast
 from pathlib import Path
+from typing import Any
 
 import pytest
 
@@ -31,7 +32,7 @@ def encrypted(authority: CertificateAuthority) -> KeyPair:
     return authority.sign("encrypted", password=KEY_PASSWORD)
 
 
-def settings_error(**settings: str | Path) -> str:
+def settings_error(**settings: Any) -> str:
     with pytest.raises(SettingsError) as caught:
         load_settings(**{"amqp_url": URL, **settings})
     message = str(caught.value)
