@@ -315,7 +315,6 @@ class DeliveryProcessor:
             return self._reject_as_failed(delivery, now)
         self._count(self._metrics.batches)
         outgoing: list[Message] = []
-        batch.decode_ahead()
         rejections = self._batch_rejections = BatchRejections(len(delivery.body))
         indexes = rejections.group_short(batch.elements)
         self.events += max(1, len(indexes))

@@ -7,7 +7,6 @@ be split into elements.
 
 import re
 from collections.abc import Sequence
-from contextlib import suppress
 
 import msgspec
 
@@ -64,16 +63,9 @@ class Batch:
             EventRejectedError: If it is empty, too large or cannot be split into elements.
         """
         self._elements = split(body, MAX_SCANNED_TOKENS)
-        self._events: list[Event] = []
 
     def __len__(self) -> int:
         return len(self._elements)
-
-    def decode_ahead(self) -> None:
-        """Decode the leading valid elements, which is faster than decoding between steps."""
-        with suppress(Exception):  # `event` raises the error again, for that element alone.
-            for element in self._elements[len(self._events) :]:
-                self._events.append(events.decode(element))
 
     def event(self, index: int) -> Event:
         """Decode one element.
@@ -81,8 +73,6 @@ class Batch:
         Raises:
             EventRejectedError: If the element is not a valid event.
         """
-        if index < len(self._events):
-            return self._events[index]
         try:
             return events.decode(self._elements[index])
         except EventRejectedError as rejection:

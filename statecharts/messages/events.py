@@ -9,9 +9,8 @@ from typing import Any
 
 import pydantic_core
 from msgspec import Struct
-from pydantic import TypeAdapter, ValidationError
+from pydantic import ValidationError
 from pydantic.alias_generators import to_snake
-from pydantic_core import SchemaValidator, core_schema
 
 from statecharts.base.states import Trigger
 from statecharts.base.time import from_rfc3339
@@ -26,7 +25,6 @@ from statecharts.messages.payloads import (
     EVENT_TYPES,
     MAX_STRING_LENGTH,
     TURN_MODELS,
-    BettingTurn,
     EventType,
     GatewayReset,
     Payload,
@@ -158,58 +156,6 @@ def decode(body: bytes) -> Event:
             an attribute or field is missing or has a wrong value.
     """
     check_size(body)
-    return _decode_ordinary(body) or _decode_any(body)
-
-
-def check_size(body: bytes) -> None:
-    """Raise `EventRejectedError` if an event is larger than `MAX_BYTES`."""
-    if len(body) > MAX_BYTES:
-        raise EventRejectedError(
-            RejectionCode.TOO_LARGE, f"the event has {len(body)} bytes; the limit is {MAX_BYTES}"
-        )
-
-
-@cache
-def _ordinary_validator() -> SchemaValidator:
-    """Return a validator for events whose attributes and fields are all known and bounded."""
-    field = core_schema.typed_dict_field
-    text = core_schema.str_schema(min_length=1, max_length=MAX_STRING_LENGTH, strict=True)
-    optional = ("subject", "datacontenttype", "dataschema", "traceparent", "tracestate")
-    attributes = {
-        "specversion": field(core_schema.literal_schema(["1.0"])),
-        **dict.fromkeys(("id", "source", "time"), field(text)),
-        **dict.fromkeys(optional, field(text, required=False)),
-    }
-    choices: dict[Any, core_schema.CoreSchema] = {}
-    for name, event_type in _BY_FULL_TYPE.items():
-        model = BettingTurn if event_type.model is TurnStarted else event_type.model
-        data = field(TypeAdapter(model).core_schema)
-        tag = field(core_schema.literal_schema([name]))
-        choices[name] = core_schema.typed_dict_schema({**attributes, "type": tag, "data": data})
-    return SchemaValidator(core_schema.tagged_union_schema(choices, "type"))
-
-
-def _decode_ordinary(body: bytes) -> Event | None:
-    """Decode a typical event in one pass, or return None if it needs `_decode_any`."""
-    if body.find(b"NaN") > 0 or body.find(b"Infinity") > 0:  # The validator's parser accepts these.
-        return None
-    try:
-        raw = _ordinary_validator().validate_json(body, extra="forbid")
-        event_type = _BY_FULL_TYPE[raw["type"]]
-        table_id, seat = _parse_subject(raw, event_type)
-        timestamp = from_rfc3339(raw["time"])
-    except (ValueError, EventRejectedError):
-        return None
-    name, data, trace = (
-        event_type.name,
-        raw["data"],
-        _pop_trace(raw) if "traceparent" in raw else None,
-    )
-    return Event(raw["id"], raw["source"], name, timestamp, table_id, seat, data, None, trace)
-
-
-def _decode_any(body: bytes) -> Event:
-    """Decode an event step by step, which covers every valid form and explains a rejection."""
     try:
         raw = pydantic_core.from_json(body, allow_inf_nan=False)
     except ValueError as error:
@@ -227,6 +173,14 @@ def _decode_any(body: bytes) -> Event:
     except EventRejectedError as rejection:
         rejection.identity = _extract_identity(raw, trace)
         raise
+
+
+def check_size(body: bytes) -> None:
+    """Raise `EventRejectedError` if an event is larger than `MAX_BYTES`."""
+    if len(body) > MAX_BYTES:
+        raise EventRejectedError(
+            RejectionCode.TOO_LARGE, f"the event has {len(body)} bytes; the limit is {MAX_BYTES}"
+        )
 
 
 def _pop_trace(raw: dict[str, Any]) -> TraceContext | None:
@@ -318,7 +272,7 @@ def _parse_payload(raw: dict[str, Any], model: type[Payload]) -> Payload:
             detail = f"data.kind: must be one of {', '.join(TURN_MODELS)}"
             raise EventRejectedError(RejectionCode.INVALID, detail)
         model = TURN_MODELS[kind]
-    required = {name for name, field in model.model_fields.items() if field.is_required()}
+    required = _required_fields(model)
     data = {name: value for name, value in data.items() if name in required or value not in BLANK}
     try:
         return model.model_validate(data)
@@ -330,6 +284,11 @@ def _parse_payload(raw: dict[str, Any], model: type[Payload]) -> Payload:
         if (required - data.keys()).intersection(map(to_snake, data)):
             detail += "; field names must be in snake_case"
         raise EventRejectedError(RejectionCode.INVALID, detail) from None
+
+
+@cache
+def _required_fields(model: type[Payload]) -> frozenset[str]:
+    return frozenset(name for name, field in model.model_fields.items() if field.is_required())
 
 
 def _extract_identity(raw: Mapping[str, Any], trace: TraceContext | None) -> EventIdentity:

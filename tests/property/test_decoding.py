@@ -17,8 +17,6 @@ from statecharts.messages.events import (
     MAX_DEPTH,
     MAX_DIGITS,
     Event,
-    _decode_any,
-    _decode_ordinary,
     decode,
 )
 from statecharts.messages.outputs import EventRefused, Output
@@ -180,16 +178,6 @@ def test_number_length_limit(digits: int, field: str) -> None:
         assert code in ("invalid", "too-large", None)
         assert (code == "too-large") == (digits > MAX_DIGITS and number.lstrip("-").isdigit())
         assert code or number == "9" * 38 or "." in number
-
-
-@given(BODIES)
-@example(encode_event(START_OF_TURN).replace(b"{", b'{"id": NaN, ', 1))
-@example(encode_event(START_OF_TURN).replace(b"}", b', "to_call": 7}', 1))
-@example(encode_event(START_OF_TURN)[:-1] + b', "type": "seatwarden.turn.acted.v1"}')
-def test_one_pass_decoding_agrees_with_the_full_checks(body: bytes) -> None:
-    assert _decode_ordinary(encode_event(START_OF_TURN))
-    if event := _decode_ordinary(body):
-        assert event == _decode_any(body)
 
 
 # -- Time

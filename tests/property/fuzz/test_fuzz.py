@@ -60,7 +60,7 @@ def test_detects_rejection_without_detail(monkeypatch: pytest.MonkeyPatch) -> No
 
 def test_detects_corrupted_value(monkeypatch: pytest.MonkeyPatch) -> None:
     corrupted = events.decode(EVENT.replace(b'"p1"', b'"p2"'))
-    monkeypatch.setattr(events, "_decode_ordinary", lambda _: corrupted)
+    monkeypatch.setattr(events, "_parse_event", lambda *_: corrupted)
     with pytest.raises(FuzzError, match="player_id: 'p1' became 'p2'"):
         check(EVENT)
 

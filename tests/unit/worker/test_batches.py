@@ -205,14 +205,15 @@ class FatalError(BaseException):
 
 def crash_on_event(monkeypatch: pytest.MonkeyPatch, id_: str) -> None:
     """Make workers crash when they decode the event with this id."""
-    read = events._decode_ordinary  # noqa: SLF001
+    read = events.decode
 
     def poison(body: bytes) -> object:
         if json.loads(body)["id"] == id_:
             raise FatalError
         return read(body)
 
-    monkeypatch.setattr(events, "_decode_ordinary", poison)
+    monkeypatch.setattr(events, "decode", poison)
+    monkeypatch.setattr("actors.worker.processor.decode", poison)
 
 
 async def restart_until_stable(harness: WorkerHarness) -> int:
@@ -304,14 +305,14 @@ async def test_rejected_element_is_redriven_individually() -> None:
 async def test_internal_error_affects_only_one_event(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    read = events._decode_ordinary  # noqa: SLF001
+    read = events.decode
 
     def faulty(body: bytes) -> object:
         if json.loads(body)["id"] == "u1":
             raise ZeroDivisionError
         return read(body)
 
-    monkeypatch.setattr(events, "_decode_ordinary", faulty)
+    monkeypatch.setattr(events, "decode", faulty)
     async with running_worker() as harness:
         await harness.publish_raw(batch([turn_started("u1"), turn_started("u2", "t1/2")]), KEY)
         assert dead_letters(harness) == [(turn_started("u1"), "failed")]

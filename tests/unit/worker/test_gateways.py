@@ -16,6 +16,7 @@ from actors.broker.transport import Delivery, Message
 from actors.worker.options import Options
 from actors.worker.permissions import parse_publishers
 from statecharts.messages.payloads import Producer
+from tests.support.clients import until
 from tests.support.workers import WorkerHarness, encode_event, running_worker, settle
 
 GATEWAY = {"source": "/gateway/1"}
@@ -99,7 +100,7 @@ async def test_gateway_that_lives_and_dies_without_a_worker_expires() -> None:
 
 
 async def test_delayed_heartbeats_do_not_hide_a_crash(monkeypatch: pytest.MonkeyPatch) -> None:
-    read, delayed, subscriptions = MemoryConnection.read, list[Callable[[], None]](), []
+    read, delayed = MemoryConnection.read, list[Callable[[], None]]()
 
     async def read_late(
         connection: MemoryConnection, stream: str, deliver: Callable[[Delivery], None], **how: Any
@@ -107,7 +108,6 @@ async def test_delayed_heartbeats_do_not_hide_a_crash(monkeypatch: pytest.Monkey
         def delay(delivery: Delivery) -> None:
             delayed.append(lambda: deliver(delivery))
 
-        subscriptions.append(stream)
         return await read(connection, stream, delay if stream == HEARTBEATS else deliver, **how)
 
     monkeypatch.setattr(MemoryConnection, "read", read_late)
@@ -115,8 +115,7 @@ async def test_delayed_heartbeats_do_not_hide_a_crash(monkeypatch: pytest.Monkey
     monkeypatch.setattr("actors.worker.roster.MAX_UNREAD", 10**6)
     async with running_worker() as harness:
         await start_gateway_and_turn(harness)
-        while len(delayed) < 2:
-            await asyncio.sleep(0.01)
+        await until(lambda: len(delayed) >= 2)
         await send_heartbeats(harness, 1)
         await harness.advance(18)
         for deliver in delayed:
