@@ -493,11 +493,6 @@ class Shard:
 
     # -- Snapshots
 
-    @property
-    def changed_seat_count(self) -> int:
-        """The number of seats changed since the last `drain_changes`."""
-        return self._store.changed_seat_count
-
     def drain_changes(self) -> ShardSnapshot:
         """Return a snapshot of the seats and tables that changed since the last call."""
         return self._build_snapshot(*self._store.drain_changes())

@@ -103,11 +103,6 @@ class SeatStore:
             actors[0].last_arrival = max(actors[0].last_arrival, arrival, dated)
         return actors
 
-    @property
-    def changed_seat_count(self) -> int:
-        """The number of seats changed since the last `drain_changes`."""
-        return len(self._changed_seats)
-
     def mark_changed(self, key: SeatKey) -> None:
         """Mark a seat as changed."""
         self._changed_seats[key] = None

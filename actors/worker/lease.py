@@ -29,7 +29,7 @@ from actors.worker.journal import Journal, LeaseLossReason, LeaseLostError, Owne
 from actors.worker.journal.reader import garbage_collector
 from actors.worker.journal.records import policies_in_use
 from actors.worker.journal.writer import ELECTION_SECONDS
-from actors.worker.mailbox import AdaptiveBatcher, Mailbox
+from actors.worker.mailbox import Mailbox
 from actors.worker.options import Options
 from actors.worker.outbox import Outbox
 from actors.worker.processor import DeliveryProcessor
@@ -38,7 +38,7 @@ from actors.worker.tasks import unwrap_group
 from actors.worker.telemetry.metrics import Metrics
 from actors.worker.ticks import Ticker, is_tick
 from statecharts.base.states import State
-from statecharts.base.time import from_seconds
+from statecharts.base.time import MILLISECOND, from_seconds
 from statecharts.messages import batches
 from statecharts.messages.batches import is_batch
 from statecharts.policies.policy import Policies
@@ -47,6 +47,8 @@ MAX_ATTEMPTS = 5
 """Attempts at a suspected poison message before it is dead-lettered or, if a batch, split."""
 MAX_BATCH_BYTES = batches.MAX_BYTES
 """A batch of deliveries is closed once it reaches this size."""
+MAX_BATCH_TIME = 30 * MILLISECOND
+"""It is also closed after this long. Ticks wait meanwhile, which must not look like an outage."""
 POISON_RETRY_SECONDS = 0.25
 """How long after a takeover a suspected poison message is retried. Doubles with each attempt."""
 DRAIN_SECONDS = 2.0
@@ -146,7 +148,6 @@ class Lease:
         """The processed delivery that is still unacknowledged, if any."""
         self._uncommitted: list[Delivery] = []
         """The processed deliveries that await a commit."""
-        self._batcher = AdaptiveBatcher(context.options.commit_batch_size)
 
     async def hold(
         self,
@@ -296,15 +297,12 @@ class Lease:
 
         A tick with many deadlines ends the batch and takes several commits.
         """
-        loop, processor = asyncio.get_running_loop(), self._processor
+        processor = self._processor
         processor.shard.policies = self._context.active.policies
         self._known_policies |= processor.shard.policies.by_digest
-        started, deferred = loop.time(), processor.events
-        changed_before = processor.shard.changed_seat_count
         now, messages = self._apply_outages(batch)
         for index, delivery in enumerate(batch):
-            # One delivery can hold many events.
-            if processor.events >= self._batcher.size or processor.unfinished_tick:
+            if index and self._is_batch_full(now):
                 self._mailbox.put_back(batch[index:])
                 del batch[index:]
                 break
@@ -321,10 +319,7 @@ class Lease:
             self._mailbox.urgent.set()
         self._uncommitted += batch
         events, ticks = processor.events, sum(map(is_tick, self._uncommitted))
-        # One tick can fire the deadlines of many seats.
-        steps = max(events - deferred, processor.shard.changed_seat_count - changed_before)
-        self._batcher.record_duration(loop.time() - started, steps)
-        if may_defer and not (messages or ticks or processor.replies) and self._can_defer():
+        if may_defer and not (messages or ticks or processor.replies) and self._can_defer(now):
             self._reschedule_tick.set()
             return
         deliveries, self._uncommitted = self._uncommitted, []
@@ -348,12 +343,18 @@ class Lease:
             item for outage in outages for item in self._processor.apply_outage(outage, now)
         ]
 
-    def _can_defer(self) -> bool:
-        """Return whether deliveries without outputs may wait for the commit of the next tick."""
+    def _is_batch_full(self, started: int) -> bool:
+        """Return whether it is time to commit. One delivery can hold many events."""
         return (
-            self._processor.events < self._batcher.size
-            and len(self._uncommitted) < self._context.options.max_retained
+            self._processor.events >= self._context.options.commit_batch_size
+            or self._processor.unfinished_tick is not None
+            or self._context.clock.now() - started > MAX_BATCH_TIME
         )
+
+    def _can_defer(self, started: int) -> bool:
+        """Return whether deliveries without outputs may wait for the commit of the next tick."""
+        has_room = len(self._uncommitted) < self._context.options.max_retained
+        return has_room and not self._is_batch_full(started)
 
     async def _acknowledge(self, deliveries: list[Delivery]) -> None:
         """Acknowledge everything except the latest event or tick. A probe would expire.
@@ -375,8 +376,8 @@ class Lease:
         """
         batch: list[Delivery] = []
         suspects: list[Delivery] = []
-        size = 0
-        while self._mailbox and len(batch) < self._batcher.size and size < MAX_BATCH_BYTES:
+        size, limit = 0, self._context.options.commit_batch_size
+        while self._mailbox and len(batch) < limit and size < MAX_BATCH_BYTES:
             delivery = self._mailbox.first
             is_suspect = self._processor.is_suspect(delivery)
             is_isolated = is_suspect and self._processor.attempt_count(delivery) > 0

@@ -1,4 +1,4 @@
-"""A shard's buffer of unprocessed deliveries, and the rules for draining it in commit batches."""
+"""A shard's buffer of unprocessed deliveries."""
 
 import asyncio
 from collections import deque
@@ -8,12 +8,6 @@ from actors.broker.transport import Delivery
 from actors.worker.messages import sanitize
 from actors.worker.options import Options
 from actors.worker.ticks import is_tick
-
-BATCH_BUDGET_SECONDS = 0.03
-"""How long processing one batch should block the event loop at most."""
-MIN_BATCH_SIZE = 16
-SMOOTHING = 0.25
-"""The weight of the latest batch in the moving average of the time per step."""
 
 
 class Mailbox:
@@ -53,33 +47,3 @@ class Mailbox:
     def put_back(self, received: Iterable[Delivery]) -> None:
         """Return deliveries to the front of the mailbox, preserving their order."""
         self._received.extendleft(reversed([*received]))
-
-
-class AdaptiveBatcher:
-    """Chooses the size of commit batches.
-
-    Ticks are only sent and received between batches. Large batches on a slow machine would delay
-    them long enough to look like an outage, so the batch size adapts to the measured speed.
-
-    Args:
-        max_events: The initial and maximum batch size.
-    """
-
-    def __init__(self, max_events: int) -> None:
-        self.size = max_events
-        """The current limit on events per batch."""
-        self._max_events = max_events
-        self._average: float | None = None
-
-    def record_duration(self, seconds: float, steps: int) -> None:
-        """Adjust the batch size after processing `steps` events and deadlines in `seconds`.
-
-        `seconds` must exclude the commit, because slow commits call for larger batches.
-        """
-        if steps < min(MIN_BATCH_SIZE, self._max_events):
-            return
-        per_step = seconds / steps
-        before = per_step if self._average is None else self._average
-        self._average = before + SMOOTHING * (per_step - before)
-        fitting = int(BATCH_BUDGET_SECONDS / self._average) if self._average else self._max_events
-        self.size = min(self._max_events, max(MIN_BATCH_SIZE, fitting))

@@ -9,58 +9,12 @@ from typing import Any
 
 import pytest
 
-from actors.worker.mailbox import (
-    BATCH_BUDGET_SECONDS,
-    MIN_BATCH_SIZE,
-    AdaptiveBatcher,
-)
+from actors.shard.shard import Shard
+from actors.worker.lease import MAX_BATCH_TIME
 from actors.worker.options import Options
 from statecharts.base.time import SECOND, from_seconds
 from tests.support.telemetry import counts
 from tests.support.workers import QUEUE, running_worker
-
-
-def test_fast_processing_keeps_maximum_size() -> None:
-    batcher = AdaptiveBatcher(256)
-    batcher.record_duration(BATCH_BUDGET_SECONDS / 2, 256)
-    assert batcher.size == 256
-
-
-def test_size_shrinks_and_recovers() -> None:
-    batcher = AdaptiveBatcher(256)
-    batcher.record_duration(4 * BATCH_BUDGET_SECONDS, 256)
-    assert batcher.size == 64
-    for _ in range(30):
-        batcher.record_duration(BATCH_BUDGET_SECONDS / 8, 64)
-    assert batcher.size == 256
-
-
-def test_single_slow_batch_is_smoothed() -> None:
-    batcher = AdaptiveBatcher(256)
-    for _ in range(30):
-        batcher.record_duration(BATCH_BUDGET_SECONDS / 4, 256)
-    batcher.record_duration(2 * BATCH_BUDGET_SECONDS, 256)
-    assert batcher.size > 128
-
-
-def test_tiny_batch_does_not_affect_size() -> None:
-    batcher = AdaptiveBatcher(256)
-    batcher.record_duration(10 * BATCH_BUDGET_SECONDS, 1)
-    assert batcher.size == 256
-
-
-def test_zero_duration_keeps_maximum_size() -> None:
-    batcher = AdaptiveBatcher(256)
-    batcher.record_duration(0, 256)
-    assert batcher.size == 256
-
-
-@pytest.mark.parametrize(("maximum", "minimum"), [(256, MIN_BATCH_SIZE), (4, 4)])
-def test_size_has_a_minimum(maximum: int, minimum: int) -> None:
-    batcher = AdaptiveBatcher(maximum)
-    for _ in range(20):
-        batcher.record_duration(100 * BATCH_BUDGET_SECONDS, batcher.size)
-    assert batcher.size == minimum
 
 
 @pytest.mark.parametrize("limit", [{"commit_batch_size": 3}, {"prefetch": 4}])
@@ -124,16 +78,23 @@ async def test_commit_interval_does_not_make_an_action_late() -> None:
         assert harness.payloads("seat.changed") == []  # The turn did not time out.
 
 
-async def test_fired_deadlines_count_as_steps(
-    monkeypatch: pytest.MonkeyPatch,
+@pytest.mark.parametrize(("step_time", "batches"), [(0, 1), (MAX_BATCH_TIME // 4, 8)])
+async def test_slow_machine_commits_smaller_batches(
+    step_time: int, batches: int, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    steps: list[int] = []
-    monkeypatch.setattr(
-        AdaptiveBatcher, "record_duration", lambda _, _seconds, count: steps.append(count)
-    )
     async with running_worker() as harness:
+        apply = Shard.apply
+
+        def apply_slowly(*arguments: Any) -> object:
+            harness.clock.advance(step_time)
+            return apply(*arguments)
+
+        await harness.kill()
         for number in range(40):
             await harness.start_turn(f"u{number}", f"t{number}/1")
-        steps.clear()
-        await harness.advance(26)
-    assert max(steps) == 40
+        monkeypatch.setattr(Shard, "apply", apply_slowly)
+        sizes: list[float] = []
+        monkeypatch.setattr(harness.worker.metrics.commit_batch_size, "observe", sizes.append)
+        harness.start()
+        await harness.worker.ready.wait()
+        assert len([size for size in sizes if size > 2]) == batches
