@@ -5,6 +5,7 @@ import { deferred } from './errors.js';
 const OVERDUE_MS = 500; // How late a message may be before the table is queried.
 const QUERY_MS = 1000; // With OVERDUE_MS, the longest that a turn outlasts its fallback deadline.
 const RECHECK_MS = 2000;
+const MAX_QUERIES = 8; // If this many are unanswered, only a fallback is worth another.
 const MAX_TIMER_MS = 2 ** 31 - 1;
 const FORCED_ACTIONS = { bring_in: 'post', draw: 'stand_pat' };
 
@@ -69,6 +70,7 @@ export class OpenTurns {
   #tables = new Map();
   #policies;
   #client;
+  #queries = 0;
   #options;
 
   constructor(client, options) {
@@ -179,9 +181,12 @@ export class OpenTurns {
 
   /** Query the table, in case a message was lost or went to another consumer. */
   async #catchUp(turn) {
+    if (this.#queries >= MAX_QUERIES && now() < turn.deadline) return;
     const { table_id, seat, turn_id } = turn.event;
+    this.#queries++;
     // Without a reply, the fallback logs the problem.
     const reply = await this.#client._query(table_id, QUERY_MS).catch(() => undefined);
+    this.#queries--;
     const state = reply?.data.seats.find((it) => it.seat === seat && it.turn_id === turn_id);
     if (!state) return;
     if (state.decision) {

@@ -23,6 +23,8 @@ OVERDUE_SECONDS = 0.5
 QUERY_SECONDS = 1
 """With `OVERDUE_SECONDS`, the longest that a turn outlasts its fallback deadline."""
 RECHECK_SECONDS = 2
+MAX_QUERIES = 8
+"""If this many are unanswered, the service is busy, and only a fallback is worth another."""
 
 Reason = Literal["uncovered", "refused", "unavailable"]
 
@@ -135,6 +137,7 @@ class OpenTurns:
         self._shadow = shadow
         self._policies: outputs.TableState | None = None
         self._tables: dict[str, _Table] = {}
+        self._queries = 0
         self._timers: set[asyncio.Task[None]] = set()
 
     def add(self, event: events.TurnStarted) -> OpenTurn:
@@ -254,12 +257,17 @@ class OpenTurns:
 
     async def _catch_up(self, turn: OpenTurn) -> None:
         """Query the table, in case a message was lost or went to another consumer."""
+        if self._queries >= MAX_QUERIES and monotonic() < turn.deadline:
+            return
         table_id, ids = turn.event.table_id, (turn.event.seat, turn.event.turn_id)
+        self._queries += 1
         try:
             table = await self._query(table_id, timeout_seconds=QUERY_SECONDS)
         except ClientError as error:
             log.debug("turn %s is overdue: %s", turn.event.turn_id, error)
             return
+        finally:
+            self._queries -= 1
         for state in (state for state in table.seats if (state.seat, state.turn_id) == ids):
             if state.decision:
                 self.end(turn, decided(state.decision))
