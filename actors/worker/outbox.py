@@ -34,15 +34,10 @@ URGENT_WINDOW = 128
 """The most decisions and republished events in flight per shard."""
 MAX_WINDOW = 16
 """The limit for other messages. Ticks and journal records wait behind them on the connection."""
-THROTTLED_WINDOW = 1
-"""That limit for a second after a late decision, which leaves the CPU to the next decisions."""
 REJECTION_WINDOW = 2
 """The limit for refusals and dead letters, which any publisher can cause in any number."""
 MAX_REJECTIONS = 10_000
 """Further ones are dropped while this many are waiting, so that they never pause the shard."""
-LATE_DECISION = SECOND // 5
-MAX_THROTTLED = 2000
-"""A larger backlog is not throttled, so that throttling never pauses the shard."""
 _BOUNDED_EXCHANGES = (DECISIONS, DEAD_LETTER_EXCHANGE)
 _DECISION_KEY_PREFIX = f"{DecisionMade.name}."
 _REFUSAL_KEY_PREFIX = f"{EventRefused.name}."
@@ -75,7 +70,6 @@ class Outbox:
         self._last = 0
         self._uncommitted: list[OutboxEntry] = []
         self._urgent, self._others, self._rejections = _SendQueue(), _SendQueue(), _SendQueue()
-        self._throttled_until = 0
         self._unconfirmed: dict[int, Message] = {}
         self._failures: dict[int, int] = {}
         """Failed attempts by message number."""
@@ -214,21 +208,15 @@ class Outbox:
             if _is_decision(message):
                 # Read the deadline from the body, since a previous owner may have decided it.
                 due = from_rfc3339(pydantic_core.from_json(message.body)["time"])
-                now = self._clock.now()
-                self._metrics.lateness_until_confirmed.observe((now - due) / SECOND)
-                if now - due > LATE_DECISION:
-                    self._throttled_until = now + SECOND
+                self._metrics.lateness_until_confirmed.observe((self._clock.now() - due) / SECOND)
         return result
 
     def _next_batch(self) -> list[int]:
         """Return the messages to publish next, in order. None overtakes an urgent one."""
         urgent = [*self._urgent.take(URGENT_WINDOW)]
-        remaining = self._throttled_until - self._clock.now()  # The clock may have been set back.
-        is_throttled = 0 < remaining <= SECOND and self._backlog < MAX_THROTTLED
-        window = THROTTLED_WINDOW if is_throttled else MAX_WINDOW
         before = self._urgent.waiting[0] if self._urgent.waiting else math.inf
-        rejections = self._rejections.take(min(window, REJECTION_WINDOW), before)
-        return sorted([*urgent, *self._others.take(window, before), *rejections])
+        rejections = self._rejections.take(REJECTION_WINDOW, before)
+        return sorted([*urgent, *self._others.take(MAX_WINDOW, before), *rejections])
 
     def _is_final(self, message: Message, result: PublishResult) -> bool:
         """Return whether a message needs no retry.

@@ -11,14 +11,12 @@ from actors.broker.topology import AUDIT, DEAD_LETTER_EXCHANGE, DECISIONS, EVENT
 from actors.broker.transport import Message, PublishResult
 from actors.worker.outbox import (
     MAX_REJECTIONS,
-    MAX_THROTTLED,
     MAX_WINDOW,
-    THROTTLED_WINDOW,
     URGENT_WINDOW,
     Outbox,
 )
 from actors.worker.telemetry.metrics import Metrics
-from statecharts.base.time import SECOND, to_rfc3339
+from statecharts.base.time import to_rfc3339
 
 DECISION = Message(DECISIONS, "decision.made.t1", json.dumps({"time": to_rfc3339(0)}).encode())
 REROUTED = Message(EVENTS, "55.t1", b"{}")
@@ -30,8 +28,7 @@ class SlowBroker:
     """An outbox whose publishes are confirmed only while `confirming` is set."""
 
     def __init__(self) -> None:
-        self.now = 0
-        self.outbox = Outbox(Mock(), Metrics(), Mock(now=lambda: self.now))
+        self.outbox = Outbox(Mock(), Metrics(), Mock(now=lambda: 0))
         self.confirming = asyncio.Event()
         self._published: list[Message] = []
 
@@ -79,23 +76,3 @@ async def test_rejections_hold_up_nothing_and_are_bounded(slow: SlowBroker) -> N
 async def test_nothing_overtakes_a_decision(slow: SlowBroker) -> None:
     await slow.commit(URGENT_WINDOW * [DECISION])
     assert await slow.commit([DECISION, RECORD]) == []
-
-
-@pytest.mark.parametrize(
-    ("lateness", "elapsed", "backlog", "window"),
-    [
-        (0, 0, 100, MAX_WINDOW),
-        (SECOND, 0, 100, THROTTLED_WINDOW),
-        (SECOND, SECOND, 100, MAX_WINDOW),
-        (SECOND, 0, MAX_THROTTLED, MAX_WINDOW),
-    ],
-)
-async def test_late_decision_briefly_throttles_other_messages(
-    slow: SlowBroker, lateness: int, elapsed: int, backlog: int, window: int
-) -> None:
-    slow.now = lateness
-    slow.confirming.set()
-    await slow.commit([DECISION])
-    slow.confirming.clear()
-    slow.now += elapsed
-    assert len(await slow.commit(backlog * [RECORD])) == window
