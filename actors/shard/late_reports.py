@@ -14,7 +14,7 @@ from statecharts.base.digests import digest64, digest128
 from statecharts.base.states import OPEN_STATES, Trigger
 from statecharts.base.time import SECOND, to_rfc3339
 from statecharts.machine import Outcome
-from statecharts.messages.outputs import SOURCE
+from statecharts.messages.outputs import to_cloudevent
 from statecharts.model import entitlements
 from statecharts.model.presence import (
     Presence,
@@ -98,28 +98,20 @@ class LateReport(NamedTuple):
 
     def as_json(self) -> dict[str, Any]:
         """Return the CloudEvent, as JSON types."""
-        return {
-            "specversion": "1.0",
-            "id": self.id,
-            "source": SOURCE,
-            "type": TYPE,
-            "time": to_rfc3339(self.at),
-            "subject": f"{self.table_id}/{self.seat}",
-            "datacontenttype": "application/json",
-            "data": {
-                "table_id": self.table_id,
-                "seat": self.seat,
-                "hand_id": self.timeout.hand_id,
-                "turn_id": self.timeout.turn_id,
-                "player_id": self.timeout.player_id,
-                "started_at": to_rfc3339(self.timeout.started_at),
-                "trigger": self.trigger,
-                "gateway": self.gateway,
-                "disconnected_at": to_rfc3339(self.disconnected_at),
-                "missed": self.missed,
-                **({} if self.user is None else {"user": self.user}),
-            },
+        data = {
+            "table_id": self.table_id,
+            "seat": self.seat,
+            "hand_id": self.timeout.hand_id,
+            "turn_id": self.timeout.turn_id,
+            "player_id": self.timeout.player_id,
+            "started_at": to_rfc3339(self.timeout.started_at),
+            "trigger": self.trigger,
+            "gateway": self.gateway,
+            "disconnected_at": to_rfc3339(self.disconnected_at),
+            "missed": self.missed,
+            **({} if self.user is None else {"user": self.user}),
         }
+        return to_cloudevent(TYPE, self.id, self.at, f"{self.table_id}/{self.seat}", data)
 
 
 def find_timeout(outcome: Outcome) -> Timeout | None:

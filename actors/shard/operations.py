@@ -11,8 +11,7 @@ from typing import Annotated, Any, Literal, NamedTuple
 from pydantic import BaseModel, ConfigDict, Field, StringConstraints
 
 from statecharts.base.digests import digest128
-from statecharts.base.time import to_rfc3339
-from statecharts.messages.outputs import SOURCE
+from statecharts.messages.outputs import to_cloudevent
 
 KIND = "seatwarden.operation"
 """The AMQP type of a request."""
@@ -69,12 +68,7 @@ class Operation(NamedTuple):
     def as_json(self) -> dict[str, Any]:
         """Return the CloudEvent, as JSON types."""
         request = self.request
-        return {
-            "specversion": "1.0",
-            "id": digest128(KIND, self.login or "", request.model_dump_json()),
-            "source": SOURCE,
-            "type": REDRIVE_TYPE if request.action == "redrive" else DROP_TYPE,
-            "time": to_rfc3339(self.at),
-            "datacontenttype": "application/json",
-            "data": {**request.model_dump(exclude={"nonce", "action"}), "login": self.login},
-        }
+        data = {**request.model_dump(exclude={"nonce", "action"}), "login": self.login}
+        id_ = digest128(KIND, self.login or "", request.model_dump_json())
+        type_ = REDRIVE_TYPE if request.action == "redrive" else DROP_TYPE
+        return to_cloudevent(type_, id_, self.at, None, data)

@@ -20,7 +20,7 @@ from statecharts.base.states import OPEN_STATES, PRESENCE_TRIGGERS, State, Trigg
 from statecharts.base.time import SECOND, to_rfc3339
 from statecharts.machine import Outcome
 from statecharts.messages.events import Event
-from statecharts.messages.outputs import SOURCE
+from statecharts.messages.outputs import to_cloudevent
 from statecharts.messages.payloads import TurnActed
 from statecharts.model import seat as seats
 from statecharts.model.context import ShardContext
@@ -84,29 +84,22 @@ class Comparison(NamedTuple):
         turn, shadow, finding = self
         table_id, number = shadow.seat.table_id, shadow.seat.number
         identity = table_id, number, turn.turn_id, shadow.closed_at, shadow.revision
-        return {
-            "specversion": "1.0",
-            "id": digest128(TYPE, *identity),
-            "source": SOURCE,
-            "type": TYPE,
-            "time": to_rfc3339(shadow.closed_at),
-            "subject": f"{table_id}/{number}",
-            "datacontenttype": "application/json",
-            "data": {
-                "table_id": table_id,
-                "seat": number,
-                "hand_id": turn.hand_id,
-                "turn_id": turn.turn_id,
-                "player_id": turn.player_id,
-                "started_at": to_rfc3339(turn.clock.started),
-                "policy": {"name": turn.policy.name, "digest": turn.policy.digest},
-                "revision": shadow.revision,
-                "engine_action": shadow.engine_action,
-                "result": finding.result.value,
-                "returned": finding.returned,
-                **_encode_decision(finding),
-            },
+        data = {
+            "table_id": table_id,
+            "seat": number,
+            "hand_id": turn.hand_id,
+            "turn_id": turn.turn_id,
+            "player_id": turn.player_id,
+            "started_at": to_rfc3339(turn.clock.started),
+            "policy": {"name": turn.policy.name, "digest": turn.policy.digest},
+            "revision": shadow.revision,
+            "engine_action": shadow.engine_action,
+            "result": finding.result.value,
+            "returned": finding.returned,
+            **_encode_decision(finding),
         }
+        id_ = digest128(TYPE, *identity)
+        return to_cloudevent(TYPE, id_, shadow.closed_at, f"{table_id}/{number}", data)
 
 
 def _encode_decision(finding: Finding) -> dict[str, Any]:

@@ -6,9 +6,8 @@ from msgspec.structs import replace
 
 from statecharts.base.digests import digest128
 from statecharts.base.states import Trigger
-from statecharts.base.time import to_rfc3339
 from statecharts.messages.events import Event
-from statecharts.messages.outputs import SOURCE
+from statecharts.messages.outputs import to_cloudevent
 from statecharts.messages.payloads import DiscardTurn, HandEnded, TurnStarted
 from statecharts.model.table import Table
 
@@ -28,16 +27,9 @@ class TableRecord(NamedTuple):
 
     def as_json(self) -> dict[str, Any]:
         """Return the CloudEvent, as JSON types."""
-        return {
-            "specversion": "1.0",
-            "id": digest128(self.type, self.table_id, self.at, *self.data.values()),
-            "source": SOURCE,
-            "type": self.type,
-            "time": to_rfc3339(self.at),
-            "subject": self.table_id,
-            "datacontenttype": "application/json",
-            "data": {"table_id": self.table_id, **self.data},
-        }
+        data = {"table_id": self.table_id, **self.data}
+        id_ = digest128(self.type, self.table_id, self.at, *self.data.values())
+        return to_cloudevent(self.type, id_, self.at, self.table_id, data)
 
 
 def follow_hand(table: Table, event: Event, date: int) -> Table:

@@ -28,7 +28,7 @@ from statecharts.base.digests import digest128
 from statecharts.base.time import MILLISECOND, to_rfc3339
 from statecharts.chart import TRANSITIONS
 from statecharts.machine import ABANDONED
-from statecharts.messages.outputs import SOURCE
+from statecharts.messages.outputs import to_cloudevent
 from statecharts.model.presence import Presence, SessionStatus
 from statecharts.policies.rules import ASSUMPTION, CITED_DIGEST, RATIONALES, Basis, Rule
 
@@ -65,29 +65,21 @@ class Timeline(NamedTuple):
         if digest != CITED_DIGEST:
             for entry in entries:
                 entry |= {field: None for field in ("clause", "citation") if field in entry}
-        return {
-            "specversion": "1.0",
-            "id": self.id,
-            "source": SOURCE,
-            "type": TYPE,
-            "time": to_rfc3339(self.at),
-            "subject": f"{self.table_id}/{self.seat}",
-            "datacontenttype": "application/json",
-            "data": {
-                "table_id": self.table_id,
-                "seat": self.seat,
-                "hand_id": history.hand_id,
-                "turn_id": history.turn_id,
-                "player_id": history.player_id,
-                "started_at": to_rfc3339(history.started_at),
-                "policy": {"name": name, "digest": digest},
-                "sessions": [_encode_session(session) for session in history.sessions],
-                "entries": entries,
-                "omitted_entries": history.omitted,
-                "facts": history.facts and _encode_facts(history.facts),
-                **_encode_timeout(history),
-            },
+        data = {
+            "table_id": self.table_id,
+            "seat": self.seat,
+            "hand_id": history.hand_id,
+            "turn_id": history.turn_id,
+            "player_id": history.player_id,
+            "started_at": to_rfc3339(history.started_at),
+            "policy": {"name": name, "digest": digest},
+            "sessions": [_encode_session(session) for session in history.sessions],
+            "entries": entries,
+            "omitted_entries": history.omitted,
+            "facts": history.facts and _encode_facts(history.facts),
+            **_encode_timeout(history),
         }
+        return to_cloudevent(TYPE, self.id, self.at, f"{self.table_id}/{self.seat}", data)
 
 
 def entry_count(record: Mapping[str, Any]) -> int:

@@ -50,6 +50,22 @@ def countdown_key(gateway: str) -> str:
     return f"countdown.{routing_token(gateway)}"
 
 
+def to_cloudevent(
+    type_: str, id_: str, at: int, subject: str | None, data: dict[str, Any]
+) -> dict[str, Any]:
+    """Return a CloudEvent from the service, as JSON types. `at` is in Unix microseconds."""
+    return {
+        "specversion": "1.0",
+        "id": id_,
+        "source": SOURCE,
+        "type": type_,
+        "time": to_rfc3339(at),
+        **({"subject": subject} if subject else {}),
+        "datacontenttype": "application/json",
+        "data": data,
+    }
+
+
 class PolicyRef(BaseModel):
     """Identifies one version of a policy."""
 
@@ -116,18 +132,8 @@ class Output(BaseModel):
 
     def cloudevent(self) -> dict[str, Any]:
         """Return the complete CloudEvent as JSON types."""
-        envelope = {
-            "specversion": "1.0",
-            "id": self.id(),
-            "source": SOURCE,
-            "type": full_type(self.name),
-            "time": to_rfc3339(self.at),
-        }
-        if subject := self.subject:
-            envelope["subject"] = subject
-        if self.trace is not None:
-            envelope |= self.trace.attributes()
-        return {**envelope, "datacontenttype": "application/json", "data": self.data()}
+        event = to_cloudevent(full_type(self.name), self.id(), self.at, self.subject, self.data())
+        return event | self.trace.attributes() if self.trace else event
 
     def encode(self) -> bytes:
         """Return the message body: one line of JSON in UTF-8."""

@@ -99,3 +99,26 @@ def test_turn_ends_once(case: dict[str, Any], monkeypatch: pytest.MonkeyPatch) -
     assert second == pytest.approx(expected_second, abs=0.2)
     reported = [(call.args[0].by, call.args[0].action) for call in publisher.publish.mock_calls]
     assert reported == ([] if outcome.by == "cancelled" else [(outcome.by, outcome.action)])
+
+
+def test_busy_service_gets_few_queries_until_the_fallbacks(monkeypatch: pytest.MonkeyPatch) -> None:
+    asked: list[float] = []
+
+    async def query(_: str, timeout_seconds: float) -> Any:
+        asked.append(now())
+        await asyncio.sleep(timeout_seconds)
+        raise UnavailableError
+
+    async def start_turns() -> None:
+        turns = _turns.OpenTurns(Mock(), query, allowance_seconds=30, shadow=False)
+        for number in range(100):
+            fields: Any = {**IDS, **AMOUNTS, "table_id": f"t{number}"}
+            turns.add(events.BettingTurn(**fields, format="cash", turn_seconds=20))
+        await asyncio.sleep(60)
+
+    ticks = count()
+    with closing(SimLoop(random.Random(0), fifo=True, max_steps=100_000)) as loop:
+        monkeypatch.setattr(_turns, "monotonic", lambda: loop.time() + next(ticks) * 1e-6)
+        loop.run_until_complete(start_turns())
+    assert sum(second < 22 for second in asked) == _turns.MAX_QUERIES
+    assert sum(second > 50 for second in asked) == 100

@@ -56,3 +56,20 @@ for (const { name, turn: fields, steps = [], ends, learned = true, shadow } of J
     assert.deepEqual(reported, ended.by === 'cancelled' ? [] : [[ended.by, ended.action]]);
   });
 }
+
+test('a busy service gets few queries until the fallbacks', async ({ mock }) => {
+  mock.timers.enable({ apis: ['setTimeout', 'Date'] });
+  mock.method(performance, 'now', () => Date.now());
+  const asked = [];
+  const _query = (_, timeoutMs) => {
+    asked.push(Date.now());
+    return new Promise((_, reject) => setTimeout(reject, timeoutMs));
+  };
+  const turns = new OpenTurns({ _log() {}, _queue() {}, _query }, { allowanceSeconds: 30 });
+  for (let number = 0; number < 100; number++) {
+    turns.add({ ...IDS, table_id: `t${number}`, turn_seconds: 20, to_call: 100 }, { id: 'start' });
+  }
+  for (; Date.now() < 60_000; mock.timers.tick(STEP_MS)) await new Promise(setImmediate);
+  assert.equal(asked.filter((time) => time < 22_000).length, 8);
+  assert.equal(asked.filter((time) => time > 50_000).length, 100);
+});
